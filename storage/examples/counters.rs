@@ -1,4 +1,4 @@
-//! Counters that many threads raise, and that are flushed to the disk a few times in a second.
+//! Counters that many threads increment, synced to disk a few times per second.
 //!
 //! [`Keyspace::compare_and_set`] changes a value only if it is still the one that was read.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
@@ -31,7 +31,7 @@ fn raise(counters: &Keyspace, name: &str) -> Result<u64, StorageError> {
     }
 }
 
-/// Only numbers are written, so all others count as none.
+/// Parses a counter; anything but a number counts as 0.
 fn parse(value: &[u8]) -> u64 {
     let text = std::str::from_utf8(value).unwrap_or_default();
     text.parse().unwrap_or_default()

@@ -24,13 +24,13 @@ const LARGE_BYTES: usize = 400_000;
 const SMALL_BYTES: usize = 100;
 const BATCH_RECORDS: u64 = 1_000;
 
-/// One of so many records stays.
+/// One in this many records is kept.
 const KEPT: u64 = 10;
 
 /// How many parts of a queue are timed.
 const QUEUE_PARTS: u64 = 10;
 
-/// Longer than the work in the background lasts after a delete, and how often the disk is looked at.
+/// How long to wait for background work after a delete, and how often to poll disk usage.
 const WAIT: Duration = Duration::from_secs(40);
 const LOOK: Duration = Duration::from_secs(1);
 
@@ -149,7 +149,7 @@ impl Bench {
         Ok(now.saturating_duration_since(begun))
     }
 
-    /// Prints what the files take whenever that changes by much, while nobody writes.
+    /// Idles and prints the disk usage whenever it changes by more than 10%.
     fn wait(&self) -> Result<(), Box<dyn Error>> {
         let begun = self.seams.clock.monotonic();
         let mut last = 0;
@@ -175,7 +175,7 @@ impl Bench {
         let vfs: &dyn Vfs = &*self.seams.vfs;
         let mut bytes = 0;
         for name in vfs.list(&self.directory)? {
-            // A file may go meanwhile.
+            // The file may have been deleted since the listing.
             let file = vfs.open_to_read(&self.directory.join(name));
             bytes += file.and_then(|file| file.len()).unwrap_or_default();
         }

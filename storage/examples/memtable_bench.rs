@@ -1,5 +1,4 @@
-//! Measures the in-memory part of a keyspace and prints one table row per size; how to run it and
-//! what it gave is in `docs/benchmarks/memtable.md`.
+//! Measures the memtable. See `docs/benchmarks/memtable.md` for usage and results.
 
 #![expect(clippy::print_stdout, reason = "the table is its result")]
 
@@ -110,7 +109,7 @@ fn open_keyspace() -> Keyspace {
         .expect("the database is open")
 }
 
-/// A key as the state machine stores it: two bytes of kind and database, then what a user chose.
+/// A key as the state machine stores it: a kind byte, a database byte, then the user key.
 fn key(rng: &SeededRng) -> Bytes {
     Bytes::from(format!(
         "\u{1}\0user:{:013}",

@@ -1,7 +1,7 @@
 //! A queue that survives power failures: producers add jobs, workers take each of them once.
 //!
-//! The number of the next job and the job itself are written in one batch, over two keyspaces. A worker takes the first job in
-//! a transaction; of two that want the same one, the second is told so and looks again.
+//! A job and the next job number are written atomically to two keyspaces. A worker takes the first
+//! job in a transaction, and retries if it conflicts with another worker.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 #![expect(
     clippy::disallowed_methods,
@@ -17,7 +17,7 @@ use kelp_storage::{
     WriteOptions,
 };
 
-/// Nobody is told that a job was added or taken before the disk has it.
+/// Adding or taking a job returns only after the sync.
 const DURABLE: WriteOptions = WriteOptions::new(Durability::Always);
 
 struct Queue {
@@ -62,7 +62,7 @@ impl Queue {
     }
 }
 
-/// Tries anew as long as somebody else was faster.
+/// Retries `attempt` while it conflicts.
 fn until_first<T>(attempt: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
     loop {
         match attempt() {
@@ -72,7 +72,7 @@ fn until_first<T>(attempt: impl Fn() -> Result<T, StorageError>) -> Result<T, St
     }
 }
 
-/// Numbers are stored with their highest byte first, so that keys sort as they count.
+/// Numbers are big-endian, so that keys sort numerically.
 fn number(bytes: &[u8]) -> u64 {
     bytes
         .iter()

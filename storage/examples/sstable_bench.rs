@@ -1,5 +1,4 @@
-//! Measures one sstable on a real file and prints a table; how to run it and what it gave is in
-//! `docs/benchmarks/sstable.md`.
+//! Measures one sstable on a real file. See `docs/benchmarks/sstable.md` for usage and results.
 
 #![expect(clippy::print_stdout, reason = "the table is its result")]
 
@@ -139,7 +138,7 @@ fn absent(table: &BenchTable, rng: &SeededRng) -> f64 {
     })
 }
 
-/// The same once every block has been asked for, so that it is cached where there is a cache.
+/// Like `absent`, after warming the block cache, if there is one.
 fn absent_without_filter(table: &BenchTable, keys: &[&Bytes], rng: &SeededRng) -> f64 {
     for key in keys {
         assert!(table.get(key).expect("the disk works").is_some());

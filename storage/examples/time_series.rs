@@ -42,7 +42,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         measurements.write_with(batch, quick)?;
     }
 
-    // One sensor between ten and eleven o'clock, as it is now, whatever is written meanwhile.
+    // Read one sensor from 10:00 to 11:00. The view does not see later writes.
     let view = measurements.view();
     let window = (
         Bound::Included(key(7, 10 * HOUR).into()),
@@ -57,7 +57,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("{} measurements, up to {warmest} degrees", degrees.len());
     assert_eq!(degrees.len(), 60);
 
-    // The first twelve hours go, with one small record for each sensor.
+    // Delete the first twelve hours, with one range tombstone per sensor.
     let mut batch = WriteBatch::new();
     for sensor in 0..10 {
         batch.delete_range(key(sensor, 0), key(sensor, 12 * HOUR));

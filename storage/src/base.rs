@@ -1,4 +1,4 @@
-//! What all of the engine uses: codecs, errors, limits, options of a write, events, metrics.
+//! Shared basics of the engine: codecs, errors, limits, write options, events, metrics.
 
 pub(crate) mod codec;
 pub(crate) mod damage;

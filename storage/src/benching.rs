@@ -1,4 +1,4 @@
-//! Doors for benchmarks of parts that are not public. Not part of the promised interface.
+//! Entry points for benchmarks of private modules. Not a stable API.
 
 use std::ops::Bound;
 use std::path::Path;
@@ -81,7 +81,7 @@ impl BenchTable {
         Ok(found.and_then(|found| found.into_change().into_value(WallMillis::default())))
     }
 
-    /// The value of `key` as far as memory knows; `Err` when the disk must be asked.
+    /// Looks up `key` in memory only; `Err` if that needs a disk read.
     #[expect(clippy::result_unit_err, reason = "there is nothing to say")]
     pub fn get_cached(&self, key: &[u8]) -> Result<Option<Bytes>, ()> {
         match self.0.get_cached(key, SequenceNumber::MAX) {
@@ -91,7 +91,7 @@ impl BenchTable {
         }
     }
 
-    /// Walks at most `count` entries from `start` on; answers how many there were.
+    /// Reads at most `count` entries from `start` and returns their number.
     pub fn scan(
         &self,
         start: &Bytes,

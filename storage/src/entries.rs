@@ -1,4 +1,4 @@
-//! Keys with versions, batches of writes and the tables of memory that hold them.
+//! Versioned keys, write batches and memtables.
 
 pub(crate) mod batch;
 pub(crate) mod expiring;

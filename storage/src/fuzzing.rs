@@ -1,5 +1,5 @@
-//! Doors for fuzzers: each feeds bytes to one decoder of a durable format, which must not panic
-//! nor ask for memory out of proportion. Not part of the promised interface.
+//! Entry points for fuzzers; not a stable API. Each feeds bytes to the decoder of one durable
+//! format, which must not panic or allocate out of proportion.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -29,13 +29,13 @@ use crate::tables::sstable::{
     Birth, BlockCache, EntryCursor, Properties, SstableFile, SstableReader, made_up,
 };
 
-/// The database whose files the bytes pretend to be.
+/// The database id assumed for all inputs.
 const DATABASE: DatabaseId = DatabaseId::from_bytes([7; 16]);
 
-/// The file that the bytes of a log pretend to be: not the first, which has no predecessor.
+/// The log file number of inputs. Not 1, so that the file can have a predecessor.
 const WAL_FILE: FileNumber = FileNumber::new(2);
 
-/// The manifest that bytes pretend to be, and an edit that makes the keyspace 1.
+/// The manifest number of inputs, and an edit that creates keyspace 1.
 const MANIFEST: FileNumber = FileNumber::new(3);
 const MANIFEST_STATE: &[u8] = &[
     1, 8, 100, 0, 0, 0, 0, 0, 0, 0, 2, 4, 2, 0, 0, 0, 3, 23, 1, 0, 0, 0, 1, 0, 0, 0, b's', 10, 0,
@@ -54,7 +54,7 @@ pub fn wal_record(bytes: &[u8]) {
     let _ = decode_keyspaces(bytes);
 }
 
-/// Recovers a write-ahead log of one file; a log that was repaired must be whole.
+/// Recovers a write-ahead log of one file; a repaired log must be readable.
 pub fn wal_file(bytes: &[u8]) {
     let (disk, directory) = disk_with(&WAL_FILE.wal_name(), bytes);
     let read = |found: &mut Replayed| recover::read(&disk, directory, DATABASE, None, found);
@@ -67,28 +67,28 @@ pub fn wal_file(bytes: &[u8]) {
     }
 }
 
-/// Like [`wal_file`], with all checksums put right that keep a fuzzer out.
+/// Like [`wal_file`], with all checksums recomputed.
 pub fn wal_file_resealed(bytes: &[u8]) {
     if let Some(file) = resealed_wal(bytes) {
         wal_file(&file);
     }
 }
 
-/// Decodes the marker of a quarantine; what it says can be written again.
+/// Decodes a quarantine marker and checks that it round-trips.
 pub fn quarantine(bytes: &[u8]) {
     if let Some(found) = Quarantine::decode(bytes) {
         assert_eq!(found.encode(), bytes, "there is one way to write a marker");
     }
 }
 
-/// Like [`quarantine`], with the check put right.
+/// Like [`quarantine`], with a valid checksum appended.
 pub fn quarantine_resealed(bytes: &[u8]) {
     let check = crc32fast::hash(bytes);
     let last = format!("check {check:08x}\n");
     quarantine(&[bytes, last.as_bytes()].concat());
 }
 
-/// Loads HARDSTATE; what was loaded can be written again.
+/// Loads HARDSTATE and writes it back.
 pub fn hard_state(bytes: &[u8]) {
     let (disk, directory) = disk_with(crate::log::hard_state::FILE_NAME, bytes);
     if let Ok(state) = HardState::load(&disk, directory, DATABASE) {
@@ -97,7 +97,7 @@ pub fn hard_state(bytes: &[u8]) {
     }
 }
 
-/// Like [`hard_state`], with the checksums of both slots put right.
+/// Like [`hard_state`], with the checksums of both slots recomputed.
 pub fn hard_state_resealed(bytes: &[u8]) {
     hard_state(&resealed_slots(bytes));
 }
@@ -115,7 +115,7 @@ pub fn identity_resealed(bytes: &[u8]) {
     identity(&sealed(bytes[..end].to_vec()));
 }
 
-/// `content` with its checksum behind it.
+/// Appends the checksum of `content`.
 fn sealed(mut content: Vec<u8>) -> Vec<u8> {
     let check = crc32fast::hash(&content);
     content.extend_from_slice(&check.to_le_bytes());
@@ -134,8 +134,7 @@ fn resealed_slots(bytes: &[u8]) -> Vec<u8> {
     slots.concat()
 }
 
-/// A log file of the right number and database, in which whatever stands where a frame or a record
-/// should has the checksum of one.
+/// Fixes the file number, the database id and all checksums of a log file.
 fn resealed_wal(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut file = bytes.to_vec();
     let (header, frames) = file.split_first_chunk_mut::<FILE_HEADER_BYTES>()?;
@@ -147,7 +146,7 @@ fn resealed_wal(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(file)
 }
 
-/// Puts right the checksums of the frames that follow a file's header.
+/// Recomputes the checksums of the frames after a file header.
 fn reseal_frames(frames: &mut [u8], salt: Salt) {
     let mut start = 0;
     while let Some(header) = frames.get_mut(start..start + FRAME_HEADER_BYTES) {
@@ -166,7 +165,7 @@ fn reseal_frames(frames: &mut [u8], salt: Salt) {
     }
 }
 
-/// Puts right the checksums of the records of a frame, whose body starts at `body_offset`.
+/// Recomputes the record checksums of a frame whose body starts at `body_offset`.
 fn reseal_records(body: &mut [u8], salt: Salt, body_offset: usize) {
     let mut position = 0;
     while body.len() - position >= RECORD_HEADER_BYTES {
@@ -181,13 +180,13 @@ fn reseal_records(body: &mut [u8], salt: Salt, body_offset: usize) {
     }
 }
 
-/// The u32 at `position`, which is there.
+/// The u32 at `position`, which must be in bounds.
 fn number_at(bytes: &[u8], position: usize) -> usize {
     let bytes = bytes[position..].first_chunk().expect("the caller looked");
     index(u64::from(u32::from_le_bytes(*bytes)))
 }
 
-/// Opens a catalog whose manifest is `bytes`; whatever opens once opens again.
+/// Opens a catalog whose manifest is `bytes`. If that succeeds, a second open must too.
 pub fn manifest(bytes: &[u8]) {
     let name = MANIFEST.manifest_name();
     let (disk, directory) = disk_with(&name, bytes);
@@ -230,7 +229,7 @@ pub fn manifest_edit(bytes: &[u8]) {
     manifest(&with_manifest_header(file));
 }
 
-/// Like [`manifest`], with all checksums put right that keep a fuzzer out.
+/// Like [`manifest`], with all checksums recomputed.
 pub fn manifest_resealed(bytes: &[u8]) {
     let mut file = vec![0; MANIFEST_HEADER_BYTES];
     let mut rest = bytes.get(MANIFEST_HEADER_BYTES..).unwrap_or_default();
@@ -246,7 +245,7 @@ pub fn manifest_resealed(bytes: &[u8]) {
     manifest(&with_manifest_header(file));
 }
 
-/// The header of a manifest whose frames are in place.
+/// Fills in the header of a manifest whose frames are in place.
 fn with_manifest_header(mut file: Vec<u8>) -> Vec<u8> {
     let bytes = long(file.len());
     file[..4].copy_from_slice(b"KMAN");
@@ -260,7 +259,7 @@ fn with_manifest_header(mut file: Vec<u8>) -> Vec<u8> {
     file
 }
 
-/// Decodes what a backup says of itself.
+/// Decodes the metadata of a backup.
 pub fn backup(bytes: &[u8]) {
     if let Ok(backup) = Backup::decode(bytes) {
         assert_eq!(backup.encode(), bytes);
@@ -274,7 +273,7 @@ pub fn backup_resealed(bytes: &[u8]) {
     backup(&sealed(bytes[..end].to_vec()));
 }
 
-/// Decodes the description of a shipped state.
+/// Decodes the description of a transferred snapshot.
 pub fn description(bytes: &[u8]) {
     if let Ok(description) = Description::decode(bytes) {
         assert_eq!(description.encode(), bytes);
@@ -287,7 +286,7 @@ pub fn description_resealed(bytes: &[u8]) {
     description(&sealed(bytes[..end].to_vec()));
 }
 
-/// That of the table that bytes pretend to be.
+/// The table origin assumed for all inputs.
 const BIRTH: Birth = Birth {
     origin: DATABASE,
     number: FileNumber::new(1),
@@ -328,7 +327,7 @@ pub fn sstable_block(bytes: &[u8]) {
     sstable(&made_up::table(BIRTH, bytes, &[], None));
 }
 
-/// One entry: an empty key and value, and the restart point and the tail behind them.
+/// A block with one entry (empty key and value), its restart point and the trailer.
 const BLOCK: [u8; 11] = [0, 0, 0, 1, 1, 0, 0, 1, 0, 0, 0];
 
 /// Like [`sstable`], with a table whose filter is `bytes`.
@@ -341,7 +340,7 @@ pub fn sstable_index(bytes: &[u8]) {
     sstable(&made_up::table(BIRTH, &BLOCK, &[], Some(bytes)));
 }
 
-/// Decodes what a table says of itself; what was decoded can be written again.
+/// Decodes table properties and encodes them again.
 pub fn sstable_properties(bytes: &[u8]) {
     if let Ok(properties) = Properties::decode(bytes) {
         let _ = properties.encode();
@@ -368,7 +367,7 @@ mod tests {
     #[test]
     fn a_damaged_golden_log_is_whole_once_resealed() {
         let mut bytes = golden::load("000001.wal");
-        // A byte of the first entry: behind file, frame and record header and the entry's position.
+        // A payload byte of the first entry.
         bytes[150] ^= 1;
         let file = resealed_wal(&bytes).unwrap();
         let (disk, directory) = disk_with(&WAL_FILE.wal_name(), &file);

@@ -1,4 +1,4 @@
-//! Where bytes rest: the storage engine of Kelp, and a library of its own.
+//! Kelp's storage engine: an LSM-tree key-value store that is also usable as a library.
 //!
 //! ```
 //! use kelp_storage::{Database, DatabaseOptions, Direction, Durability, Seams, WriteBatch, WriteOptions};
@@ -11,10 +11,10 @@
 //! let mut batch = WriteBatch::new();
 //! batch.put("ada", "1815");
 //! batch.put("grace", "1906");
-//! // Both or none of them, and on the disk when this returns.
+//! // Atomic, and durable when this returns.
 //! users.write_with(batch, WriteOptions::new(Durability::Always))?;
 //!
-//! // Stays as it is, whatever is written later.
+//! // A view does not see later writes.
 //! let view = users.view();
 //! assert_eq!(view.get(b"ada")?.as_deref(), Some(&b"1815"[..]));
 //! for entry in view.prefix(b"g", Direction::Forward) {
@@ -26,44 +26,44 @@
 //!
 //! The directory `examples` has more: a queue, counters, and a time series.
 //!
-//! # What there is
+//! # Overview
 //!
-//! A [`Database`] is a directory with two kinds of things. A [`Keyspace`] is an ordered map with versions, in memory and in
-//! sorted tables. A [`Log`] is a sequence of entries with a vote; it is what Raft needs. Both share one
-//! write-ahead log. A keyspace may also be kept out of it by who re-applies from a log of its own what was not
-//! flushed. The engine is synchronous, knows no network and no Raft, and touches disk, time, randomness and threads
-//! only through [`Seams`]. A process may have many databases open; all that they share is a list of the directories that it
-//! has locked, and the collector of freed memory of `crossbeam-epoch`.
+//! A [`Database`] is a directory of keyspaces and logs, which share one write-ahead log. A
+//! [`Keyspace`] is a versioned ordered map, stored in memtables and sorted tables. A [`Log`] is a
+//! sequence of entries with a vote, as Raft needs. A keyspace may be unlogged if the application
+//! replays unflushed writes from its own log. The engine is synchronous, has no network or Raft
+//! code, and uses disk, time, randomness and threads only through [`Seams`]. Databases in one
+//! process share only a list of locked directories and the `crossbeam-epoch` collector.
 //!
 //! | to | use |
 //! |---|---|
-//! | write to several keyspaces at once | [`AtomicBatch`] and [`Database::write`] |
-//! | read several keyspaces at one moment | [`Database::views`] |
-//! | write what depends on what was read | [`Database::begin`], [`Keyspace::compare_and_set`] |
+//! | write to several keyspaces atomically | [`AtomicBatch`] and [`Database::write`] |
+//! | read several keyspaces at one point in time | [`Database::views`] |
+//! | read, modify and write atomically | [`Database::begin`], [`Keyspace::compare_and_set`] |
 //! | let values expire | [`WriteBatch::put_until`] |
-//! | load much at once, sorted | [`Database::ingest`] |
-//! | copy a database while it is written to | [`Database::checkpoint`] |
-//! | back it up again and again on another disk | [`Database::checkpoint_after`] |
+//! | bulk-load sorted data | [`Database::ingest`] |
+//! | copy a live database | [`Database::checkpoint`] |
+//! | make incremental backups on another disk | [`Database::checkpoint_after`] |
 //! | back up the state of one keyspace anywhere | [`BackupFolder`] |
-//! | follow flushes, compactions and stalls | [`Database::on_event`], [`Database::metrics`] |
-//! | save what is left of a damaged directory | [`Database::repair`] |
-//! | look at a directory and change nothing | [`ReadOnlyDatabase`], [`Inspection`] |
+//! | monitor flushes, compactions and stalls | [`Database::on_event`], [`Database::metrics`] |
+//! | salvage a damaged directory | [`Database::repair`] |
+//! | inspect a directory without changing it | [`ReadOnlyDatabase`], [`Inspection`] |
 //!
-//! # What may be relied on
+//! # Guarantees
 //!
-//! - **Durability.** A write waits for as much as its [`Durability`] says. After a crash all keyspaces and logs are as
-//!   they were between the same two writes: only the newest writes can be missing, and none before them.
-//! - **Failures.** After a write or a sync of the write-ahead log that the disk has refused, nothing is written any more and
-//!   reads go on: nobody knows what such a disk holds. A table that could not be written is written anew. Damage is an error,
-//!   and never an answer.
-//! - **Space.** Deleted data gives its disk space back in the background, within seconds to minutes. A volume that is nearly
-//!   full takes no more values, but it takes deletes, and values again after them.
-//! - **Threads.** All handles are [`Send`] and [`Sync`], and their clones are the same thing. Readers wait for no
-//!   writer. Writes to one keyspace follow one another; threads that wait for the disk share its syncs.
-//! - **Iteration.** An iterator gives what its view holds, in the order of bytes, and keeps the files that it reads.
-//!   Space is not given back while an old view is kept.
-//! - **One owner.** A directory is open once at a time, and a second attempt is refused. After a fork it belongs to the process
-//!   that has opened it; the other one gets [`StorageError::Forked`].
+//! - **Durability.** A write waits for its [`Durability`] level. After a crash, all keyspaces and
+//!   logs recover to the same point: only the newest writes can be missing.
+//! - **Failures.** After a failed write or sync of the write-ahead log, the state on disk is
+//!   unknown, so writes stop; reads continue. A failed table write is retried from scratch.
+//!   Corruption is reported as an error and never returned as data.
+//! - **Space.** The space of deleted data is reclaimed in the background, within seconds to
+//!   minutes. A nearly full volume rejects puts until space is free, but accepts deletes.
+//! - **Threads.** All handles are [`Send`] and [`Sync`], and clones share their state. Readers
+//!   never wait for writers. Writes to one keyspace are serialized; concurrent writers share syncs.
+//! - **Iteration.** An iterator returns the content of its view in byte order and pins the files
+//!   that it reads. Their space is not reclaimed while an old view exists.
+//! - **One owner.** Opening a directory that is already open fails. After a fork, the child gets
+//!   [`StorageError::Forked`].
 //!
 //! # How it works
 //!

@@ -1,9 +1,8 @@
 //! Logs: contiguous entries with a vote and a committed position, for Raft or the like.
 //!
-//! A log lives in the write-ahead log of its database, not in a keyspace: an entry is written once
-//! and read from where it was written. In memory are the place of every entry and the bytes of the
-//! newest ones. Storage knows nothing of Raft: terms and votes are opaque, and only their order of
-//! submission counts.
+//! Entries are written once, to the database's write-ahead log, and read from there. Memory holds
+//! the location of every entry and the payloads of the newest ones. Terms and votes are opaque to
+//! storage; only their order of submission matters.
 
 pub(crate) mod hard_state;
 mod marks;
@@ -37,9 +36,10 @@ pub const ENTRY_BYTES_MAX: usize = RECORD_BYTES_MAX - APPEND_PREFIX_BYTES;
 
 /// A handle of one log; clones share it and keep its database open.
 ///
-/// Invariants: entries are contiguous and all of `first..=last` are present; an entry can be read
-/// as soon as `append` returns, though it may not be durable yet; what is durable is always a
-/// prefix of what was submitted, over all logs of the database.
+/// Invariants:
+/// - All entries of `first..=last` are present.
+/// - An entry is readable as soon as `append` returns, though it may not be durable yet.
+/// - The durable records are a prefix of the submitted ones, across all logs of the database.
 #[derive(Clone)]
 pub struct Log {
     shared: Arc<LogShared>,
@@ -47,7 +47,6 @@ pub struct Log {
     _database: Arc<dyn Send + Sync>,
 }
 
-/// What the handles of a log share.
 pub(crate) struct LogShared {
     number: LogNumber,
     state: Mutex<LogState>,
@@ -132,8 +131,8 @@ impl Log {
         submitted.or_else(|refused| refuse(refused.error, refused.on_durable))
     }
 
-    /// Removes the entries from `from` on, for readers at once. Durable no later than anything
-    /// submitted afterwards; nothing when there are none.
+    /// Removes the entries from `from` on, if any. Visible at once, and durable no later than
+    /// anything submitted afterwards.
     ///
     /// # Errors
     /// [`StorageError::Poisoned`], [`StorageError::Closed`]: nothing will be written any more.
@@ -153,10 +152,10 @@ impl Log {
         submitted.map_err(|refused| refused.error)
     }
 
-    /// Removes the entries up to `through` and remembers it as purged. `through` may lie beyond
-    /// the last entry: the log is then empty and continues after it. Nothing when as much was
-    /// purged before. The space is given back later, that of logged keyspaces behind the first entry too: files of the
-    /// write-ahead log go in their order.
+    /// Removes the entries up to `through` and records it as purged, unless they already are. If
+    /// `through` is past the last entry, the log becomes empty and continues after it. Disk space
+    /// is freed later. Log files are deleted in order, so the first remaining entry also keeps all
+    /// later records of logged keyspaces on disk.
     ///
     /// # Errors
     /// [`StorageError::Poisoned`], [`StorageError::Closed`]: nothing will be written any more.
@@ -276,18 +275,17 @@ impl Log {
         self.shared.lock().bytes_in(range)
     }
 
-    /// The first of the newest entries that take at least `bytes` together; the first present when
-    /// all of them take less, none in an empty log.
+    /// The start of the shortest suffix that takes at least `bytes`, or of the whole log if it is
+    /// smaller. `None` for an empty log.
     pub fn newest_from(&self, bytes: u64) -> Option<LogIndex> {
         self.shared.lock().newest_from(bytes)
     }
 
-    /// The entries of `range` that are present, from its start without a hole, cut before the
-    /// payloads exceed `bytes_max` but with at least one if there is one. Empty when the first is
-    /// not present. May read the disk.
+    /// Reads contiguous entries from the start of `range`, up to `bytes_max` of payload but at
+    /// least one. Empty if the first entry is not present. May read the disk.
     ///
     /// # Errors
-    /// [`StorageError::Corruption`]: an entry is not what was written. [`StorageError::Io`].
+    /// [`StorageError::Corruption`]: an entry is corrupt. [`StorageError::Io`].
     pub fn read(
         &self,
         range: Range<LogIndex>,

@@ -73,7 +73,7 @@ fn a_checkpoint_shares_its_tables_and_stays_as_it_is() {
     }
 }
 
-/// Files have no second name on the disk of another folder.
+/// Simulates separate disks: hard links between them fail.
 struct TwoDisks;
 
 impl Vfs for TwoDisks {
@@ -151,7 +151,7 @@ fn a_later_backup_on_another_disk_copies_only_what_is_new() {
     assert_eq!(shared("tuesday"), shared("monday"));
     database.close();
     drop((keyspace, database));
-    // Each stands by itself.
+    // Each backup is independent of the others.
     std::fs::remove_dir_all(backup("monday")).unwrap();
     let (_database, keyspace) = open(&backup("tuesday"));
     let view = keyspace.view();

@@ -1,4 +1,4 @@
-//! What an open database costs until it is written to. Alone in its process, whose threads are counted.
+//! The disk and thread usage of an empty database. A separate binary, because it counts threads.
 
 #![expect(
     clippy::disallowed_methods,

@@ -1,4 +1,4 @@
-//! A process that writes is killed again and again; another one knows what it was told to be safe.
+//! Kills a writing process repeatedly and checks that every acknowledged write survives.
 
 #![expect(
     clippy::disallowed_methods,
@@ -15,7 +15,7 @@ use kelp_storage::{
     Database, DatabaseOptions, Direction, Durability, Keyspace, Seams, WriteBatch, WriteOptions,
 };
 
-/// Where the child writes; without it this process is the one that watches.
+/// The variable with the child's data directory; unset in the parent.
 const DIRECTORY: &str = "KELP_KILL_TEST_DIRECTORY";
 
 const KILLS: usize = 12;
@@ -37,7 +37,7 @@ fn open(directory: &Path) -> (Database, Keyspace) {
     (database, keyspace)
 }
 
-/// The numbers that are there; each is written once, in order.
+/// Counts the stored numbers; each is written once, in order.
 fn count(keyspace: &Keyspace) -> u64 {
     let everything = (Bound::Unbounded, Bound::Unbounded);
     let mut next = 0_u64;
@@ -50,7 +50,7 @@ fn count(keyspace: &Keyspace) -> u64 {
     next
 }
 
-/// Writes numbers and says each once it is safe from a kill.
+/// Writes numbers and prints each one once it is safe from a kill.
 fn write_until_killed(directory: &Path) {
     let (_database, keyspace) = open(directory);
     let mut number = count(&keyspace);

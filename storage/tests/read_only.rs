@@ -1,4 +1,4 @@
-//! Data that lies where this user may read and not write: a read-only mount, a disk of somebody else.
+//! Reading a database without write permission, as on a read-only mount.
 
 #![expect(
     clippy::disallowed_methods,
@@ -17,13 +17,13 @@ use kelp_storage::{
     Database, DatabaseOptions, Inspection, OpenError, ReadOnlyDatabase, Seams, WriteBatch,
 };
 
-/// Where the child looks; without it this process is the one that writes.
+/// The variable with the directory that the child reads; unset in the parent.
 const DIRECTORY: &str = "KELP_READ_ONLY_TEST_DIRECTORY";
 
-/// `nobody`, whom no right to read or write is given but by everyone's.
+/// The user `nobody`, who has only the permissions of "others".
 const NOBODY: u32 = 65_534;
 
-/// What somebody sees who cannot write.
+/// Reads the database as a user without write permission.
 fn look(directory: &Path) -> String {
     let written = fs::write(directory.join("new"), "");
     assert_eq!(written.unwrap_err().kind(), ErrorKind::PermissionDenied);
@@ -40,7 +40,7 @@ fn look(directory: &Path) -> String {
     format!("{values:?} and {} table", verified.tables)
 }
 
-/// Has another process look, which is not root even if this one is.
+/// Reads the database in a child process that does not run as root.
 fn ask(program: &Path, directory: &Path) -> String {
     let mut command = Command::new(program);
     command

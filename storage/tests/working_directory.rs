@@ -1,5 +1,5 @@
-//! A database that was opened by a relative path stays where it is when the process goes elsewhere. Alone in its process, whose
-//! working directory it changes.
+//! A database opened by a relative path keeps working after a change of the working directory. A
+//! separate binary, because that change affects the whole process.
 
 #![expect(
     clippy::disallowed_methods,
@@ -17,7 +17,7 @@ fn a_relative_path_holds_after_a_change_of_the_working_directory() {
     set_current_dir(home.path()).unwrap();
     let seams = Seams::system().unwrap();
     let options = DatabaseOptions {
-        // Files are opened anew all the time.
+        // Forces files to be reopened constantly.
         open_tables_max: 1,
         block_cache_bytes: 0,
         wal_file_bytes: 1 << 16,

@@ -1,8 +1,7 @@
-//! Reads the alert rules and their tests, and says what they lack.
+//! Checks that the alert rules and their tests are complete.
 //!
-//! Whether a rule is right is for `promtool test rules` to say. This asks that there is something
-//! to say: every alert has a test in which it fires and one in which it does not, a severity, and
-//! a page that tells what to do.
+//! Every alert needs a test in which it fires, one in which it does not, a severity and a runbook
+//! section. `promtool test rules` checks that the rules are correct.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,10 +12,8 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::expressions;
 
-/// Where the rules lie.
 const RULES: &str = "deploy/prometheus/rules";
 
-/// Where their tests lie.
 const TESTS: &str = "deploy/prometheus/tests";
 
 /// The page that has a heading for each alert.
@@ -33,7 +30,7 @@ pub(crate) struct Alert {
     #[serde(rename = "alert")]
     pub(crate) name: String,
     pub(crate) expr: String,
-    /// How long it must hold; at once if absent.
+    /// How long the condition must hold before the alert fires; zero if absent.
     #[serde(rename = "for")]
     pub(crate) hold: Option<String>,
     #[serde(default)]
@@ -92,7 +89,7 @@ impl Alerts {
         self.0.len()
     }
 
-    /// Whether the alert is about a stretch of time, not about the moment.
+    /// Whether the alert's expression has a range selector.
     pub(crate) fn looks_back(&self, name: &str) -> bool {
         let alert = self.0.iter().find(|alert| alert.name == name);
         alert.is_some_and(|alert| alert.expr.contains('['))
@@ -103,7 +100,7 @@ impl Alerts {
         self.0.iter()
     }
 
-    /// What the alerts lack.
+    /// Lists the missing tests, labels, annotations and runbook sections.
     pub(crate) fn faults(&self, root: &Path) -> Result<Vec<String>> {
         let page = std::fs::read_to_string(root.join(PAGE)).context(PAGE)?;
         let headings: BTreeSet<_> = page

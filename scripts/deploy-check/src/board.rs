@@ -1,7 +1,7 @@
-//! What a dashboard shows, as its page in `deploy/grafana` says it.
+//! A dashboard definition, parsed from its TOML file in `deploy/grafana`.
 //!
-//! A page names rows, and in each row panels with their queries. Everything that is equal on all
-//! panels (data source, legend, colours, places) is not said there; `render` adds it.
+//! The file lists rows, their panels and the panels' queries. `render` adds the settings that all
+//! panels share (data source, legend, colours, layout).
 
 mod render;
 #[cfg(test)]
@@ -37,7 +37,7 @@ pub(crate) struct Board {
 #[serde(deny_unknown_fields)]
 struct Row {
     title: String,
-    /// Grid units of each panel.
+    /// Height of each panel, in grid units.
     #[serde(default = "height_default")]
     height: u32,
     #[serde(rename = "panel")]
@@ -48,12 +48,11 @@ fn height_default() -> u32 {
     8
 }
 
-/// One picture.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Panel {
     pub(crate) title: String,
-    /// What the reader should see in it, and what to do about it.
+    /// How to read the panel and how to react.
     description: String,
     #[serde(default)]
     kind: Kind,
@@ -65,19 +64,19 @@ pub(crate) struct Panel {
     decimals: Option<u32>,
     min: Option<f64>,
     max: Option<f64>,
-    /// Whether the areas of the series stand on each other.
+    /// Whether the series are stacked.
     #[serde(default)]
     stack: bool,
-    /// Whether a number gives way to the name of its series, which says more.
+    /// Whether to show the series name instead of its value.
     #[serde(default)]
     named: bool,
     /// Whether every value is 0 while nothing is wrong. Any other panel must move under load.
     #[serde(default)]
     pub(crate) quiet: bool,
-    /// From which value on which colour, in rising order; green below the first.
+    /// Colour thresholds in ascending order; green below the first.
     #[serde(default)]
     thresholds: Vec<Threshold>,
-    /// Words for values.
+    /// Value-to-text mappings.
     #[serde(default)]
     words: Vec<Word>,
     pub(crate) queries: Vec<Query>,
@@ -115,7 +114,6 @@ struct Word {
     color: String,
 }
 
-/// A query and what its series are called.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Query {
@@ -124,7 +122,6 @@ pub(crate) struct Query {
 }
 
 impl Board {
-    /// Reads a page.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let board: Self = toml::from_str(text)?;
         for row in &board.rows {
@@ -139,8 +136,7 @@ impl Board {
         self.rows.iter().flat_map(|row| &row.panels)
     }
 
-    /// All expressions that the dashboard asks, with the name of what asks; those of its variables
-    /// and marks too.
+    /// The expressions of all panels and of the election annotation, each with its location.
     pub(crate) fn expressions(&self) -> Vec<(String, &str)> {
         let of_panels = self.panels().flat_map(|panel| {
             let queries = panel.queries.iter();
@@ -155,7 +151,7 @@ impl Board {
         of_panels.chain([marks]).collect()
     }
 
-    /// What breaks the rules of a readable dashboard.
+    /// Lists violations of the dashboard style rules.
     pub(crate) fn faults(&self) -> Vec<String> {
         let mut faults = Vec::new();
         let mut titles = BTreeSet::new();

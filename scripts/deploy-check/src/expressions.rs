@@ -1,17 +1,17 @@
-//! Reads expressions of Prometheus: whether they parse, and which series they are about.
+//! Parses Prometheus expressions and extracts their series selectors.
 
 use anyhow::{Result, anyhow};
 use promql_parser::parser::{self, Expr, VectorSelector};
 use promql_parser::util::{ExprVisitor, walk_expr};
 
-/// What Grafana puts in place of its variables, here for a cluster whose job is `kelp`.
+/// Values of the Grafana variables for a cluster whose job is `kelp`.
 const VARIABLES: [(&str, &str); 3] = [
     ("$__rate_interval", "15s"),
     ("$instance", ".+"),
     ("$job", "kelp"),
 ];
 
-/// The expression as Prometheus gets it.
+/// Substitutes the Grafana variables.
 pub(crate) fn filled(expression: &str) -> String {
     let mut filled = expression.to_owned();
     for (variable, value) in VARIABLES {
@@ -29,7 +29,7 @@ pub(crate) fn parse(expression: &str) -> Result<Expr> {
     parser::parse(&filled).map_err(|error| anyhow!("{expression}: {error}"))
 }
 
-/// Every selection of series in an expression, without time ranges and offsets.
+/// Every series selector in an expression, without time ranges and offsets.
 pub(crate) fn selectors(expression: &str) -> Result<Vec<String>> {
     let mut found = Selectors::default();
     let expression = parse(expression)?;

@@ -1,7 +1,7 @@
-//! Whether each alert fires when its fault happens.
+//! Checks that each alert fires when its fault happens.
 //!
-//! The program `alerts` of `cluster-tests` has let the faults happen and written down the metrics of the nodes, five
-//! seconds apart. `promtool` evaluates the rule on them as Prometheus would, with its `for`.
+//! The `alerts` binary of `cluster-tests` injects the faults and samples the nodes' metrics every
+//! five seconds. `promtool` evaluates each rule, with its `for`, on those samples.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::expressions;
 
 #[derive(Deserialize)]
 struct Seen {
-    /// Part of the expression, and what stands there on a small cluster.
+    /// A substring of the expression and its replacement for a small cluster.
     shrunk: Option<(String, String)>,
     sampled: Sampled,
 }
@@ -87,7 +87,7 @@ fn check(folder: &Path, alert: &Alert) -> Result<()> {
     Ok(())
 }
 
-/// YAML, of which JSON is a part.
+/// Builds a `promtool` test file as JSON, which is valid YAML.
 fn test_of(alert: &Alert, rules: &Path, sampled: &Sampled) -> Result<Value> {
     let selectors = expressions::selectors(&alert.expr)?;
     let name = |series: &str| series.split('{').next().unwrap_or_default().to_owned();
@@ -104,7 +104,7 @@ fn test_of(alert: &Alert, rules: &Path, sampled: &Sampled) -> Result<Value> {
                     was_there = true;
                     value.to_string()
                 }
-                // What a scrape does not find any more is gone at once.
+                // A series that is missing from a scrape becomes stale at once.
                 None if std::mem::take(&mut was_there) => "stale".to_owned(),
                 None => "_".to_owned(),
             });
@@ -112,7 +112,7 @@ fn test_of(alert: &Alert, rules: &Path, sampled: &Sampled) -> Result<Value> {
         })
         .collect();
     ensure!(!series.is_empty(), "none of its series was seen");
-    // One that is about to fire is not silent either.
+    // A pending alert does not count as silent.
     let any = format!("ALERTS{{alertname=\"{}\"}}", alert.name);
     let under_fault = sampled.interval_seconds * (sampled.count - sampled.fault_after) as u64;
     let firing = format!(

@@ -1,11 +1,10 @@
-//! Asks every query of a real Prometheus that watches a loaded cluster.
+//! Runs every query against a real Prometheus that scrapes a cluster under load.
 //!
-//! A misspelt label or a metric that nothing counts parses well and shows an empty panel; only data
-//! tells. So three nodes serve writes, reads and scans while Prometheus scrapes them each second,
-//! until tables were compacted and log was discarded; their leader is killed once and comes back, and a backup is taken.
-//! Then each panel's query must have values, and values other than 0 unless the panel says that it
-//! is quiet; each selection of series in an alert must find series; every rule must evaluate. Once
-//! the leader is back no alert may be left.
+//! A misspelt label or an unused metric parses but gives an empty panel. So three nodes serve
+//! writes, reads and scans, scraped each second, until compaction and log purge have run. The
+//! leader is killed and restarted once, and a backup is taken. Then each panel's query must have
+//! values (not all 0, unless the panel is `quiet`), each alert's selectors must match series, every
+//! rule must evaluate, and no alert may remain.
 
 mod cluster;
 mod load;
@@ -28,7 +27,7 @@ const BEFORE_KILL: Duration = Duration::from_secs(8);
 /// A killed node stays down for this long.
 const DOWN: Duration = Duration::from_secs(4);
 
-/// The cluster must be whole again, and seen so, within this time.
+/// Prometheus must see the cluster healthy again within this time.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
 /// Runs the whole check.

@@ -1,10 +1,10 @@
-//! Makes the Grafana dashboards and checks what lies in `deploy/`.
+//! Generates the Grafana dashboards and checks the files in `deploy/`.
 //!
-//! Dashboards are written by hand as short TOML pages and turned into Grafana's JSON by
-//! `generate`. `static` checks everything that can be read: the JSON is what the pages say and fits
-//! Grafana's schema, queries parse, every alert has a severity, a page to read and a test of either
-//! kind. `faults` evaluates each alert on what a cluster with its fault has shown. `live` starts a cluster and a real Prometheus, loads the cluster, kills its leader, and
-//! asks every query of every panel and every series of every alert.
+//! - `generate` turns the hand-written TOML dashboard definitions into Grafana JSON.
+//! - `static` checks that the JSON is current and matches Grafana's schema, that queries parse, and
+//!   that every alert has a severity, a runbook section and tests.
+//! - `faults` evaluates each alert on metrics recorded during its fault.
+//! - `live` loads a cluster, kills its leader and runs every query against a real Prometheus.
 
 #![expect(
     clippy::disallowed_methods,
@@ -37,30 +37,30 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Action {
-    /// Writes the dashboards that the pages in `deploy/grafana` describe.
+    /// Generates the dashboards from the TOML files in `deploy/grafana`.
     Generate,
     /// Checks dashboards, alert rules and their tests without starting anything.
     Static,
-    /// Has Prometheus evaluate each alert on what clusters with its fault have shown.
+    /// Evaluates each alert on metrics recorded during its fault.
     Faults {
-        /// Where the program `alerts` has written that.
+        /// Output directory of the `alerts` binary.
         #[arg(long, default_value = "target/alerts")]
         folder: PathBuf,
-        /// The alerts; all if none.
+        /// Alerts to check (default: all).
         names: Vec<String>,
     },
-    /// Asks every query of a real Prometheus that watches a loaded cluster.
+    /// Runs every query against a real Prometheus that scrapes a cluster under load.
     Live {
-        /// The `kelp` program, built for release.
+        /// A release build of `kelp`.
         #[arg(long, default_value = "target/release/kelp")]
         kelp: PathBuf,
-        /// The most seconds of load; it ends as soon as every part of a node was used.
+        /// Maximum seconds of load; it stops once compaction and log purge have run.
         #[arg(long, default_value_t = 180)]
         seconds: u64,
     },
 }
 
-/// A dashboard: where its JSON lies, and what it should be.
+/// A dashboard with the path and expected content of its JSON file.
 struct Page {
     board: Board,
     path: PathBuf,
@@ -79,7 +79,7 @@ fn main() -> Result<()> {
     }
 }
 
-/// Every page in `deploy/grafana`, in the order of the names.
+/// Reads the dashboard definitions in `deploy/grafana`, sorted by name.
 fn pages(root: &Path) -> Result<Vec<Page>> {
     let folder = root.join("deploy/grafana");
     let mut sources = Vec::new();

@@ -1,14 +1,13 @@
 //! Compares a dashboard with Grafana's own types, which `schema/dashboard.schema.json` holds.
 //!
-//! Each panel is compared with the type of its kind alone, so that a fault names the field and not
-//! all the kinds that the panel is not.
+//! Each panel is validated only against its own type, so that an error names the wrong field.
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 const SCHEMA: &str = include_str!("../schema/dashboard.schema.json");
 
-/// What does not fit; each with its place.
+/// Lists schema violations with their locations.
 pub(crate) fn faults(dashboard: &Value) -> Result<Vec<String>> {
     let mut faults = against("Board", dashboard, "dashboard")?;
     let panels = dashboard["panels"].as_array().context("no panels")?;

@@ -21,7 +21,7 @@ pub(crate) struct Etcd {
 }
 
 impl Etcd {
-    /// Starts three nodes with their data below `directory` and waits until every one takes a put.
+    /// Starts three nodes with data under `directory` and waits until each accepts a put.
     pub(crate) fn start(directory: &Path) -> Result<Self> {
         let addresses = free_addresses(6)?;
         let (clients, peers) = addresses.split_at(3);

@@ -14,7 +14,7 @@ use crate::processes::{self, Process};
 /// The running nodes.
 pub(crate) struct Kelp {
     program: PathBuf,
-    /// `kelp dev`; the nodes are its children and end with it.
+    /// `kelp dev`; the nodes are its children and exit with it.
     _parent: Process,
     nodes: Vec<u32>,
     endpoints: Vec<String>,
@@ -41,7 +41,7 @@ impl Kelp {
             .map_while(Result::ok)
             .any(|line| line.starts_with("ready"));
         ensure!(ready, "kelp dev ended before it was ready");
-        // Reads on, so that `kelp dev` never waits for room in the pipe.
+        // Drain the pipe, so that `kelp dev` never blocks on it.
         std::thread::spawn(move || lines.for_each(drop));
         let cluster = std::fs::read(data.join("cluster.json")).context("cluster.json")?;
         let cluster: Cluster = serde_json::from_slice(&cluster).context("cluster.json")?;
@@ -122,7 +122,7 @@ struct Node {
     client: String,
 }
 
-/// What `kelp bench` prints as JSON, as far as it is needed here.
+/// The fields used from the JSON output of `kelp bench`.
 #[derive(Deserialize)]
 struct Report {
     seconds: f64,

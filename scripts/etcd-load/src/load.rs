@@ -1,4 +1,4 @@
-//! A closed load on an etcd cluster: each slot sends its next request when its last one is answered.
+//! Closed-loop load on an etcd cluster: each slot keeps one request in flight.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use crate::mix::Mix;
 use crate::rpc::{self, Method, Stream};
 use crate::{messages, processes};
 
-/// What to load, and how.
+/// Parameters of a run.
 #[derive(Clone)]
 pub(crate) struct Load {
     pub(crate) endpoints: Vec<String>,
@@ -28,7 +28,7 @@ pub(crate) struct Load {
     pub(crate) duration: Duration,
 }
 
-/// What came of it.
+/// Results of a run.
 pub(crate) struct Outcome {
     pub(crate) operations: u64,
     pub(crate) elapsed: Duration,
@@ -36,7 +36,7 @@ pub(crate) struct Outcome {
     pub(crate) p50: f64,
     pub(crate) p99: f64,
     pub(crate) max: f64,
-    /// Changes that all watchers together were told.
+    /// Changes received by all watchers together.
     pub(crate) watched: u64,
     /// CPU time of the load generator itself.
     pub(crate) cpu: Duration,
@@ -63,7 +63,7 @@ impl Outcome {
     }
 }
 
-/// What all slots share.
+/// State shared by all slots.
 struct Shared {
     deadline: Instant,
     mix: Mix,
@@ -71,7 +71,7 @@ struct Shared {
     /// The next key to write when each is written once; `None` when they are chosen at random.
     filled: Cell<Option<u64>>,
     watched: Cell<u64>,
-    /// Values are windows into it.
+    /// Random bytes from which values are sliced.
     block: Vec<u8>,
     value_bytes: usize,
     random: Cell<u64>,
@@ -121,7 +121,6 @@ impl Shared {
     }
 }
 
-/// What keys begin with.
 const PREFIX: &str = "bench:";
 /// The block of random bytes is longer than a value by this.
 const VALUE_SLACK_BYTES: usize = 64 << 10;
@@ -232,8 +231,8 @@ async fn drive(load: Load, shared: Rc<Shared>) -> Result<()> {
     }
 }
 
-/// Bytes that small frames may cost h2 beyond their content before it ends the connection. A watch of
-/// etcd is a stream of them, and the default is used up while this thread is busy elsewhere.
+/// Overhead in bytes that h2 allows for small frames before it closes the connection. An etcd watch
+/// sends many, which exhausts the default while this thread is busy.
 const SMALL_FRAMES_BUDGET: usize = 64 << 20;
 
 async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>> {
@@ -242,8 +241,8 @@ async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>> {
     let mut http = h2::client::Builder::new();
     http.data_frame_budget(SMALL_FRAMES_BUDGET);
     let (sender, connection) = http.handshake(stream).await?;
-    // The connection ends when the last sender is gone; its slots see the error that ended it
-    // before.
+    // The task exits when the last sender is dropped. Errors reach the slots through their
+    // requests.
     tokio::task::spawn_local(connection);
     Ok(sender)
 }

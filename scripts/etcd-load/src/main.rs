@@ -1,10 +1,9 @@
 //! Loads etcd and Kelp in turn, in the same way, and compares them.
 //!
-//! Both run three nodes on this machine, each round on fresh data, in the order etcd, Kelp, Kelp,
-//! etcd, so that a machine that gets slower or faster meanwhile favours none. The load is closed:
-//! so many requests are always outstanding, over so many connections, spread over all three nodes. etcd
-//! is loaded over gRPC by `load`, Kelp by its own `kelp bench`; both are one thread beside the
-//! nodes, and their CPU time is printed too.
+//! Both run three local nodes, with fresh data each round, in the order etcd, Kelp, Kelp, etcd, so
+//! that drift in machine speed cancels out. The load is closed-loop and spread over all nodes:
+//! `load` drives etcd over gRPC, `kelp bench` drives Kelp. Each generator is one thread on the same
+//! machine, and its CPU time is printed too.
 
 #![expect(
     clippy::disallowed_methods,
@@ -47,7 +46,7 @@ enum Action {
         /// Requests that are always outstanding, over all connections together.
         #[arg(long, default_value_t = 64)]
         outstanding: usize,
-        /// What to ask for.
+        /// The request mix.
         #[arg(long, value_enum, default_value_t = Mix::Writes)]
         mix: Mix,
         #[command(flatten)]
@@ -55,7 +54,7 @@ enum Action {
     },
     /// Starts etcd and Kelp in turn, loads both, and prints the ratio.
     Compare {
-        /// The `kelp` program, built for release.
+        /// A release build of `kelp`.
         #[arg(long, default_value = "target/release/kelp")]
         kelp: PathBuf,
         /// Folder for the data of all nodes; emptied before and after.
@@ -64,7 +63,7 @@ enum Action {
         /// Requests that are always outstanding; one comparison for each number.
         #[arg(long, value_delimiter = ',', default_values_t = [64, 256])]
         outstanding: Vec<usize>,
-        /// What to ask for; one comparison for each.
+        /// Request mixes; one comparison for each.
         #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Mix::Writes])]
         mix: Vec<Mix>,
         /// Seconds of load before each measurement, not counted.
@@ -75,7 +74,7 @@ enum Action {
     },
 }
 
-/// What every load has, whatever it loads.
+/// Options common to both subcommands.
 #[derive(Args, Clone, Copy)]
 struct Shape {
     /// Connections, spread over the nodes in turn.
@@ -84,7 +83,7 @@ struct Shape {
     /// Bytes of each value.
     #[arg(long, default_value_t = 100)]
     value_bytes: usize,
-    /// Different keys, asked for in random order.
+    /// Number of distinct keys, accessed in random order.
     #[arg(long, default_value_t = 100_000)]
     keys: u64,
     /// Seconds of each measurement.

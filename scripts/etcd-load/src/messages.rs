@@ -50,7 +50,7 @@ pub(crate) fn watch(prefix: &[u8]) -> Bytes {
     frame(&Message::default().message(1, &create))
 }
 
-/// How many changes a `WatchResponse` tells; `None` when it cannot be read.
+/// The number of events in a `WatchResponse`; `None` if it is malformed.
 pub(crate) fn watched_changes(mut response: &[u8]) -> Option<u64> {
     let mut changes = 0;
     while !response.is_empty() {
@@ -78,7 +78,7 @@ fn frame(message: &Message) -> Bytes {
     frame.freeze()
 }
 
-/// Fields, one after the other.
+/// An encoded Protocol Buffers message.
 #[derive(Default)]
 struct Message(Vec<u8>);
 

@@ -1,15 +1,14 @@
-//! What a load consists of.
+//! Request mixes.
 
 use clap::ValueEnum;
 
-/// What a load asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Mix {
-    /// Puts alone
+    /// Only puts
     Writes,
-    /// Linearizable reads alone
+    /// Only linearizable reads
     Reads,
-    /// Reads and puts, one as often as the other
+    /// Half reads, half puts
     Mixed,
     /// Transactions: if a key exists, write it and another one
     Txns,
@@ -18,7 +17,7 @@ pub(crate) enum Mix {
 }
 
 impl Mix {
-    /// How many of a hundred requests are reads.
+    /// Percentage of reads.
     pub(crate) fn reads(self) -> u64 {
         match self {
             Self::Reads => 100,
@@ -27,7 +26,7 @@ impl Mix {
         }
     }
 
-    /// How many of a hundred requests are transactions.
+    /// Percentage of transactions.
     pub(crate) fn txns(self) -> u64 {
         match self {
             Self::Txns => 100,
@@ -48,7 +47,6 @@ impl Mix {
         self.reads() + self.txns() > 0
     }
 
-    /// The word for people.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Writes => "writes",

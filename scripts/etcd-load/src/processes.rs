@@ -1,4 +1,4 @@
-//! Child processes that end with their owner, and what they cost.
+//! Child processes and their CPU time.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
-/// Ticks per second in `/proc/PID/stat`; Linux has promised 100 to programs for ever.
+/// Ticks per second in `/proc/PID/stat`; fixed by the Linux ABI.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// A child process; dropping it asks it to end and waits until it has.
+/// A child process. Drop sends SIGTERM and waits for the exit.
 pub(crate) struct Process(Child);
 
 impl Process {
@@ -31,7 +31,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // A child that has ended already cannot be asked; it is waited for all the same.
+        // The child may have exited already; it must still be reaped.
         let _ = Command::new("kill")
             .arg(self.id().to_string())
             .stderr(Stdio::null())

@@ -1,4 +1,4 @@
-//! What is printed for people and for scripts.
+//! Prints the results.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::Shape;
 use crate::load::Outcome;
 use crate::mix::Mix;
 
-/// Who was loaded.
+/// The system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum System {
     Etcd,

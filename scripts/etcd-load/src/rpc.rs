@@ -54,7 +54,7 @@ pub(crate) async fn call(
     Ok(())
 }
 
-/// A call that is answered again and again.
+/// A call with a streaming response.
 pub(crate) struct Stream {
     reply: RecvStream,
     /// Open as long as answers are wanted.
@@ -63,7 +63,7 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    /// Sends `message` and waits for the begin of the answers.
+    /// Sends `message` and waits for the response headers.
     pub(crate) async fn open(
         connection: SendRequest<Bytes>,
         authority: &str,

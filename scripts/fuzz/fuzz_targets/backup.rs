@@ -1,4 +1,4 @@
-//! What says which files a backup has, as it is and with its checksum put right.
+//! The file list of a backup, raw and with its checksum recomputed.
 
 #![no_main]
 

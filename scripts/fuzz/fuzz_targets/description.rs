@@ -1,4 +1,4 @@
-//! The description of a shipped state, as it is and with its checksum put right.
+//! The description of a transferred snapshot, raw and with its checksum recomputed.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! HARDSTATE, as it is and with the checksums of its slots put right.
+//! HARDSTATE, raw and with its slot checksums recomputed.
 
 #![no_main]
 

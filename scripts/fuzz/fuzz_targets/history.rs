@@ -1,7 +1,6 @@
-//! Histories as lines of JSON, in order and with their events counted anew.
+//! Histories in JSON Lines, raw and with their events renumbered.
 //!
-//! Their lines are numbered, so that a line that a fuzzer copies, moves or leaves out is refused at
-//! once; with the numbers put right it is looked at.
+//! Without renumbering, the parser would reject every copied, moved or deleted line at once.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! IDENTITY, as it is and with its checksum put right.
+//! IDENTITY, raw and with its checksum recomputed.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! A manifest, as it is, with its checksums put right, and as one edit behind a small state.
+//! A manifest: raw, with its checksums recomputed, and as one edit applied to a small state.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What nodes remember of the disks of others, and what they tell each other of them.
+//! The disk positions of peers, as stored and as sent between nodes.
 
 #![no_main]
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kelp_node::fuzzing;
 use libfuzzer_sys::fuzz_target;
 
-/// A slot is read whole, however short the input is.
+/// Shorter inputs are padded to a full slot.
 const SLOT_BYTES: usize = 4096;
 
 fuzz_target!(|bytes: &[u8]| {

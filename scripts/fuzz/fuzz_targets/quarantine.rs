@@ -1,4 +1,4 @@
-//! QUARANTINE, as it is and with its check put right.
+//! QUARANTINE, raw and with its checksum recomputed.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Execution of a log payload on an empty state, twice in a row: the second time a repetition.
+//! Applies a log payload to an empty state twice, the second time as a duplicate.
 
 #![no_main]
 

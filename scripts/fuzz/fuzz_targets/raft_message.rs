@@ -1,4 +1,4 @@
-//! Messages between replicas, and what the log holds besides entries.
+//! Messages between replicas, log payloads and vote records.
 
 #![no_main]
 

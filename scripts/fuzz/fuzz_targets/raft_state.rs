@@ -1,4 +1,4 @@
-//! Keys and records of the `state` keyspace. The input is cut as the golden files are.
+//! Keys and records of the `state` keyspace, length-prefixed as in the golden files.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Sorted tables as they are, and a data block and a filter within a table that is whole otherwise.
+//! Raw sstables, and single blocks of each kind inside an otherwise valid table.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Recovery of a write-ahead log of one file, as it is and with its checksums put right.
+//! Recovery of a single write-ahead log file, raw and with its checksums recomputed.
 
 #![no_main]
 

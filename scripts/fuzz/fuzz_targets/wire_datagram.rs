@@ -1,5 +1,4 @@
-//! Datagrams that anybody may send: heartbeats, as they are and with header and version put right,
-//! and telemetry.
+//! Untrusted heartbeat and telemetry datagrams, raw and with a valid header added.
 
 #![no_main]
 

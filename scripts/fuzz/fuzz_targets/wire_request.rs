@@ -15,7 +15,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-/// Checks the first frame of a stream and answers how long it is.
+/// Checks the first frame of a stream and returns its length.
 fn check_frame(stream: &[u8], limits: &FrameLimits) -> Option<usize> {
     match kelp_fuzz::unallocated(|| decode_request(stream, limits)) {
         Err(error) => {

@@ -16,8 +16,8 @@ fuzz_target!(|bytes: &[u8]| {
     assert_eq!(whole, halves, "cut at {cut}");
 });
 
-/// What a stream means that arrives up to one end after the other: how many commands of how many
-/// bytes and arguments each, and why it cannot be read on.
+/// Parses a stream that arrives in chunks ending at `ends`. Returns the byte and argument count of
+/// each command, and the error that stopped the parser.
 fn parse(stream: &[u8], ends: &[usize]) -> (Vec<(usize, usize)>, Option<RespError>) {
     let mut parser = RespParser::new(RespLimits::NODE);
     let mut commands = Vec::new();

@@ -28,7 +28,7 @@ fuzz_target!(|bytes: &[u8]| {
             let again = DecodeResponse::Frame {
                 consumed: frame.len(),
                 response: Response {
-                    // A node names only opcodes that it knows itself.
+                    // A node echoes only known opcodes.
                     opcode: Opcode::response_byte(response.opcode) & !Opcode::RESPONSE_BIT,
                     ..response
                 },

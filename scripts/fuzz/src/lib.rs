@@ -1,16 +1,14 @@
-//! What the fuzz targets share: a bound on memory, and the shape of golden files that hold several
-//! things.
+//! Helpers for the fuzz targets: memory bounds and input preparation.
 //!
-//! A target is a thin wrapper: it hands its input to a public decoder, which must not panic nor
-//! take memory out of proportion, and encodes what came out to see that it comes back. Checksums
-//! would keep a fuzzer out, so the targets of durable files also try each input with its checksums
-//! put right, and that of histories with its lines counted anew.
+//! A target passes its input to a public decoder, which must not panic or allocate out of
+//! proportion, and checks that the result round-trips. Checksums would stop the fuzzer early, so
+//! file targets also try each input with them recomputed, and histories are renumbered.
 
 /// Memory that a decoder may hold for each byte of its input: the smallest sub-batch outcome is one
 /// byte long and decodes to a few words, and a list may grow by doubling.
 const BYTES_PER_INPUT_BYTE_MAX: usize = 128;
 
-/// Memory that a decoder may hold whatever its input: errors in words, first nodes of maps.
+/// Fixed memory allowance of a decoder: error messages, first nodes of maps.
 const BYTES_ALWAYS: usize = 4096;
 
 /// Runs a decoder and checks how much memory it held at its peak.
@@ -35,8 +33,7 @@ pub fn unallocated<T>(decode: impl FnOnce() -> T) -> T {
     decoded.expect("measuring runs what it measures")
 }
 
-/// The parts of a golden file in which each stands behind its length as a big-endian u32. Ends
-/// where the input does not hold a whole part any more.
+/// Splits input into parts with a big-endian u32 length prefix; ignores an incomplete last part.
 pub fn parts(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (length, rest) = input.split_first_chunk()?;
@@ -47,8 +44,7 @@ pub fn parts(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// A history of these lines: the first becomes the one that tells the version, and each of the
-/// others that begins with its number gets the one of its place.
+/// Replaces the first line with the version header and renumbers the other lines by position.
 pub fn renumbered(text: &str) -> String {
     const NUMBER: &str = "{\"i\":";
     let mut history = "{\"history\":1}\n".to_owned();

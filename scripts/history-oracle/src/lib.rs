@@ -1,19 +1,16 @@
-//! A second opinion on `kelp_history::check_keys`, from a checker that other people wrote.
+//! Cross-checks `kelp_history::check_keys` against a third-party linearizability checker.
 //!
-//! The checker of single keys decides whether a run of the simulator passes, so a fault in it hides
-//! faults of the product. Its own tests compare it with a search that tries every order, on eight
-//! calls at most, and share its model of what a call does. Here histories are longer and judged by
-//! `porcupine-rs`, which has its own search, with the [`model`] of this crate, which shares no code
-//! with that of Kelp.
+//! `check_keys` decides whether a simulator run passes, so a bug in it hides product bugs. Its own
+//! tests compare it with a brute-force search of at most eight calls that shares its model. Here
+//! `porcupine-rs` checks longer histories, with a [`model`] that shares no code with Kelp's.
 //!
 //! ```text
-//! seed ─▶ story ─▶ History ─┬─▶ check_keys ─┐
-//!                           '─▶ porcupine  ─┴─▶ the same verdict
+//! seed ─▶ scenario ─▶ History ─┬─▶ check_keys ─┐
+//!                              '─▶ porcupine  ─┴─▶ the same verdict
 //! ```
 //!
-//! [`story`] makes histories up: of a store that does everything right, with calls that overlap and
-//! answers that are lost, half of them with one answer changed. Whether that is still possible is
-//! for both to say.
+//! [`story`] generates histories of a correct store, with overlapping calls and lost replies. In
+//! half of them one reply is changed. Both checkers must agree on which are linearizable.
 
 pub mod model;
 pub mod story;
@@ -23,7 +20,7 @@ use porcupine_rs::{Operation as Judged, check_operations};
 
 use model::{Asked, Key};
 
-/// Limits under which each key of a short history is judged and every search ends.
+/// No limits: every key is checked and every search runs to its end.
 const LIMITS: KeyLimits = KeyLimits {
     keys_max: usize::MAX,
     calls_max: usize::MAX,
@@ -31,7 +28,7 @@ const LIMITS: KeyLimits = KeyLimits {
     steps_max: u64::MAX,
 };
 
-/// Whether Kelp's checker takes the history for linearizable.
+/// Whether Kelp's checker finds the history linearizable.
 ///
 /// # Panics
 /// When it leaves something undecided, which these limits rule out.
@@ -51,12 +48,12 @@ pub fn kelp_accepts(history: &History) -> bool {
 /// By how many events a call ends late for [`Flaw::LateEnds`].
 const LATE_EVENTS: i64 = 3;
 
-/// What a checker may get wrong, to see whether stories show it.
+/// A bug injected into the checker, to test that the generated histories expose it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// Nothing.
+    /// No bug.
     None,
-    /// Calls may change places with some that were over shortly before they began.
+    /// A call may be ordered before one that ended shortly before it began.
     LateEnds,
     /// A call without an answer has not happened.
     UnknownNever,
@@ -64,20 +61,20 @@ pub enum Flaw {
     UnknownInTime,
     /// A call that failed may have happened.
     FailedMaybe,
-    /// Nobody looks at what a delete answers.
+    /// The reply to a delete is ignored.
     DeleteAnswers,
-    /// Nobody looks at whether a condition held.
+    /// The result of a condition is ignored.
     ConditionAnswers,
 }
 
-/// Whether `porcupine-rs` takes the history for linearizable, when it is asked with this flaw.
+/// Whether `porcupine-rs`, with `flaw` injected, finds the history linearizable.
 pub fn porcupine_accepts(history: &History, flaw: Flaw) -> bool {
     let calls = history.calls();
     let asked: Vec<_> = calls.iter().filter_map(|call| judged(call, flaw)).collect();
     check_operations::<Key>(&asked)
 }
 
-/// The call as the other checker wants it; `None`: it is none of the history.
+/// Converts a call for `porcupine-rs`; `None` if the call is left out.
 fn judged(call: &Call, flaw: Flaw) -> Option<Judged<Key>> {
     let is_left_out = match flaw {
         Flaw::FailedMaybe => false,
@@ -91,7 +88,7 @@ fn judged(call: &Call, flaw: Flaw) -> Option<Judged<Key>> {
     let time = |event| i64::try_from(event).expect("a story has few events");
     let ended = match &call.end {
         Some(end) if seen.is_some() || flaw == Flaw::UnknownInTime => Some(end.at),
-        // It may happen at any time: that is to be over after everything else.
+        // It may take effect at any time, so it ends after all other calls.
         _ => None,
     };
     let late = if flaw == Flaw::LateEnds {

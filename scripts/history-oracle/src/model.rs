@@ -1,5 +1,4 @@
-//! What a call does to a key, for the other checker: written anew, after what the operations of
-//! `kelp-history` promise.
+//! A single-key model for `porcupine-rs`, written independently from the docs of `kelp-history`.
 
 use bytes::Bytes;
 use kelp_history::{Condition, Operation, Seen};
@@ -7,12 +6,12 @@ use porcupine_rs::{Model, Operation as Judged};
 
 use crate::Flaw;
 
-/// A call on one key with its answer; without one, anything may have been answered.
+/// A call on one key. A missing reply matches any result.
 #[derive(Clone, Debug)]
 pub struct Asked {
-    /// The question.
+    /// The request.
     pub operation: Operation,
-    /// The answer.
+    /// The reply.
     pub seen: Option<Seen>,
 }
 
@@ -59,11 +58,10 @@ impl Model for Key {
     }
 }
 
-/// What a store answers and then holds. It refuses to add to what is no number, which is an answer
-/// that a history does not know.
+/// Returns the reply and the new value. A failed increment has no reply in a history.
 ///
 /// # Panics
-/// On what no story holds: calls on several keys, conditions on revisions, and what depends on time.
+/// On operations that are never generated: multi-key, revision-based or time-based ones.
 pub fn execute(held: Option<&Bytes>, operation: &Operation) -> (Option<Seen>, Option<Bytes>) {
     let held = held.cloned();
     match operation {

@@ -1,9 +1,8 @@
-//! Histories made up from a seed.
+//! Generates histories from a seed.
 //!
-//! A story is that of a store that does everything right. Each call takes effect at one moment
-//! between its beginning and its end, or, if its client gave up, later or never; only one that the
-//! store refused never does. Few keys and few values make many calls look alike, so that there is
-//! something to search.
+//! The simulated store is correct. A call takes effect at one instant between its start and end; if
+//! the client gave up, possibly later or never; if the store refused it, never. Few keys and values
+//! make many calls look alike, which forces the checkers to search.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +19,6 @@ const CLIENTS_MAX: u64 = 5;
 const CALLS_MIN: u64 = 4;
 const CALLS_MAX: u64 = 40;
 
-/// Something that happens in a history.
 #[derive(Clone, Debug)]
 enum Event {
     Begin(u32, Operation),
@@ -37,7 +35,7 @@ struct Open {
     is_given_up: bool,
 }
 
-/// A history on its way.
+/// A generated sequence of events.
 pub struct Story {
     rng: SeededRng,
     keys: u64,
@@ -50,7 +48,7 @@ pub struct Story {
 }
 
 impl Story {
-    /// The story of `seed`.
+    /// Generates the events for `seed`.
     pub fn of(seed: u64) -> Self {
         let rng = SeededRng::new(seed);
         let mut story = Self {
@@ -71,7 +69,7 @@ impl Story {
         story
     }
 
-    /// Gives one answer another content; false if there is none.
+    /// Corrupts one reply; false if there is none.
     #[must_use]
     pub fn spoil(&mut self) -> bool {
         let is_telling =
@@ -100,7 +98,7 @@ impl Story {
         true
     }
 
-    /// What clients saw of it.
+    /// The history that the clients observed.
     pub fn history(&self) -> History {
         let history = History::new();
         let mut calls: Vec<CallId> = Vec::new();
@@ -121,7 +119,7 @@ impl Story {
         history
     }
 
-    /// One more thing happens.
+    /// Takes one random step.
     fn go_on(&mut self, clients: u64) {
         let waiting = self.open.iter().filter(|open| !open.is_given_up).count() as u64;
         let place = match self.open.len() {

@@ -6,7 +6,7 @@ use kelp_history::History;
 
 const HISTORIES: u64 = 3_000;
 
-/// Histories that show each flaw; far fewer do.
+/// More than enough histories to expose each flaw.
 const HISTORIES_WITH_FLAWS: u64 = 300;
 
 /// The history of a seed; every second one has one answer changed.
@@ -40,8 +40,7 @@ fn two_checkers_give_every_history_the_same_verdict() {
     assert!((25..=50).contains(&share), "{share} % are refused");
 }
 
-/// A checker that is wrong in one way gives another verdict on some of the histories, so they would
-/// show if one of the two were.
+/// Each injected bug changes some verdict, so the histories could expose a real one.
 #[test]
 fn a_flaw_in_a_checker_is_seen() {
     let flaws = [

@@ -1,10 +1,8 @@
 //! Redis and a one-node Kelp under the same load of `redis-benchmark`, on this machine.
 //!
-//! Both write every command to the disk before they answer: Redis with `appendonly yes` and
-//! `appendfsync always`, Kelp as always. The data of both lies in one directory, so on one disk. In
-//! each round both are loaded with every kind of command, and the order changes from round to round
-//! (A B, B A, ...), so that a machine that grows slower wrongs nobody. The median of the rounds
-//! counts.
+//! Both sync every write before they reply (Redis: `appendonly yes`, `appendfsync always`), on the
+//! same disk. Each round runs every command against both, in alternating order (A B, B A, ...) so
+//! that drift in machine speed cancels out. The median is reported.
 
 mod figures;
 mod options;
@@ -14,7 +12,6 @@ use figures::{Figures, Kind};
 use options::Options;
 use servers::Server;
 
-/// One line for the list of chores.
 pub(crate) const HELP: &str = "compare Kelp with Redis by redis-benchmark";
 
 /// Runs the comparison and prints its table.

@@ -16,7 +16,7 @@ struct Stage {
     run: fn(&Path) -> Result<()>,
 }
 
-/// Cheap and telling stages first.
+/// Cheap and informative stages first.
 const STAGES: &[Stage] = &[
     Stage {
         name: "format",
@@ -73,7 +73,7 @@ fn format(root: &Path) -> Result<()> {
     cargo(root, &["fmt", "--all", "--check"])
 }
 
-/// Compiles benches and examples too, so that they cannot rot.
+/// Also checks that benches and examples compile.
 fn clippy(root: &Path) -> Result<()> {
     cargo(
         root,
@@ -88,7 +88,7 @@ fn clippy(root: &Path) -> Result<()> {
     )
 }
 
-/// Runs what the README tells a newcomer to run, letter by letter.
+/// Runs the README's test command verbatim.
 fn test(root: &Path) -> Result<()> {
     let script = readme::test_command(root)?;
     succeed(

@@ -10,7 +10,6 @@ use std::io::{self, BufRead, BufWriter, Write};
 
 use anyhow::{Context, bail, ensure};
 
-/// One line for the list of chores.
 pub(crate) const HELP: &str = "turn `apt-cache dumpavail` on standard input into tsv records";
 
 /// The field that names a package.

@@ -1,8 +1,7 @@
-//! Chores of the repository: `cargo xtask <chore>`.
+//! Repository tasks: `cargo xtask <task>`.
 //!
-//! Each chore is one module with `run(arguments)` and one line in [`CHORES`]. Chores are small
-//! programs that a person or CI calls; they know the folder layout and the README, and nothing of
-//! Kelp's code.
+//! Each task is a module with `run(arguments)` and an entry in [`CHORES`]. Tasks depend on the
+//! folder layout and the README, not on Kelp's code.
 
 #![expect(
     clippy::disallowed_methods,
@@ -23,7 +22,6 @@ mod tidy;
 
 use std::process::ExitCode;
 
-/// A chore: its name, its one-line help, and what it runs.
 struct Chore {
     name: &'static str,
     help: &'static str,

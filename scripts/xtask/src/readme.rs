@@ -1,4 +1,4 @@
-//! The README's shell blocks: each is tagged with what a test may do with it, and this does it.
+//! Runs the README's shell blocks according to their tags.
 //!
 //! The word after `sh` in the info string of a fenced block says what the block is for:
 //!
@@ -28,7 +28,7 @@ use blocks::{Block, Tag};
 
 pub(crate) const HELP: &str = "the README's commands: print | walk [--extra]";
 
-/// Prints the README's commands as a script, or walks through them on this machine.
+/// Prints the README's commands as a script, or runs them.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let root = repository::root()?;
     let blocks = read_blocks(&root)?;

@@ -1,4 +1,4 @@
-//! Where the repository lies and which files it holds.
+//! Finds the repository's root and files.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

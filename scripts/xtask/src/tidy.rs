@@ -1,9 +1,8 @@
-//! Reads every file of the repository for what the compiler does not see.
+//! Lints every file of the repository for problems that the compiler does not see.
 //!
-//! Two kinds of findings. Faults fail the check: left-over marks, ignored tests, paths of one
-//! machine, a module without an essay, a link to a file that is not there, an import against the order of the folders. Remarks are only listed:
-//! files, functions and lines over the measures of the style; they are examples to follow, and
-//! where one makes the code worse it is broken knowingly.
+//! Faults fail the check: left-over markers, ignored tests, machine-specific paths, missing module
+//! docs, broken links and imports that violate the layering. Remarks are only printed: files,
+//! functions and lines over the style's size limits, which are guidelines.
 
 mod layers;
 mod lexer;
@@ -34,7 +33,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     let layers = Layers::of(&page);
     for path in repository::files(root)? {
         let bytes = std::fs::read(root.join(&path)).with_context(|| path.display().to_string())?;
-        // Golden files and pictures are bytes, not text to be read.
+        // Skip binary files.
         let Ok(text) = String::from_utf8(bytes) else {
             continue;
         };

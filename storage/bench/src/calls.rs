@@ -1,4 +1,4 @@
-//! What the calls of the system cost by themselves: the bare measure for synced writes, and other ways to read blocks.
+//! Measures raw system calls: the baseline for synced writes, and ways to read blocks.
 
 use std::fs::{File, OpenOptions};
 use std::os::fd::AsRawFd;
@@ -15,11 +15,11 @@ use crate::workload::rate;
 
 /// A write-ahead log file.
 const LOG_BYTES: u64 = 64 << 20;
-/// A small write with what a log adds.
+/// A small write, including log overhead.
 const RECORD: [u8; 224] = [7; 224];
 const SYNCS: u64 = 2_000;
 
-/// Tables that the system has in memory, read in blocks as LZ4 leaves them.
+/// Tables in the page cache, read in blocks of LZ4-compressed size.
 const TABLES_BYTES: u64 = 512 << 20;
 const BLOCK_BYTES: usize = 2_800;
 const READS: u64 = 400_000;
@@ -110,14 +110,14 @@ fn write_and_sync_in_ring(log: &File) -> Result<f64> {
     })
 }
 
-/// Offsets as blocks of tables have them.
+/// Random unaligned offsets, like those of table blocks.
 fn offsets() -> impl Iterator<Item = u64> {
     let rng = SeededRng::new(1);
     let last = TABLES_BYTES - BLOCK_BYTES as u64;
     (0..READS).map(move |_| rng.next_u64() % last)
 }
 
-/// All ways end with the bytes in memory of their own, as decompression wants them.
+/// Every variant copies the block into its own buffer, as for decompression.
 fn read_by_call(tables: &File) -> Result<f64> {
     let mut block = vec![0; BLOCK_BYTES];
     rate(READS, || {
@@ -126,7 +126,7 @@ fn read_by_call(tables: &File) -> Result<f64> {
 }
 
 fn read_mapped(tables: &File) -> Result<f64> {
-    // SAFETY: nobody else knows the file, and nobody writes to it.
+    // SAFETY: the file is private to this process and is no longer written.
     let mapped = unsafe { Mmap::map(tables)? };
     let mut block = vec![0; BLOCK_BYTES];
     rate(READS, || {
@@ -146,7 +146,7 @@ fn read_in_ring(tables: &File) -> Result<f64> {
     rate(READS, || {
         for offset in offsets() {
             let read = opcode::Read::new(file, block.as_mut_ptr(), BLOCK_BYTES as u32);
-            // SAFETY: the block lives until the read has completed, and nobody else touches it meanwhile.
+            // SAFETY: the block outlives the read and is not accessed during it.
             unsafe { ring.submission().push(&read.offset(offset).build())? };
             ring.submit_and_wait(1)?;
             ensure!(

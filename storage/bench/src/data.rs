@@ -16,7 +16,7 @@ pub fn key(number: u64) -> [u8; KEY_BYTES] {
     key
 }
 
-/// Values of which half the bytes say something, cut from one text as benchmarks of this kind do.
+/// Generates values that are 50% compressible, as slices of one buffer.
 pub struct Values {
     text: Vec<u8>,
     next: usize,

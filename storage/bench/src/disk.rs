@@ -1,4 +1,4 @@
-//! What engines do to the disk: how much they write and keep, and how long they take to start after a kill.
+//! Measures write and space amplification, and the time to reopen after a kill.
 
 use std::fs;
 use std::path::Path;
@@ -13,12 +13,12 @@ use crate::engine::find;
 
 const RECORD_BYTES: u64 = (KEY_BYTES + VALUE_BYTES) as u64;
 
-/// What is in the write-ahead log when the process is killed.
+/// Size of the write-ahead log at the kill.
 const LOG_BYTES: u64 = 256 << 20;
 
-/// Fills a database in an order that looks random, writes as much once more, and tells for each engine what went to the
-/// disk and what is there, as multiples of the records, and how much longer the tables are than they were when each record was
-/// there once. Processes of their own are not needed: the system counts.
+/// Loads records in pseudo-random order, then overwrites as many. Prints for each engine the bytes
+/// written and kept as multiples of the data, and the growth of the tables since the load. The
+/// kernel counts the writes, so no child processes are needed.
 pub fn amplification(engines: &[String], gibibytes: u64) -> Result<()> {
     let records = (gibibytes << 30) / RECORD_BYTES;
     println!(
@@ -34,7 +34,7 @@ pub fn amplification(engines: &[String], gibibytes: u64) -> Result<()> {
         let mut tables = Vec::new();
         for _ in 0..2 {
             let before = written_bytes()?;
-            // Writes of each second; one in which nothing was written has none.
+            // Write count for each second.
             let (started, mut load) = (Instant::now(), Vec::new());
             for number in 0..records {
                 // A prime factor visits each number once.
@@ -52,7 +52,7 @@ pub fn amplification(engines: &[String], gibibytes: u64) -> Result<()> {
                     *count += 1;
                 }
             }
-            // The last one is cut off.
+            // The last second is incomplete.
             load.pop();
             seconds.extend(load);
             engine.settle()?;
@@ -74,7 +74,7 @@ pub fn amplification(engines: &[String], gibibytes: u64) -> Result<()> {
     Ok(())
 }
 
-/// What this process has had written to disks.
+/// Bytes that this process has written to disk.
 fn written_bytes() -> Result<u64> {
     let text = fs::read_to_string("/proc/self/io")?;
     let line = text
@@ -83,12 +83,12 @@ fn written_bytes() -> Result<u64> {
     Ok(line.context("the system does not count writes")?.parse()?)
 }
 
-/// The length of all tables, which Kelp and RocksDB call alike; of other engines it says nothing.
+/// Total size of the `.sst` files, which only Kelp and `RocksDB` have.
 fn table_bytes(directory: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
-        // What was compacted may go just now.
+        // Compaction may delete the file concurrently.
         if path.extension().is_some_and(|end| end == "sst") {
             bytes += fs::metadata(path).map_or(0, |metadata| metadata.len());
         }
@@ -121,7 +121,7 @@ pub fn reopen(engines: &[String], rounds: u64) -> Result<()> {
             child
                 .args(["--engines", name, "--fill"])
                 .arg(directory.path());
-            // It ends by a signal.
+            // The child aborts, so its status is ignored.
             child.status()?;
             let started = Instant::now();
             let engine = find(name)?(directory.path())?;
@@ -134,7 +134,7 @@ pub fn reopen(engines: &[String], rounds: u64) -> Result<()> {
     Ok(())
 }
 
-/// Writes the log full and ends as a kill does.
+/// Fills the log and aborts the process.
 pub fn fill_and_die(name: &str, directory: &Path) -> Result<()> {
     let engine = find(name)?(directory)?;
     let mut values = Values::new(1);

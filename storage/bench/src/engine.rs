@@ -1,5 +1,5 @@
-//! The engines, each behind the same few calls and set up alike: LZ4 where there is compression, checksums,
-//! filters of 10 bits per key, 64 MiB of cache, and the operating system has a write when it returns.
+//! A common interface to the engines, all configured alike: LZ4 where supported, checksums, filters
+//! of 10 bits per key, 64 MiB of cache, and writes that reach the OS before they return.
 
 mod fjall;
 mod kelp;
@@ -14,15 +14,15 @@ pub use kelp::settle;
 
 use anyhow::{Context as _, Result};
 
-/// The memory for what was read.
+/// Block cache size.
 const CACHE_BYTES: usize = 64 << 20;
 
-/// The memory for what was written.
+/// Memory for memtables.
 const WRITE_BYTES: usize = 96 << 20;
 
 /// One open database.
 pub trait Engine: Send + Sync {
-    /// Has `key` have `value`; with `sync` the disk has it afterwards.
+    /// Sets `key` to `value`, durably if `sync` is set.
     fn put(&self, key: &[u8], value: &[u8], sync: bool) -> Result<()>;
 
     /// Removes `key`.
@@ -31,10 +31,10 @@ pub trait Engine: Send + Sync {
     /// The length of the value of `key`.
     fn get(&self, key: &[u8]) -> Result<Option<usize>>;
 
-    /// Walks `count` entries from `start` on; answers the bytes of their keys and values.
+    /// Reads `count` entries from `start`; returns the bytes of their keys and values.
     fn scan(&self, start: &[u8], count: usize) -> Result<usize>;
 
-    /// Writes all pairs synced, with `in_flight` of them on their way at a time.
+    /// Writes all pairs durably, `in_flight` at a time.
     fn put_in_flight(&self, pairs: &[(Vec<u8>, Vec<u8>)], in_flight: usize) -> Result<()> {
         let share = pairs.len().div_ceil(in_flight);
         std::thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! What filters save: lookups of keys that are not there, with filters and without.
+//! Measures lookups of absent keys, with and without filters.
 
 use std::time::Instant;
 
@@ -11,8 +11,7 @@ use crate::data::{Values, key, shuffled};
 const RECORDS: u64 = 1_000_000;
 const LOOKUPS: u64 = 100_000;
 
-/// Prints the median time of a lookup in vain. Both keyspaces have the same records, and a cache of their own of the same size
-/// for the round.
+/// Prints the median lookup time. Both keyspaces have the same records and cache size.
 pub fn compare(rounds: u64) -> Result<()> {
     let directory = tempfile::tempdir_in(".")?;
     let mut times = [Vec::new(), Vec::new()];
@@ -62,7 +61,7 @@ fn fill(database: &Database, keyspace: &Keyspace) -> Result<()> {
     Ok(())
 }
 
-/// Looks up keys that lie between those that are there.
+/// Looks up absent keys between existing ones.
 fn look(keyspace: &Keyspace, seed: u64) -> Result<()> {
     let rng = SeededRng::new(seed);
     for _ in 0..LOOKUPS {

@@ -10,13 +10,13 @@ use kelp_storage::{Database, DatabaseOptions, Direction, Seams, WriteBatch};
 
 use crate::data::key;
 
-/// The part of a value that tells whose it is stands before bytes that cannot be compressed.
+/// A value is its record number followed by incompressible bytes.
 const VALUE_BYTES: usize = 1000;
 
 const LOOKUPS: u64 = 2_000;
 const SCANNED: usize = 100_000;
 
-/// Loads as many GiB, sorted, and prints what that and a restart takes. Each value that is read is checked.
+/// Times a sorted load of `gibibytes`, a reopen and verified reads.
 pub fn measure(gibibytes: u64) -> Result<()> {
     let directory = tempfile::tempdir_in(".")?;
     let records = (gibibytes << 30) / (VALUE_BYTES + 16) as u64;

@@ -33,7 +33,7 @@ struct Options {
         default_value = "kelp,rocksdb,fjall,leveldb,redb,lmdb"
     )]
     engines: Vec<String>,
-    /// Workloads whose names contain one of these; others are run where they prepare those.
+    /// Report only workloads whose names contain one of these; setup workloads still run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Records of each database.
@@ -51,25 +51,25 @@ struct Options {
     /// Also draw the table into this file.
     #[arg(long)]
     svg: Option<PathBuf>,
-    /// Measure instead what one engine after the other writes to the disk and keeps there, with as many GiB of records.
+    /// Instead, measure write and space amplification with this many GiB of records.
     #[arg(long)]
     amplification: Option<u64>,
-    /// Measure instead how long a start takes with 256 MiB in the write-ahead log, after a kill.
+    /// Instead, measure reopening after a kill, with 256 MiB in the write-ahead log.
     #[arg(long)]
     reopen: bool,
-    /// Measure instead what the calls of the system cost that engines are made of.
+    /// Instead, measure raw system calls.
     #[arg(long)]
     calls: bool,
-    /// Measure instead what filters save.
+    /// Instead, measure lookups of absent keys with and without filters.
     #[arg(long)]
     filters: bool,
-    /// Measure instead whether writers of one keyspace hold each other up.
+    /// Instead, measure contention between writers of one keyspace.
     #[arg(long)]
     writers: bool,
-    /// Measure instead a directory of as many GiB.
+    /// Instead, measure a database of this many GiB.
     #[arg(long)]
     large: Option<u64>,
-    /// Fill this directory for `--reopen` and end without a word to the engine.
+    /// Fill this directory for `--reopen`, then abort.
     #[arg(long, hide = true)]
     fill: Option<PathBuf>,
     /// Run one engine in this process and print a line for each workload.
@@ -200,7 +200,7 @@ fn rows(engines: &[String], rates: &mut BTreeMap<(String, String), Vec<f64>>) ->
     rows
 }
 
-/// A rate as people read it.
+/// Formats a rate.
 fn figure(rate: f64) -> String {
     if rate < 1e3 {
         format!("{rate:.1}")
@@ -209,7 +209,7 @@ fn figure(rate: f64) -> String {
     }
 }
 
-/// Medians a second, and how often the first engine's is that of each other one.
+/// Formats the median rates, with the ratio of the first engine to each other one.
 fn table(engines: &[String], rows: &[Row]) -> String {
     let mut table = format!(
         "| operations a second | {} |\n|---|{}\n",

@@ -7,13 +7,13 @@ use crate::data::{Values, key};
 use crate::engine::Engine;
 use crate::workload::{Scale, rate};
 
-/// How often the most popular keys are asked for, as the paper has it.
+/// The Zipfian constant from the paper.
 const SKEW: f64 = 0.99;
 
 /// The longest scan.
 const SCAN_MAX: u64 = 100;
 
-/// Parts of a hundred; reads are the rest.
+/// Percentages; the rest are reads.
 #[derive(Clone, Copy, Debug)]
 pub struct Mix {
     updates: u64,
@@ -94,7 +94,7 @@ fn scattered(number: u64, count: u64) -> u64 {
         % count
 }
 
-/// Does the mix; answers the operations a second.
+/// Runs the mix; returns operations per second.
 pub fn run(engine: &dyn Engine, scale: &Scale, mix: Mix) -> Result<f64> {
     let rng = SeededRng::new(scale.seed);
     let mut values = Values::new(scale.seed);

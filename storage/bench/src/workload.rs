@@ -1,4 +1,4 @@
-//! What is measured: each workload goes on with what the ones before it left.
+//! The workloads. Each runs on the data left by the previous ones.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -11,10 +11,10 @@ use crate::data::{Values, key, shuffled};
 use crate::engine::Engine;
 use crate::mix;
 
-/// Measures one thing on a database; answers how many operations a second it did.
+/// Runs one measurement; returns operations per second.
 pub type Workload = fn(&dyn Engine, &Scale) -> Result<f64>;
 
-/// How much is done.
+/// Workload sizes.
 #[derive(Clone, Copy, Debug)]
 pub struct Scale {
     /// Records of the database.
@@ -26,7 +26,7 @@ pub struct Scale {
     pub seed: u64,
 }
 
-/// The workloads of one database, in their order, and whether it is to be settled before.
+/// Workloads that share a database, in order; the flag means: wait for compaction first.
 pub const FILLS: &[(&str, bool, Workload)] = &[("fillseq", false, fill_sequential)];
 
 pub const REST: &[(&str, bool, Workload)] = &[
@@ -42,7 +42,7 @@ pub const REST: &[(&str, bool, Workload)] = &[
     ("queue", true, queue),
 ];
 
-/// What follows a load of its own.
+/// The YCSB workloads, on a separate database.
 pub const MIXES: &[(&str, bool, Workload)] = &[
     ("load", false, fill_random),
     ("YCSB A", true, |engine, scale| {
@@ -65,7 +65,7 @@ pub const MIXES: &[(&str, bool, Workload)] = &[
     }),
 ];
 
-/// Writes a second beside the reads.
+/// Background writes per second.
 const BESIDE: u64 = 20_000;
 
 /// The same reads as above, while another thread writes at a fixed rate.
@@ -95,7 +95,7 @@ fn read_while_writing(engine: &dyn Engine, scale: &Scale) -> Result<f64> {
     })
 }
 
-/// Takes the first record and removes it, again and again: each scan passes all that was removed before.
+/// Repeatedly reads and deletes the first record, so each scan skips all earlier tombstones.
 fn queue(engine: &dyn Engine, scale: &Scale) -> Result<f64> {
     let count = scale.reads / 40;
     rate(count, || {
@@ -145,7 +145,7 @@ fn read_absent(engine: &dyn Engine, scale: &Scale) -> Result<f64> {
     let rng = SeededRng::new(scale.seed);
     rate(scale.reads, || {
         for _ in 0..scale.reads {
-            // Between two records, so that no range of keys leaves it out.
+            // Between two records, so that table key ranges cannot exclude it.
             let mut absent = key(rng.next_u64() % scale.records).to_vec();
             absent.push(b'.');
             ensure!(engine.get(&absent)?.is_none(), "a record that is none");

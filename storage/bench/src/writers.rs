@@ -1,4 +1,4 @@
-//! Whether threads that write to one keyspace hold each other up: the same with a keyspace for each.
+//! Measures writer contention: one shared keyspace against one keyspace per thread.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};

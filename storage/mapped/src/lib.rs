@@ -1,11 +1,11 @@
-//! Writes to a file through memory.
+//! Memory-mapped file writes.
 //!
-//! Putting 200 bytes into a file costs a call of the system and more than a microsecond. Once the file's pages are
-//! mapped it costs as much as copying them, and what was written outlives the process all the same: the pages belong
-//! to the system. A sync of the file brings them to the disk like any others.
+//! A `write` of 200 bytes takes more than a microsecond; a mapped write is only a copy. The data is
+//! in the page cache, so it survives a process crash, and a file sync makes it durable.
 //!
-//! The price is that a page which cannot be written kills the process instead of giving an error. So a file is mapped
-//! only where its room is reserved for certain ([ADR 16](../../../docs/adr/0016-the-log-is-written-through-memory.md)).
+//! A failed page write kills the process instead of returning an error. So a file is mapped only if
+//! its disk space is guaranteed ([ADR
+//! 16](../../../docs/adr/0016-the-log-is-written-through-memory.md)).
 
 mod process;
 
@@ -17,7 +17,7 @@ use memmap2::{MmapOptions, MmapRaw};
 
 pub use process::OwnProcess;
 
-/// File systems that keep the room which `fallocate` reserves, and write in place.
+/// File systems that write in place, so that `fallocate` guarantees the space.
 const KNOWN: [i64; 3] = [
     // ext2 to ext4, xfs, tmpfs.
     0xEF53,
@@ -25,21 +25,24 @@ const KNOWN: [i64; 3] = [
     0x0102_1994,
 ];
 
-/// The first part of a file, to be written through memory.
+/// A writable mapping of the start of a file.
 ///
-/// Invariants: the mapping is written and never read, and is as long as the file was when it was made.
+/// Invariants:
+/// - The mapping is written and never read.
+/// - It does not extend past the end of the file.
 #[derive(Debug)]
 pub struct MappedFile {
-    /// Taken for each write, so that none meets another one.
+    /// The lock serializes writes.
     map: Mutex<MmapRaw>,
 }
 
 impl MappedFile {
-    /// Maps the first `length` bytes of `file`, whose room is reserved. None where a reserved page may still fail to be
-    /// written. The caller alone changes the file, and never makes it shorter while it is mapped.
+    /// Maps the first `length` bytes of `file`, which must be preallocated. Returns `None` if the
+    /// file system cannot guarantee the space. The caller must be the only writer and must not
+    /// shrink the file while it is mapped.
     ///
     /// # Errors
-    /// The system refuses; the file can be written as usual.
+    /// A system call failed; ordinary writes to the file still work.
     pub fn new(file: &File, length: u64) -> io::Result<Option<Self>> {
         let found = rustix::fs::fstatfs(file)?;
         let is_known = KNOWN.contains(&found.f_type);
@@ -53,7 +56,7 @@ impl MappedFile {
         }))
     }
 
-    /// Writes `data` at `offset`; false when not all of it lies in the mapped part, and then nothing is written.
+    /// Writes `data` at `offset`. Writes nothing and returns false if it exceeds the mapping.
     pub fn write_at(&self, data: &[u8], offset: u64) -> bool {
         let map = self.map.lock().unwrap_or_else(PoisonError::into_inner);
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
@@ -61,9 +64,9 @@ impl MappedFile {
         if fits.is_none_or(|end| end > map.len()) {
             return false;
         }
-        // SAFETY: the range was just compared with the length of the mapping, which lives as long as `map`. `data` is
-        // memory of the program and never part of it, as nobody gets a reference into it. The lock keeps other writes
-        // out, and the program reads the file by calls of the system alone.
+        // SAFETY: the range is within the mapping, which lives as long as `map`. `data` cannot
+        // overlap it, because no reference into the mapping is ever created. The lock excludes
+        // other writes, and the file is read only through system calls.
         unsafe {
             let target = map.as_mut_ptr().add(start);
             std::ptr::copy_nonoverlapping(data.as_ptr(), target, data.len());

@@ -1,22 +1,22 @@
-//! Tells a process from those that come of it by a fork.
+//! Fork detection.
 //!
-//! A fork copies the memory of a process and one of its threads. What relies on the others, or on being the only one that
-//! writes a file, must not go on in the copy.
+//! A fork copies the memory of a process but only one thread. Code that relies on other threads, or
+//! on being the only writer of a file, must not run in the child.
 
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How many forks lie between the first process of the program and this one, since somebody asked.
+/// Fork depth of this process, counted since the first `OwnProcess` was created.
 static FORKS: AtomicU64 = AtomicU64::new(0);
 
 static WATCH: Once = Once::new();
 
-/// The process in which it was made.
+/// Identifies the process that created this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OwnProcess(u64);
 
 impl OwnProcess {
-    /// Whether the caller is in that process. Costs as much as reading a number.
+    /// Whether the caller runs in that process. Costs one atomic load.
     pub fn is_current(self) -> bool {
         FORKS.load(Ordering::Relaxed) == self.0
     }

@@ -1,5 +1,4 @@
-//! What becomes of an open database in a process that was forked. It has no test harness, whose threads might hold a lock at the
-//! fork.
+//! An open database in a forked child. No test harness: its threads might hold a lock at the fork.
 
 #![expect(
     clippy::disallowed_methods,
@@ -11,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use kelp_storage::{Database, DatabaseOptions, Seams, StorageError, WriteBatch};
 
-/// Longer than any refusal takes, and shorter than a test may hang.
+/// The child counts as hung after this time.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 fn batch(key: &'static str) -> WriteBatch {
@@ -45,7 +44,7 @@ fn main() -> ExitCode {
         drop(keyspace);
         database.close();
         drop(database);
-        // SAFETY: ends the process at once; what it has of the parent's is not to be dropped.
+        // SAFETY: exits at once, without dropping state inherited from the parent.
         unsafe { libc::_exit(i32::from(!are_refused)) }
     }
     let begun = Instant::now();

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use crate::Executor;
 
-/// The executor dropped the work before it ran, or the work panicked: the process is ending.
+/// The executor dropped the work before it ran, or the work panicked: the process is exiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WorkLost;
 
@@ -21,8 +21,7 @@ impl std::error::Error for WorkLost {}
 
 /// Runs `work` on the executor's blocking side and resolves to its value.
 ///
-/// The work is handed over at once, before the first poll. Dropping the future does not take the
-/// work back; its value is then dropped.
+/// The work is submitted before the first poll. Dropping the future does not cancel it.
 pub fn blocking<T: Send + 'static>(
     executor: &dyn Executor,
     work: impl FnOnce() -> T + Send + 'static,
@@ -84,7 +83,7 @@ impl<T> Sender<T> {
 
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        // After a value was set this finds the slot settled, or already read out, and does nothing.
+        // No effect if a value was already set.
         self.settle(Slot::Lost);
     }
 }

@@ -1,8 +1,7 @@
-//! Time as a value that is handed in.
+//! Injectable clocks.
 //!
-//! [`Monotonic`] measures distances and never goes back; [`WallMillis`] is what people and other
-//! machines call the time, and may jump; [`Boottime`] never jumps either, and goes on while the machine
-//! is suspended. They are different types so that one cannot stand in for the other.
+//! [`Monotonic`] measures durations and never goes back. [`WallMillis`] is calendar time and may
+//! jump. [`Boottime`] is monotonic and includes suspend. Distinct types prevent mixing them.
 
 use std::ops::Add;
 use std::sync::OnceLock;
@@ -55,8 +54,8 @@ impl WallMillis {
     }
 }
 
-/// Time since the machine started, in nanoseconds. It never goes back, nobody can set it, and unlike
-/// [`Monotonic`] it counts the time in which the machine was suspended.
+/// Nanoseconds since the machine booted. It never goes back and cannot be set. Unlike
+/// [`Monotonic`], it includes time spent suspended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Boottime(u64);
 
@@ -77,24 +76,23 @@ impl Boottime {
     }
 }
 
-/// One start of one machine: within it, [`Boottime`] of different processes can be compared.
+/// A machine's boot id. [`Boottime`] is comparable between processes with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MachineBoot([u8; 16]);
 
 impl MachineBoot {
-    /// The start with this random name.
+    /// Wraps a random boot id.
     pub const fn new(name: [u8; 16]) -> Self {
         Self(name)
     }
 
-    /// Its name.
+    /// The id's bytes.
     pub const fn get(self) -> [u8; 16] {
         self.0
     }
 
-    /// The start with the name that Linux gives it, 32 hexadecimal digits with hyphens. In a time
-    /// namespace, whose `offsets` Linux tells as well, the same start was at another time, so it gets
-    /// another name there.
+    /// Parses a Linux boot id (32 hex digits with hyphens). A time namespace shifts the boot time,
+    /// so its offset from `offsets` is added to the id.
     #[cfg(any(test, target_os = "linux"))]
     fn parse(name: &str, offsets: &str) -> Option<Self> {
         let digits: String = name.trim().chars().filter(|digit| *digit != '-').collect();
@@ -105,8 +103,7 @@ impl MachineBoot {
     }
 }
 
-/// By how many nanoseconds a time namespace shifts the time since the start of the machine. The line is
-/// `boottime SECONDS NANOSECONDS`.
+/// Parses a time namespace's `boottime SECONDS NANOSECONDS` line into nanoseconds.
 #[cfg(any(test, target_os = "linux"))]
 fn boottime_offset(offsets: &str) -> Option<i128> {
     let line = offsets
@@ -119,24 +116,24 @@ fn boottime_offset(offsets: &str) -> Option<i128> {
 
 /// The only source of time.
 pub trait Clock: Send + Sync + 'static {
-    /// Now, for distances and deadlines.
+    /// The current time, for durations and deadlines.
     fn monotonic(&self) -> Monotonic;
 
-    /// Now, for stamps that leave the process.
+    /// The current time, for timestamps that leave the process.
     fn wall(&self) -> WallMillis;
 
-    /// Now, for what must end after so much time even if the machine is suspended.
+    /// The current time, for deadlines that must include suspend.
     fn boottime(&self) -> Boottime {
         Boottime(self.monotonic().as_nanos())
     }
 
-    /// The start of the machine that [`boottime`](Self::boottime) counts from. `None`: not known, and
-    /// then only readings of one process can be compared.
+    /// The boot that [`boottime`](Self::boottime) counts from. If unknown, readings are comparable
+    /// only within one process.
     fn machine_boot(&self) -> Option<MachineBoot> {
         None
     }
 
-    /// Holds the thread up for `pause`.
+    /// Blocks the thread for `pause`.
     #[expect(clippy::disallowed_methods, reason = "this is the clock seam")]
     fn sleep(&self, pause: Duration) {
         std::thread::sleep(pause);
@@ -202,7 +199,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock that moves only when told to.
+/// A clock that is advanced manually.
 #[derive(Debug, Default)]
 pub struct ManualClock {
     monotonic: AtomicU64,
@@ -212,7 +209,7 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    /// A clock that stands at zero.
+    /// A clock at zero.
     pub fn new() -> Self {
         Self::default()
     }
@@ -242,7 +239,7 @@ impl Clock for ManualClock {
         Monotonic(self.monotonic.load(Ordering::SeqCst))
     }
 
-    /// Time passes by itself only for who sleeps.
+    /// Advances the clock instead of blocking.
     fn sleep(&self, pause: Duration) {
         self.advance(pause);
     }

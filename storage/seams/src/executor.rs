@@ -1,14 +1,14 @@
-//! What background work looks like: jobs, steps and the executor that runs them.
+//! Interfaces for background work: jobs, steps and executors.
 
 use std::fmt;
 use std::sync::Arc;
 
 use crate::Monotonic;
 
-/// What a step wants done once its work has taken effect, in order.
+/// A callback that runs after a step's work has taken effect. Completions run in order.
 pub type Completion = Box<dyn FnOnce() + Send>;
 
-/// Work that may block; what it returns tells whoever waits for it.
+/// Work that may block. The returned completion notifies the waiter.
 pub type BlockingWork = Box<dyn FnOnce() -> Completion + Send>;
 
 /// When a job wants its next step.
@@ -22,7 +22,7 @@ pub enum Next {
     At(Monotonic),
 }
 
-/// What a step answers.
+/// The result of a step.
 pub struct Step {
     /// When to step again.
     pub next: Next,
@@ -53,8 +53,9 @@ impl fmt::Debug for Step {
 
 /// A piece of background work.
 ///
-/// Invariants: a step does a bounded amount of work; it never waits for another job; a job that
-/// answers [`Next::Idle`] is stepped again after any later notification.
+/// Invariants:
+/// - A step does a bounded amount of work and never waits for another job.
+/// - A job that returns [`Next::Idle`] is stepped again after any later notification.
 pub trait Job: Send + 'static {
     /// Does the next piece of work.
     fn step(&mut self) -> Step;
@@ -62,22 +63,21 @@ pub trait Job: Send + 'static {
 
 /// Runs jobs and blocking work.
 pub trait Executor: Send + Sync + 'static {
-    /// Starts `job`: it is stepped at once, and then as it asks or is notified. A panic in a job
-    /// ends the process, since nobody could tell what the job left half done.
+    /// Starts `job`: it is stepped at once, and then as it requests or is notified. A panic in a
+    /// job aborts the process, because the job's state is then unknown.
     fn spawn(&self, name: &str, job: Box<dyn Job>) -> JobHandle;
 
-    /// The same for a job that has nothing to do before it is notified: it may be stepped only then, and take no thread until
-    /// then.
+    /// Like `spawn`, but the first step, and the thread, may wait for the first notification.
     fn spawn_idle(&self, name: &str, job: Box<dyn Job>) -> JobHandle {
         self.spawn(name, job)
     }
 
-    /// Runs `work` where blocking, such as a read from the disk, harms nobody, and then what it
-    /// returned. Work tells nobody itself what it did: a simulated disk takes the time in between.
+    /// Runs `work` where it may block, then its completion. Only the completion may publish the
+    /// result, because the simulator inserts disk latency between the two.
     fn run_blocking(&self, work: BlockingWork);
 }
 
-/// What an executor provides behind a [`JobHandle`].
+/// The executor's side of a [`JobHandle`].
 pub trait JobControl: Send + Sync {
     /// Asks for a step soon; cheap, and several calls may give one step.
     fn notify(&self);
@@ -92,7 +92,7 @@ pub trait JobControl: Send + Sync {
 pub struct JobHandle(Arc<dyn JobControl>);
 
 impl JobHandle {
-    /// A handle on what an executor runs.
+    /// Wraps an executor's job control.
     pub fn new(control: Arc<dyn JobControl>) -> Self {
         Self(control)
     }

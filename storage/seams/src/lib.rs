@@ -1,15 +1,14 @@
-//! The doors through which time, randomness and background work enter Kelp.
+//! Kelp's seams: injectable interfaces for time, randomness and background work.
 //!
-//! Production code receives an `Arc<dyn Clock>`, `Arc<dyn Rng>` and `Arc<dyn Executor>` and never
-//! asks the operating system itself. That is what lets the same code run under a simulator with a
-//! seed and a virtual clock. Beside the standard library this crate uses rustix, for a clock of Linux that
-//! goes on while the machine is suspended.
+//! Production code receives an `Arc<dyn Clock>`, `Arc<dyn Rng>` and `Arc<dyn Executor>` instead of
+//! calling the OS, so it also runs in a deterministic simulator. The only dependency is rustix, for
+//! the Linux clock that includes suspend.
 //!
 //! Background work is a [`Job`]: a small state machine that is stepped, does a bounded amount of
 //! work per step and never waits for another job. [`ThreadExecutor`] gives each job a thread;
 //! [`SteppedExecutor`] runs jobs only when a test or a simulator says so.
 //!
-//! [`mutant!`] marks the bugs that are planted to test the tests; usual builds hold none of them.
+//! [`mutant!`] marks bugs planted to test the tests. Normal builds contain none.
 
 mod blocking;
 mod clock;

@@ -1,17 +1,15 @@
 //! Planted bugs, with which the tests and the simulator prove that they can fail.
 //!
-//! A mutant is one line at the place where a careless programmer would have erred, behind
-//! [`mutant!`](crate::mutant). Usual builds know none: there the macro is the constant `false` and
-//! the line is gone. A build with `RUSTFLAGS="--cfg kelp_mutants"`, in a target folder of its own,
-//! holds all of them, and the variable `KELP_MUTANT` wakes at most one for the life of a process.
-//! It is never a cargo feature: features unite across a workspace, and a planted bug must not reach
-//! a program that somebody ships.
+//! A mutant is a plausible one-line bug behind [`mutant!`](crate::mutant), which is the constant
+//! `false` in normal builds. A build with `RUSTFLAGS="--cfg kelp_mutants"`, in its own target
+//! folder, contains all mutants, and `KELP_MUTANT` enables at most one per process. This is not a
+//! cargo feature, because feature unification could put a planted bug into a released binary.
 //!
-//! What each one breaks, and who has to notice, stands in `cluster-tests/src/sim/mutants.rs`.
+//! `cluster-tests/src/sim/mutants.rs` lists what each one breaks and which check must detect it.
 
 use std::sync::OnceLock;
 
-/// The variable of the environment that names the mutant to wake.
+/// The environment variable that names the mutant to enable.
 pub const MUTANT_VARIABLE: &str = "KELP_MUTANT";
 
 /// The names of all mutants, sorted.
@@ -65,9 +63,8 @@ pub const MUTANT_NAMES: &[&str] = &[
     "wait_for_applier",
 ];
 
-/// Whether the planted bug of this name is awake: the constant `false` but in a build with
-/// `--cfg kelp_mutants`. A name that is not in [`MUTANT_NAMES`](crate::MUTANT_NAMES) does not
-/// compile.
+/// Whether this planted bug is enabled; the constant `false` without `--cfg kelp_mutants`. A name
+/// that is not in [`MUTANT_NAMES`](crate::MUTANT_NAMES) does not compile.
 #[macro_export]
 macro_rules! mutant {
     ($name:literal) => {{
@@ -78,8 +75,7 @@ macro_rules! mutant {
 
 /// The mutant of this process; none in a build without mutants, or when none is wanted.
 ///
-/// Ends the process when the environment names one that does not exist: a run that was to fail must
-/// not pass because of a wrong word.
+/// Exits the process on an unknown name, so that a typo cannot make a run pass.
 pub fn chosen_mutant() -> Option<&'static str> {
     static CHOSEN: OnceLock<Option<&'static str>> = OnceLock::new();
     if !cfg!(kelp_mutants) {
@@ -100,7 +96,7 @@ pub const fn is_mutant(name: &str) -> bool {
     false
 }
 
-/// Strings cannot be compared by `==` where constants are made.
+/// `==` on strings is not available in a `const fn`.
 const fn is_same(left: &str, right: &str) -> bool {
     let (left, right) = (left.as_bytes(), right.as_bytes());
     let mut same = left.len() == right.len();

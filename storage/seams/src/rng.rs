@@ -1,4 +1,4 @@
-//! Randomness as a value that is handed in.
+//! Injectable randomness.
 
 use std::fs::File;
 use std::io::Read;

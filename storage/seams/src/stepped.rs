@@ -1,7 +1,7 @@
-//! An executor for tests and simulation: nothing runs unless somebody steps it.
+//! An executor for tests and simulation that runs only when the caller steps it.
 //!
-//! Ready jobs take turns in the order of their creation, so one program gives one schedule.
-//! Timers follow the clock that was handed in; stepping never advances it.
+//! Ready jobs run round-robin in creation order, so the schedule is deterministic. Timers follow
+//! the injected clock; stepping never advances it.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -40,8 +40,8 @@ impl SteppedExecutor {
         }
     }
 
-    /// Runs one piece of blocking work or one step of one ready job, with its completions.
-    /// Answers whether there was one.
+    /// Runs one blocking task or one step of a ready job, with its completions. Returns false if
+    /// nothing was ready.
     pub fn step_one(&self) -> bool {
         let work = lock(&self.shared).blocking.pop_front();
         if let Some(work) = work {
@@ -71,10 +71,10 @@ impl SteppedExecutor {
         true
     }
 
-    /// Steps until no job is ready and no timer is due; answers the number of steps.
+    /// Steps until no job is ready and no timer is due; returns the number of steps.
     ///
     /// # Panics
-    /// After a million steps: a job that always asks to go on is a bug.
+    /// After a million steps: a job that never becomes idle is a bug.
     pub fn run_until_idle(&self) -> usize {
         let mut steps = 0;
         while self.step_one() {

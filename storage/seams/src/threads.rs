@@ -88,7 +88,7 @@ impl fmt::Debug for ThreadExecutor {
     }
 }
 
-/// What other threads tell a job's thread. Unparking after a store makes it see the store.
+/// Signals to a job's thread. Unparking after a store makes the store visible to it.
 #[derive(Default)]
 struct Signals {
     notified: AtomicBool,
@@ -129,16 +129,16 @@ fn wait(next: Next, clock: &dyn Clock, signals: &Signals) {
 
 /// A job with its thread.
 ///
-/// Invariants: `thread` is set, and `join` with it, once the thread was started, which happens once at most.
+/// Invariant: the thread starts at most once, and then `thread` and `join` are set together.
 struct Control {
     name: String,
     clock: Arc<dyn Clock>,
     signals: Arc<Signals>,
-    /// Taken by the thread, or by who stops a job that was never started.
+    /// Taken by the thread, or by `stop` if the thread never started.
     job: Arc<Mutex<Option<Box<dyn Job>>>>,
     thread: OnceLock<Thread>,
     join: Mutex<Option<JoinHandle<()>>>,
-    /// The process that has its thread: one that was forked has not, and must not start a second one.
+    /// Id of the owning process. A forked child lacks the thread and must not start another.
     process: u32,
 }
 
@@ -226,7 +226,7 @@ struct Pool {
 struct PoolQueue {
     work: VecDeque<BlockingWork>,
     threads: usize,
-    /// How many of them wait for work.
+    /// Threads that wait for work.
     idle: usize,
     closed: bool,
 }
@@ -262,7 +262,7 @@ fn start(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
     let label = name.to_owned();
     let guarded = move || {
         if catch_unwind(AssertUnwindSafe(body)).is_err() {
-            // The panic hook has printed what happened; this says what becomes of the process.
+            // The panic hook has already printed the cause.
             let _ = writeln!(
                 io::stderr(),
                 "kelp: job {label} panicked, ending the process"

@@ -1,12 +1,11 @@
-//! Little-endian pieces of the durable formats.
+//! Little-endian encoding primitives of the durable formats.
 //!
-//! [`Reader`] answers nothing instead of panicking when bytes are missing; [`Small`] holds an
-//! encoded record on the stack.
+//! [`Reader`] returns `None` on short input. [`Small`] holds an encoded record on the stack.
 
-/// What stands between a magic number and version, which must be these, and the CRC-32 of all before it.
+/// Verifies the magic number, version and trailing CRC-32, and returns the body between them.
 ///
 /// # Errors
-/// What is wrong with the bytes.
+/// A description of the failed check.
 pub(crate) fn unseal(bytes: &[u8], magic: u32, version: u16) -> Result<Reader<'_>, &'static str> {
     let (content, check) = bytes.split_last_chunk().ok_or("it is cut off")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*check) {
@@ -31,7 +30,6 @@ impl<'a> Reader<'a> {
         Self(bytes)
     }
 
-    /// What is left.
     pub(crate) const fn rest(self) -> &'a [u8] {
         self.0
     }
@@ -84,7 +82,7 @@ impl<'a> Reader<'a> {
         Some((tag, self.take(index(length))?))
     }
 
-    /// Bytes behind their length as u32; none when there are fewer, or more than `bytes_max`.
+    /// Bytes with a u32 length prefix; `None` if truncated or longer than `bytes_max`.
     pub(crate) fn bytes32(&mut self, bytes_max: usize) -> Option<&'a [u8]> {
         let length = index(u64::from(self.u32()?));
         (length <= bytes_max).then(|| self.take(length))?
@@ -100,7 +98,7 @@ impl<'a> Reader<'a> {
         if ends == 0 {
             return self.varint_by_byte();
         }
-        // All up to the first byte that ends a number, without the high bits; then groups of 7, 14 and 28 bits close up.
+        // Keep the low 7 bits of each byte of the varint, then pack groups of 7, 14 and 28 bits.
         let groups = bytes & (ends ^ (ends - 1)) & 0x7F7F_7F7F_7F7F_7F7F;
         let groups = groups & 0x007F_007F_007F_007F | (groups & 0x7F00_7F00_7F00_7F00) >> 1;
         let groups = groups & 0x0000_3FFF_0000_3FFF | (groups & 0x3FFF_0000_3FFF_0000) >> 2;
@@ -180,30 +178,30 @@ pub(crate) fn push_varint(out: &mut Vec<u8>, mut value: u64) {
     }
 }
 
-/// Appends `value` behind its tag and its length.
+/// Appends the tag, the length and `value`.
 pub(crate) fn push_field(out: &mut Vec<u8>, tag: u64, value: &[u8]) {
     push_varint(out, tag);
     push_varint(out, long(value.len()));
     out.extend_from_slice(value);
 }
 
-/// Appends `bytes` behind their length as u32; a limit far below 4 GiB was checked before.
+/// Appends `bytes` with a u32 length prefix. The caller has checked the length.
 pub(crate) fn push_bytes32(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(&short(bytes.len()).to_le_bytes());
     out.extend_from_slice(bytes);
 }
 
-/// A length as it is counted in files.
+/// Converts a length to a file length or offset.
 pub(crate) fn long(length: usize) -> u64 {
     u64::try_from(length).expect("a length fits 64 bits")
 }
 
-/// A length below a limit that was checked before.
+/// Converts a length that was already checked against a limit.
 pub(crate) fn short(length: usize) -> u32 {
     u32::try_from(length).expect("the length is bounded by a limit far below 4 GiB")
 }
 
-/// A distance between two places that are both in memory.
+/// Converts an offset within an in-memory buffer.
 pub(crate) fn index(distance: u64) -> usize {
     usize::try_from(distance).expect("a distance within a buffer fits the address space")
 }

@@ -1,4 +1,4 @@
-//! Bytes that the disk does not give back as they were written.
+//! Corrupt or unreadable data on disk.
 
 use std::fmt;
 use std::io;
@@ -10,42 +10,41 @@ use crate::base::error::{
     Corruption, MISSING, OpenError, StorageError, fault_text, file_error, of_system,
 };
 
-/// Error numbers by which a system says that the medium does not give bytes back: EIO, ENXIO,
-/// ENODATA, EBADMSG, EUCLEAN, EREMOTEIO. Others (no memory, interrupted, no descriptor) say nothing
-/// of the disk.
+/// Errors that indicate a media failure: EIO, ENXIO, ENODATA, EBADMSG, EUCLEAN, EREMOTEIO. Others
+/// (out of memory or descriptors, interrupted) say nothing about the disk.
 const MEDIUM_ERRORS: [i32; 6] = [5, 6, 61, 74, 117, 121];
 
-/// What was found wrong with a file.
+/// The kind of damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageKind {
-    /// Its bytes are not what was written, read twice.
+    /// Two reads of the file returned corrupt data.
     Corrupt,
-    /// It cannot be read or is not there, tried twice. Its bytes may be whole.
+    /// The file was missing or unreadable on two attempts. Its data may be intact.
     Unreadable,
-    /// Nothing is wrong with the files as such, but other replicas hold something else.
+    /// The files are intact, but the data differs from that of other replicas.
     Diverged,
 }
 
-/// A place on the disk that does not give back what was written there.
+/// The location and description of damaged data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// Of which kind.
+    /// The kind of damage.
     pub kind: DamageKind,
-    /// The file, or the part of the data that is spread over files.
+    /// The file, or a name for data that spans files.
     pub path: PathBuf,
-    /// Where in the file, 0 for the file as a whole; for other data the entry of the log as of which.
+    /// The byte offset (0 for the whole file); for diverged data, the log index.
     pub offset: u64,
-    /// What is wrong there.
+    /// A description of the problem.
     pub fault: String,
 }
 
-/// An error of a read that may mean damage.
+/// A read error that may indicate damage.
 pub(crate) trait Suspect {
-    /// The damage that it would be if it happened again; none when it says nothing of the disk.
+    /// The damage to report if the error repeats; `None` if it is unrelated to the disk.
     fn damage(&self) -> Option<Damage>;
 }
 
-/// A piece of a live file that could not be read, or is not what was written.
+/// A failed or corrupt read of a live file.
 #[derive(Debug)]
 pub(crate) enum ReadError {
     Corruption(Corruption),
@@ -128,7 +127,7 @@ impl fmt::Display for DamageKind {
 }
 
 impl Damage {
-    /// A file that the system cannot read, when `error` says that of the medium.
+    /// The damage for `error`, if that is a media error.
     pub(crate) fn unreadable(
         path: impl Into<PathBuf>,
         offset: u64,
@@ -189,18 +188,18 @@ impl From<Corruption> for Damage {
     }
 }
 
-/// Whether the system says that the medium, and not the moment, is the trouble.
+/// Whether the error is a media failure and not a transient condition.
 pub(crate) fn is_medium_error(error: &io::Error) -> bool {
     of_system(error)
         .raw_os_error()
         .is_some_and(|number| MEDIUM_ERRORS.contains(&number))
 }
 
-/// Why a directory must not be opened any more.
+/// The reason why a directory must not be opened again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quarantine {
-    /// What was found; the path is a bare file name.
+    /// The damage found; its path is a bare file name.
     pub damage: Damage,
-    /// When.
+    /// The time of detection.
     pub found_at: WallMillis,
 }

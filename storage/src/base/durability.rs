@@ -1,8 +1,8 @@
-//! How safe a write is when it returns.
+//! Durability levels of writes.
 
 use std::time::Duration;
 
-/// What a write to a keyspace in the write-ahead log waits for. It is visible to readers before that.
+/// How durable a write to a logged keyspace is when it returns. Readers may see it earlier.
 ///
 /// | | the process is killed | the power fails |
 /// |---|---|---|
@@ -11,32 +11,32 @@ use std::time::Duration;
 /// | `Interval` | nothing is lost | at most the interval is lost |
 /// | `Always` | nothing is lost | nothing is lost |
 ///
-/// What is lost is always the end: no write survives one that was made before it.
+/// Only a suffix of the writes is lost: if a write survives, so do all earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// Nothing. Several mebibytes wait in memory at most.
+    /// Buffered in memory, up to several MiB.
     Buffered,
-    /// The operating system has it.
+    /// Written to the operating system.
     #[default]
     Os,
-    /// The operating system has it, and the disk will within this time.
+    /// Written to the operating system, and synced within this time.
     Interval(Duration),
-    /// The disk has it. Threads that wait at the same time share one sync.
+    /// Synced to disk. Concurrent writers share one sync.
     Always,
 }
 
-/// How a write to a keyspace in the write-ahead log goes.
+/// Options for a write to a logged keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteOptions {
-    /// What it waits for.
+    /// The durability that the write waits for.
     pub durability: Durability,
-    /// Whether it is refused with [`StorageError::Stalled`](crate::StorageError::Stalled) where it would
-    /// have to wait until flushes and compactions catch up.
+    /// Fail with [`StorageError::Stalled`](crate::StorageError::Stalled) instead of waiting for
+    /// flushes and compactions to catch up.
     pub no_stall: bool,
 }
 
 impl WriteOptions {
-    /// Waits for what `durability` says, and for room.
+    /// Options that wait for `durability`, and through write stalls.
     pub const fn new(durability: Durability) -> Self {
         Self {
             durability,

@@ -1,4 +1,4 @@
-//! What can go wrong in the engine, one variant per reaction.
+//! The engine's errors, with one variant for each way the caller should react.
 
 use std::error::Error;
 use std::io;
@@ -8,18 +8,18 @@ use std::sync::Arc;
 use crate::base::damage::{Damage, Quarantine};
 use crate::base::ids::LogIndex;
 
-/// How the fault of a file begins that is not there.
+/// Prefix of the `fault` text of a missing file.
 pub(crate) const MISSING: &str = "the file is missing";
 
-/// Bytes on the disk that cannot be what was written, or a file that is not there: never repaired by guessing.
+/// Corrupt data or a missing file. The engine never repairs it by guessing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", fault_text(path, "corrupt", *offset, fault))]
 pub struct Corruption {
     /// The file.
     pub path: PathBuf,
-    /// Where in the file.
+    /// The byte offset in the file.
     pub offset: u64,
-    /// What is wrong there.
+    /// A description of the problem.
     pub fault: String,
 }
 
@@ -33,7 +33,7 @@ impl Corruption {
     }
 }
 
-/// What is wrong with a file, which may not even be there.
+/// Formats the message for a damaged or missing file.
 pub(crate) fn fault_text(path: &Path, what: &str, offset: u64, fault: &str) -> String {
     let path = path.display();
     match fault.strip_prefix(MISSING) {
@@ -42,7 +42,7 @@ pub(crate) fn fault_text(path: &Path, what: &str, offset: u64, fault: &str) -> S
     }
 }
 
-/// A failure of the system, with the file that it was about.
+/// An I/O error with its file.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {}", path.display())]
 struct FileError {
@@ -51,7 +51,7 @@ struct FileError {
     source: io::Error,
 }
 
-/// What the system said, without the file that was added to it.
+/// The underlying OS error, without the added file context.
 pub(crate) fn of_system(error: &io::Error) -> &io::Error {
     let Some(inner) = error.get_ref() else {
         return error;
@@ -63,7 +63,7 @@ pub(crate) fn of_system(error: &io::Error) -> &io::Error {
     shared.map_or(error, |shared| of_system(shared))
 }
 
-/// What the system said, with all causes. Each cause comes once.
+/// Formats an error with its chain of causes, without duplicates.
 fn causes(error: &io::Error) -> String {
     let mut text = lower_first(error.to_string());
     let mut cause = error.source();
@@ -78,7 +78,7 @@ fn causes(error: &io::Error) -> String {
     text
 }
 
-/// Begins in lower case, unless the first word is in capitals.
+/// Lowercases the first letter, unless the first word is in capitals.
 fn lower_first(mut text: String) -> String {
     let is_word = text.chars().nth(1).is_some_and(char::is_lowercase);
     if let Some(first) = text.get_mut(..1).filter(|_| is_word) {
@@ -87,7 +87,7 @@ fn lower_first(mut text: String) -> String {
     text
 }
 
-/// The same for an error that may not name its file.
+/// Like `causes`, with a generic prefix if the error names no file.
 fn access_text(error: &io::Error) -> String {
     let names_file = error.get_ref().is_some();
     let what = if names_file {
@@ -102,7 +102,7 @@ fn access_text(error: &io::Error) -> String {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
-    /// A key is longer than the engine takes; nothing was written.
+    /// A key exceeds the length limit; nothing was written.
     #[error("key of {bytes} bytes, at most {bytes_max} are allowed")]
     KeyTooLong {
         /// The length of the key.
@@ -110,7 +110,7 @@ pub enum StorageError {
         /// The limit.
         bytes_max: usize,
     },
-    /// A batch is larger than the engine takes; nothing was written.
+    /// A batch exceeds the size limit; nothing was written.
     #[error("batch of {bytes} bytes, at most {bytes_max} are allowed")]
     BatchTooLarge {
         /// Keys and values of the batch together.
@@ -121,7 +121,7 @@ pub enum StorageError {
     /// A log entry, vote, owner record or count of logs is over its limit; nothing was written.
     #[error("{what} of {size}, at most {size_max} are allowed")]
     TooLarge {
-        /// What is too large.
+        /// The name of the item.
         what: &'static str,
         /// Its size.
         size: usize,
@@ -136,35 +136,34 @@ pub enum StorageError {
         /// The index that was given.
         got: LogIndex,
     },
-    /// The disk, or a quota, is full. Writes go on by themselves once there is room.
+    /// The disk or a quota is full. Writes resume automatically once space is free.
     #[error("the disk is full{}", if *is_visible { ", and a write waits for room" } else { "" })]
     DiskFull {
         /// Whether the write took effect and becomes durable later; otherwise nothing was written.
         is_visible: bool,
     },
-    /// A scan has passed over as many deleted keys as it may at a time; its next step goes on behind them.
+    /// A scan has skipped its limit of deleted keys; the next call continues after them.
     #[error("the scan has passed over many deleted keys and is not at its end")]
     ManyDeleted {
-        /// The last of them.
+        /// The last key skipped.
         through: bytes::Bytes,
     },
-    /// Somebody else has written since the transaction began; nothing was written, and it may be done anew.
+    /// The transaction conflicts with a concurrent write. Nothing was written; retry it.
     #[error("somebody else was faster")]
     Conflict,
     /// A transaction was begun without this keyspace.
     #[error("the keyspace does not belong to the transaction")]
     NotInTransaction,
-    /// The keyspace is one of another database.
+    /// The keyspace belongs to another database.
     #[error("the keyspace belongs to another database")]
     ForeignKeyspace,
-    /// Entries that are to be ingested come in ascending order, each key once.
+    /// Ingested keys are not strictly ascending.
     #[error("a key does not come after the one before it")]
     NotAscending,
-    /// The writer is ahead of flushes and compactions and did not want to wait; nothing was written.
+    /// A write with `no_stall` hit a write stall; nothing was written.
     #[error("flushes and compactions have to catch up first")]
     Stalled,
-    /// The keyspace was made with a log, or without one, and was asked for as the other kind; or
-    /// something was asked for that needs a log.
+    /// A logged keyspace was opened as unlogged or vice versa, or the call needs a logged one.
     #[error("the keyspace is {}in the write-ahead log", if *is_logged { "" } else { "not " })]
     WrongKind {
         /// Whether the keyspace is in the write-ahead log.
@@ -173,37 +172,37 @@ pub enum StorageError {
     /// The operating system failed an operation that changes nothing; it may be tried again.
     #[error("{}", access_text(.0))]
     Io(#[source] Arc<io::Error>),
-    /// The database stopped writing after a failed write or sync, for good: what the disk holds is
-    /// unknown until the next open. The process must end.
+    /// A failed write or sync has stopped all writes permanently. The state on disk is unknown
+    /// until the next open. The process must exit.
     #[error("writing stopped after a failed write or sync: {}", causes(.0))]
     Poisoned(#[source] Arc<io::Error>),
     /// The database was closed.
     #[error("the database is closed")]
     Closed,
-    /// This process came of a fork after the database was opened: it belongs to the process that has opened it.
+    /// The database was opened before a fork and cannot be used in the child.
     #[error("the database was opened before a fork, and belongs to the other process")]
     Forked,
-    /// The disk holds wrong bytes; the replica must not go on.
+    /// Data on disk is corrupt; the replica must stop.
     #[error(transparent)]
     Corruption(#[from] Corruption),
-    /// The database has met wrong bytes in a file of its own and takes nothing more, for good; a
-    /// marker keeps the next open out. The replica must be replaced.
+    /// The database found damage in one of its files and has stopped permanently. A quarantine
+    /// marker blocks the next open. The replica must be replaced.
     #[error("the database stopped: {0}")]
     Damaged(Arc<Damage>),
-    /// A description of a shipped state cannot be what a database said; nothing was changed.
+    /// The description of a transferred snapshot is invalid; nothing was changed.
     #[error("the description of a shipped state is wrong: {fault}")]
     BadDescription {
-        /// What is wrong with it.
+        /// The reason.
         fault: &'static str,
     },
-    /// A piece of a shipped state that is not the next one of its file; nothing was taken.
+    /// A chunk of a transferred snapshot is out of order and was rejected.
     #[error("a piece at byte {got} of file {index}, which goes on at byte {next}")]
     WrongPiece {
         /// The file.
         index: usize,
-        /// Where it goes on.
+        /// The expected offset.
         next: u64,
-        /// Where the piece was to go; the file's length when the file is not whole yet.
+        /// The chunk's offset; the file's length if the error is an incomplete file.
         got: u64,
     },
     /// The directory is bound to another owner.
@@ -221,7 +220,7 @@ impl From<io::Error> for StorageError {
 }
 
 impl StorageError {
-    /// Names the file, if the system failed and the error does not name one.
+    /// Adds the file to an I/O error that does not name one.
     pub(crate) fn at(self, action: &'static str, path: &Path) -> Self {
         let Self::Io(error) = self else {
             return self;
@@ -234,7 +233,7 @@ impl StorageError {
         Self::Io(Arc::new(file_error(action, path, source)))
     }
 
-    /// Whether it is about a full disk, and may be over once there is space.
+    /// Whether the error is due to a full disk.
     pub(crate) fn is_no_space(&self) -> bool {
         match self {
             Self::DiskFull { .. } => true,
@@ -292,7 +291,7 @@ pub enum OpenError {
         /// The file.
         path: PathBuf,
     },
-    /// A file was written by a newer version of the program.
+    /// A file was written by a newer version of Kelp.
     #[error("{} has format version {found}, at most {supported} is known", path.display())]
     NewerFormat {
         /// The file.
@@ -302,22 +301,21 @@ pub enum OpenError {
         /// The newest version that can be read.
         supported: u16,
     },
-    /// The disk holds wrong bytes, or lost bytes that were promised, and did so twice. The replica
-    /// must be replaced or repaired from others; opening again fails with
-    /// [`Quarantined`](Self::Quarantined).
+    /// Two reads found corrupt data or lost durable data. The replica must be replaced or repaired
+    /// from others; opening again fails with [`Quarantined`](Self::Quarantined).
     #[error(transparent)]
     Corruption(#[from] Corruption),
-    /// Wrong bytes were found in the directory, or some that cannot be read, by a start or while it was
-    /// in use, see [`StorageError::Damaged`]. The replica must be replaced; one whose file could only not be
-    /// read may be tried again once the disk is mended and QUARANTINE removed.
+    /// Corrupt or unreadable data was found earlier, at open or in use; see
+    /// [`StorageError::Damaged`]. The replica must be replaced. If a file was only unreadable, the
+    /// operator may repair the disk, remove QUARANTINE and retry.
     #[error("{} is quarantined: {}", directory.display(), told(quarantine.as_deref()))]
     Quarantined {
         /// The directory.
         directory: PathBuf,
-        /// What was found; none when the marker does not say.
+        /// The marker's content; `None` if it cannot be decoded.
         quarantine: Option<Box<Quarantine>>,
     },
-    /// Only a quarantined directory is emptied for a new beginning.
+    /// The directory was to be emptied, but it is not quarantined.
     #[error("{} is not quarantined: nothing is known to be wrong with its data", directory.display())]
     NotQuarantined {
         /// The directory.
@@ -326,17 +324,16 @@ pub enum OpenError {
     /// The operating system failed; opening may be tried again.
     #[error("cannot {action} {}: {}", path.display(), causes(source))]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
         /// On which file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         #[source]
         source: Arc<io::Error>,
     },
 }
 
-/// What a marker says.
 fn told(quarantine: Option<&Quarantine>) -> String {
     let unknown = || "its file QUARANTINE does not say why".to_owned();
     quarantine.map_or_else(unknown, |quarantine| quarantine.damage.to_string())

@@ -1,4 +1,4 @@
-//! What a database does by itself, told to who wants to follow it.
+//! Notifications about flushes, compactions, ingests and write stalls.
 
 use std::cell::Cell;
 use std::fmt;
@@ -9,47 +9,47 @@ use std::time::Duration;
 use crate::base::sync::{Mutex, PoisonError};
 use kelp_seams::Completion;
 
-/// Something that a database has done, or has had a writer do.
+/// An event that a database reports to its listeners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
-    /// What was in memory is in tables.
+    /// Memtables were flushed to tables.
     Flushed {
-        /// Whose.
+        /// The keyspace name.
         keyspace: String,
         /// The length of the tables.
         bytes: u64,
     },
     /// Tables were merged, or moved as they were.
     Compacted {
-        /// Whose.
+        /// The keyspace name.
         keyspace: String,
-        /// The level that they were in, 0 to 6.
+        /// The input level, 0 to 6.
         from_level: usize,
-        /// The level that they are in.
+        /// The output level.
         to_level: usize,
-        /// The length of what was merged; 0 for a move.
+        /// Size of the inputs; 0 for a move.
         read_bytes: u64,
-        /// The length of what came of it; 0 for a move.
+        /// Size of the outputs; 0 for a move.
         written_bytes: u64,
     },
-    /// A load of sorted entries is visible.
+    /// An ingest of sorted entries became visible.
     Ingested {
-        /// Where.
+        /// The keyspace name.
         keyspace: String,
         /// The length of its tables.
         bytes: u64,
     },
     /// A writer has waited until flushes and compactions caught up.
     Stalled {
-        /// Where it writes.
+        /// The keyspace name.
         keyspace: String,
-        /// How long.
+        /// The duration of the stall.
         waited: Duration,
     },
 }
 
-/// Hears of each [`Event`].
+/// A callback for each [`Event`].
 pub type EventListener = Arc<dyn Fn(&Event) + Send + Sync>;
 
 thread_local! {
@@ -74,20 +74,21 @@ impl Drop for Telling {
     }
 }
 
-/// Whether this thread is calling listeners. Then it may be the one that would make room, and must not wait for any.
+/// Whether this thread is running listeners. If so it must not wait in a write stall, because it
+/// may be the thread that ends the stall.
 pub(crate) fn is_telling() -> bool {
     TELLING.get()
 }
 
-/// Calls the listener `name` of the embedder. When it panics, that is logged: the thread is one of the database, or a
-/// writer's, and has nothing to do with it.
+/// Calls the application's listener `name`. A panic is caught and logged, because the thread
+/// belongs to the database or to an unrelated writer.
 pub(crate) fn call(name: &'static str, listener: impl FnOnce()) {
     if catch_unwind(AssertUnwindSafe(listener)).is_err() {
         tracing::error!(listener = name, "a listener has panicked");
     }
 }
 
-/// Who listens.
+/// The registered listeners.
 #[derive(Default)]
 pub(crate) struct Events(Mutex<Vec<EventListener>>);
 
@@ -96,8 +97,8 @@ impl Events {
         self.lock().push(listener);
     }
 
-    /// The call that tells all listeners; none when nobody listens. They may call the database, so it is run without
-    /// locks.
+    /// A completion that notifies all listeners, if any. Run it without locks, because listeners
+    /// may call the database.
     pub(crate) fn telling(&self, event: impl FnOnce() -> Event) -> Option<Completion> {
         let listeners = self.lock().clone();
         if listeners.is_empty() {

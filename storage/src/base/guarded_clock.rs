@@ -1,15 +1,15 @@
-//! The time by which values expire in an embedded database.
+//! The clock for TTL expiry in an embedded database.
 //!
-//! A wall clock may be wrong, and be set. Two times keep that from doing harm:
+//! The wall clock may be wrong or be reset, so there are two times:
 //!
-//! - what readers see as expired. It follows the wall clock, but for a step of more than an hour while the database is open:
-//!   then time goes on from where it was, until the caller confirms the clock;
-//! - by when what has expired is removed for good. It never goes back, also not from one process to the next; after a crash
-//!   it may be a minute or two behind.
+//! - The read time hides expired values. It follows the wall clock, but ignores a jump of over an
+//!   hour while the database is open, until the caller confirms the clock.
+//! - The settled time controls permanent removal. It never goes back, even across restarts; after a
+//!   crash it may be a minute or two behind.
 //!
-//! Nobody knows how long the database was closed, so readers believe the first reading that is not behind what the last
-//! process knew, also if it comes late because the clock was not set yet. When it is more than an hour ahead of that,
-//! nothing is removed by it for an hour: if the clock is set back meanwhile, the values are there again.
+//! The downtime is unknown, so the read time accepts the first reading that is not behind the
+//! stored time, even if the clock is set late. If that reading is over an hour ahead, the settled
+//! time ignores it for an hour. If the clock is set back meanwhile, the values reappear.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,14 +18,14 @@ use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use kelp_seams::{Boottime, Clock, WallMillis};
 
-/// More than any clock drifts or is corrected by, short of a mistake.
+/// Larger than any normal clock drift or correction.
 const JUMP_MILLIS_MAX: u64 = 60 * 60 * 1_000;
 
 /// How long a first reading that is far ahead may be corrected. Clocks are set from the network within minutes after a
 /// machine has started.
 const PROVED_AFTER: Duration = Duration::from_hours(1);
 
-/// A wall clock that can be trusted with data.
+/// A wall clock that guards against data loss from clock jumps.
 pub(crate) struct GuardedClock {
     clock: Arc<dyn Clock>,
     last: Mutex<Reading>,
@@ -36,27 +36,27 @@ pub(crate) struct GuardedClock {
 /// Invariant: `settled` is never after `time`.
 #[derive(Clone, Copy)]
 struct Reading {
-    /// What readers see as expired.
+    /// The read time.
     time: WallMillis,
     at: Boottime,
-    /// What may be removed for good.
+    /// Values that expired by this time may be removed.
     settled: WallMillis,
     trust: Trust,
 }
 
-/// How much the wall clock has shown of itself since the database was opened.
+/// How far the wall clock is trusted since the database was opened.
 #[derive(Clone, Copy)]
 enum Trust {
-    /// It is behind what the last process knew, so it has to be set.
+    /// It is behind the stored time, so it has not been set yet.
     Behind,
     /// Its first reading was far ahead, at this time. It may be corrected.
     FarAhead(Boottime),
-    /// It tells the time.
+    /// It is trusted.
     Proved,
 }
 
 impl Reading {
-    /// The first reading of a clock after somebody knew that it was `settled`.
+    /// The first reading, given the last known `settled` time.
     fn first(wall: WallMillis, at: Boottime, settled: WallMillis) -> Self {
         let trust = if wall < settled {
             Trust::Behind
@@ -78,8 +78,7 @@ impl Reading {
         }
     }
 
-    /// Whether a clock that shows `wall`, where `expected` goes on from the last reading, has been set since a first
-    /// reading that was wrong.
+    /// Whether a wrong first reading was corrected. `expected` is extrapolated from the last one.
     fn is_corrected(&self, wall: WallMillis, expected: u64) -> bool {
         match self.trust {
             Trust::Behind => wall.get() >= expected,
@@ -94,7 +93,7 @@ fn is_far_behind(wall: WallMillis, expected: u64) -> bool {
 }
 
 impl GuardedClock {
-    /// Goes on from `floor`, the last time that the database knew; `None`: it is new.
+    /// Continues from `floor`, the stored time; `None` for a new database.
     pub(crate) fn new(clock: Arc<dyn Clock>, floor: Option<WallMillis>) -> Self {
         let (at, wall) = (clock.boottime(), clock.wall());
         Self {
@@ -105,12 +104,12 @@ impl GuardedClock {
         }
     }
 
-    /// What has expired for readers now.
+    /// The read time.
     pub(crate) fn now(&self) -> WallMillis {
         self.read().time
     }
 
-    /// What may be removed for good: no reader will ever see an earlier time.
+    /// The time for permanent removal: no reader will ever see an earlier time.
     pub(crate) fn settled(&self) -> WallMillis {
         self.read().settled
     }
@@ -155,17 +154,17 @@ impl GuardedClock {
         *last
     }
 
-    /// Whether anybody has asked for the time, so that the next process must know of it.
+    /// Whether the clock was read, so that its time must be persisted.
     pub(crate) fn has_told(&self) -> bool {
         self.told.load(Ordering::Relaxed)
     }
 
-    /// Whether the wall clock is not believed.
+    /// Whether a forward jump of the wall clock is being ignored.
     pub(crate) fn has_jumped(&self) -> bool {
         self.jumped.load(Ordering::Relaxed)
     }
 
-    /// Believes the wall clock, whatever it says.
+    /// Accepts the current wall clock.
     pub(crate) fn confirm(&self) {
         let mut last = self.lock();
         last.time = last.time.max(self.clock.wall());
@@ -218,7 +217,7 @@ mod tests {
 
     const HOUR: u64 = JUMP_MILLIS_MAX;
 
-    /// A clock that shows `wall` in a process that finds the time `floor`.
+    /// A clock at `wall` in a database whose stored time is `floor`.
     fn opened(wall: u64, floor: u64) -> (Arc<ManualClock>, GuardedClock) {
         let clock = Arc::new(ManualClock::new());
         clock.set_wall(WallMillis::new(wall));
@@ -236,7 +235,7 @@ mod tests {
         clock.set_wall(WallMillis::new(10 * HOUR + 5));
         let now = (guarded.now().get(), guarded.settled().get());
         assert_eq!(now, (10 * HOUR + 5, 10 * HOUR + 5));
-        // What is settled is not taken back.
+        // The settled time never goes back.
         clock.set_wall(WallMillis::new(3 * HOUR));
         clock.advance(Duration::from_millis(7));
         assert_eq!(guarded.now().get(), 10 * HOUR + 12);
@@ -265,7 +264,7 @@ mod tests {
         assert_eq!(guarded.settled().get(), 9_000 * HOUR + 60_000);
         clock.advance(Duration::from_hours(1));
         assert_eq!(guarded.settled().get(), 9_025 * HOUR);
-        // From here on it is known.
+        // The clock is now trusted, so a further jump is ignored.
         clock.set_wall(WallMillis::new(9_999 * HOUR));
         assert_eq!(now(), (9_025 * HOUR, true));
     }

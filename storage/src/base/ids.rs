@@ -1,4 +1,4 @@
-//! Numbers by which parts of the engine name things of each other.
+//! Identifiers shared between parts of the engine.
 
 use std::fmt;
 
@@ -8,23 +8,20 @@ use std::fmt;
 pub(crate) struct KeyspaceId(u32);
 
 impl KeyspaceId {
-    /// That of a state that is in no keyspace.
+    /// The id of a state that belongs to no keyspace.
     pub(crate) const NONE: Self = Self(0);
 
-    /// The first one of a database.
     pub(crate) const FIRST: Self = Self(1);
 
-    /// The bare number.
     pub(crate) const fn get(self) -> u32 {
         self.0
     }
 
-    /// The id with this number. The last number of the range would have no successor.
+    /// Rejects 0, and `u32::MAX`, which has no successor.
     pub(crate) fn from_encoded(number: u32) -> Option<Self> {
         (number != 0 && number < u32::MAX).then_some(Self(number))
     }
 
-    /// The one after this.
     pub(crate) fn next(self) -> Self {
         Self(self.0 + 1)
     }
@@ -48,7 +45,7 @@ impl LogIndex {
     /// The index after this one.
     ///
     /// # Panics
-    /// At the end of the 64-bit range, which no log lives to see.
+    /// On 64-bit overflow.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(
@@ -74,7 +71,6 @@ impl fmt::Display for LogIndex {
     }
 }
 
-/// A place in the write-ahead log seen as one string of bytes over all files. Lives in memory
-/// only; each open counts anew.
+/// A byte position in the write-ahead log, across all files. Not stored; restarts at each open.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Lsn(pub(crate) u64);

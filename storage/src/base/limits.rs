@@ -1,4 +1,4 @@
-//! What a key and a write may hold.
+//! Size limits of keys and batches.
 
 /// The longest key. Four times what users may store, for the prefixes and escapes that embedders
 /// add.

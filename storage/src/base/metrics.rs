@@ -1,4 +1,4 @@
-//! What the engine counts about itself.
+//! The engine's metrics.
 
 use std::time::Duration;
 
@@ -20,13 +20,13 @@ const LEVELS: usize = 7;
 pub struct StorageMetrics {
     /// Bytes written to the write-ahead log.
     pub wal_bytes: u64,
-    /// Frames written to it.
+    /// Frames written to the log.
     pub wal_frames: u64,
-    /// Groups written to it: one write, and one sync when somebody waited for it.
+    /// Groups written to the log: one write each, and one sync if a writer waited for it.
     pub wal_groups: u64,
-    /// Syncs of it.
+    /// Syncs of the log.
     pub wal_syncs: u64,
-    /// Time spent in them.
+    /// Time spent in those syncs.
     pub wal_sync_time: Duration,
     /// Syncs by duration, see [`SYNC_BUCKETS`].
     pub wal_sync_histogram: Vec<u64>,
@@ -36,11 +36,11 @@ pub struct StorageMetrics {
     pub wal_sync_age: Option<Duration>,
     /// Bytes that wait to be written.
     pub wal_queued_bytes: usize,
-    /// Files of it that are needed.
+    /// Live log files.
     pub wal_files: usize,
     /// Whether the last write found no space and is being tried again.
     pub disk_full: bool,
-    /// Whether a failed write or sync ended writing for good.
+    /// Whether a failed write or sync has stopped writes permanently.
     pub poisoned: bool,
     /// Estimated memory of all memtables.
     pub memtable_bytes: usize,
@@ -68,15 +68,15 @@ pub struct StorageMetrics {
     pub compaction_debt_bytes: u64,
     /// Tables by level, over all keyspaces.
     pub level_tables: [u64; LEVELS],
-    /// Bytes of them.
+    /// Bytes of tables by level.
     pub level_bytes: [u64; LEVELS],
     /// Bytes of tables that only open views still need, or that wait to be removed.
     pub zombie_bytes: u64,
-    /// The count of them.
+    /// The number of those tables.
     pub zombie_tables: u64,
     /// The length of the manifest.
     pub manifest_bytes: u64,
-    /// How often it was written anew.
+    /// How often the manifest was rewritten.
     pub manifest_rolls: u64,
     /// Files of tables that are open.
     pub open_tables: usize,
@@ -84,31 +84,31 @@ pub struct StorageMetrics {
     pub block_cache_bytes: u64,
     /// Blocks that were found in the cache.
     pub block_cache_hits: u64,
-    /// Blocks that were not.
+    /// Blocks that were not in the cache.
     pub block_cache_misses: u64,
     /// Lookups that a filter answered without reading a block.
     pub filter_useful: u64,
     /// Lookups that a filter let pass though the table did not have the key.
     pub filter_false_positives: u64,
-    /// How often a keyspace ran out of room.
+    /// Write stalls.
     pub stalls: u64,
-    /// How long writers stood still because too many memtables waited to be flushed, all threads together.
+    /// Stall time due to too many frozen memtables, summed over threads.
     pub stall_time_memtables: Duration,
-    /// The same because level 0 had too many tables.
+    /// Stall time due to too many tables in level 0, summed over threads.
     pub stall_time_tables: Duration,
-    /// How long writers were slowed down so that they need not stand still.
+    /// Time that writers were throttled to avoid a stall.
     pub paced_time: Duration,
     /// Reads that were repeated because the first one looked like damage.
     pub rereads: u64,
     /// Bytes that the scrub has read.
     pub scrub_bytes: u64,
-    /// Files that it found whole.
+    /// Files that the scrub found intact.
     pub scrub_files: u64,
-    /// Passes over all files that have ended.
+    /// Completed scrub passes.
     pub scrub_passes: u64,
-    /// Damage that the scrub found; it ends with the first.
+    /// Damage that the scrub found; it stops at the first.
     pub scrub_damages: u64,
-    /// How long ago the last one ended.
+    /// Time since the last scrub pass ended.
     pub scrub_age: Option<Duration>,
 }
 
@@ -121,7 +121,7 @@ pub(crate) struct Counters {
     syncs: AtomicU64,
     sync_nanos: AtomicU64,
     sync_histogram: [AtomicU64; SYNC_BUCKETS],
-    /// Since when the log waits for its disk, and the end of the last sync, in nanoseconds; `NEVER` for not at all.
+    /// Start of the current disk wait and end of the last sync, in nanoseconds, or `NEVER`.
     waiting_since: AtomicU64,
     sync_ended: AtomicU64,
     queued: AtomicUsize,
@@ -166,20 +166,20 @@ impl Counters {
         self.groups.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A frame of the log itself, behind a group.
+    /// Counts a witness frame, which follows a group.
     pub(crate) fn wrote_witness(&self, bytes: usize) {
         self.bytes.fetch_add(long(bytes), Ordering::Relaxed);
         self.frames.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// From now on the log waits until its disk has written and synced something, if it does not already.
+    /// Marks the start of a wait for a write and sync, unless one is in progress.
     pub(crate) fn disk_asked(&self, now: Monotonic) {
         if self.waiting_since.load(Ordering::Relaxed) == NEVER {
             self.waiting_since.store(now.as_nanos(), Ordering::Relaxed);
         }
     }
 
-    /// The disk has answered, whatever it said.
+    /// Marks the end of the wait, on success or failure.
     pub(crate) fn disk_answered(&self) {
         self.waiting_since.store(NEVER, Ordering::Relaxed);
     }

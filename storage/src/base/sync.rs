@@ -1,5 +1,4 @@
-//! Locks and atomics: those of the standard library, or with `--cfg kelp_shuttle` those of a program that tries out in
-//! which order threads may run.
+//! Locks and atomics from `std`, or from shuttle (`--cfg kelp_shuttle`) to test interleavings.
 
 #[cfg(not(kelp_shuttle))]
 pub(crate) use std::sync::{

@@ -1,21 +1,20 @@
-//! Reading a file piece by piece to see whether it is whole.
+//! Incremental verification of a file.
 
 use crate::base::damage::ReadError;
 
-/// One file under examination.
+/// The verification of one file.
 pub(crate) trait Check: Send {
-    /// Looks at the next piece, of about `bytes_max`.
+    /// Verifies about `bytes_max` more bytes.
     fn step(&mut self, bytes_max: usize) -> Result<Look, ReadError>;
 
-    /// Begins anew.
     fn restart(&mut self);
 }
 
-/// What a step of a check came to.
+/// The result of one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Look {
-    /// How much was read.
+    /// Bytes read.
     pub(crate) bytes: usize,
-    /// Whether the file is whole; there is more of it otherwise.
+    /// Whether the whole file has been verified.
     pub(crate) is_done: bool,
 }

@@ -1,8 +1,8 @@
 //! How much of its volume a database may fill.
 //!
-//! What is deleted gives its space back only after a flush and a merge, and both need space first. So values are refused
-//! before the last bytes of a volume are taken, while deletes, flushes and merges go on. On a small volume files are short,
-//! so that a merge needs little space at a time.
+//! A delete frees space only after a flush and a compaction, which both need space first. So puts
+//! are rejected before the volume is full, while deletes, flushes and compactions continue. On a
+//! small volume files are small, so that a compaction needs little space at a time.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,37 +10,36 @@ use std::sync::Arc;
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::disk::vfs::Vfs;
 
-/// This part of a volume is kept for deletes, flushes and merges.
+/// This fraction of a volume is reserved for deletes, flushes and compactions.
 const RESERVE_DIVISOR: u64 = 6;
 
-/// They never need more: as much as a merge of level 0 with the level below, with the usual options.
+/// Enough for a compaction of level 0 into the next level, with default options.
 const RESERVE_BYTES_MAX: u64 = 512 << 20;
 
-/// A merge leaves this part of the reserve, so that deletes can still be written to the log.
+/// Compaction leaves this fraction of the reserve, so that deletes can still be logged.
 const LEFT_BY_MERGES_DIVISOR: u64 = 4;
 
-/// They never need more: a file of the log.
+/// The size of one log file.
 const LEFT_BY_MERGES_MAX: u64 = 64 << 20;
 
-/// The disk is looked at again after so many bytes, or a part of the reserve.
+/// Free space is checked again after this many bytes, or this fraction of the reserve.
 const LOOK_BYTES_MAX: u64 = 16 << 20;
 const LOOK_DIVISOR: u64 = 8;
 
-/// The space of the volume of one directory.
+/// Tracks the free space on a directory's volume.
 pub(crate) struct DiskSpace {
     vfs: Arc<dyn Vfs>,
     directory: PathBuf,
     reserve_bytes: u64,
-    /// What values may take before the disk is looked at again.
+    /// Bytes that puts may use before free space is checked again.
     claimable: AtomicU64,
-    /// What a merge has written so far. Its inputs go when it ends, so values need not make way for it.
+    /// Output of the running compaction. It counts as free, because the inputs will be deleted.
     merged: AtomicU64,
-    /// Whether values were refused the last time.
+    /// Whether the last check found too little space.
     is_short: AtomicBool,
 }
 
 impl DiskSpace {
-    /// That of the volume of `directory`.
     pub(crate) fn new(vfs: Arc<dyn Vfs>, directory: &Path) -> Self {
         let volume = volume_bytes(&*vfs, directory, RESERVE_BYTES_MAX * RESERVE_DIVISOR);
         Self {
@@ -53,15 +52,15 @@ impl DiskSpace {
         }
     }
 
-    /// Takes `bytes` for values; false when they would need what is kept. `unflushed` bytes are in the log and not in a table yet,
-    /// which takes as much again.
+    /// Claims `bytes` for puts; false if that would use the reserve. `unflushed` bytes are only in
+    /// the log so far and need the same space again in a table.
     pub(crate) fn claim(&self, bytes: u64, unflushed: impl FnOnce() -> u64) -> bool {
         let (set, get) = (Ordering::Relaxed, Ordering::Relaxed);
         let take = |left: u64| left.checked_sub(bytes);
         if self.claimable.fetch_update(set, get, take).is_ok() {
             return true;
         }
-        // A system that does not say is asked by the write itself.
+        // Free space is unknown: let the write itself fail.
         let Ok(free) = self.vfs.free_space(&self.directory) else {
             return true;
         };
@@ -75,13 +74,13 @@ impl DiskSpace {
         left.is_some()
     }
 
-    /// Whether values are refused.
+    /// Whether puts are being rejected.
     pub(crate) fn is_short(&self) -> bool {
         self.is_short.load(Ordering::Relaxed)
     }
 
-    /// How many bytes a merge may write in all that has written `written` so far. It leaves some for the log, unless there is
-    /// hardly any: then it may be what makes space.
+    /// The total output limit of a compaction that has `written` bytes so far. It leaves space for
+    /// the log, but at most half, because the compaction may be needed to free space.
     pub(crate) fn merge_bytes_max(&self, written: u64) -> u64 {
         let Ok(free) = self.vfs.free_space(&self.directory) else {
             return u64::MAX;
@@ -97,18 +96,18 @@ impl DiskSpace {
         free.is_ok_and(|free| free / 2 < self.reserve_bytes)
     }
 
-    /// A merge did not find the space that it needs.
+    /// Records that a compaction ran out of space.
     pub(crate) fn note_short(&self) {
         self.is_short.store(true, Ordering::Relaxed);
     }
 
-    /// A merge under way has written so many bytes; 0 when there is none.
+    /// Records the output size of the running compaction; 0 if there is none.
     pub(crate) fn note_merged(&self, bytes: u64) {
         self.merged.store(bytes, Ordering::Relaxed);
     }
 }
 
-/// The length of a volume that has nothing but `directory`: what is free, and what the files take. At least `enough` where the volume is longer.
+/// Free space plus the size of the files in `directory`. Stops counting at `enough`.
 pub(crate) fn volume_bytes(vfs: &dyn Vfs, directory: &Path, enough: u64) -> u64 {
     let Ok(mut bytes) = vfs.free_space(directory) else {
         return enough;

@@ -23,37 +23,31 @@ impl FileNumber {
         Self(self.0.checked_add(1).expect("no database makes 2^64 files"))
     }
 
-    /// The name of a write-ahead log file with this number.
     pub(crate) fn wal_name(self) -> String {
         format!("{:06}.wal", self.0)
     }
 
-    /// The name of an sstable with this number.
     pub(crate) fn sstable_name(self) -> String {
         format!("{:06}.sst", self.0)
     }
 
-    /// The name of a manifest with this number.
     pub(crate) fn manifest_name(self) -> String {
         format!("MANIFEST-{:06}", self.0)
     }
 
-    /// The number, if a file can have it.
+    /// The number, if it is in the valid range.
     pub(crate) fn from_encoded(number: u64) -> Option<Self> {
         (number != 0 && number <= NUMBER_MAX).then_some(Self(number))
     }
 
-    /// The number of a write-ahead log file with this name.
     pub(crate) fn from_wal_name(name: &str) -> Option<Self> {
         Self::from_digits(name.strip_suffix(".wal")?).filter(|number| number.wal_name() == name)
     }
 
-    /// The number of an sstable with this name.
     pub(crate) fn from_sstable_name(name: &str) -> Option<Self> {
         Self::from_digits(name.strip_suffix(".sst")?).filter(|number| number.sstable_name() == name)
     }
 
-    /// The number of a manifest with this name.
     pub(crate) fn from_manifest_name(name: &str) -> Option<Self> {
         Self::from_digits(name.strip_prefix("MANIFEST-")?)
             .filter(|number| number.manifest_name() == name)

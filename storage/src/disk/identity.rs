@@ -1,4 +1,4 @@
-//! Who a directory is: the file IDENTITY.
+//! The IDENTITY file of a data directory.
 //!
 //! Sixteen random bytes, drawn once, salt every checksum of the database, so that a file of
 //! another database is never taken for its own. A small opaque record, written once, binds the
@@ -14,9 +14,8 @@ use crate::base::codec::{Reader, long};
 use crate::base::error::{Corruption, OpenError, StorageError};
 use crate::disk::vfs::{Vfs, read_full};
 
-/// The name of the file.
 pub(crate) const FILE_NAME: &str = "IDENTITY";
-/// Where a new content is written before it takes the name.
+/// New content is written here and then renamed.
 pub(crate) const TEMPORARY_NAME: &str = "IDENTITY.new";
 
 /// The longest owner record. It holds a few ids; a longer one is a mistake.
@@ -26,7 +25,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"KIDE");
 const VERSION: u16 = 1;
 const FIXED_BYTES: usize = 4 + 2 + 2 + 16 + 4;
 
-/// The random name of a database: of one data directory, for as long as that lives.
+/// The random id of a database, fixed for the lifetime of its data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct DatabaseId([u8; 16]);
 
@@ -69,7 +68,7 @@ pub(crate) struct Identity {
     pub(crate) owner: Option<Bytes>,
 }
 
-/// Why bytes are not an identity.
+/// A decoding error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IdentityFault {
     Newer(u16),
@@ -141,7 +140,7 @@ impl Identity {
         }
     }
 
-    /// Writes IDENTITY: durable and whole when this returns, the old one or none before.
+    /// Replaces IDENTITY atomically and durably.
     pub(crate) fn store(&self, vfs: &dyn Vfs, directory: &Path) -> std::io::Result<()> {
         let temporary = directory.join(TEMPORARY_NAME);
         if vfs.exists(&temporary)? {

@@ -1,11 +1,10 @@
-//! What becomes of a database whose disk was caught with wrong bytes.
+//! Stops a database after damage is found on its disk.
 //!
-//! Whoever reads a live file and finds [`Damage`](crate::base::damage::Damage) reports it to the [`DamageWatch`], which the
-//! parts of a database share. From that moment on nothing is submitted, and nothing that waits is
-//! reported durable: a replica that cannot trust its disk must not promise anything. A job then
-//! leaves the marker file QUARANTINE in the directory, which no later open passes, so that nobody
-//! brings the replica back by a restart. The fence does not wait for the marker and does not depend
-//! on it. Format page: `docs/formats/quarantine.md`.
+//! Any reader that finds [`Damage`](crate::base::damage::Damage) in a live file reports it to the
+//! shared [`DamageWatch`]. From then on no write is accepted or reported durable, because the disk
+//! cannot be trusted. A job then writes the marker file QUARANTINE, which makes every later open
+//! fail, so that a restart cannot bring the replica back. The fence does not depend on the marker.
+//! Format page: `docs/formats/quarantine.md`.
 //!
 //! ```text
 //! read, compaction, log, scrub --report--> DamageWatch: refuses at once --> listeners

@@ -1,8 +1,7 @@
-//! Bytes of the disk that a database holds back, so that it can still write when others have filled it.
+//! Reserved disk space, so that a database can still write after other processes fill the disk.
 //!
-//! They are a file RESERVE in the data directory, whose content means nothing. Whoever watches the disk
-//! gives it away when the last bytes are gone: deleting data needs room first. Without the file all
-//! works the same, only without that.
+//! The space is held by the file RESERVE in the data directory, whose content is unused. The caller
+//! releases it when the disk is full, because deletes need space first. It is optional.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +11,6 @@ use kelp_seams::mutant;
 
 use crate::disk::vfs::Vfs;
 
-/// The name of the file.
 const FILE_NAME: &str = "RESERVE";
 
 /// The reserve of one directory.
@@ -26,7 +24,7 @@ pub struct Reserve {
 impl Reserve {
     /// A reserve of `bytes`; nothing is done to the disk yet.
     pub fn new(vfs: Arc<dyn Vfs>, directory: &Path, bytes: u64) -> Self {
-        // Where the working directory is gone, the first use says so.
+        // If the working directory is gone, the first use reports the error.
         let found = vfs.absolute(directory);
         let directory = found.unwrap_or_else(|_| directory.to_owned());
         Self {
@@ -36,31 +34,31 @@ impl Reserve {
         }
     }
 
-    /// Bytes that others may still write to the disk.
+    /// Free bytes on the volume.
     ///
     /// # Errors
-    /// The system does not say.
+    /// The file system does not report its free space.
     pub fn free_space(&self) -> io::Result<u64> {
         self.vfs.free_space(&self.directory)
     }
 
-    /// How much is held back.
+    /// The size of the reserve.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Whether it is there. Blocks, as all of this may.
+    /// Whether the reserve file exists. Blocks, like all disk operations of this type.
     ///
     /// # Errors
-    /// The directory cannot be looked at.
+    /// The directory cannot be read.
     pub fn is_held(&self) -> io::Result<bool> {
         self.vfs.exists(&self.path())
     }
 
-    /// Takes the bytes from the disk, unless it has them.
+    /// Allocates the reserve, unless it exists.
     ///
     /// # Errors
-    /// The disk has too few; nothing is held then.
+    /// There is not enough space; nothing is then reserved.
     pub fn hold(&self) -> io::Result<()> {
         if self.bytes == 0 || self.is_held()? {
             return Ok(());
@@ -75,7 +73,7 @@ impl Reserve {
         held
     }
 
-    /// Gives the bytes back to the disk.
+    /// Frees the reserved space.
     ///
     /// # Errors
     /// The file cannot be removed.

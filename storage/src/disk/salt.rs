@@ -1,11 +1,11 @@
-//! Ties checksums to their file and place, so that bytes from elsewhere never pass for these.
+//! Binds checksums to their file and offset, so that misplaced data fails verification.
 
 use crc32fast::Hasher;
 
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 
-/// What ties checksums to one file of one database.
+/// The checksum salt of one file of one database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Salt(u32);
 
@@ -17,17 +17,16 @@ impl Salt {
         Self(hasher.finalize())
     }
 
-    /// The salt that a file keeps.
+    /// A salt read from a file.
     pub(crate) const fn from_number(number: u32) -> Self {
         Self(number)
     }
 
-    /// The bare number.
     pub(crate) const fn get(self) -> u32 {
         self.0
     }
 
-    /// Ties `check` to the place `offset` of the file.
+    /// Mixes the salt and `offset` into the checksum `check`.
     pub(crate) fn apply(self, check: u32, offset: u64) -> u32 {
         let place = (u64::from(self.0) << 32) ^ offset;
         let mixed = place.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;

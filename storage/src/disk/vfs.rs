@@ -1,4 +1,4 @@
-//! The only way to touch a disk.
+//! The file system seam.
 //!
 //! Everything durable goes through [`Vfs`] and [`VfsFile`]: [`RealFs`] is the operating system,
 //! [`MemFs`] a disk in memory that can lose what was not synced, [`FaultFs`] a wrapper that fails
@@ -21,12 +21,13 @@ pub use real::RealFs;
 
 /// A file system.
 ///
-/// Invariants that users rely on: data is durable after `sync_data` or `sync_all` of its file, a
-/// created, renamed or removed name after `sync_dir` of its directory, and nothing before. After a
-/// failed sync another sync proves nothing: what was written since the last good one must be written
-/// again first, by a later open.
+/// Invariants that callers rely on:
+/// - Data is durable only after `sync_data` or `sync_all` of its file.
+/// - A create, rename or remove is durable only after `sync_dir` of its directory.
+/// - Retrying a failed sync proves nothing. A later open must first rewrite all data written since
+///   the last successful sync.
 pub trait Vfs: Send + Sync + 'static {
-    /// The same path, but for a process that may change its working directory. A file system without one has nothing to do.
+    /// Resolves `path` against the working directory, if this file system has one.
     ///
     /// # Errors
     /// The working directory is gone.
@@ -34,7 +35,7 @@ pub trait Vfs: Send + Sync + 'static {
         Ok(path.to_owned())
     }
 
-    /// Makes a directory and what is missing above it; an existing one is fine.
+    /// Creates a directory and its missing parents; it may already exist.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 
     /// Makes an empty file, open for reading and writing; fails when the name exists.
@@ -43,15 +44,15 @@ pub trait Vfs: Send + Sync + 'static {
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>>;
 
-    /// Opens an existing file for reading alone, which may lie where nobody can write.
+    /// Opens an existing file read-only. Needs no write access.
     fn open_to_read(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         self.open(path)
     }
 
-    /// Gives a file another name, atomically replacing what had it.
+    /// Renames a file, atomically replacing the target.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Gives a file a second name. Not every file system can do that.
+    /// Creates a hard link. Not every file system supports this.
     fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
         let _ = (from, to);
         Err(io::ErrorKind::Unsupported.into())
@@ -74,10 +75,10 @@ pub trait Vfs: Send + Sync + 'static {
     /// Excludes other processes and other holders in this process.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] when somebody holds it.
+    /// [`io::ErrorKind::WouldBlock`] if the lock is already held.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>>;
 
-    /// Whether somebody holds the lock on a file, which is there and may lie where nobody can write.
+    /// Whether an existing file is locked. The file may be on a read-only mount.
     fn is_locked(&self, path: &Path) -> io::Result<bool> {
         match self.lock(path) {
             Ok(_) => Ok(false),
@@ -108,14 +109,14 @@ pub trait VfsFile: Send + Sync {
     /// Makes content and all metadata durable.
     fn sync_all(&self) -> io::Result<()>;
 
-    /// Cuts or extends (with zeros) to `length` bytes.
+    /// Truncates or zero-extends to `length` bytes.
     fn set_len(&self, length: u64) -> io::Result<()>;
 
-    /// Extends with zeros to `length` bytes that are reserved on the disk; never cuts.
+    /// Zero-extends to `length` bytes and reserves the disk space; never truncates.
     fn allocate(&self, length: u64) -> io::Result<()>;
 
-    /// Makes [`write_small`](Self::write_small) cheap in the first `length` bytes, whose room is reserved, where the system
-    /// can do that.
+    /// Makes [`write_small`](Self::write_small) cheap in the first `length` bytes, where supported.
+    /// These bytes must be preallocated.
     fn expect_small_writes(&self, length: u64) {
         let _ = length;
     }
@@ -140,13 +141,13 @@ pub trait VfsFile: Send + Sync {
 /// A held lock; dropping it releases.
 pub trait VfsLock: Send + Sync {}
 
-/// The path of a directory that stays the same when the process changes its working directory.
+/// Makes `directory` independent of the working directory.
 pub(crate) fn absolute(vfs: &dyn Vfs, directory: &Path) -> Result<PathBuf, OpenError> {
     vfs.absolute(directory)
         .map_err(OpenError::io("find", directory))
 }
 
-/// Reads until `out` is full or the file ends; answers the count of bytes.
+/// Reads until `out` is full or the file ends; returns the number of bytes read.
 pub(crate) fn read_full(file: &dyn VfsFile, out: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < out.len() {

@@ -1,4 +1,4 @@
-//! Writes gathered to become visible together.
+//! Atomic write batches.
 //!
 //! A [`WriteBatch`] is a plain list in the order of its calls; nothing is merged, because every
 //! operation has a sequence number of its own. [`IndexedBatch`] adds a lookup for a writer that
@@ -17,14 +17,12 @@ use crate::entries::internal_key::Kind;
 
 pub use indexed::IndexedBatch;
 
-/// What one operation does to its key.
+/// The effect of one operation on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// The key has this value from now on.
     Put(Bytes),
-    /// The same until the value expires.
+    /// A put with an expiry time.
     PutUntil(Expiring),
-    /// The key is absent from now on.
     Delete,
 }
 
@@ -38,7 +36,7 @@ impl Change {
         }
     }
 
-    /// As it is stored: its kind, and bytes that are empty for a delete.
+    /// The stored form: the kind and the value, which is empty for a delete.
     pub(crate) fn into_stored(self) -> (Kind, Bytes) {
         match self {
             Self::Put(value) => (Kind::Put, value),
@@ -47,7 +45,7 @@ impl Change {
         }
     }
 
-    /// What was stored so. Who reads it from a file has refused what has no room for its time.
+    /// The inverse of `into_stored`. File readers reject values too short for an expiry time.
     pub(crate) fn from_stored(kind: Kind, value: Bytes) -> Self {
         match kind {
             Kind::Put => Self::Put(value),
@@ -60,9 +58,8 @@ impl Change {
 /// One entry of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
-    /// One key changes.
     Point { key: Bytes, change: Change },
-    /// All keys from `start` up to before `end` are absent from now on.
+    /// Deletes the keys in `start..end`.
     DeleteRange { start: Bytes, end: Bytes },
 }
 
@@ -98,8 +95,7 @@ impl Operation {
 
 /// An ordered list of writes that a keyspace makes visible at once.
 ///
-/// Keys and values are kept as given. Once written, those that were cut from one buffer keep all of it
-/// alive for as long as one of them lives.
+/// Keys and values are not copied. After the write, a slice keeps its whole buffer alive.
 #[derive(Clone, Debug, Default)]
 pub struct WriteBatch {
     operations: Vec<Operation>,
@@ -113,31 +109,30 @@ impl WriteBatch {
         Self::default()
     }
 
-    /// Appends: `key` has `value`. The empty key and the empty value are legal.
+    /// Appends a put. The key and the value may be empty.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         let (key, change) = (key.into(), Change::Put(value.into()));
         self.push(Operation::Point { key, change });
     }
 
-    /// Appends: `key` has `value` until `expires_at`. Then readers do not see it any more, and compaction removes it. In a
-    /// keyspace that is in the write-ahead log the time is that of [`Database::now`](crate::Database::now); in any
-    /// other one it is what a reader says, see [`ReadView::at_time`](crate::ReadView::at_time), and
-    /// compaction goes by [`Keyspace::remove_expired`](crate::Keyspace::remove_expired).
+    /// Appends a put that is hidden from `expires_at` on and then removed by compaction. A logged
+    /// keyspace uses [`Database::now`](crate::Database::now). In an unlogged one, readers use
+    /// [`ReadView::at_time`](crate::ReadView::at_time) and compaction uses
+    /// [`Keyspace::remove_expired`](crate::Keyspace::remove_expired).
     pub fn put_until(&mut self, key: impl Into<Bytes>, value: &[u8], expires_at: WallMillis) {
         let change = Change::PutUntil(Expiring::new(expires_at, value));
         let key = key.into();
         self.push(Operation::Point { key, change });
     }
 
-    /// Appends: `key` is absent. Legal also when it never existed.
+    /// Appends a delete. The key need not exist.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
         let (key, change) = (key.into(), Change::Delete);
         self.push(Operation::Point { key, change });
     }
 
-    /// Appends: all keys from `start` up to before `end` are absent, also those that the batch has put
-    /// before. That costs as much as one delete, however many there are. Legal also when no key lies
-    /// between them.
+    /// Appends a delete of the keys in `start..end`, including earlier puts of this batch. It costs
+    /// as much as one delete. The range may be empty.
     pub fn delete_range(&mut self, start: impl Into<Bytes>, end: impl Into<Bytes>) {
         let (start, end) = (start.into(), end.into());
         self.push(Operation::DeleteRange { start, end });
@@ -158,7 +153,6 @@ impl WriteBatch {
         self.bytes
     }
 
-    /// Whether it puts no value.
     pub(crate) fn only_deletes(&self) -> bool {
         let is_delete = |operation: &Operation| match operation {
             Operation::Point { change, .. } => *change == Change::Delete,
@@ -185,7 +179,6 @@ impl WriteBatch {
         &self.operations
     }
 
-    /// The same, owned.
     pub(crate) fn into_operations(self) -> Vec<Operation> {
         self.operations
     }

@@ -1,9 +1,9 @@
-//! Values with an end.
+//! Values with an expiry time.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_seams::WallMillis;
 
-/// The time at which a value expires stands before it: milliseconds since the Unix epoch, little endian.
+/// The expiry time precedes the value: little-endian milliseconds since the Unix epoch.
 const TIME_BYTES: usize = 8;
 
 /// A value and when it expires, as one string of bytes.
@@ -18,12 +18,12 @@ impl Expiring {
         Self(bytes.freeze())
     }
 
-    /// Whether encoded bytes have room for the time.
+    /// Whether `encoded` is long enough to hold an expiry time.
     pub(crate) fn has_room(encoded: &[u8]) -> bool {
         encoded.len() >= TIME_BYTES
     }
 
-    /// None when the bytes are too few.
+    /// `None` if `bytes` is too short.
     pub(crate) fn from_encoded(bytes: Bytes) -> Option<Self> {
         Self::has_room(&bytes).then_some(Self(bytes))
     }
@@ -42,12 +42,12 @@ impl Expiring {
     }
 }
 
-/// When the value in these encoded bytes expires, in milliseconds; none when they are too few.
+/// The expiry time of an encoded value in milliseconds; `None` if it is too short.
 pub(crate) fn expires_at(encoded: &[u8]) -> Option<u64> {
     encoded.first_chunk().map(|time| u64::from_le_bytes(*time))
 }
 
-/// Whether the value in these encoded bytes has expired: its time has come.
+/// Whether the encoded value expires at or before `now`.
 pub(crate) fn has_expired(encoded: &[u8], now: WallMillis) -> bool {
     expires_at(encoded).is_some_and(|time| time <= now.get())
 }

@@ -5,19 +5,18 @@ use std::cmp::Ordering;
 use crate::entries::sequence_number::SequenceNumber;
 use bytes::Bytes;
 
-/// What a version did; its number is the low byte of the trailer.
+/// The type of a version; its number is the low byte of the trailer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A tombstone.
     Delete = 0,
     /// A value.
     Put = 1,
-    /// A value behind the time at which it expires, see [`Expiring`](crate::entries::expiring::Expiring).
+    /// A value with an expiry time, see [`Expiring`](crate::entries::expiring::Expiring).
     PutUntil = 2,
 }
 
 impl Kind {
-    /// The kind with this number.
     pub(crate) const fn from_number(number: u8) -> Option<Self> {
         match number {
             0 => Some(Self::Delete),
@@ -38,7 +37,6 @@ impl Trailer {
     /// Sorts after every version of its key: no tombstone has sequence number 0.
     pub(crate) const AFTER_ALL: Self = Self(0);
 
-    /// The trailer of a version.
     pub(crate) fn new(sequence: SequenceNumber, kind: Kind) -> Self {
         Self(sequence.get() << 8 | kind as u64)
     }
@@ -55,13 +53,12 @@ impl Trailer {
             .then(|| Self::new(SequenceNumber::new(sequence), kind))
     }
 
-    /// The sequence number.
     pub(crate) fn sequence(self) -> SequenceNumber {
         SequenceNumber::new(self.0 >> 8)
     }
 
-    /// The kind. Every other number is that of a put: trailers of versions are made by
-    /// [`Trailer::new`] and [`Trailer::from_encoded`] only.
+    /// Treats any other number as a put; [`Trailer::new`] and [`Trailer::from_encoded`] create only
+    /// valid kinds.
     pub(crate) fn kind(self) -> Kind {
         const DELETE: u64 = Kind::Delete as u64;
         const PUT_UNTIL: u64 = Kind::PutUntil as u64;

@@ -1,4 +1,4 @@
-//! Merges sorted sources of which the first one that knows a key decides.
+//! Merges sorted sources; for each key the newest source wins.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -8,38 +8,35 @@ use bytes::Bytes;
 use crate::base::direction::Direction;
 use crate::entries::loser_tree::LoserTree;
 
-/// A sorted source that gives each of its keys once.
+/// A sorted source of unique keys.
 pub(crate) trait KeySource {
-    /// What it says of a key.
     type Item;
-    /// Why it cannot go on.
     type Error;
 
-    /// The next key and what there is of it.
     fn next(&mut self) -> Result<Option<(Bytes, Self::Item)>, Self::Error>;
 
-    /// Goes on from `bound` on, which is not behind where it is.
+    /// Seeks to `bound`, which must not be before the current position.
     fn skip_to(&mut self, bound: Bound<Bytes>);
 }
 
-/// Gives each key of its sources once, with what the newest source says of it.
+/// Yields each key once, with the item from the newest source that has it.
 ///
-/// A source is asked for its next key only when that is needed: who takes one key and stops has not read ahead.
+/// Sources advance lazily, so a caller that stops early has not read ahead.
 pub(crate) struct KeyMerge<S: KeySource> {
     /// Newest first.
     sources: Vec<S>,
-    /// Where each source stands; none at its end, and where a key was given and the source has not moved on yet.
+    /// Each source's current entry; `None` if it is exhausted or the entry was just yielded.
     heads: Vec<Option<Head<S::Item>>>,
     direction: Direction,
-    /// None until it is to be built from the heads.
+    /// `None` if it must be rebuilt from the heads.
     tree: Option<LoserTree>,
     /// None before the first key.
     given: Option<Given>,
 }
 
-/// What the newest source that knows a key says of it.
+/// A key with its item from the newest source that has it.
 pub(crate) struct Newest<T> {
-    /// The place of that source.
+    /// The index of that source.
     pub(crate) place: usize,
     pub(crate) key: Bytes,
     pub(crate) item: T,
@@ -52,7 +49,7 @@ struct Head<T> {
     item: T,
 }
 
-/// The key that was given last, and by which source. Others that stand at it are passed over.
+/// The last key yielded and its source. The same key in other sources is skipped.
 struct Given {
     place: usize,
     prefix: u64,
@@ -76,7 +73,6 @@ impl<S: KeySource> KeyMerge<S> {
         &self.sources
     }
 
-    /// The next key with what the newest source says of it.
     pub(crate) fn next(&mut self) -> Result<Option<Newest<S::Item>>, S::Error> {
         match &self.given {
             Some(given) => self.advance(given.place)?,
@@ -103,7 +99,7 @@ impl<S: KeySource> KeyMerge<S> {
         Ok(None)
     }
 
-    /// Has the source that came first move on.
+    /// Advances the winning source.
     fn advance(&mut self, place: usize) -> Result<(), S::Error> {
         self.heads[place] = head_of(&mut self.sources[place])?;
         let (heads, direction) = (&self.heads, self.direction);
@@ -115,12 +111,12 @@ impl<S: KeySource> KeyMerge<S> {
         Ok(())
     }
 
-    /// Has the sources from `first` on that stand within `range` go on behind it.
+    /// Moves the sources from index `first` on past `range`, if they are within it.
     pub(crate) fn skip(&mut self, first: usize, range: &(Bytes, Bytes)) -> Result<(), S::Error> {
         let (start, end) = range;
         let is_within = |key: &[u8]| **start <= *key && *key < **end;
         for place in first..self.sources.len() {
-            // The source that gave the last key moves on with the next one.
+            // The source of the last key is advanced by the next call to `next`.
             let given = self.given.as_ref().filter(|given| given.place == place);
             let stands_within = match (&self.heads[place], given) {
                 (Some(head), _) => is_within(&head.key),
@@ -162,7 +158,7 @@ fn head_of<S: KeySource>(source: &mut S) -> Result<Option<Head<S::Item>>, S::Err
     }))
 }
 
-/// Of equal keys that of the newer source comes first, in both directions.
+/// For equal keys the newer source comes first, in both directions.
 fn comes_first<T>(
     heads: &[Option<Head<T>>],
     direction: Direction,
@@ -181,7 +177,7 @@ fn comes_first<T>(
     }
 }
 
-/// The first eight bytes of a key, filled up with zeros: never decides against the order of the whole keys.
+/// The first eight bytes of a key, zero-padded. Their order is consistent with the key order.
 pub(crate) fn prefix(key: &[u8]) -> u64 {
     if let Some(first) = key.first_chunk() {
         return u64::from_be_bytes(*first);

@@ -1,20 +1,20 @@
-//! Finds out which of several sorted sources comes first, again and again.
+//! A loser tree for k-way merging.
 //!
-//! Each inner node of the tree keeps the source that lost there. When the winner has moved on, only the nodes
-//! on its way up are played again: one comparison for each doubling of the sources (Knuth, The Art of Computer
-//! Programming 3, 5.4.1).
+//! Each inner node holds the source that lost there. After the winner advances, only its path to
+//! the root is replayed, in log2(k) comparisons (Knuth, The Art of Computer Programming 3, 5.4.1).
 
-/// A tournament of sources, which are known by their numbers from 0 on.
+/// A tournament of sources, numbered from 0.
 ///
-/// Invariants: the first node has the winner; every source is in exactly one node.
+/// Invariants:
+/// - Node 0 holds the winner.
+/// - Every source is in exactly one node.
 pub(crate) struct LoserTree(Vec<usize>);
 
 impl LoserTree {
-    /// Lets `count` sources play. `comes_first` says whether the first of two sources comes before the second
-    /// one; it must not change its mind but for a source that has moved.
+    /// Builds the tree. The order `comes_first` may change only for a source that has advanced.
     pub(crate) fn new(count: usize, comes_first: impl Fn(usize, usize) -> bool) -> Self {
         let mut losers = vec![0; count];
-        // The winner of each node; the sources stand behind the inner nodes.
+        // The winner of each node; the leaves follow the inner nodes.
         let mut winners: Vec<usize> = vec![0; count];
         winners.extend(0..count);
         for node in (1..count).rev() {
@@ -26,7 +26,7 @@ impl LoserTree {
             };
         }
         if let Some(first) = losers.first_mut() {
-            // A single source has no inner node, and stands in the place of the first one.
+            // With a single source, node 1 is its leaf.
             *first = winners[1];
         }
         Self(losers)
@@ -37,7 +37,7 @@ impl LoserTree {
         self.0.first().copied()
     }
 
-    /// The winner has moved on: looks who comes first now.
+    /// Finds the new winner after the old one has advanced.
     pub(crate) fn replay(&mut self, comes_first: impl Fn(usize, usize) -> bool) {
         let Some(mut contender) = self.winner() else {
             return;

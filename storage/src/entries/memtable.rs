@@ -1,10 +1,9 @@
 //! Sorted in-memory writes: every version of every key since the memtable was created.
 //!
-//! A memtable only grows: an overwrite or a delete is one more version under a higher sequence
-//! number, and a reader picks the newest version at or below its own number. It is one lock-free
-//! skip list, written by one thread at a time and read by any number, which never wait. Versions
-//! are inserted first and published afterwards, all of a batch at once, by [`Memtable::publish`];
-//! who reads only published numbers never sees part of a batch.
+//! A memtable only grows: an overwrite or delete adds a version with a higher sequence number, and
+//! a reader picks the newest version at or below its own. It is a lock-free skip list with one
+//! writer at a time. A batch is inserted first and then made visible by [`Memtable::publish`], so
+//! readers of published numbers never see part of a batch.
 //!
 //! Every insert has a new sequence number, so no entry is ever replaced or removed, and the list's
 //! epoch guard never has anything to free. It is pinned only because the list asks for it.
@@ -36,12 +35,11 @@ use values::Values;
 
 type List = SkipList<MemKey, Bytes>;
 
-/// What one entry takes beside the bytes of its key and value: list node (mean height 2), allocator
-/// rounding and the handles of both. Measured, see the memtable page of the benchmarks.
+/// Memory per entry besides key and value: list node (mean height 2), allocator rounding and two
+/// handles. Measured; see the memtable page of the benchmarks.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
 
-/// A batch of more operations than this is inserted in key order, so that neighbours find their
-/// path in the cache.
+/// Larger batches are inserted in key order, for CPU cache locality.
 const UNSORTED_OPERATIONS_MAX: usize = 8;
 
 /// An append-only ordered map of (user key, sequence number) to a change.
@@ -56,10 +54,10 @@ pub(crate) struct Memtable {
     bytes: AtomicUsize,
     entries: AtomicUsize,
     tombstones: AtomicU64,
-    /// Where the write-ahead log has its first write; [`NOT_LOGGED`] while it has none.
+    /// The log position of the first write, or [`NOT_LOGGED`].
     logged_from: AtomicU64,
     ranges: RangeVersions,
-    /// Whether a value in it expires.
+    /// Whether any value has an expiry time.
     expires: AtomicBool,
     values: Values,
     reclaimer: Arc<Reclaimer>,
@@ -85,39 +83,38 @@ impl Memtable {
         }
     }
 
-    /// What `batch` would add to [`bytes`](Self::bytes).
+    /// The amount that `batch` would add to [`bytes`](Self::bytes).
     pub(crate) fn bytes_of(batch: &WriteBatch) -> usize {
         batch.bytes() + batch.len() * ENTRY_OVERHEAD_BYTES
     }
 
-    /// The same for what was read from the log.
+    /// Like `bytes_of`, for operations replayed from the log.
     pub(crate) fn bytes_of_operations(operations: &[Operation]) -> usize {
         let content = operations.iter().map(Operation::bytes);
         content.sum::<usize>() + operations.len() * ENTRY_OVERHEAD_BYTES
     }
 
-    /// Takes note that a write to it is in the write-ahead log at `start`; the first one counts.
+    /// Records that a write was logged at `start`; the smallest position is kept.
     pub(crate) fn note_logged(&self, start: Lsn) {
         self.logged_from.fetch_min(start.0, Ordering::AcqRel);
     }
 
-    /// Where the write-ahead log has its first write, if it has any.
+    /// The log position of the first write, if any was logged.
     pub(crate) fn logged_from(&self) -> Option<Lsn> {
         let from = self.logged_from.load(Ordering::Acquire);
         (from != NOT_LOGGED).then_some(Lsn(from))
     }
 
-    /// The last number before its first write.
+    /// The sequence number before its first write.
     pub(crate) fn start(&self) -> SequenceNumber {
         self.start
     }
 
-    /// Whether nothing was written to it.
     pub(crate) fn is_empty(&self) -> bool {
         self.entries() == 0
     }
 
-    /// The newest number whose write, and every write before it, readers may see.
+    /// The highest sequence number visible to readers.
     pub(crate) fn published(&self) -> SequenceNumber {
         SequenceNumber::new(self.published.load(Ordering::Acquire))
     }
@@ -196,17 +193,17 @@ impl Memtable {
         }
     }
 
-    /// Whether a value in it expires.
+    /// Whether any value has an expiry time.
     pub(crate) fn expires(&self) -> bool {
         self.expires.load(Ordering::Acquire)
     }
 
-    /// The count of keys that were deleted one by one.
+    /// The number of point tombstones.
     pub(crate) fn tombstones(&self) -> u64 {
         self.tombstones.load(Ordering::Relaxed)
     }
 
-    /// The ranges that were deleted in it.
+    /// The range tombstones.
     pub(crate) fn ranges(&self) -> &RangeVersions {
         &self.ranges
     }
@@ -233,7 +230,6 @@ fn empty_list() -> List {
     SkipList::new(crossbeam_epoch::default_collector().clone())
 }
 
-/// The change that a list entry stands for.
 fn change(entry: &Entry<'_, '_, MemKey, Bytes>) -> Change {
     Change::from_stored(entry.key().trailer().kind(), entry.value().clone())
 }

@@ -1,9 +1,8 @@
-//! Ranges of keys that were deleted at once.
+//! Range tombstones.
 //!
-//! A memtable knows at which moment each part of its key space was deleted: [`RangeVersions`]. A table holds
-//! the newest version of each key alone, so there a [`RangeSet`] says enough: what it covers is deleted in
-//! the table and in everything older, unless the table has the key itself. Whoever makes a table
-//! leaves out the keys that were written before the deletion.
+//! A memtable keeps their sequence numbers, in [`RangeVersions`]. A table holds only the newest
+//! version of each key, so a [`RangeSet`] is enough: a covered key is deleted in all older data,
+//! and absent unless the table itself has it. Table writers omit keys older than the tombstone.
 
 mod set;
 mod versions;

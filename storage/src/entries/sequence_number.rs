@@ -27,7 +27,7 @@ impl SequenceNumber {
         Self(number)
     }
 
-    /// The number that was encoded, if it is one.
+    /// `None` if `number` is out of range.
     pub(crate) fn from_encoded(number: u64) -> Option<Self> {
         (number <= Self::MAX.0).then_some(Self(number))
     }

@@ -1,4 +1,4 @@
-//! What must survive even the loss of the write-ahead log: the file HARDSTATE.
+//! The HARDSTATE file: state that must survive even the loss of the write-ahead log.
 //!
 //! Two slots of 4 KiB, written in turn, hold the boot counter, every log's vote and how far the
 //! write-ahead log was durable when the slot was written. A vote or a length that is newer than
@@ -29,7 +29,6 @@ pub(crate) use slot::VOTES_MAX;
 /// The length of the file.
 pub(crate) const SLOTS_BYTES: usize = 2 * SLOT_BYTES;
 
-/// The name of the file.
 pub(crate) const FILE_NAME: &str = "HARDSTATE";
 
 /// How often a directory was started; 0 before the first time. Counted by
@@ -57,27 +56,26 @@ impl Boot {
 
 /// The open file and its newest content.
 ///
-/// Invariants: the newest durable slot is never the one that is being written, but with the very
-/// bytes that it holds.
+/// Invariant: the newest durable slot is never overwritten, except with the same bytes.
 pub(crate) struct HardState {
     path: PathBuf,
     file: Arc<dyn VfsFile>,
     state: Mutex<State>,
 }
 
-/// What a look at the file came to.
+/// The result of verifying the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SlotsFound {
     Whole,
-    /// The newest slot did not hold and was written again.
+    /// The newest slot was damaged and has been rewritten.
     Mended,
-    /// It does not take what is written.
+    /// The newest slot is damaged and could not be rewritten.
     Damaged,
 }
 
 struct State {
     content: Slot,
-    /// Why nothing is written any more: a file whose sync failed must not be synced again.
+    /// The error that stopped writes: a file whose sync failed must not be synced again.
     failed: Option<Arc<io::Error>>,
 }
 
@@ -129,8 +127,8 @@ impl HardState {
         })
     }
 
-    /// As [`load`](Self::load), for when there is no log that has each vote, too: both slots must be
-    /// intact, since a damaged one may have been the newest.
+    /// Like [`load`](Self::load), when no log holds a copy of the votes. Both slots must be intact,
+    /// since a damaged one may have been the newest.
     pub(crate) fn load_alone(
         vfs: &dyn Vfs,
         directory: &Path,
@@ -150,10 +148,9 @@ impl HardState {
         Ok(loaded)
     }
 
-    /// Writes the newest slot in its place again and syncs it. To be called once after
-    /// [`load`](Self::load), before anything of it is believed durable: what was read may come from
-    /// a killed process or a failed sync and never have reached the disk, and the next change
-    /// overwrites the other slot.
+    /// Rewrites and syncs the newest slot. Call it once after [`load`](Self::load), before treating
+    /// the content as durable: after a kill or failed sync the slot may be only in the page cache,
+    /// and the next change overwrites the other slot.
     pub(crate) fn make_durable(&self, directory: &Path) -> Result<(), OpenError> {
         let state = self.lock();
         let content = &state.content;
@@ -167,13 +164,12 @@ impl HardState {
         Boot(self.lock().content.boot)
     }
 
-    /// Counts one start. Both slots hold the new count when this returns, so that the loss of one
-    /// slot never brings an old count back.
+    /// Increments the boot counter in both slots, so that losing one never restores an old count.
     pub(crate) fn raise_boot(&self) -> Result<Boot, StorageError> {
         self.count(|boot| boot + 1)
     }
 
-    /// Counts on from `least`, if fewer starts are known.
+    /// Raises the boot counter to at least `least`.
     pub(crate) fn raise_boot_to(&self, least: Boot) -> Result<(), StorageError> {
         let least = least.get().min(slot::COUNT_MAX);
         self.count(|boot| boot.max(least)).map(drop)
@@ -194,7 +190,7 @@ impl HardState {
         Ok(boot)
     }
 
-    /// Stores all votes, which the write-ahead log holds durably up to `synced` of `file`.
+    /// Stores all votes, which the log holds durably up to `wal_synced` of `wal_file`.
     pub(crate) fn put_votes(
         &self,
         votes: &[(LogNumber, StoredVote)],
@@ -222,19 +218,18 @@ impl HardState {
         self.store(&mut state, content)
     }
 
-    /// Forgets how far the write-ahead log was durable, durably: it is thrown away, the votes stay.
+    /// Durably clears the log position, because the log is being discarded. The votes stay.
     pub(crate) fn forget_log(&self) -> io::Result<()> {
         self.put_durable(FileNumber::new(0), 0)
     }
 
-    /// Looks at the newest slot on the disk, and at both unless one is being written. A slot that
-    /// does not hold is written again in its place: the memory knows it, and there are two so that
-    /// one may be lost.
+    /// Verifies the newest slot on disk and rewrites it from memory if it is damaged. That is safe
+    /// because there is a second slot.
     pub(crate) fn look(&self) -> io::Result<SlotsFound> {
         let mut state = match self.state.try_lock() {
             Ok(state) => state,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            // Whoever writes a slot now makes it anew.
+            // Another thread is writing a new slot.
             Err(TryLockError::WouldBlock) => return Ok(SlotsFound::Whole),
         };
         let sequence = state.content.sequence;
@@ -261,8 +256,7 @@ impl HardState {
         })
     }
 
-    /// Whether the slot of `sequence` is intact on the disk. One that the disk does not give back is
-    /// not, and may still take what is written.
+    /// Whether the slot of `sequence` is intact. An unreadable one is not, but may be rewritable.
     fn holds(&self, sequence: u64) -> io::Result<bool> {
         match read_slot(&*self.file, sequence % 2) {
             Err(error) if is_medium_error(&error) => Ok(false),
@@ -275,7 +269,7 @@ impl HardState {
         self.lock().content.votes.clone()
     }
 
-    /// How far the write-ahead log was durable: a file and a length; none before the first vote.
+    /// The durable end of the write-ahead log, as file and length, if one was recorded.
     pub(crate) fn wal_mark(&self) -> Option<(FileNumber, u64)> {
         let state = self.lock();
         let file = state.content.wal_file;
@@ -322,11 +316,11 @@ fn read_slot(file: &dyn VfsFile, number: u64) -> io::Result<Result<Slot, SlotFau
     Ok(Slot::decode(&bytes[..count]))
 }
 
-/// The slot with the higher sequence; one damaged slot is what a crash while writing it leaves. One
-/// that the disk does not give back counts as damaged: the log has each vote too, and had it first.
+/// The intact slot with the higher sequence. A crash during a write may damage one slot. An
+/// unreadable slot counts as damaged, which is safe because each vote is in the log first.
 ///
-/// An intact slot counts wherever it lies: a drive that put the newest one over the other has left
-/// an old one in its place, and that one's count of starts was used already.
+/// An intact slot counts at either offset: after a misdirected write, the expected offset holds an
+/// old slot whose boot count was already used.
 fn newest(file: &dyn VfsFile, path: &Path) -> Result<Slot, OpenError> {
     let mut best: Option<Slot> = None;
     let mut unreadable = None;

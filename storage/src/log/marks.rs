@@ -1,10 +1,10 @@
-//! What a log says of itself, all of it of one moment: for those who look on.
+//! A consistent view of a log's positions, for monitoring.
 
 use bytes::Bytes;
 
 use super::{Log, LogPosition};
 
-/// The marks of a log at one moment.
+/// The vote and positions of a log at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogMarks {
     /// The last vote put, durable or not.
@@ -15,8 +15,7 @@ pub struct LogMarks {
     pub purged: Option<LogPosition>,
     /// The last entry present.
     pub last: Option<LogPosition>,
-    /// The last entry present that the disk has acknowledged; entries that the log was opened with
-    /// count as acknowledged.
+    /// The last synced entry present. Entries recovered at open count as synced.
     pub durable: Option<LogPosition>,
 }
 
@@ -26,7 +25,7 @@ impl Log {
         self.shared.wal.files.count()
     }
 
-    /// Where the log stands now. Looks only into memory.
+    /// The current vote and positions. Does no I/O.
     pub fn marks(&self) -> LogMarks {
         let state = self.shared.lock();
         LogMarks {

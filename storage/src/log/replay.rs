@@ -1,8 +1,7 @@
 //! Rebuilds the logs from the records of the write-ahead log at open.
 //!
-//! The first head of a log sets its state; its entries then lie in older files, which may be gone
-//! rightly if the entries are discarded later. Every further head must agree with what was
-//! replayed up to it.
+//! A log's first head record sets its state. The entries it names are in older files, which may be
+//! missing only if a later record discards them. Later heads must match the replayed state.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,8 +17,9 @@ pub(crate) struct ReplayLogs {
     logs: BTreeMap<LogNumber, ReplayLog>,
 }
 
-/// Invariants: the entries of the log are `missing`, known only by their indexes, followed without
-/// a hole by those of `state`; `missing` is empty exactly when its ends are equal.
+/// Invariants:
+/// - The log is `missing` (known only by index), directly followed by the entries of `state`.
+/// - `missing` is empty exactly when its ends are equal.
 #[derive(Debug)]
 struct ReplayLog {
     state: LogState,
@@ -42,7 +42,7 @@ impl ReplayLogs {
         votes.collect()
     }
 
-    /// Gives logs that hold nothing the votes that were kept elsewhere.
+    /// Creates an empty log for each of `votes` whose log was not replayed.
     pub(crate) fn adopt_votes(&mut self, votes: Vec<(LogNumber, StoredVote)>) {
         for (number, vote) in votes {
             let head = Head {
@@ -82,7 +82,7 @@ impl ReplayLogs {
         }
     }
 
-    /// Entries that lay in older files and are still missing.
+    /// Describes the entries that are still needed from missing older files, if any.
     pub(crate) fn missing(&self) -> Option<String> {
         let (number, log) = self.logs.iter().find(|(_, log)| !log.missing.is_empty())?;
         let Range { start, end } = log.missing;

@@ -1,4 +1,4 @@
-//! What is in memory of a log: where each entry lies, and the newest entries themselves.
+//! The in-memory state of a log: the location of each entry, and the newest payloads.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -18,14 +18,15 @@ use crate::log::wal::record::{APPEND_PREFIX_BYTES, Head, StoredVote};
 struct Slot {
     place: Place,
     term: EntryTerm,
-    /// The bytes of all entries up to and including this one, counted from where this process
-    /// began to count; only differences mean something.
+    /// Running byte total up to and including this entry; only differences are meaningful.
     bytes_through: u64,
 }
 
-/// Invariants: `slots[k]` is the entry `first_index + k`; `hot` holds the payloads of the last
-/// `hot.len()` entries and `hot_bytes` is their length together; places and `bytes_through` grow
-/// with the index, and `bytes_before` is the latter for the entry before the first.
+/// Invariants:
+/// - `slots[k]` is the entry `first_index + k`.
+/// - `hot` holds the payloads of the last `hot.len()` entries, `hot_bytes` in total.
+/// - Locations and `bytes_through` grow with the index.
+/// - `bytes_before` is the `bytes_through` of the entry before the first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogState {
     pub(crate) vote: Option<StoredVote>,
@@ -114,7 +115,7 @@ impl LogState {
         self.hot.push_back(payload);
     }
 
-    /// Drops payloads until they fit, but none of an entry that only memory has.
+    /// Evicts payloads down to `bytes_max`, except those not yet written to a file.
     pub(crate) fn evict(&mut self, bytes_max: usize, written: Lsn) {
         while self.hot_bytes > bytes_max {
             let oldest = self.slots.len() - self.hot.len();
@@ -153,7 +154,7 @@ impl LogState {
         self.purged = Some(through);
     }
 
-    /// The indexes of `range` that are present, cut by the length of their payloads.
+    /// The present indexes of `range`, limited to `bytes_max` of payload but at least one.
     pub(crate) fn select(
         &self,
         range: Range<LogIndex>,
@@ -186,8 +187,7 @@ impl LogState {
         through(range.end).saturating_sub(through(range.start))
     }
 
-    /// The first of the newest entries that take at least `bytes` together; the first present when
-    /// all of them take less, none in an empty log.
+    /// See `Log::newest_from`.
     pub(crate) fn newest_from(&self, bytes: u64) -> Option<LogIndex> {
         let first = self.first()?.index;
         let limit = self.bytes_through_last().checked_sub(bytes);
@@ -237,7 +237,7 @@ impl LogState {
     }
 }
 
-/// What the record at `place` takes in the write-ahead log.
+/// The size of the record at `place` in the write-ahead log.
 fn record_bytes(place: Place) -> u64 {
     long(RECORD_HEADER_BYTES + padded(index(u64::from(place.bytes))))
 }

@@ -265,7 +265,7 @@ fn files_without_live_entries_are_removed() {
     );
 }
 
-/// What a test does to a log.
+/// An operation of the property tests.
 #[derive(Clone, Debug)]
 enum Change {
     Append(u32),

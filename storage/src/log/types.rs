@@ -1,4 +1,4 @@
-//! The vocabulary of logs: numbers, indexes, positions, entries.
+//! Log numbers, positions and entries.
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ impl fmt::Display for LogNumber {
     }
 }
 
-/// Who proposed an entry; opaque to storage, compared for equality only.
+/// The term and leader of an entry; opaque to storage, compared for equality only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryTerm {
     /// Raft's term.
@@ -38,12 +38,12 @@ pub struct EntryTerm {
     pub leader: u64,
 }
 
-/// A place in a log, and which entry was there.
+/// The index and term of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPosition {
     /// The index.
     pub index: LogIndex,
-    /// Who proposed the entry there.
+    /// The entry's term and leader.
     pub term: EntryTerm,
 }
 
@@ -52,14 +52,14 @@ pub struct LogPosition {
 pub struct LogEntry {
     /// Its index.
     pub index: LogIndex,
-    /// Who proposed it.
+    /// Its term and leader.
     pub term: EntryTerm,
-    /// What it says; opaque to storage.
+    /// Its content; opaque to storage.
     pub payload: Bytes,
 }
 
 impl LogEntry {
-    /// Its place.
+    /// Its index and term.
     pub const fn position(&self) -> LogPosition {
         LogPosition {
             index: self.index,
@@ -69,7 +69,7 @@ impl LogEntry {
 }
 
 /// Runs exactly once: with `Ok` when the data is durable, with an error when that will never be
-/// known. Callbacks run in the order of submission, on the flusher's thread; when a call itself
-/// fails, they run with the same error before it returns. One that panics on a thread of the database ends the process, as
-/// who waits for a log would never learn what became of it; those of [`Logged`](crate::Logged) are listeners, whose panics are logged.
+/// known. Callbacks run in submission order on the flusher's thread. If the call itself fails, its
+/// callback gets the same error before the call returns. A panic on a database thread aborts the
+/// process, since waiters would hang; panics in callbacks of [`Logged`](crate::Logged) are logged.
 pub type Durable = Box<dyn FnOnce(Result<(), StorageError>) + Send>;

@@ -1,9 +1,9 @@
 //! The write-ahead log: one sequence of records for all logs of a database.
 //!
-//! Logs submit records into a [`Queue`](queue::Queue); the flusher writes all that waits with one
-//! write and one sync and then runs the callbacks in order. The keeper makes the next file and
-//! removes dead ones. Recovery replays the files and draws the line between a torn tail and
-//! corruption. Which records there are is in [`record`], their bytes in [`format`](mod@format).
+//! Logs submit records into a [`Queue`](queue::Queue). The flusher writes them with one write and
+//! one sync, then runs the callbacks in order. The file job preallocates the next file and deletes
+//! obsolete ones. Recovery replays the files and distinguishes a torn tail from corruption. See
+//! [`record`] for the record types and [`format`](mod@format) for the file layout.
 //!
 //! ```text
 //! append -> Queue (places, bytes, callbacks) -> flusher: write, sync, callbacks -> files
@@ -62,7 +62,7 @@ pub(crate) struct HeldFiles<'a> {
 }
 
 impl HeldFiles<'_> {
-    /// What ends before it may go.
+    /// Files that end before this position may be deleted.
     pub(crate) fn from(&self) -> Lsn {
         self.from
     }
@@ -74,7 +74,7 @@ impl Drop for HeldFiles<'_> {
     }
 }
 
-/// A submission that was not taken, with the callback to run once no lock is held.
+/// A rejected submission, with the callback to run once no lock is held.
 pub(crate) struct Refused {
     pub(crate) error: StorageError,
     pub(crate) on_durable: Option<Durable>,
@@ -105,9 +105,8 @@ impl Wal {
         let _ = self.keeper.set(keeper);
     }
 
-    /// Lets `push` put records into the queue. With a callback the flusher is told at once;
-    /// without one the records ride along with the next group, or are written when the log is
-    /// idle.
+    /// Lets `push` queue records. A callback wakes the flusher at once. Without one, the records
+    /// are written with the next group or when the log is idle.
     pub(crate) fn submit<T>(
         &self,
         on_durable: Option<Durable>,
@@ -136,7 +135,7 @@ impl Wal {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Queue> {
-        // No code panics with the lock held but by a broken invariant, which ends the process.
+        // Only a broken invariant panics under this lock, and that aborts the process.
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -152,13 +151,13 @@ impl Wal {
         }
     }
 
-    /// Whether the last write found no room on the disk.
+    /// Whether the last write failed for lack of disk space.
     pub(crate) fn is_disk_full(&self) -> bool {
         self.counters.is_disk_full()
     }
 
-    /// Removes the files that nobody needs any more, which would else wait for the next synced write, and begins a short
-    /// one when that is all of them.
+    /// Deletes obsolete files without waiting for the next synced write. If all files are obsolete,
+    /// starts a new small one.
     pub(crate) fn release_files(self: &Arc<Self>) {
         let mut queue = self.lock();
         let has_ended = queue.end_unneeded_file();
@@ -169,7 +168,7 @@ impl Wal {
         }
         let wal = Arc::clone(self);
         let synced: Durable = Box::new(move |result| {
-            // A file goes once another one follows it.
+            // A file can be deleted only once it has a successor.
             if has_ended && result.is_ok() {
                 wal.sync_soon(Box::new(|_| ()));
             }
@@ -177,20 +176,20 @@ impl Wal {
         self.sync_soon(synced);
     }
 
-    /// Has all that was submitted synced. A log that is closed or poisoned drops the callback.
+    /// Requests a sync of all submitted records. A closed or poisoned log drops the callback.
     fn sync_soon(&self, synced: Durable) {
         if let Err(Refused { error, .. }) = self.submit(Some(synced), |_| ()) {
             tracing::debug!(%error, "files of the log stay until the next open");
         }
     }
 
-    /// Keeps the files that are needed now while somebody copies them.
+    /// Pins the live files while the caller copies them.
     pub(crate) fn hold_files(&self) -> HeldFiles<'_> {
         let from = self.lock().hold();
         HeldFiles { wal: self, from }
     }
 
-    /// Stops the background work and returns when it is gone.
+    /// Stops the background jobs and waits for them.
     pub(crate) fn stop_jobs(&self) {
         for job in [self.flusher.get(), self.keeper.get()]
             .into_iter()
@@ -198,7 +197,7 @@ impl Wal {
         {
             job.stop();
         }
-        // Who waits for them has to help itself.
+        // Waiting threads must now do the writing themselves.
         self.moved();
     }
 
@@ -228,13 +227,13 @@ impl Wal {
         callbacks
     }
 
-    /// Tells the threads that wait for the log to look again; the caller holds no lock of it.
+    /// Wakes the threads that wait for the log. The caller must hold no log lock.
     pub(crate) fn moved(&self) {
         self.progress.moved();
     }
 
-    /// Refuses everything from now on. Answers the callbacks that will never succeed; whoever has
-    /// called them tells the listeners of `poison`.
+    /// Rejects all further submissions and returns the pending callbacks. The caller must fail them
+    /// and then notify the listeners of `poison`.
     pub(crate) fn poison(&self, error: io::Error) -> (StorageError, Vec<Durable>) {
         let mut queue = self.lock();
         let error = Arc::new(error);

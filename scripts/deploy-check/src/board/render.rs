@@ -1,4 +1,4 @@
-//! Turns a page into the JSON that Grafana loads.
+//! Renders a dashboard definition as Grafana JSON.
 
 use serde_json::{Map, Value, json};
 
@@ -7,7 +7,7 @@ use super::{Board, COLUMNS, Kind, Panel, Query, Row};
 /// The version of the dashboard format, that of Grafana 11.
 const SCHEMA_VERSION: u32 = 39;
 
-/// Marks the moments at which a node came into a new term.
+/// Annotation query that marks term changes.
 pub(super) const ELECTIONS: &str =
     "max by (group) (changes(kelp_raft_term{job=\"$job\"}[$__rate_interval])) > 0";
 

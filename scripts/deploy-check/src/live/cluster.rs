@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::process::{self, Process};
 
-/// A running cluster; it ends when it is dropped.
+/// A running cluster, stopped on drop.
 pub(super) struct Cluster {
     kelp: PathBuf,
     directory: PathBuf,
@@ -17,7 +17,7 @@ pub(super) struct Cluster {
     _process: Process,
 }
 
-/// What `cluster.json` says of a node.
+/// A node's entry in `cluster.json`.
 #[derive(Clone, Deserialize)]
 pub(super) struct Node {
     pub(super) client: String,
@@ -56,7 +56,7 @@ impl Cluster {
         let mut lines = BufReader::new(output).lines();
         let is_ready = lines.any(|line| line.is_ok_and(|line| line.starts_with("ready")));
         ensure!(is_ready, "the cluster did not become ready");
-        // Reads on, so that the cluster never waits for room in the pipe.
+        // Drain the pipe, so that the cluster never blocks on it.
         std::thread::spawn(move || lines.for_each(drop));
         let file = std::fs::read_to_string(directory.join("cluster.json"))?;
         let file: ClusterFile = serde_json::from_str(&file).context("cluster.json")?;
@@ -77,7 +77,7 @@ impl Cluster {
         self.nodes.iter().map(|node| node.http.clone()).collect()
     }
 
-    /// A command of `kelp` that knows the nodes.
+    /// A `kelp` command with the cluster's endpoints set.
     pub(super) fn command(&self, arguments: &[&str]) -> Command {
         let clients: Vec<_> = self.nodes.iter().map(|node| node.client.as_str()).collect();
         let mut command = Command::new(&self.kelp);
@@ -100,7 +100,7 @@ impl Cluster {
         process::output(command.arg(&self.directory)).map(drop)
     }
 
-    /// Has `promtool` look at the names and texts of each node's metrics.
+    /// Runs `promtool check metrics` on each node's metrics.
     pub(super) fn check_metrics(&self) -> Result<()> {
         for address in self.http() {
             let url = format!("http://{address}/metrics");

@@ -16,20 +16,19 @@ use super::process::Process;
 /// Pause between two rounds of the rarer operations.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 
-/// A Redis node that does not answer for so long is down.
+/// Read timeout of Redis connections.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A value, and a line that is none; docs/formats/heartbeat.md has the layout.
+/// A datagram with one valid and one invalid line; see docs/formats/heartbeat.md.
 const TELEMETRY: &[u8] = b"\xa1\x05\x00\x12queue.depth=3\nlies";
 
-/// Load that runs.
 pub(super) struct Load {
     bench: Process,
     others: Vec<JoinHandle<()>>,
     stop: Arc<AtomicBool>,
 }
 
-/// Loads the cluster through all its nodes until it is told to stop, at most for so long.
+/// Puts load on all nodes until stopped; `kelp bench` runs for at most `limit`.
 pub(super) fn start(cluster: &Cluster, limit: Duration) -> Result<Load> {
     let limit_text = format!("{}s", limit.as_secs());
     let mut bench = cluster.command(&["bench", "--clients", "6", "--pipeline", "8"]);
@@ -56,7 +55,7 @@ pub(super) fn start(cluster: &Cluster, limit: Duration) -> Result<Load> {
 }
 
 impl Load {
-    /// Ends all of it; an error if the largest part has ended by itself.
+    /// Stops the load. Fails if `kelp bench` has already exited.
     pub(super) fn stop(mut self) -> Result<()> {
         let ended = self.bench.child().try_wait()?;
         drop(self.bench);
@@ -94,7 +93,7 @@ fn rare_operations(cluster: &Cluster, stop: Arc<AtomicBool>) -> JoinHandle<()> {
     })
 }
 
-/// Tells a node a value again and again, as a program beside it does.
+/// Sends telemetry datagrams to a node, as a local application would.
 fn telemetry(address: &str, stop: &AtomicBool) {
     let Ok(socket) = UdpSocket::bind("127.0.0.1:0") else {
         return;
@@ -105,7 +104,7 @@ fn telemetry(address: &str, stop: &AtomicBool) {
     }
 }
 
-/// Speaks to one Redis port; connects again when the node was away.
+/// Sends commands to one Redis port and reconnects after errors.
 fn redis(address: &str, stop: &AtomicBool) {
     while !stop.load(Ordering::Relaxed) {
         let _ = talk(address, stop);
@@ -118,7 +117,7 @@ fn talk(address: &str, stop: &AtomicBool) -> Result<()> {
     stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
     let mut answer = [0; 4096];
     while !stop.load(Ordering::Relaxed) {
-        // The last one is an error: a number cannot be made of what the first one wrote.
+        // The last command fails on purpose: the value is not an integer.
         stream.write_all(b"SET redis word\r\nGET redis\r\nINCR counter\r\nINCR redis\r\n")?;
         let read = stream.read(&mut answer)?;
         ensure!(read > 0, "the node has closed the connection");

@@ -1,10 +1,10 @@
-//! A child process that ends with its owner.
+//! Child process helpers.
 
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 
-/// A child process; dropping it asks it to end and waits until it has.
+/// A child process. Drop sends SIGTERM and waits for the exit.
 pub(crate) struct Process(Child);
 
 impl Process {

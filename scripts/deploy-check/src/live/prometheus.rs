@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::process::Process;
 use crate::alerts::Alerts;
 
-/// Between two scrapes; also the step of range queries.
+/// The scrape interval; also the step of range queries.
 const SCRAPE_SECONDS: u64 = 1;
 
 /// The addresses in the configuration, in the order of the nodes.
@@ -25,7 +25,7 @@ const USED: &str = "max(kelp_storage_compactions_total) > 0 and max(kelp_raft_pu
 
 const POLL: Duration = Duration::from_millis(200);
 
-/// A running server; it ends when it is dropped.
+/// A running server, stopped on drop.
 pub(super) struct Prometheus {
     address: String,
     _process: Process,
@@ -89,8 +89,7 @@ impl Prometheus {
         })
     }
 
-    /// Waits until the nodes have written so much that tables were compacted and log was discarded,
-    /// and this was scraped often enough to be a rate.
+    /// Waits until compaction and log purge have run and were scraped often enough for a rate.
     pub(super) fn wait_until_used(&self, limit: Duration) -> Result<()> {
         self.wait("sees compaction and purge", limit, || {
             let answer = self.ask("query", &[("query", USED)])?;
@@ -102,8 +101,8 @@ impl Prometheus {
         Ok(())
     }
 
-    /// Waits until no alert fires or is about to. What looks back over minutes may still be about
-    /// to: it sees the load and the kill.
+    /// Waits until no alert is firing or pending. Alerts over a time range may stay pending,
+    /// because their range includes the load and the kill.
     pub(super) fn wait_until_no_alert(&self, rules: &Alerts, limit: Duration) -> Result<()> {
         let end = Instant::now() + limit;
         loop {
@@ -170,7 +169,7 @@ impl Prometheus {
         Ok(answer.as_array().context("no list of series")?.len())
     }
 
-    /// The data of an answer of the interface.
+    /// Calls the HTTP API and returns the `data` field.
     pub(super) fn ask(&self, path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
         let mut request = ureq::get(format!("http://{}/api/v1/{path}", self.address));
         for (name, value) in parameters {

@@ -1,4 +1,4 @@
-//! What the answers of Prometheus say about panels and alerts.
+//! Checks panels and alerts against the data in Prometheus.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -80,7 +80,7 @@ pub(super) fn alerts(
     Ok(faults)
 }
 
-/// Lists the metrics of nodes that no panel and no alert looks at.
+/// Prints the node metrics that no panel or alert uses.
 pub(super) fn remark_unseen(prometheus: &Prometheus, root: &Path, pages: &[Page]) -> Result<()> {
     let mut seen = BTreeSet::new();
     let of_pages = pages.iter().flat_map(|page| page.board.expressions());
@@ -109,7 +109,7 @@ pub(super) fn remark_unseen(prometheus: &Prometheus, root: &Path, pages: &[Page]
     Ok(())
 }
 
-/// The family of a series: histograms have three kinds of them.
+/// The metric name without its histogram suffix.
 fn family(name: &str) -> &str {
     let parts = ["_bucket", "_sum", "_count"];
     let family = parts.iter().find_map(|part| name.strip_suffix(part));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// A kind of command at a depth of pipelines.
+/// A command and a pipeline depth.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Kind {
     pipeline: u32,
@@ -53,7 +53,7 @@ impl Figures {
     }
 }
 
-/// The middle of the figures; of an even number the lower one of the two.
+/// The median; for an even count, the lower of the two middle values.
 fn median(figures: &mut [f64]) -> f64 {
     figures.sort_by(f64::total_cmp);
     figures

@@ -1,4 +1,4 @@
-//! What the comparison is asked for.
+//! Command-line options.
 
 use std::path::PathBuf;
 

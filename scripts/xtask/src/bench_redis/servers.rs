@@ -1,4 +1,4 @@
-//! The two servers under load, each a child of this process that ends with it.
+//! The two servers under load: child processes that are killed on drop.
 
 use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, TcpListener};
@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use super::figures;
 use super::options::Options;
 
-/// What is compared.
+/// The `redis-benchmark` tests to run.
 const TESTS: &str = "set,get,incr,mset";
 
 /// Time for a server to answer; both need far less.
@@ -48,7 +48,7 @@ impl Server {
             .map_while(Result::ok)
             .any(|line| line.starts_with("ready"));
         ensure!(ready, "kelp dev ended before it was ready");
-        // Reads on, so that `kelp dev` never waits for room in the pipe.
+        // Drain the pipe, so that `kelp dev` never blocks on it.
         thread::spawn(move || lines.for_each(drop));
         Self::answering("kelp", child, port)
     }
@@ -114,7 +114,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // The parent of the nodes takes them with it: each ends when its pipe closes.
+        // The nodes of `kelp dev` exit when their pipe to it closes.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -130,7 +130,6 @@ fn fresh(directory: &Path, name: &str) -> Result<std::path::PathBuf> {
     Ok(path)
 }
 
-/// A port that nobody listens on now.
 fn free_port() -> Result<u16> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     Ok(listener.local_addr()?.port())

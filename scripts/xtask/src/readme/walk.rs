@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::blocks::{Block, Tag};
 
-/// The `serve` command builds everything from nothing first.
+/// Long enough for a clean build.
 const READY_TIMEOUT: Duration = Duration::from_mins(20);
 
 /// Runs the blocks tagged with one of `tags` beside the `serve` block.
@@ -71,11 +71,11 @@ impl Server {
         let output = child.stdout.take().expect("stdout was asked to be a pipe");
         let (ready, is_ready) = mpsc::channel();
         std::thread::spawn(move || {
-            // Reads on after `ready`, so that the command never waits for room in the pipe.
+            // Keep reading after `ready`, so that the command never blocks on the pipe.
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 println!("{line}");
                 if line.starts_with("ready") {
-                    // The walk may be over already.
+                    // The receiver may be gone already.
                     let _ = ready.send(());
                 }
             }
@@ -91,7 +91,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Asks the whole group to end, as a closed terminal would, and waits for the command.
+    /// Sends SIGTERM to the process group and waits for the command.
     fn stop(mut self) -> Result<()> {
         let group = format!("-{}", self.child.id());
         Command::new("kill")

@@ -1,21 +1,21 @@
-//! Imports against the order of the folders.
+//! Finds imports that violate the layering of a crate's folders.
 //!
-//! The order stands in ARCHITECTURE.md, in tables whose rows begin with a folder below the `src` of a crate. Each folder
-//! imports only from those in the rows above its own. Tests may import anything.
+//! Tables in ARCHITECTURE.md define the layering, one row per folder under `src`. A folder may
+//! import only from the rows above its own. Tests may import anything.
 
 use std::path::Path;
 
 use super::lexer;
 use super::rules::{Finding, Severity, is_test};
 
-/// The page that has the order.
+/// The page that defines the layering.
 pub(super) const PAGE: &str = "ARCHITECTURE.md";
 
-/// The folders of all crates: of each the `src` that it lies in, and its name.
+/// The folders of all crates, as (`src` path, name).
 pub(super) struct Layers(Vec<(String, String)>);
 
 impl Layers {
-    /// Those that `page` lists, in its order.
+    /// Parses the folders that `page` lists, in order.
     pub(super) fn of(page: &str) -> Self {
         let folder = |line: &str| {
             let cell = line.strip_prefix("| `")?.split('`').next()?;
@@ -67,7 +67,7 @@ impl Layers {
     }
 }
 
-/// Whether `code` has the path `folder`, and not one that only begins like it.
+/// Whether `code` contains the path `folder`, not just as a prefix of a longer name.
 fn names(code: &str, folder: &str) -> bool {
     let mut rests = code.split(folder).skip(1);
     rests.any(|rest| !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_'))

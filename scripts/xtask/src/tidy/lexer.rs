@@ -1,15 +1,14 @@
-//! Parts Rust source into code, comments and literals, line by line.
+//! Splits Rust source into code, comments and literals, line by line.
 //!
 //! Just enough of the language that no rule is misled by a brace in a string or by a word in a
 //! comment. It knows nested block comments, raw strings and the difference between a character and
 //! a lifetime.
 
-/// One source line in two readings.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Line {
-    /// The line without comments and without what stands inside literals.
+    /// The line without comments and without the contents of literals.
     pub(super) code: String,
-    /// The line with comments, but without what stands inside literals.
+    /// The line with comments, but without the contents of literals.
     pub(super) text: String,
 }
 
@@ -53,7 +52,7 @@ pub(super) fn lines(source: &str) -> Vec<Line> {
         let literal = matches!((state, next), (State::String { .. }, State::String { .. }));
         let comment = matches!(state, State::LineComment | State::BlockComment { .. })
             || matches!(next, State::LineComment | State::BlockComment { .. });
-        // A line end inside a step would be lost; only an escaped one in a string can be.
+        // Stop before a newline so that it is counted. Only a string escape can include one.
         let width = rest
             .iter()
             .take(width)
@@ -72,7 +71,7 @@ pub(super) fn lines(source: &str) -> Vec<Line> {
     lines
 }
 
-/// What of `token` counts as code: a character literal keeps its quotes only.
+/// Strips the contents of a character literal.
 fn code(token: &[char]) -> Vec<char> {
     match token {
         ['\'', .., '\''] => vec!['\'', '\''],

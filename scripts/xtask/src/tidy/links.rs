@@ -1,4 +1,4 @@
-//! Links in Markdown pages that lead to nothing.
+//! Finds broken links in Markdown pages.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use super::rules::{Finding, Severity};
 
 /// A fault for each relative link of `page` whose target does not exist.
 ///
-/// `path` is where the page lies, relative to `root`. Links to other sites are not followed.
+/// `path` is the page's path relative to `root`. External links are not checked.
 pub(super) fn broken(root: &Path, path: &Path, page: &str) -> Vec<Finding> {
     let folder = root.join(path.parent().unwrap_or(Path::new("")));
     let mut findings = Vec::new();
@@ -26,7 +26,7 @@ pub(super) fn broken(root: &Path, path: &Path, page: &str) -> Vec<Finding> {
     findings
 }
 
-/// What stands in the round brackets of `[text](target)`.
+/// The target of each `[text](target)`.
 fn targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](")
         .skip(1)

@@ -1,14 +1,14 @@
-//! What is looked for in one file.
+//! Per-file lint rules.
 
 use std::path::Path;
 
 use super::lexer::{self, Line};
 
-/// Longest file, tests aside, before it is remarked.
+/// Longest file, not counting tests.
 const FILE_LINES_MAX: usize = 500;
 /// Longest function, signature and closing brace included.
 const FUNCTION_LINES_MAX: usize = 70;
-/// Widest line, what stands inside string literals aside.
+/// Widest line, not counting the contents of string literals.
 const LINE_COLUMNS_MAX: usize = 100;
 
 /// Words that mean unfinished work; looked for in code and in comments.
@@ -26,11 +26,11 @@ const MACHINE_FOLDERS: [&str; 3] = [
 pub(super) enum Severity {
     /// Fails the check.
     Fault,
-    /// Is listed.
+    /// Is only printed.
     Remark,
 }
 
-/// Something found at a line, counted from 1.
+/// A problem at a 1-based line.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Finding {
     pub(super) severity: Severity,
@@ -81,7 +81,7 @@ fn machine_paths(text: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (index, line) in text.lines().enumerate() {
         for folder in MACHINE_FOLDERS {
-            // A folder's name may end in that of another: an absolute path begins after no word.
+            // Match only at the start of a path.
             let absolute = line.match_indices(folder).any(|(at, _)| {
                 let before = line[..at].chars().next_back();
                 !before.is_some_and(|found| found.is_alphanumeric() || "._-}/".contains(found))
@@ -127,7 +127,7 @@ fn wide_lines(lines: &[Line]) -> Vec<Finding> {
 }
 
 fn long_file(lines: &[Line]) -> Option<Finding> {
-    // Tests inside a file stand at its end.
+    // Inline tests come last in a file.
     let inline_tests = lines.windows(2).position(|pair| {
         pair[0].code.trim() == "#[cfg(test)]" && pair[1].code.trim_end().ends_with('{')
     });

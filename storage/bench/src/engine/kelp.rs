@@ -1,4 +1,4 @@
-//! Our own.
+//! Kelp's storage engine.
 
 use std::collections::VecDeque;
 use std::ops::Bound;
@@ -22,7 +22,7 @@ pub(super) fn open(directory: &Path) -> Result<Box<dyn Engine>> {
     open_with(directory, DatabaseOptions::default())
 }
 
-/// The same with a write-ahead log that is written by calls of the system.
+/// Writes the write-ahead log with system calls instead of mmap.
 pub(super) fn open_unmapped(directory: &Path) -> Result<Box<dyn Engine>> {
     let options = DatabaseOptions {
         wal_mapped: false,
@@ -31,7 +31,7 @@ pub(super) fn open_unmapped(directory: &Path) -> Result<Box<dyn Engine>> {
     open_with(directory, options)
 }
 
-/// The same with memtables so large that a kill leaves everything to the write-ahead log.
+/// Uses memtables so large that nothing is flushed before a kill.
 pub(super) fn open_unflushed(directory: &Path) -> Result<Box<dyn Engine>> {
     let options = DatabaseOptions {
         memtable_bytes: 1 << 30,

@@ -1,4 +1,4 @@
-//! LMDB: a memory-mapped copy-on-write B+tree. Without a sync the operating system has its writes.
+//! LMDB: a memory-mapped copy-on-write B+tree. Unsynced writes are in the page cache.
 
 use std::ops::Bound;
 use std::path::Path;

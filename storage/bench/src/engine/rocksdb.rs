@@ -22,7 +22,7 @@ pub(super) fn open(directory: &Path) -> Result<Box<dyn Engine>> {
     options.set_block_based_table_factory(&tables);
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_write_buffer_size(WRITE_BYTES / 3);
-    // One takes writes and three wait to be flushed, as in Kelp.
+    // One active and three frozen memtables, as in Kelp.
     options.set_max_write_buffer_number(4);
     options.set_max_background_jobs(2);
     Ok(Box::new(RocksDb(DB::open(&options, directory)?)))

@@ -5,7 +5,7 @@ use super::*;
 use crate::Completion;
 use crate::{ManualClock, Step};
 
-/// Counts its steps and answers what it was told to.
+/// Counts its steps and returns scripted results.
 struct Counter {
     steps: Arc<AtomicUsize>,
     answer: Box<dyn FnMut(usize) -> Step + Send>,

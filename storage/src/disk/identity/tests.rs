@@ -13,7 +13,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = Identity::decode(&bytes);
-        // With a checksum that holds, the fields are reached.
+        // A valid checksum lets the decoder reach the fields.
         bytes.splice(0..0, MAGIC.to_le_bytes());
         let check = crc32fast::hash(&bytes);
         bytes.extend_from_slice(&check.to_le_bytes());

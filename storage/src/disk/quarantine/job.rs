@@ -1,4 +1,4 @@
-//! Ends what waits for the log, and leaves the marker.
+//! The job that fails pending log writes and writes the quarantine marker.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,20 +10,20 @@ use crate::base::damage::Quarantine;
 use crate::base::error::StorageError;
 use crate::disk::vfs::Vfs;
 
-/// Refuses what is submitted from now on; the calls tell whoever waits.
+/// Rejects further submissions; the returned completions notify the waiters.
 pub(crate) type Fence = Box<dyn Fn(&StorageError) -> Vec<Completion> + Send>;
 
-/// What the job works with.
+/// The job's dependencies.
 pub(crate) struct QuarantineParts {
     pub(crate) watch: Arc<DamageWatch>,
-    /// Ends what waits for the write-ahead log with an error.
+    /// Fails all pending writes of the write-ahead log.
     pub(crate) fence: Fence,
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) directory: PathBuf,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// Sleeps until there is damage, works twice, and is done.
+/// Idle until damage is reported; then fences in one step and writes the marker in the next.
 pub(crate) struct QuarantineJob {
     parts: QuarantineParts,
     progress: Progress,
@@ -44,7 +44,7 @@ impl QuarantineJob {
         }
     }
 
-    /// One try: on a disk that does not take the marker the fence must do without.
+    /// Tries once to write the marker. The fence holds even if this fails.
     fn mark(&self) -> Vec<Completion> {
         let parts = &self.parts;
         if let Some(damage) = parts.watch.damage() {

@@ -1,4 +1,4 @@
-//! The file QUARANTINE: lines that a person can read, with a version and a check.
+//! The QUARANTINE file: human-readable lines with a version and a checksum.
 
 use std::fmt::Write as _;
 use std::io;
@@ -11,7 +11,6 @@ use crate::base::damage::{Damage, DamageKind, Quarantine};
 use crate::base::error::OpenError;
 use crate::disk::vfs::{Vfs, read_full};
 
-/// The name of the file.
 pub(super) const FILE_NAME: &str = "QUARANTINE";
 
 /// The first line, with the version.
@@ -21,11 +20,11 @@ const HEAD: &str = "KELP QUARANTINE 1";
 const FAULT_BYTES_MAX: usize = 1024;
 /// The longest name of a file, as file systems have it.
 const NAME_BYTES_MAX: usize = 255;
-/// The longest marker: its two texts and room for the rest.
+/// The longest marker: both texts plus the fixed fields.
 const BYTES_MAX: usize = FAULT_BYTES_MAX + NAME_BYTES_MAX + 512;
 
 impl Quarantine {
-    /// As a marker has it: the path is cut to the file name, and texts to one line of their length.
+    /// Creates a marker. Reduces the path to its file name, and texts to one bounded line.
     pub fn new(damage: &Damage, found_at: WallMillis) -> Self {
         let plain = |text: &str, bytes_max| {
             let one_line = text.chars().map(|character| {
@@ -94,34 +93,33 @@ impl Quarantine {
             fault,
         };
         let found = Self { damage, found_at };
-        // There is one way to write it, so the check and what follows it are compared at once.
+        // The encoding is canonical, so this verifies both the checksum and the end of the file.
         (found.encode() == bytes).then_some(found)
     }
 
-    /// Leaves the marker in `directory`, durably; one that is there already stays. Whatever part of
-    /// it a crash leaves counts as much as the whole.
+    /// Writes the marker durably, unless one exists. A partly written marker also blocks opens.
     pub(crate) fn store(&self, vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
         let file = match vfs.create(&directory.join(FILE_NAME)) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
             other => other?,
         };
-        // The name is what keeps the next start out: it is worth more than the words in it.
+        // Sync the directory first: the file's existence blocks the next open, not its content.
         let named = vfs.sync_dir(directory);
         file.write_at(&self.encode(), 0)?;
         file.sync_all()?;
         named
     }
 
-    /// Takes the marker away, durably: for a directory that holds nothing any more that was in doubt.
+    /// Removes the marker durably. The directory must no longer hold suspect data.
     pub(crate) fn lift(vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
         vfs.remove(&directory.join(FILE_NAME))?;
         vfs.sync_dir(directory)
     }
 
-    /// Refuses a directory that has the marker, whatever is in it.
+    /// Fails if the directory has a marker, whatever its content.
     ///
     /// # Errors
-    /// [`OpenError::Quarantined`] when the marker is there, [`OpenError::Io`] when nobody can tell.
+    /// [`OpenError::Quarantined`] if the marker exists, [`OpenError::Io`] if the check fails.
     pub fn refuse(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
         let path = directory.join(FILE_NAME);
         let found = vfs

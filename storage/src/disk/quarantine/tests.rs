@@ -36,7 +36,7 @@ fn disk() -> MemFs {
     disk
 }
 
-/// What an open comes to.
+/// The outcome of an open.
 #[derive(Debug, PartialEq)]
 enum Told {
     Welcome,

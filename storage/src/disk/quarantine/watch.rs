@@ -1,4 +1,4 @@
-//! Who hears of damage.
+//! Records damage and notifies listeners.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -11,12 +11,13 @@ use crate::base::error::StorageError;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Runs once with what was found.
 pub(crate) type DamageListener = Box<dyn FnOnce(&Damage) + Send>;
 
-/// Keeps the first damage that is reported, and tells of it.
+/// Keeps the first reported damage and notifies listeners.
 ///
-/// Invariants: the damage never changes once it is there; each listener runs once.
+/// Invariants:
+/// - The damage never changes once it is set.
+/// - Each listener runs once.
 #[derive(Default)]
 pub(crate) struct DamageWatch {
     damage: OnceLock<Arc<Damage>>,
@@ -24,11 +25,11 @@ pub(crate) struct DamageWatch {
     marked: Listeners,
     job: OnceLock<JobHandle>,
     rereads: AtomicU64,
-    /// The one that has opened the database.
+    /// The process that opened the database.
     process: OwnProcess,
 }
 
-/// Those who wait for an event, until it has happened.
+/// Listeners for a one-time event.
 #[derive(Default)]
 struct Listeners {
     waiting: Mutex<Waiting>,
@@ -42,8 +43,7 @@ struct Waiting {
 }
 
 impl DamageWatch {
-    /// Takes note of damage in a live file; from here on the database promises nothing more. Waits
-    /// for nothing.
+    /// Records damage in a live file, without blocking. No write is acknowledged afterwards.
     pub(crate) fn report(&self, damage: &Damage) {
         let mut first = false;
         let kept = self.damage.get_or_init(|| {
@@ -66,8 +66,8 @@ impl DamageWatch {
         }
     }
 
-    /// Reads, and once more when the first time looks like damage: a flaky cable is not worth a
-    /// replica. The second verdict counts and is reported.
+    /// Retries a read once if it looks like damage, so that a transient fault does not cost a
+    /// replica. Only a second failure is reported.
     pub(crate) fn read_twice<T, E: Suspect>(
         &self,
         mut read: impl FnMut() -> Result<T, E>,
@@ -92,23 +92,21 @@ impl DamageWatch {
         again
     }
 
-    /// A first look is not believed.
     pub(crate) fn count_reread(&self) {
         self.rereads.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How often a first look was not believed.
+    /// Reads repeated because of suspected damage.
     pub(crate) fn rereads(&self) -> u64 {
         self.rereads.load(Ordering::Relaxed)
     }
 
-    /// What was found, if anything.
     pub(crate) fn damage(&self) -> Option<&Arc<Damage>> {
         self.damage.get()
     }
 
-    /// Refuses work in a process that came of a fork: its copies of locks may be held for good, there are no jobs, and the
-    /// files are the other one's.
+    /// Fails in a forked child: locks may be held forever, no jobs run, and the parent owns the
+    /// files.
     pub(crate) fn check_process(&self) -> Result<(), StorageError> {
         if self.process.is_current() {
             return Ok(());
@@ -135,7 +133,7 @@ impl DamageWatch {
         self.marked.add(listener);
     }
 
-    /// Names the job that leaves the marker.
+    /// Registers the job that writes the marker.
     pub(crate) fn attach(&self, job: JobHandle) {
         let job = self.job.get_or_init(|| job);
         if self.damage().is_some() {
@@ -143,19 +141,19 @@ impl DamageWatch {
         }
     }
 
-    /// Returns when the job is gone.
+    /// Stops the job and waits for it.
     pub(crate) fn stop(&self) {
         if let Some(job) = self.job.get() {
             job.stop();
         }
     }
 
-    /// Whether the marker was tried.
+    /// Whether writing the marker was attempted.
     pub(crate) fn is_marked(&self) -> bool {
         self.marked.lock().happened.is_some()
     }
 
-    /// The marker was tried.
+    /// Records that writing the marker was attempted.
     pub(super) fn marked(&self) {
         if let Some(damage) = self.damage.get() {
             self.marked.tell(damage);

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::{MemFs, Vfs, VfsFile, VfsLock};
 use crate::base::codec::long;
 
-/// What a system says of a sector that it cannot read: EIO.
+/// EIO, as for an unreadable sector.
 const UNREADABLE: i32 = 5;
 
 /// The kinds of operations that a rule can name.
@@ -17,7 +17,7 @@ const UNREADABLE: i32 = 5;
 pub enum FaultOperation {
     /// Making a file or directory.
     Create,
-    /// Opening a file, or looking for names.
+    /// Opening a file, listing a directory or checking existence.
     Open,
     /// Renaming.
     Rename,
@@ -29,25 +29,24 @@ pub enum FaultOperation {
     Write,
     /// Syncing a file or a directory.
     Sync,
-    /// Cutting, extending or allocating.
+    /// Truncating, extending or allocating.
     Resize,
 }
 
-/// What happens to a chosen operation.
+/// How a matching operation fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing is done and this error number of the system is returned.
+    /// The operation has no effect and returns this errno.
     Errno(i32),
-    /// A write puts down its first bytes and then fails with the error number. Other operations
-    /// just fail.
+    /// A write stores its first bytes and then fails. Other operations just fail.
     ShortWrite {
         /// The count of bytes that are written.
         bytes: usize,
         /// The error number.
         errno: i32,
     },
-    /// A sync of a file fails and takes what it should have synced with it, see
-    /// [`MemFs::lose_dirty`]. Needs [`FaultFs::over`]. Other operations just fail.
+    /// A file sync fails and the unsynced data never becomes durable, see [`MemFs::lose_dirty`].
+    /// Needs [`FaultFs::over`]. Other operations just fail.
     LostSync {
         /// The error number.
         errno: i32,
@@ -147,13 +146,12 @@ impl FaultFs {
         self.lock().rules.push(rule);
     }
 
-    /// Makes bytes of a file unreadable until one write covers all of them, as a drive does with a
-    /// sector that it has lost.
+    /// Simulates a bad sector: `bytes` are unreadable until one write covers all of them.
     pub fn lose_sector(&self, path: &Path, bytes: Range<u64>) {
         self.lock().unreadable.push((path.to_owned(), bytes));
     }
 
-    /// Takes all rules away.
+    /// Removes all rules.
     pub fn clear(&self) {
         self.lock().rules.clear();
     }
@@ -349,7 +347,6 @@ impl VfsFile for FaultFile {
     }
 }
 
-/// The bytes of a file that a read or write at `offset` is about.
 fn range(offset: u64, bytes: &[u8]) -> Range<u64> {
     offset..offset.saturating_add(long(bytes.len()))
 }

@@ -1,11 +1,9 @@
 //! A disk in memory that can lose what was not synced.
 //!
-//! Each file keeps its content as programs see it, its content as the disk has it, and the writes
-//! between the two; each directory the same for its names. [`MemFs::crash_clone`] is the disk
-//! after a power cut: every sector written but not synced may be there or not, in any combination,
-//! also the file's length and each created, renamed or removed name; [`EveryCrash`] goes through
-//! all of these. [`MemFs::kill_clone`] is the machine after only the process died: all that was
-//! written is visible, and as little durable as before.
+//! Each file and directory has a visible state, a durable state and the changes between them.
+//! [`MemFs::crash_clone`] simulates power loss: each unsynced sector, length change and directory
+//! change may survive or not, and [`EveryCrash`] enumerates all combinations. [`MemFs::kill_clone`]
+//! simulates a process kill: all writes stay visible, but none gets durable.
 //!
 //! Syncs may be held in flight, so that a simulation can cut the power before they end.
 
@@ -45,7 +43,7 @@ struct Disk {
     syncs: Mutex<Syncs>,
     locked: Mutex<BTreeSet<PathBuf>>,
     keep_earlier: Mutex<usize>,
-    /// The length that all files may have together, if that is limited.
+    /// The limit on the total size of all files.
     capacity: Option<u64>,
 }
 
@@ -55,7 +53,7 @@ impl MemFs {
         Self::default()
     }
 
-    /// An empty disk for `bytes`, the lengths of all files together. What would need more fails as on a full disk.
+    /// An empty disk that is full when its files total `bytes`.
     pub fn with_capacity(bytes: u64) -> Self {
         let disk = Disk {
             capacity: Some(bytes),
@@ -76,25 +74,23 @@ impl MemFs {
         lock(&self.disk.syncs).hook = Some(hook);
     }
 
-    /// The disk as a power cut might leave it: another disk, on which all is durable.
+    /// A copy of the disk after a random power loss. All data in the copy is durable.
     ///
-    /// One of four kinds of crash is drawn: all un-synced changes are lost, all survive, or each
-    /// survives with probability one half or nine tenths. Sectors have 512 or 4,096 bytes, and what
-    /// a file grew by while the content was lost reads as zeros or as anything.
+    /// Unsynced changes are all lost, all survive, or each survive with probability 0.5 or 0.9.
+    /// Sectors have 512 or 4,096 bytes. Lost data in a file that grew reads as zeros or garbage.
     #[must_use]
     pub fn crash_clone(&self, rng: &dyn Rng) -> Self {
         self.crash_before(u64::MAX, &mut Drawn::new(rng))
     }
 
-    /// The disk as a power cut before the change `before` leaves it when it goes as `crash` says.
+    /// A copy after a power loss before change number `before`; `crash` chooses what survives.
     #[must_use]
     pub fn crash_before(&self, before: u64, crash: &mut dyn Crash) -> Self {
         let names = lock(&self.disk.names).after_crash(before, crash);
         self.next(names)
     }
 
-    /// The machine as a killed process leaves it: another disk, on which the same is visible and the
-    /// same durable, and nothing is locked.
+    /// A copy after a process kill: the same visible and durable state, without locks.
     #[must_use]
     pub fn kill_clone(&self) -> Self {
         self.kill_before(u64::MAX)
@@ -114,16 +110,15 @@ impl MemFs {
             capacity: self.disk.capacity,
             ..Disk::default()
         };
-        // Places go on, so that those of changes that are still pending stay behind them.
+        // Continue the numbering, so that new changes sort after the pending ones.
         lock(&disk.syncs).start_at(self.position());
         Self {
             disk: Arc::new(disk),
         }
     }
 
-    /// Does to a file what a failed sync does on most systems: what was written since the last good
-    /// one stays visible, counts as clean, and no later sync brings it to the disk. Only writing it
-    /// again does.
+    /// Simulates a failed sync as on most systems: unsynced data stays visible but is marked clean,
+    /// so it becomes durable only if it is written again.
     ///
     /// # Errors
     /// There is no such file.
@@ -134,7 +129,7 @@ impl MemFs {
         Ok(())
     }
 
-    /// Changes a file's bytes behind everybody's back, also on the disk: a fault to be found.
+    /// Silently corrupts a file's visible and durable content.
     ///
     /// # Errors
     /// There is no such file.
@@ -150,8 +145,7 @@ impl MemFs {
         *lock(&self.disk.keep_earlier) = count;
     }
 
-    /// What was durable in sectors of 4,096 bytes that were overwritten since: where, and the bytes,
-    /// oldest first.
+    /// The offsets and former durable content of overwritten 4,096-byte sectors, oldest first.
     ///
     /// # Errors
     /// There is no such file.
@@ -171,8 +165,8 @@ impl MemFs {
         Ok(bytes)
     }
 
-    /// Puts other bytes in the place of durable ones, behind everybody's back. False, and nothing
-    /// done, when some of them are not durable or are about to be overwritten.
+    /// Silently replaces durable bytes. Does nothing and returns false if some of them are not
+    /// durable or have a pending change.
     ///
     /// # Errors
     /// There is no such file.
@@ -200,7 +194,7 @@ impl MemFs {
         lengths.fold(0, u64::saturating_add)
     }
 
-    /// Refuses a file of `length` bytes that is to have `longer`, if the disk has no space for that.
+    /// Fails if the disk has no space to grow a file from `length` to `longer`.
     fn check_growth(&self, length: u64, longer: u64) -> io::Result<()> {
         let growth = longer.saturating_sub(length);
         let is_too_much = |capacity| self.used_bytes().saturating_add(growth) > capacity;

@@ -1,4 +1,4 @@
-//! A file system that changes nothing.
+//! A read-only file system wrapper.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{Vfs, VfsFile, VfsLock};
 
-/// Reads through another file system and refuses all else: whoever gets it cannot write, by mistake or otherwise.
+/// Forwards reads to another file system and rejects all changes.
 pub(crate) struct ReadOnlyFs(pub(crate) Arc<dyn Vfs>);
 
 fn refused<T>() -> io::Result<T> {

@@ -16,16 +16,15 @@ use super::{Vfs, VfsFile, VfsLock};
 /// file system.
 static LOCKED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// What others may do with a new directory: nothing, since every value in it is a user's.
+/// New directories and files hold user data, so only the owner has access.
 const DIRECTORY_MODE: u32 = 0o700;
-/// What others may do with a new file: nothing.
 const FILE_MODE: u32 = 0o600;
 /// Folders that file systems keep in the root of a volume. One with nothing else is empty.
 const VOLUME_FOLDERS: [&str; 2] = ["lost+found", ".snapshot"];
-/// How much is written at a time where the system cannot reserve disk space.
+/// Chunk size for zero-filling where `fallocate` is not supported.
 const FILL_BYTES: u64 = 1 << 20;
 
-/// The operating system's file system. What it makes is for its own user alone.
+/// The operating system's file system. Only the owner can access the files it creates.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealFs;
 
@@ -120,7 +119,7 @@ impl Vfs for RealFs {
     }
 
     fn is_locked(&self, path: &Path) -> io::Result<bool> {
-        // Also through a mount that is read-only here and written to elsewhere. A shared lock needs no right to write.
+        // A shared lock needs no write access, so this also works on a read-only mount.
         let file = File::open(path)?;
         if locked().contains(&fs::canonicalize(path)?) {
             return Ok(true);
@@ -135,7 +134,7 @@ impl Vfs for RealFs {
     fn free_space(&self, path: &Path) -> io::Result<u64> {
         let found = rustix::fs::statvfs(path)?;
         if found.f_blocks == 0 {
-            // File systems in memory and in user space may have no length.
+            // In-memory and FUSE file systems may report no size.
             let text = "the file system does not say how much space it has";
             return Err(io::Error::new(io::ErrorKind::Unsupported, text));
         }
@@ -187,7 +186,7 @@ impl VfsFile for RealFile {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        // A page behind the end of the file must not be written through memory.
+        // Unmap first: mapped pages past the end of the file must not be written.
         self.set_mapped(None);
         self.file.set_len(length)
     }
@@ -225,7 +224,7 @@ impl VfsFile for RealFile {
     }
 }
 
-/// Makes `file` as long as `length` by writing zeros, so that the disk space is there when it is needed.
+/// Reserves disk space by extending `file` to `length` with zeros.
 pub(super) fn fill(file: &File, length: u64) -> io::Result<()> {
     let zeros = vec![0; usize::try_from(FILL_BYTES.min(length)).unwrap_or(usize::MAX)];
     let mut end = file.metadata()?.len();

@@ -12,7 +12,7 @@ fn read_all(vfs: &dyn Vfs, path: &Path) -> Vec<u8> {
     bytes
 }
 
-/// What both file systems must do alike.
+/// Checks the behaviour that both file systems must share.
 fn check_semantics(vfs: &dyn Vfs, root: &Path) {
     let directory = root.join("a/b");
     vfs.create_dir_all(&directory).unwrap();

@@ -16,8 +16,7 @@ use super::{Change, Operation, WriteBatch};
 #[derive(Clone, Debug, Default)]
 pub struct IndexedBatch {
     batch: WriteBatch,
-    /// The position in `batch` of the latest operation on each key, once somebody asked. Only looked
-    /// up, never iterated.
+    /// The position in `batch` of each key's latest operation. Built lazily; never iterated.
     latest: OnceLock<HashMap<Bytes, usize>>,
 }
 
@@ -27,22 +26,21 @@ impl IndexedBatch {
         Self::default()
     }
 
-    /// Appends: `key` has `value`.
+    /// Appends a put.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         let key = key.into();
         self.note(&key);
         self.batch.put(key, value);
     }
 
-    /// Appends: `key` is absent.
+    /// Appends a delete.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
         let key = key.into();
         self.note(&key);
         self.batch.delete(key);
     }
 
-    /// What the operations so far did to `key`: `None` if they do not touch it, `Some(None)` if the
-    /// latest one deletes it, `Some(Some(value))` if the latest one puts `value`.
+    /// The latest operation on `key`: `Some(Some(value))` for a put, `Some(None)` for a delete.
     pub fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
         let latest = self.latest.get_or_init(|| self.index());
         let position = *latest.get(key)?;
@@ -50,14 +48,13 @@ impl IndexedBatch {
         Some(value.cloned())
     }
 
-    /// All operations in order: each key with the value that it is given, `None` if it is deleted. A
-    /// key comes as often as it was touched.
+    /// All operations in order, as key and value (`None` for a delete). Keys may repeat.
     pub fn operations(&self) -> impl ExactSizeIterator<Item = (&Bytes, Option<&Bytes>)> {
         let operations = self.batch.operations.iter();
         operations.map(point)
     }
 
-    /// Takes back all but the first `length` operations.
+    /// Removes all but the first `length` operations.
     pub fn truncate(&mut self, length: usize) {
         self.batch.truncate(length);
         self.latest = OnceLock::new();
@@ -84,7 +81,7 @@ impl IndexedBatch {
         self.batch
     }
 
-    /// Keeps the lookup, if there is one, up with the operation that comes next.
+    /// Adds the next operation to the lookup, if that is built.
     fn note(&mut self, key: &Bytes) {
         if let Some(latest) = self.latest.get_mut() {
             latest.insert(key.clone(), self.batch.len());
@@ -99,7 +96,7 @@ impl IndexedBatch {
     }
 }
 
-/// The key and its value: an indexed batch takes nothing but single puts and deletes.
+/// The key and value. An indexed batch holds only plain puts and deletes.
 fn point(operation: &Operation) -> (&Bytes, Option<&Bytes>) {
     match operation {
         Operation::Point { key, change } => match change {

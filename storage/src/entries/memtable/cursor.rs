@@ -1,10 +1,8 @@
-//! Walks a memtable in either direction and stops once per user key, at its newest version that the
-//! view may see.
+//! Iterates over a memtable in either direction, yielding each key's newest visible version.
 //!
-//! The cursor owns what it needs and holds no place in the list: it copies a run of stops under one
-//! guard and searches its way back for the next run, so it survives any number of inserts between
-//! two steps. Runs grow from [`RUN_STOPS_MIN`] to [`RUN_STOPS_MAX`], so that a short scan pays for
-//! little more than it reads.
+//! The cursor holds no pointer into the list, so inserts cannot invalidate it. It copies a run of
+//! entries ("stops") under one guard and seeks again for the next run. Runs grow from
+//! [`RUN_STOPS_MIN`] to [`RUN_STOPS_MAX`], so that a short scan reads little ahead.
 
 use std::collections::VecDeque;
 use std::ops::Bound;
@@ -24,12 +22,10 @@ use crate::entries::sequence_number::SequenceNumber;
 /// The first run: about one screen of a paged scan, cheaper than the search that leads to it.
 const RUN_STOPS_MIN: usize = 8;
 
-/// The longest run: the search is spread over enough stops to vanish, and an abandoned cursor
-/// wasted little.
+/// The longest run: amortizes the seek, yet wastes little if the cursor is dropped.
 const RUN_STOPS_MAX: usize = 64;
 
-/// Versions of one key that are stepped over one by one before a search leaps over the rest; a
-/// search costs about as much as this many steps.
+/// Versions of one key to step over before seeking instead; a seek costs about as much.
 const VERSION_STEPS_MAX: usize = 8;
 
 /// An owned position between two user keys of a memtable.
@@ -37,12 +33,12 @@ pub(crate) struct MemtableCursor {
     memtable: Arc<Memtable>,
     sequence: SequenceNumber,
     direction: Direction,
-    /// What the list still has to give; `run` lies outside of it.
+    /// The key range not yet read into `run`.
     rest: (Bound<Bytes>, Bound<Bytes>),
     run: VecDeque<Stop>,
     run_stops: usize,
     exhausted: bool,
-    /// Where the short keys of a run lie.
+    /// Shared buffer for the short keys of a run.
     keys: BytesMut,
 }
 
@@ -57,8 +53,7 @@ pub(crate) struct Stop {
 type ListEntry<'a, 'g> = Entry<'a, 'g, super::MemKey, Bytes>;
 
 impl MemtableCursor {
-    /// Stands before the first stop within `bounds` as seen at `sequence`, in the order of
-    /// `direction`.
+    /// A cursor over `bounds` as of `sequence`, positioned before the first entry.
     pub(crate) fn new(
         memtable: Arc<Memtable>,
         sequence: SequenceNumber,
@@ -77,13 +72,13 @@ impl MemtableCursor {
         }
     }
 
-    /// The range with `key` that the memtable has deleted in all older sources, as seen at `sequence`.
+    /// The range tombstone that covers `key` as of `sequence`. It applies to all older sources.
     pub(crate) fn deleting(&self, key: &[u8], sequence: SequenceNumber) -> Option<(Bytes, Bytes)> {
         let newest = self.memtable.ranges.newest(key, sequence);
         newest.map(|(_, range)| range)
     }
 
-    /// Goes on from `bound` on, in the order of the scan; it is not behind where the cursor is.
+    /// Seeks to `bound`, which must not be before the current position in scan order.
     pub(crate) fn skip_to(&mut self, bound: Bound<Bytes>) {
         match self.direction {
             Direction::Forward => self.rest.0 = bound,
@@ -101,7 +96,7 @@ impl MemtableCursor {
         self.run.front().map(|stop| &stop.key)
     }
 
-    /// Moves over the next stop. Tombstones are stops, as they hide what older sources hold.
+    /// Returns the next entry. Tombstones are included, because they hide older sources.
     pub(crate) fn next(&mut self) -> Option<Stop> {
         self.peek()?;
         self.run.pop_front()
@@ -126,7 +121,7 @@ impl MemtableCursor {
         }
     }
 
-    /// The stop at an entry, which is a tombstone when its key was deleted with a range later.
+    /// Copies an entry, as a tombstone if a later range tombstone covers it.
     fn stop_at(&mut self, memtable: &Memtable, entry: &ListEntry<'_, '_>) -> Stop {
         let key = entry.key().to_user_key(&mut self.keys);
         let sequence = entry.key().trailer().sequence();

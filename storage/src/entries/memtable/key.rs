@@ -1,9 +1,8 @@
 //! The order of a memtable: user key ascending, then newest version first.
 //!
-//! Comparisons begin with the first eight bytes of the user key, kept beside it as a big-endian
-//! number. Short keys lie whole in the list node, so comparing them follows no pointer, which makes
-//! inserts and lookups a quarter faster where many keys share a prefix. A search borrows its key
-//! through [`VersionedKey`], so that a lookup allocates nothing.
+//! Comparisons start with the first eight bytes of the user key, cached as a big-endian number.
+//! Short keys are inline in the list node, which makes inserts and lookups a quarter faster when
+//! many keys share a prefix. Lookups borrow their key through [`VersionedKey`] and do not allocate.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -13,8 +12,7 @@ use bytes::{Bytes, BytesMut};
 use crate::entries::internal_key::Trailer;
 use crate::entries::key_merge::prefix;
 
-/// The longest key that lies in the list node: it and its length fill the place that the handle of
-/// a longer one takes.
+/// The longest inline key: with its length, it takes the space of a longer key's handle.
 pub(super) const INLINE_BYTES_MAX: usize = 38;
 
 /// The key of a list entry.
@@ -70,13 +68,11 @@ impl MemKey {
         }
     }
 
-    /// The key that the user gave.
     pub(super) fn user_key(&self) -> &[u8] {
         self.user_key.as_slice()
     }
 
-    /// The same, owned: a copy of a short key at the end of `buffer`, which it shares with others; another handle of a long
-    /// one.
+    /// The owned user key. An inline key is copied into the shared `buffer`.
     pub(super) fn to_user_key(&self, buffer: &mut BytesMut) -> Bytes {
         match &self.user_key {
             UserKey::Inline { .. } => {
@@ -98,7 +94,7 @@ impl MemKey {
     }
 }
 
-/// A position in the order, on borrowed bytes.
+/// A borrowed search key.
 pub(super) struct Probe<'a> {
     prefix: u64,
     user_key: &'a [u8],
@@ -106,7 +102,6 @@ pub(super) struct Probe<'a> {
 }
 
 impl<'a> Probe<'a> {
-    /// The position of (`user_key`, `trailer`).
     pub(super) fn new(user_key: &'a [u8], trailer: Trailer) -> Self {
         Self {
             prefix: prefix(user_key),
@@ -121,7 +116,7 @@ impl<'a> Probe<'a> {
     }
 }
 
-/// Anything that has a place in the order.
+/// The common view of owned and borrowed keys.
 pub(super) trait VersionedKey {
     /// The parts that are compared.
     fn parts(&self) -> (u64, &[u8], Trailer);

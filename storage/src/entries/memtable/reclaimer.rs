@@ -1,8 +1,7 @@
-//! Frees large memtables where it hurts nobody.
+//! Frees large memtables in the background.
 //!
-//! Freeing a list of hundreds of thousands of nodes takes longer than any writer or reader may be
-//! held up, and the last handle of a memtable may be dropped by either. So a large list goes to
-//! whoever works in the background, who frees one list per call.
+//! Freeing hundreds of thousands of nodes would stall the reader or writer that drops the last
+//! handle. So large lists go to a background job, which frees one per call.
 
 use std::sync::OnceLock;
 
@@ -18,19 +17,19 @@ const FREED_AT_ONCE_MAX: usize = 1024;
 #[derive(Default)]
 pub(crate) struct Reclaimer {
     lists: Mutex<Lists>,
-    /// Who frees them.
+    /// The job that frees them.
     job: OnceLock<JobHandle>,
 }
 
 #[derive(Default)]
 struct Lists {
     waiting: Vec<List>,
-    /// Nobody works in the background any more.
+    /// The background job has stopped.
     closed: bool,
 }
 
 impl Reclaimer {
-    /// Names the job that is told when there is something to free.
+    /// Registers the job to notify when there is a list to free.
     pub(crate) fn attach(&self, job: JobHandle) {
         let _ = self.job.set(job);
     }
@@ -41,7 +40,7 @@ impl Reclaimer {
         list.is_some()
     }
 
-    /// Frees everything from now on where it is dropped.
+    /// Frees the queued lists. Later lists are freed by the thread that drops them.
     pub(crate) fn close(&self) {
         let waiting = {
             let mut lists = self.lock();

@@ -1,22 +1,22 @@
-//! Where the values of a memtable lie.
+//! An arena for the short values of a memtable.
 //!
-//! A short value with a buffer of its own is copied into one that it shares with its neighbours. Values are written by one
-//! thread and freed by another, which allocators do slowly, so there is to be little to free.
+//! Values are allocated by one thread and freed by another, which is slow. Copying short values
+//! into shared buffers reduces the number of such frees.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::base::sync::{Mutex, PoisonError};
 
-/// What a reader keeps alive, at most, that keeps one value.
+/// The largest buffer, and so the most memory that one copied value keeps alive.
 const BUFFER_BYTES_MAX: usize = 16 << 10;
 
-/// The first buffer; each one after is twice as long. There may be thousands of memtables with little in them.
+/// The first buffer; later ones double. There may be thousands of nearly empty memtables.
 const BUFFER_BYTES_MIN: usize = 512;
 
 /// Longer values keep their buffers: a copy costs more than it saves, and leaves gaps at the ends of buffers.
 const COPIED_BYTES_MAX: usize = 512;
 
-/// Buffers for the values of one memtable. There is one writer at a time, so nobody waits for the lock.
+/// The value buffers of one memtable. The lock is uncontended: there is one writer at a time.
 #[derive(Default)]
 pub(super) struct Values {
     buffer: Mutex<Buffer>,
@@ -25,12 +25,12 @@ pub(super) struct Values {
 #[derive(Default)]
 struct Buffer {
     free: BytesMut,
-    /// Its length when it was new.
+    /// The initial capacity.
     bytes: usize,
 }
 
 impl Values {
-    /// The same value, in a buffer that it need not have for itself.
+    /// Copies a short, uniquely owned value into the shared buffer; returns others unchanged.
     pub(super) fn keep(&self, value: Bytes) -> Bytes {
         if value.is_empty() || value.len() > COPIED_BYTES_MAX || !value.is_unique() {
             return value;

@@ -6,14 +6,16 @@ use crate::base::codec::{Reader, long, push_varint};
 use crate::base::limits::KEY_BYTES_MAX;
 use crate::entries::internal_key::successor;
 
-/// Deleted ranges without an order in time.
+/// Deleted half-open ranges, without sequence numbers.
 ///
-/// Invariants: each range has a key; they are sorted, and no two of them meet.
+/// Invariants:
+/// - No range is empty.
+/// - Ranges are sorted and neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RangeSet(Vec<(Bytes, Bytes)>);
 
 impl RangeSet {
-    /// Everything that is in one of `ranges`, each from its start up to before its end.
+    /// The union of the half-open `ranges`.
     pub(crate) fn new(ranges: impl IntoIterator<Item = (Bytes, Bytes)>) -> Self {
         let mut sorted: Vec<_> = ranges
             .into_iter()
@@ -34,17 +36,16 @@ impl RangeSet {
         Self(merged)
     }
 
-    /// Whether nothing is deleted.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The ranges in their order, each from its start up to before its end.
+    /// The ranges in key order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &(Bytes, Bytes)> {
         self.0.iter()
     }
 
-    /// The range that has `key`.
+    /// The range that contains `key`.
     pub(crate) fn covering(&self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
         let after = self.0.partition_point(|(start, _)| **start <= *key);
         let range = self.0.get(after.checked_sub(1)?)?;
@@ -57,7 +58,6 @@ impl RangeSet {
         range.is_some_and(|(_, end)| *largest < **end)
     }
 
-    /// What is deleted here or there.
     pub(crate) fn union(&self, other: &Self) -> Self {
         if other.is_empty() {
             return self.clone();
@@ -65,7 +65,7 @@ impl RangeSet {
         Self::new(self.0.iter().chain(&other.0).cloned())
     }
 
-    /// What is deleted of the keys from the first to the last one of some spans.
+    /// The intersection with the inclusive key `spans`.
     pub(crate) fn within<'a>(&self, spans: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Self {
         if self.is_empty() {
             return Self::default();
@@ -84,8 +84,7 @@ impl RangeSet {
         Self::new(pieces)
     }
 
-    /// Takes away what is deleted up to `last`, the last key of a table; the rest is for the tables
-    /// after it.
+    /// Splits off the part up to and including `last`, a table's last key.
     pub(crate) fn split_through(&mut self, last: &[u8]) -> Self {
         let count = self.0.partition_point(|(start, _)| **start <= *last);
         let rest = self.0.split_off(count);
@@ -105,7 +104,7 @@ impl RangeSet {
         self.0.first().map(|(start, _)| start)
     }
 
-    /// The last key that is deleted, or one behind it: most keys have none that comes right before them.
+    /// An upper bound of the deleted keys. It is rarely exact: most keys have no predecessor.
     pub(crate) fn largest(&self) -> Option<Bytes> {
         let (_, end) = self.0.last()?;
         Some(match end.split_last() {
@@ -114,7 +113,7 @@ impl RangeSet {
         })
     }
 
-    /// The memory that it takes.
+    /// Memory usage.
     pub(crate) fn bytes(&self) -> usize {
         let lengths = self.0.iter().map(|(start, end)| start.len() + end.len());
         lengths.sum::<usize>() + size_of_val(self.0.as_slice())
@@ -129,7 +128,7 @@ impl RangeSet {
         out
     }
 
-    /// None when the bytes are not what [`encode`](Self::encode) gives.
+    /// `None` if the bytes are malformed.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(bytes);
         let mut ranges: Vec<(Bytes, Bytes)> = Vec::new();

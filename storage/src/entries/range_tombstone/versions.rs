@@ -1,4 +1,4 @@
-//! The deleted ranges of a memtable, with the moments at which they were deleted.
+//! The range tombstones of a memtable, with their sequence numbers.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,27 +12,29 @@ use crate::entries::sequence_number::SequenceNumber;
 
 /// Parts of the key space, each with the operations that deleted it.
 ///
-/// Invariants: parts do not meet; the numbers of a part ascend.
+/// Invariants:
+/// - Parts do not overlap.
+/// - The sequence numbers of a part ascend.
 #[derive(Default)]
 pub(crate) struct RangeVersions {
-    /// Whether there is any. Most memtables have none, and their readers take no lock.
+    /// Whether `parts` is non-empty. Lets readers skip the lock in the common case.
     any: AtomicBool,
     parts: RwLock<BTreeMap<Bytes, Part>>,
 }
 
-/// From its key in the map up to before `end`.
+/// The half-open range from its map key to `end`.
 #[derive(Clone)]
 struct Part {
     end: Bytes,
     deleted_by: Vec<SequenceNumber>,
 }
 
-/// What the entry of a part takes beside its keys, about.
+/// Approximate memory of a part, without its keys.
 const PART_BYTES: usize = 128;
 
 impl RangeVersions {
-    /// Deletes from `start` up to before `end`, by an operation after all others; answers the memory that it
-    /// takes.
+    /// Deletes `start..end` at `sequence`, which must be the highest so far. Returns the bytes
+    /// used.
     pub(crate) fn insert(&self, start: &Bytes, end: &Bytes, sequence: SequenceNumber) -> usize {
         if start >= end {
             return 0;
@@ -64,13 +66,11 @@ impl RangeVersions {
         bytes
     }
 
-    /// Whether nothing is deleted.
     pub(crate) fn is_empty(&self) -> bool {
         !self.any.load(Ordering::Acquire)
     }
 
-    /// The newest operation up to `sequence` that deleted `key`, and the part of the key space that has the
-    /// same history.
+    /// The newest tombstone at or below `sequence` that covers `key`, with the range of its part.
     pub(crate) fn newest(
         &self,
         key: &[u8],
@@ -90,7 +90,6 @@ impl RangeVersions {
         Some((newest, (start.clone(), part.end.clone())))
     }
 
-    /// All that is deleted.
     pub(crate) fn to_set(&self) -> RangeSet {
         if self.is_empty() {
             return RangeSet::default();
@@ -107,7 +106,7 @@ impl RangeVersions {
     }
 }
 
-/// Has a part begin at `key` if one goes over it.
+/// Splits the part that spans `key`, if any, at `key`.
 fn split_at(parts: &mut BTreeMap<Bytes, Part>, key: &Bytes) {
     let before = (Bound::Unbounded, Bound::Excluded(key));
     let Some((_, part)) = parts.range_mut::<Bytes, _>(before).next_back() else {

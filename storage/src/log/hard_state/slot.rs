@@ -15,8 +15,7 @@ pub(super) const VERSION: u16 = 1;
 /// How many votes fit a slot, and so how many logs a database may have.
 pub(crate) const VOTES_MAX: usize = 48;
 
-/// Beyond any count of writes and starts, and far enough from the end of the range that adding to it
-/// is safe.
+/// Above any real sequence or boot count, and low enough that additions cannot overflow.
 pub(super) const COUNT_MAX: u64 = 1 << 62;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KHRD");
@@ -26,7 +25,6 @@ const CHECK_AT: usize = SLOT_BYTES - 4;
 
 const _: () = assert!(HEADER_BYTES + VOTES_MAX * (VOTE_HEADER_BYTES + VOTE_BYTES_MAX) <= CHECK_AT);
 
-/// What a slot holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Slot {
     /// 1 for the first slot ever written, then one more for each.
@@ -35,7 +33,7 @@ pub(super) struct Slot {
     pub(super) database: DatabaseId,
     /// The file of the write-ahead log that was being written, 0 before the first vote.
     pub(super) wal_file: FileNumber,
-    /// How much of it was durable.
+    /// The durable length of that file.
     pub(super) wal_synced: u64,
     pub(super) votes: Vec<(LogNumber, StoredVote)>,
 }

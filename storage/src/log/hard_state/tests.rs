@@ -50,7 +50,7 @@ proptest! {
     #[test]
     fn arbitrary_slots_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = Slot::decode(&bytes);
-        // With a checksum that holds, the fields are reached.
+        // A valid checksum lets the decoder reach the fields.
         let mut whole = b"KHRD\x01\x00".to_vec();
         whole.extend_from_slice(&bytes);
         whole.resize(SLOT_BYTES - 4, 7);

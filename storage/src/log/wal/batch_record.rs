@@ -1,7 +1,7 @@
-//! The records of logged keyspaces: batches, and how far each keyspace was when a file began.
+//! The records of logged keyspaces: batches, and their sequence numbers at the start of a file.
 //!
-//! Pure encoding and decoding; format page: docs/formats/wal.md. A batch is encoded before anybody has
-//! to wait for it. Only its places, which the writers' locks decide, are added at the end.
+//! Pure encoding and decoding; format page: docs/formats/wal.md. A batch is encoded before any lock
+//! is taken. Only its sequence numbers, assigned under the write locks, are appended later.
 
 use bytes::Bytes;
 use crc32fast::Hasher;
@@ -18,7 +18,7 @@ pub(super) const KIND_BATCH: u8 = 7;
 pub(super) const KIND_KEYSPACES: u8 = 8;
 const KIND_PIECE: u8 = 9;
 
-/// What an operation is: the kinds of versions, and a range that is deleted.
+/// Operation codes: the version kinds, and range deletion.
 const DELETE: u8 = Kind::Delete as u8;
 const PUT: u8 = Kind::Put as u8;
 const PUT_UNTIL: u8 = Kind::PutUntil as u8;
@@ -36,10 +36,10 @@ const PIECE_PREFIX_BYTES: usize = 8;
 /// The longest piece of a batch that does not fit one record.
 const PIECE_BYTES_MAX: usize = RECORD_BYTES_MAX - PIECE_PREFIX_BYTES;
 
-/// The most that an operation takes beside its key and value: its kind and two lengths.
+/// Maximum encoding overhead of an operation: its kind and two lengths.
 const OPERATION_OVERHEAD_BYTES: usize = 11;
 
-/// Where the operations of one keyspace stand in its order.
+/// The keyspace and sequence numbers of one part of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BatchPlace {
     pub(crate) keyspace: KeyspaceId,
@@ -47,14 +47,14 @@ pub(crate) struct BatchPlace {
     pub(crate) first: SequenceNumber,
 }
 
-/// A batch on its way into the log.
+/// An encoded batch that has no sequence numbers yet.
 pub(crate) struct EncodedBatch {
     bytes: Vec<u8>,
     hasher: Hasher,
 }
 
 impl EncodedBatch {
-    /// Encodes what each of some keyspaces gets.
+    /// Encodes one part per keyspace.
     pub(crate) fn new<'a>(parts: impl ExactSizeIterator<Item = &'a WriteBatch> + Clone) -> Self {
         let content = parts.clone().map(|part| {
             part.bytes() + part.len() * OPERATION_OVERHEAD_BYTES + OPERATION_OVERHEAD_BYTES
@@ -74,7 +74,7 @@ impl EncodedBatch {
         Self { bytes, hasher }
     }
 
-    /// Adds the places, one for each keyspace; answers the record and its checksum.
+    /// Appends one `BatchPlace` per keyspace; returns the record and its checksum.
     pub(crate) fn place(mut self, places: impl Iterator<Item = BatchPlace>) -> (Vec<u8>, u32) {
         let content = self.bytes.len();
         for BatchPlace { keyspace, first } in places {
@@ -85,7 +85,7 @@ impl EncodedBatch {
     }
 }
 
-/// The records of a batch that is too long for one: what comes before each piece, and the piece.
+/// Splits a batch that is too long for one record into (prefix, piece) pairs.
 pub(super) fn pieces(payload: &[u8]) -> impl Iterator<Item = ([u8; PIECE_PREFIX_BYTES], &[u8])> {
     let count = payload.len().div_ceil(PIECE_BYTES_MAX);
     let following = (0..count).rev().map(short);
@@ -98,8 +98,8 @@ pub(super) fn pieces(payload: &[u8]) -> impl Iterator<Item = ([u8; PIECE_PREFIX_
         })
 }
 
-/// Puts batches together again that were written in pieces. The pieces of a batch follow one another in one file; when some are missing at the
-/// end, it was never promised, and says nothing.
+/// Reassembles batches from their pieces, which are consecutive in one file. A batch with missing
+/// final pieces was never acknowledged and is ignored.
 #[derive(Default)]
 pub(super) struct Pieces {
     bytes: Vec<u8>,
@@ -109,7 +109,7 @@ pub(super) struct Pieces {
 }
 
 impl Pieces {
-    /// Takes the record at `offset`. Answers what a record says and where it begins, none while pieces have to follow.
+    /// Adds the record at `offset`. Returns the start offset and payload once they are complete.
     pub(super) fn take<'a>(
         &'a mut self,
         offset: u64,
@@ -132,14 +132,14 @@ impl Pieces {
     }
 }
 
-/// A batch that was read: what each keyspace got, and where.
+/// A decoded batch, with one part per keyspace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DecodedBatch {
     pub(crate) parts: Vec<(BatchPlace, Vec<Operation>)>,
 }
 
 impl DecodedBatch {
-    /// Keys and values share one copy of `payload`. None when it is no batch.
+    /// Keys and values share one copy of `payload`. `None` if it is not a valid batch.
     pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(payload);
         if reader.array()? != [KIND_BATCH, 0, 0, 0] {
@@ -163,7 +163,7 @@ impl DecodedBatch {
     }
 }
 
-/// Encodes how far each keyspace was.
+/// Encodes the last sequence number of each keyspace.
 pub(super) fn encode_keyspaces(
     keyspaces: impl Iterator<Item = (KeyspaceId, SequenceNumber)>,
 ) -> Vec<u8> {
@@ -174,7 +174,7 @@ pub(super) fn encode_keyspaces(
     out
 }
 
-/// How far each keyspace was; none when `payload` does not say it.
+/// The last sequence number of each keyspace; `None` if `payload` is not such a record.
 pub(crate) fn decode_keyspaces(payload: &[u8]) -> Option<Vec<(KeyspaceId, SequenceNumber)>> {
     let mut reader = Reader::new(payload);
     if reader.array()? != [KIND_KEYSPACES, 0, 0, 0] {
@@ -205,7 +205,7 @@ fn push_operation(out: &mut Vec<u8>, operation: &Operation) {
 
 fn take_operations(payload: &Bytes, reader: &mut Reader<'_>) -> Option<Vec<Operation>> {
     let count = reader.varint()?;
-    // Each takes two bytes at least, so no more memory is asked for than the bytes deserve.
+    // An operation takes at least two bytes, which bounds the allocation.
     if count == 0 || count > long(reader.rest().len()) / 2 {
         return None;
     }

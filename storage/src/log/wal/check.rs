@@ -1,4 +1,4 @@
-//! Reads a closed file of the log again: it must be whole up to its seal.
+//! Verifies that a closed log file is intact up to its seal.
 
 use super::files::WalFile;
 use super::scan::{Boundary, Frame, Scanner, read_header};
@@ -13,7 +13,7 @@ pub(crate) struct WalCheck {
     file: WalFile,
     /// Up to the end of the seal.
     length: u64,
-    /// Where it stands; none before the header was read.
+    /// The current position; `None` before the header is read.
     boundary: Option<Boundary>,
 }
 

@@ -1,4 +1,4 @@
-//! The files of the write-ahead log: open ones by place, the next one ahead of time, dead ones.
+//! Manages the write-ahead log's files: live ones, the preallocated next one, obsolete ones.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +22,7 @@ use crate::disk::salt::Salt;
 use crate::disk::vfs::{Vfs, VfsFile, read_full};
 use crate::log::{LogNumber, LogPosition};
 
-/// The length of the first file. Most databases hold little, so only each next one is twice as long.
+/// The length of the first file; later ones double. Most databases are small.
 pub(crate) const FIRST_FILE_BYTES: u64 = 1 << 20;
 
 /// An open file of the log.
@@ -32,7 +32,7 @@ pub(crate) struct WalFile {
     pub(crate) path: PathBuf,
     pub(crate) file: Arc<dyn VfsFile>,
     pub(crate) salt: Salt,
-    /// The place of its first byte.
+    /// The log position of its first byte.
     pub(crate) start: Lsn,
 }
 
@@ -49,10 +49,10 @@ pub(crate) struct CreateError {
     pub(crate) retryable: bool,
 }
 
-/// What there is of the file that the flusher needs.
+/// The state of the next file, as the flusher finds it.
 pub(crate) enum Prepared {
     Ready(Arc<dyn VfsFile>),
-    /// The keeper is making it and will notify the flusher.
+    /// The file job is creating it and will notify the flusher.
     Busy,
     Missing,
     Failed(io::Error),
@@ -64,16 +64,16 @@ pub(crate) struct WalFiles {
     database: DatabaseId,
     /// The length of the longest files.
     file_bytes: u64,
-    /// How many files were made since there was nothing in the log.
+    /// Files created since the open, or since the log last had no live data.
     made: AtomicU64,
-    /// Whether files are written through memory where that is safe.
+    /// Whether files are memory-mapped where that is safe.
     is_mapped: bool,
     open: Mutex<BTreeMap<Lsn, WalFile>>,
     next: Mutex<NextFile>,
     dead: Mutex<Vec<PathBuf>>,
-    /// Everything before this place has been written, though perhaps not synced.
+    /// Everything before this position is written, though perhaps not synced.
     written: AtomicU64,
-    /// Everything before this place has been synced; for those who look on, nothing depends on it.
+    /// Everything before this position is synced.
     durable: AtomicU64,
 }
 
@@ -115,7 +115,7 @@ impl WalFiles {
         }
     }
 
-    /// Everything before this place can be read from the files.
+    /// Everything before this position can be read from the files.
     pub(crate) fn written(&self) -> Lsn {
         Lsn(self.written.load(Ordering::Acquire))
     }
@@ -124,13 +124,12 @@ impl WalFiles {
         self.written.store(end.0, Ordering::Release);
     }
 
-    /// Everything before this place outlives a power cut, as far as the disk keeps its word.
+    /// Everything before this position survives power loss, if the disk honours syncs.
     pub(crate) fn durable(&self) -> Lsn {
         Lsn(self.durable.load(Ordering::Acquire))
     }
 
-    /// What was written before `end` is synced. To be called once the sync has taken effect, like
-    /// the callbacks of who waits for it.
+    /// Marks everything before `end` as synced. Call it only once the sync has taken effect.
     pub(crate) fn set_durable(&self, end: Lsn) {
         self.durable.fetch_max(end.0, Ordering::AcqRel);
     }
@@ -148,7 +147,7 @@ impl WalFiles {
         }
     }
 
-    /// Takes note of a file that is about to be written.
+    /// Registers a file that is about to be written.
     pub(crate) fn add(&self, number: FileNumber, start: Lsn, file: Arc<dyn VfsFile>) {
         let path = self.path(number);
         let salt = Salt::new(self.database, number);
@@ -164,8 +163,7 @@ impl WalFiles {
         );
     }
 
-    /// Forgets the files that end before `live_from`; the keeper will remove them. Answers whether
-    /// there were any.
+    /// Queues the files that end before `live_from` for deletion; returns whether there were any.
     pub(crate) fn retire(&self, live_from: Lsn) -> bool {
         let mut open = lock(&self.open);
         let starts: Vec<Lsn> = open.keys().copied().collect();
@@ -182,17 +180,17 @@ impl WalFiles {
         !retired.is_empty()
     }
 
-    /// Whether there are files that end before `live_from`, where the current file begins or an older one.
+    /// Whether any file ends before `live_from`, which is at most the current file's start.
     pub(crate) fn has_dead(&self, live_from: Lsn) -> bool {
         let open = lock(&self.open);
         let mut ends = open.keys().skip(1).copied().chain([self.written()]);
         !open.is_empty() && ends.any(|end| end <= live_from)
     }
 
-    /// Nothing in the files is needed: they grow from the first length on again.
+    /// Resets file lengths to the minimum, because the log has no live data.
     pub(crate) fn begin_anew(&self) {
         self.made.store(0, Ordering::Relaxed);
-        // What was made ahead is too long, and is cut by whoever needs it.
+        // The preallocated file is too long; `create` truncates it.
         lock(&self.next).ready = None;
     }
 
@@ -202,8 +200,8 @@ impl WalFiles {
         self.file_bytes.min(FIRST_FILE_BYTES << doublings)
     }
 
-    /// The files that hold something behind `from`, with what has been written to them: the length of the one that still
-    /// grows, none for the others, which never change.
+    /// The files with data after `from`. The active one comes with its written length; the others
+    /// are immutable.
     pub(crate) fn written_files(&self, from: Lsn) -> Vec<(PathBuf, Option<u64>)> {
         let open = lock(&self.open);
         let written = self.written();
@@ -225,7 +223,7 @@ impl WalFiles {
         newest.map_or(FileNumber::new(0), |file| file.number)
     }
 
-    /// The first file after `number` that is closed, with its length: all but the newest one are.
+    /// The first closed file after `number`, with its length. All but the newest are closed.
     pub(crate) fn closed_after(&self, number: FileNumber) -> Option<(WalFile, u64)> {
         let open = lock(&self.open);
         let successors = open.values().skip(1);
@@ -234,12 +232,12 @@ impl WalFiles {
         Some((file.clone(), next.start.0 - file.start.0))
     }
 
-    /// The count of files that are needed.
+    /// The number of live files.
     pub(crate) fn count(&self) -> usize {
         lock(&self.open).len()
     }
 
-    /// Asks the keeper for a file; false when it was asked before.
+    /// Requests a file from the file job; false if it was already requested.
     pub(crate) fn want(&self, number: FileNumber) -> bool {
         let mut next = lock(&self.next);
         let asked = next.wanted == Some(number)
@@ -251,7 +249,7 @@ impl WalFiles {
         !asked
     }
 
-    /// What the keeper made of the file `number`.
+    /// Takes the file job's result for file `number`.
     pub(crate) fn take_prepared(&self, number: FileNumber) -> Prepared {
         let mut next = lock(&self.next);
         if next.busy == Some(number) {
@@ -269,7 +267,7 @@ impl WalFiles {
         }
     }
 
-    /// Makes an empty file with room reserved, durable under its name.
+    /// Creates an empty preallocated file and syncs it and its directory.
     pub(crate) fn create(&self, number: FileNumber) -> Result<Arc<dyn VfsFile>, CreateError> {
         let path = self.path(number);
         let file = match self.vfs.create(&path) {
@@ -284,7 +282,7 @@ impl WalFiles {
             error,
             retryable: true,
         })?;
-        // Room ahead of time is a gift: without it, each write asks for its own.
+        // Preallocation is optional: without it, each write allocates its own space.
         let length = self.next_length();
         let reserved = file.allocate(length);
         if let Err(error) = &reserved {
@@ -309,12 +307,11 @@ impl WalFiles {
         self.vfs.sync_dir(&self.directory)
     }
 
-    /// Where the file `number` is.
     pub(crate) fn path(&self, number: FileNumber) -> PathBuf {
         self.directory.join(number.wal_name())
     }
 
-    /// Makes the wanted file. Answers whether the flusher may be waiting for it.
+    /// Creates the requested file. Returns whether the flusher may be waiting for it.
     fn prepare(&self) -> bool {
         let Some(number) = lock(&self.next).start() else {
             return false;
@@ -331,7 +328,7 @@ impl WalFiles {
         true
     }
 
-    /// Removes one dead file. Answers whether there may be more.
+    /// Deletes one obsolete file. Returns whether there may be more.
     fn remove_dead(&self) -> bool {
         let Some(path) = lock(&self.dead).pop() else {
             return false;
@@ -352,7 +349,7 @@ impl NextFile {
 }
 
 impl Located {
-    /// The path and the offset, for reports.
+    /// A corruption error at this record.
     fn corruption(&self, fault: &str) -> ReadError {
         Corruption::new(&self.file.path, self.offset(), fault).into()
     }
@@ -391,11 +388,10 @@ impl Located {
     }
 }
 
-/// Makes files ahead of need and removes dead ones, apart from the flusher, so that no commit
-/// waits for either.
+/// The file job: preallocates and deletes files, so that commits do not wait for either.
 pub(crate) struct Keeper {
     pub(crate) files: Arc<WalFiles>,
-    /// Tells the flusher that a file it may wait for is ready.
+    /// Wakes the flusher, which may be waiting for a file.
     pub(crate) notify_flusher: Box<dyn Fn() + Send>,
 }
 

@@ -1,4 +1,4 @@
-//! Writes what waits in the queue: one write, one sync, callbacks in order.
+//! Writes the queued records: one write, one sync, callbacks in order.
 //!
 //! ```text
 //!   queue has a callback ---> take all -> write -> sync -> [HARDSTATE] -> witness -> callbacks -> again
@@ -30,8 +30,8 @@ use crate::disk::vfs::VfsFile;
 use crate::log::Durable;
 use crate::log::hard_state::HardState;
 
-/// How long after the last group records are written that nobody waits for. Shorter costs writes under a
-/// thin load; longer leaves them longer where a killed process loses them.
+/// Delay after the last group before records without a waiter are written. A shorter one costs more
+/// writes under light load; a longer one loses more data when the process is killed.
 const IDLE_BEFORE_WRITE: Duration = Duration::from_millis(20);
 
 /// How long to wait for space before the same write is tried again.
@@ -39,8 +39,9 @@ const NO_SPACE_RETRY: Duration = Duration::from_millis(100);
 
 /// The one writer of the write-ahead log.
 ///
-/// Invariants: groups are written in the order in which they were taken; a group is taken only
-/// when the one before it is done.
+/// Invariants:
+/// - Groups are written in the order in which they were taken.
+/// - A group is taken only after the previous one is done.
 pub(crate) struct Writer {
     wal: Arc<Wal>,
     hard_state: Arc<HardState>,
@@ -48,41 +49,41 @@ pub(crate) struct Writer {
     current: Option<(FileNumber, Arc<dyn VfsFile>)>,
     /// The durable part of the current file.
     synced: u64,
-    /// Whether the last sync ended its file, and the next one does not say so yet.
+    /// Whether the last sync sealed its file, and the next file does not record that yet.
     unwitnessed: bool,
-    /// Where the witness stands in the current file that nothing else can replace; beyond all places if there is none.
+    /// Offset of the witness frame that is the only proof of the last sync, or `u64::MAX`.
     witness_at: u64,
-    /// The file before the current one, until it is cut to its length.
+    /// The previous file and its final length, until it is truncated.
     full: Option<(Arc<dyn VfsFile>, u64)>,
     active_at: Monotonic,
     /// The group that waits for a file or for space.
     pending: Option<Group>,
-    /// Callbacks of what other threads wrote, for the job to run in order.
+    /// Callbacks of groups that other threads wrote, for the job to run in order.
     undelivered: Vec<Completion>,
 }
 
-/// What became of the group that was to be written.
+/// The result of trying to write a group.
 enum Outcome {
-    /// It is written, or will never be. `answered` comes before all callbacks.
+    /// Written or permanently failed. `answered` runs before the callbacks.
     Over {
         answered: Option<Completion>,
         callbacks: Vec<Completion>,
     },
-    /// It waits, see [`Failure`].
+    /// To be retried, see [`Failure`].
     Waits(Waits),
 }
 
 /// Why nothing can be written now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Waits {
-    /// For the next file, which is being made.
+    /// The next file is being created.
     File,
-    /// For room on the disk.
+    /// The disk is full.
     Room,
 }
 
 enum Failure {
-    /// The next file is being made; whoever makes it notifies.
+    /// The file job is creating the next file and will notify the flusher.
     Busy,
     NoSpace,
     Broken(io::Error),
@@ -135,8 +136,8 @@ impl Writer {
         }
     }
 
-    /// Writes what waits, for a thread that waits for it itself, and syncs it if `sync`. Callbacks are
-    /// left for the job, which has to be notified of them.
+    /// Writes the queued records on a waiting thread, and syncs them if `sync`. Callbacks are left
+    /// for the job, which the caller must notify.
     pub(super) fn help(&mut self, sync: bool) -> Result<(), Waits> {
         let group = match self.pending.take() {
             Some(group) => group,
@@ -175,7 +176,7 @@ impl Writer {
                     callbacks,
                 }
             }
-            // The disk is still being waited for, by whoever makes the file.
+            // The disk wait continues while the file job creates the file.
             Err(Failure::Busy) => {
                 self.pending = Some(group);
                 Outcome::Waits(Waits::File)
@@ -193,7 +194,7 @@ impl Writer {
         }
     }
 
-    /// Takes a group if one is due, or says when to look again.
+    /// Takes a group if one is due, or returns when to check again.
     fn take_due(&mut self) -> Result<Group, Next> {
         let now = self.clock.monotonic();
         let mut queue = self.wal.lock();
@@ -222,7 +223,7 @@ impl Writer {
     }
 
     fn write(&mut self, group: &mut Group) -> Result<(), Failure> {
-        // Callbacks without records need a sync for what was written without one.
+        // An empty group may still need to sync earlier writes.
         if !group.bytes.is_empty() {
             self.write_frames(group)?;
         }
@@ -239,14 +240,14 @@ impl Writer {
     fn write_frames(&mut self, group: &mut Group) -> Result<(), Failure> {
         let file = self.file(group)?;
         if self.witness_at < group.end_offset() && !mutant!("late_witness") {
-            // These frames cover it, and the first of them may share a sector with what it proves.
+            // These frames overwrite the witness and may share a sector with the data it covers.
             self.bear_witness(group)?;
         }
         group.encode_frames(self.synced);
         if let Some(header) = &group.new_header {
             file.write_at(header, 0).map_err(classify)?;
         }
-        // A sync costs several times as much for pages that were written through memory.
+        // Syncing memory-mapped writes costs several times as much.
         let written = if group.sync {
             file.write_at(&group.bytes, group.offset)
         } else {
@@ -255,7 +256,7 @@ impl Writer {
         written.map_err(classify)?;
         self.unwitnessed = false;
         if group.last_frame_offset() >= free_place(self.synced) {
-            // That frame bears witness from now on, and stays.
+            // The last frame now serves as a permanent witness.
             self.witness_at = u64::MAX;
         }
         self.cut_full_file().map_err(classify)?;
@@ -292,7 +293,7 @@ impl Writer {
         Ok(())
     }
 
-    /// The file of the group, made if it is not there yet.
+    /// The group's file, created if needed.
     fn file(&mut self, group: &Group) -> Result<Arc<dyn VfsFile>, Failure> {
         if let Some((number, file)) = &self.current
             && *number == group.file
@@ -318,7 +319,7 @@ impl Writer {
             full.end_small_writes();
             self.full = Some((full, self.synced));
         }
-        // Without reserved space it has no length of its own yet.
+        // A file that could not be preallocated is still empty.
         let length = file.len().unwrap_or_default().max(FIRST_FILE_BYTES);
         self.wal.lock().set_file_length(group.file, length);
         self.synced = 0;
@@ -326,7 +327,7 @@ impl Writer {
         Ok(file)
     }
 
-    /// Answers what takes note of the disk's answer, and the callbacks that come after it.
+    /// Returns the completion that records the finished I/O, and the callbacks to run after it.
     fn finish(&mut self, group: Group) -> (Completion, Vec<Completion>) {
         self.active_at = self.clock.monotonic();
         let retired = group.sync && self.wal.files.retire(group.live_from);
@@ -351,7 +352,7 @@ impl Writer {
                 wal.files.set_durable(end);
             }
         };
-        // It is on the disk; a disk that was caught with wrong bytes is not to be believed.
+        // Do not acknowledge the write if damage was found on this disk.
         let callbacks = complete(callbacks, self.wal.damage.check());
         (Box::new(answered), callbacks)
     }
@@ -363,8 +364,8 @@ impl Writer {
         end_writing(&self.wal, group.callbacks, error)
     }
 
-    /// Writes all that waits and seals the file. To be called once no job runs any more; what is
-    /// submitted meanwhile is written too or refused.
+    /// Writes all queued records and seals the file. Call it after the jobs have stopped.
+    /// Concurrent submissions are either written or rejected.
     pub(crate) fn close(&mut self) -> Vec<Completion> {
         let mut completions = std::mem::take(&mut self.undelivered);
         if let Some(group) = self.pending.take() {
@@ -379,7 +380,7 @@ impl Writer {
         completions
     }
 
-    /// Takes what waits, if the database is not poisoned; with `sync` also when that is only a sync.
+    /// Takes the queued records if the log is open; with `sync`, even an empty group.
     fn take_waiting(&self, sync: bool) -> Option<Group> {
         let mut queue = self.wal.lock();
         queue.sync_wanted |= sync;
@@ -394,7 +395,7 @@ impl Writer {
                 let (answered, callbacks) = self.finish(group);
                 std::iter::once(answered).chain(callbacks).collect()
             }
-            // The keeper is gone, so nothing is busy; without space this process cannot wait.
+            // The file job has stopped, so `Busy` cannot occur, and a close cannot wait for space.
             Err(Failure::Busy | Failure::NoSpace) => {
                 self.fail(group, io::ErrorKind::StorageFull.into())
             }
@@ -402,8 +403,8 @@ impl Writer {
         }
     }
 
-    /// Refuses submissions from now on and takes the last group: a seal behind all that was still
-    /// submitted. None when there is nothing to seal, or when the database is poisoned.
+    /// Closes the queue and takes the last group, which ends in a seal. `None` if there is nothing
+    /// to seal or the database is poisoned.
     fn take_seal(&self) -> Option<Group> {
         let mut queue = self.wal.lock();
         if !matches!(queue.status, Status::Open) {
@@ -443,7 +444,7 @@ impl Writer {
         file.write_at(&group.bytes, group.offset)?;
         self.wal.files.set_written(group.end_lsn());
         file.sync_all()?;
-        // Even the loss of the whole newest file is noticed after a clean end.
+        // After a clean close, this detects even the loss of the whole newest file.
         match &group.votes {
             Some(votes) => self
                 .hard_state
@@ -452,7 +453,7 @@ impl Writer {
                 .hard_state
                 .put_durable(group.file, group.end_offset())?,
         }
-        // Nobody needs the witnesses any more.
+        // The witness frames are no longer needed.
         self.cut_full_file()?;
         file.set_len(group.end_offset())
     }
@@ -466,8 +467,8 @@ fn classify(error: io::Error) -> Failure {
     }
 }
 
-/// Lets nothing become durable any more, because of `error`. What is answered fails `callbacks` and all that waits, and
-/// tells who listens.
+/// Poisons the log with `error`. The returned completions fail `callbacks` and all queued
+/// callbacks, and notify the listeners.
 pub(crate) fn end_writing(
     wal: &Wal,
     mut callbacks: Vec<Durable>,
@@ -476,7 +477,7 @@ pub(crate) fn end_writing(
     let (error, waiting) = wal.poison(error);
     callbacks.extend(waiting);
     let mut completions = complete(callbacks, Err(error));
-    // What failed may have had no callback: somebody has to hear of it all the same.
+    // The failed write may have had no callback, so always notify the listeners.
     let poison = Arc::clone(&wal.poison);
     completions.push(Box::new(move || poison.tell()));
     completions
@@ -494,7 +495,7 @@ fn complete(callbacks: Vec<Durable>, result: Result<(), StorageError>) -> Vec<Co
     })]
 }
 
-/// The flusher job; the writer is shared with whoever closes the database after the job's end.
+/// The flusher job. The writer is shared with waiting threads and the closing thread.
 pub(crate) struct Flusher(pub(crate) Arc<Mutex<Writer>>);
 
 impl Job for Flusher {

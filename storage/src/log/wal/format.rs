@@ -1,7 +1,7 @@
 //! The bytes of a write-ahead log file: header, frames, record headers.
 //!
-//! Pure encoding and decoding; format page: docs/formats/wal.md. Every checksum is salted with the
-//! database, the file and the place in it, so that bytes from elsewhere never pass for these.
+//! Pure encoding and decoding; format page: docs/formats/wal.md. Frame and record checksums are
+//! salted with database, file and offset, so that misplaced data fails verification.
 
 use crc32fast::Hasher;
 use kelp_seams::mutant;
@@ -19,21 +19,20 @@ pub(crate) const FRAME_HEADER_BYTES: usize = 40;
 pub(crate) const RECORD_HEADER_BYTES: usize = 8;
 /// Frames and records start at multiples of this, so that frames can be found again by scanning.
 pub(crate) const ALIGNMENT: usize = 8;
-/// A frame takes records up to this; a larger record is alone in its frame. Large enough that 40
-/// bytes of header do not show, small enough that one damaged frame does not cost much.
+/// Target size of a frame body; a larger record gets its own frame. Large enough to amortize the
+/// 40-byte header, small enough that a damaged frame loses little.
 pub(crate) const FRAME_BODY_BYTES_TARGET: usize = 1 << 20;
-/// Where a frame may stand free behind the last one of a file, to tell what was synced: no drive
-/// writes or loses more than this as a whole.
+/// Alignment of a witness frame: the largest unit that a drive writes or loses at once.
 pub(crate) const WITNESS_ALIGNMENT: u64 = 4096;
 /// The largest body, and so the largest allocation that a file on the disk can ask for.
 pub(crate) const FRAME_BODY_BYTES_MAX: usize = 16 << 20;
 /// The largest record payload.
 pub(crate) const RECORD_BYTES_MAX: usize = FRAME_BODY_BYTES_MAX - RECORD_HEADER_BYTES;
-/// Beyond any count of records, and far enough from the end of the range that adding to it is safe.
+/// Above any real record count, and low enough that additions cannot overflow.
 const RECORD_SEQUENCE_MAX: u64 = 1 << 62;
 /// The newest version of the format.
 pub(crate) const VERSION: u16 = 2;
-/// That of a file without batches in pieces, which older programs can read.
+/// The version of files without split batches, which older releases can read.
 pub(crate) const FIRST_VERSION: u16 = 1;
 
 const FILE_MAGIC: u32 = u32::from_le_bytes(*b"KWAL");
@@ -49,7 +48,7 @@ pub(crate) const fn padded(length: usize) -> usize {
     length.next_multiple_of(ALIGNMENT)
 }
 
-/// The file before a file, as the file knows it.
+/// The previous file, as recorded in a file header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Predecessor {
     pub(crate) number: FileNumber,
@@ -59,7 +58,6 @@ pub(crate) struct Predecessor {
     pub(crate) last_sequence: u64,
 }
 
-/// The start of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileHeader {
     pub(crate) number: FileNumber,
@@ -68,7 +66,7 @@ pub(crate) struct FileHeader {
     pub(crate) predecessor: Option<Predecessor>,
 }
 
-/// Why bytes are not a header.
+/// A decoding error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeaderFault {
     Damaged,
@@ -133,16 +131,14 @@ impl FileHeader {
     }
 }
 
-/// What a frame is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameKind {
-    /// It holds records, or only bears witness of a sync.
+    /// Holds records, or none if it is a witness frame.
     Data,
     /// Nothing follows it in its file.
     Seal,
 }
 
-/// The start of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameHeader {
     pub(crate) kind: FrameKind,
@@ -178,7 +174,7 @@ impl FrameHeader {
         bytes
     }
 
-    /// The header in the first bytes of `bytes`, when they are one at this place of this file.
+    /// Decodes the header at the start of `bytes`, if it is valid for this file and offset.
     pub(crate) fn decode(bytes: &[u8], salt: Salt, offset: u64) -> Option<Self> {
         let mut reader = Reader::new(bytes.get(..FRAME_HEADER_BYTES)?);
         if reader.u32()? != FRAME_MAGIC {
@@ -206,14 +202,14 @@ impl FrameHeader {
         })
     }
 
-    /// Whether `bytes` start like a frame; cheap enough to ask at every place of a file.
+    /// Whether `bytes` start with the frame magic; cheap enough to test at every offset.
     pub(crate) fn looks_like(bytes: &[u8]) -> bool {
         bytes.starts_with(&FRAME_MAGIC.to_le_bytes())
     }
 }
 
-/// Appends a record: header, payload in two parts, padding. `check` is the checksum of the payload
-/// and `offset` the place in the file where the record comes to lie.
+/// Appends a record: header, payload in two parts, padding. `check` is the payload's checksum and
+/// `offset` the record's file offset.
 pub(crate) fn push_record(
     out: &mut Vec<u8>,
     parts: [&[u8]; 2],
@@ -245,8 +241,8 @@ pub(crate) struct RawRecord<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// Takes the record at `position` of `body`, which starts at `body_offset` of the file. None when
-/// its length or checksum does not hold.
+/// Reads the record at `position` of `body`, which starts at file offset `body_offset`. `None` if
+/// its length or checksum is invalid.
 pub(crate) fn record_at(
     body: &[u8],
     position: usize,

@@ -1,4 +1,4 @@
-//! What is taken from the queue together, to be written at once.
+//! A commit group.
 
 use super::format::{FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FrameHeader, FrameKind};
 use super::record::StoredVote;
@@ -8,7 +8,7 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::salt::Salt;
 use crate::log::{Durable, LogNumber};
 
-/// What one write and at most one sync will make durable.
+/// Records that are stored with one write and at most one sync.
 pub(crate) struct Group {
     pub(crate) file: FileNumber,
     pub(crate) salt: Salt,
@@ -25,13 +25,13 @@ pub(crate) struct Group {
     pub(crate) sync: bool,
     /// All votes, when one of them changed.
     pub(crate) votes: Option<Vec<(LogNumber, StoredVote)>>,
-    /// Files that end before this place are not needed once the group is durable.
+    /// Files that end before this position are obsolete once the group is durable.
     pub(crate) live_from: Lsn,
     /// The file after the current one, if it will be needed soon.
     pub(crate) next_file: Option<FileNumber>,
-    /// Another header for its file.
+    /// A replacement header for its file.
     pub(crate) new_header: Option<[u8; FILE_HEADER_BYTES]>,
-    /// Whether its file ends before it is full, as nobody needs what is in it.
+    /// Whether its file is sealed before it is full, because it has no live data.
     pub(crate) ends_early: bool,
 }
 
@@ -53,7 +53,7 @@ impl Group {
         }
     }
 
-    /// A frame without records for the free place `offset` behind the group.
+    /// An empty frame to write at `offset`, after the group.
     pub(crate) fn witness(&self, offset: u64, synced_upto: u64) -> [u8; FRAME_HEADER_BYTES] {
         let header = FrameHeader {
             kind: FrameKind::Data,
@@ -66,7 +66,7 @@ impl Group {
         header.encode(self.salt, offset)
     }
 
-    /// Whether nothing follows it in its file.
+    /// Whether it ends in a seal.
     pub(crate) fn ends_file(&self) -> bool {
         let last = self.frames.last();
         last.is_some_and(|frame| frame.kind == FrameKind::Seal)
@@ -87,7 +87,7 @@ impl Group {
         self.offset + long(self.bytes.len())
     }
 
-    /// The place after the group.
+    /// The log position after the group.
     pub(crate) fn end_lsn(&self) -> Lsn {
         Lsn(self.file_lsn + self.end_offset())
     }

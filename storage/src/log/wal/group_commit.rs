@@ -1,8 +1,8 @@
 //! Threads that wait until their records are written or synced.
 //!
-//! Whoever finds nobody writing writes for all: one write, and one sync if somebody asked for it, carry
-//! what every thread has queued by then. Nobody waits for the flusher's thread to wake up. Callbacks are the
-//! flusher's all the same, so that they run in order.
+//! A waiting thread that finds the writer idle writes the records of all threads, with one write
+//! and at most one sync. This avoids waiting for the flusher's thread to wake up. Callbacks still
+//! run on the flusher, to keep their order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,16 +21,15 @@ use crate::disk::disk_space::DiskSpace;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::Durable;
 
-/// Queued bytes from which on a writer that need not wait does: what is only queued is memory without a
-/// bound. As much as one write moves well.
+/// Queue size at which even buffered writes block, to bound memory. One efficient write.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
 
-/// How far a record has to be.
+/// The durability that a thread waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// The operating system has it.
+    /// Written to the operating system.
     Written,
-    /// The disk has it.
+    /// Synced to disk.
     Synced,
 }
 
@@ -60,27 +59,24 @@ impl GroupCommit {
         }
     }
 
-    /// The time by which values expire.
+    /// The clock for TTL expiry.
     pub(crate) fn time(&self) -> &GuardedClock {
         &self.time
     }
 
-    /// The log itself.
     pub(crate) fn wal(&self) -> &Wal {
         &self.wal
     }
 
-    /// Now, for distances.
     pub(crate) fn now(&self) -> Monotonic {
         self.clock.monotonic()
     }
 
-    /// Lets `pause` pass.
     pub(crate) fn pause(&self, pause: Duration) {
         self.clock.sleep(pause);
     }
 
-    /// Refuses what would find no room.
+    /// Fails if the disk is full.
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         if self.wal.is_disk_full() {
             return Err(StorageError::DiskFull { is_visible: false });
@@ -88,7 +84,7 @@ impl GroupCommit {
         Ok(())
     }
 
-    /// Takes disk space for `bytes` of values; false when the rest is kept for deletes.
+    /// Claims disk space for `bytes` of puts; false if only the reserve for deletes is left.
     pub(crate) fn claim_space(&self, bytes: usize) -> bool {
         let unflushed = || {
             let live_from = self.wal.lock().live_from();
@@ -97,13 +93,13 @@ impl GroupCommit {
         self.space.claim(long(bytes), unflushed)
     }
 
-    /// Whether the rest of the disk is kept for deletes, or a merge has no space.
+    /// Whether only the reserve for deletes is left, or a compaction has no space.
     pub(crate) fn is_short_of_space(&self) -> bool {
         self.space.is_short()
     }
 
-    /// Queues a batch, with the place of each part and the number of its last operation; answers where it
-    /// begins and ends. The callers hold the locks that give out the places.
+    /// Queues a batch, given each part's first and last sequence number. Returns its start and end
+    /// in the log. The caller holds the locks that assign the sequence numbers.
     pub(crate) fn submit(
         &self,
         batch: EncodedBatch,
@@ -115,7 +111,7 @@ impl GroupCommit {
         pushed.map_err(|refused| refused.error)
     }
 
-    /// Has the disk hold what was queued so far within `interval`, though nobody waits for it.
+    /// Schedules a sync of all queued records within `interval`.
     pub(crate) fn sync_within(&self, interval: Duration) {
         let due = self.clock.monotonic() + interval;
         let mut queue = self.wal.lock();
@@ -126,19 +122,19 @@ impl GroupCommit {
         }
     }
 
-    /// Returns once the system has everything that was queued so far.
+    /// Waits until all queued records are written.
     pub(crate) fn write_queued(&self) -> Result<(), StorageError> {
         let end = self.wal.lock().waiting_end();
         self.wait(end, Reach::Written)
     }
 
-    /// Returns once the disk has everything that was queued so far.
+    /// Waits until all queued records are synced.
     pub(crate) fn sync_queued(&self) -> Result<(), StorageError> {
         let end = self.wal.lock().end();
         self.wait(end, Reach::Synced)
     }
 
-    /// Runs `callback` once the disk has all that was queued so far.
+    /// Runs `callback` once all queued records are synced.
     pub(crate) fn on_synced(&self, callback: Durable) {
         if let Err(refused) = self.wal.submit(Some(callback), |_| ())
             && let Some(callback) = refused.on_durable
@@ -155,14 +151,15 @@ impl GroupCommit {
         self.wait(end, Reach::Written)
     }
 
-    /// Returns once everything before `end` has come as far as `reach`.
+    /// Waits until everything before `end` is written or synced, according to `reach`.
     ///
     /// # Errors
-    /// [`StorageError::DiskFull`]: it comes there later, once there is room. All others: nobody knows.
+    /// [`StorageError::DiskFull`]: the write completes once there is space. Others: unknown
+    /// outcome.
     pub(crate) fn wait(&self, end: Lsn, reach: Reach) -> Result<(), StorageError> {
         self.wal.damage.check_process()?;
         self.wait_for(end, reach)?;
-        // A disk that was caught with wrong bytes promises nothing any more.
+        // Never acknowledge a sync on a damaged disk.
         match reach {
             Reach::Written => Ok(()),
             Reach::Synced => self.wal.damage.check(),
@@ -170,7 +167,7 @@ impl GroupCommit {
     }
 
     fn wait_for(&self, end: Lsn, reach: Reach) -> Result<(), StorageError> {
-        // Usually nobody else writes, and nobody needs to be told.
+        // Fast path: without another writer there is no need to register as a waiter.
         if self.has_reached(end, reach) || self.help(end, reach)? && self.has_reached(end, reach) {
             return Ok(());
         }
@@ -192,8 +189,7 @@ impl GroupCommit {
         }
     }
 
-    /// Writes what waits, for everything before `end`, unless somebody else is writing; false when there is
-    /// nothing to do but to wait.
+    /// Writes the queued records unless another thread is writing; false if the caller must wait.
     fn help(&self, end: Lsn, reach: Reach) -> Result<bool, StorageError> {
         let mut writer = match self.writer.try_lock() {
             Ok(writer) => writer,
@@ -201,7 +197,7 @@ impl GroupCommit {
             Err(TryLockError::Poisoned(poisoned)) => PoisonError::into_inner(poisoned),
         };
         if self.has_reached(end, reach) {
-            // Somebody did while this thread was on its way; another sync would help nobody.
+            // Another thread has just done it; skip the redundant sync.
             return Ok(true);
         }
         let helped = writer.help(reach == Reach::Synced);

@@ -1,4 +1,4 @@
-//! What the write-ahead log knows of the keyspaces that are in it.
+//! The write-ahead log's bookkeeping for logged keyspaces.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::entries::sequence_number::SequenceNumber;
 pub(crate) struct KeyspaceMark {
     /// The number of its last operation.
     pub(crate) last: SequenceNumber,
-    /// The first record that holds what is in no table yet.
+    /// The first record that is not yet flushed to a table.
     pub(crate) needed_from: Option<Lsn>,
 }
 
@@ -20,17 +20,16 @@ pub(crate) struct KeyspaceMark {
 pub(crate) struct KeyspaceMarks(BTreeMap<KeyspaceId, KeyspaceMark>);
 
 impl KeyspaceMarks {
-    /// Takes note of a keyspace.
     pub(crate) fn set(&mut self, keyspace: KeyspaceId, mark: KeyspaceMark) {
         self.0.insert(keyspace, mark);
     }
 
-    /// Forgets a keyspace, whose records nobody needs any more.
+    /// Removes a keyspace whose records are no longer needed.
     pub(crate) fn forget(&mut self, keyspace: KeyspaceId) {
         self.0.remove(&keyspace);
     }
 
-    /// Takes note of a record at `lsn` that goes on with a keyspace up to `last`.
+    /// Notes a record at `lsn` that advances a keyspace to `last`.
     pub(crate) fn went_on(&mut self, place: BatchPlace, last: SequenceNumber, lsn: Lsn) {
         let mark = self.0.entry(place.keyspace).or_insert(KeyspaceMark {
             last,
@@ -40,7 +39,7 @@ impl KeyspaceMarks {
         mark.needed_from.get_or_insert(lsn);
     }
 
-    /// What came before `from` is in tables.
+    /// Notes that the records before `from` are flushed to tables.
     pub(crate) fn flushed(&mut self, keyspace: KeyspaceId, from: Option<Lsn>) {
         if let Some(mark) = self.0.get_mut(&keyspace) {
             mark.needed_from = from;

@@ -1,4 +1,4 @@
-//! Who hears that writing has ended for good.
+//! Notifies listeners when an I/O error has stopped writes permanently.
 
 use std::fmt;
 use std::io;
@@ -7,19 +7,19 @@ use std::sync::{Arc, OnceLock};
 use crate::base::error::StorageError;
 use crate::base::sync::{Mutex, PoisonError};
 
-/// Runs once with what failed.
 pub(crate) type PoisonListener = Box<dyn FnOnce(&io::Error) + Send>;
 
-/// Keeps the failed write or sync that ended writing, and tells of it.
+/// Keeps the write or sync error that poisoned the log.
 ///
-/// Invariants: the error never changes once it is there; each listener runs once.
+/// Invariants:
+/// - The error never changes once it is set.
+/// - Each listener runs once.
 #[derive(Default)]
 pub(crate) struct PoisonWatch {
     error: OnceLock<Arc<io::Error>>,
     listeners: Mutex<Listeners>,
 }
 
-/// Those who wait to be told, until all were.
 #[derive(Default)]
 struct Listeners {
     waiting: Vec<PoisonListener>,
@@ -27,13 +27,13 @@ struct Listeners {
 }
 
 impl PoisonWatch {
-    /// Refuses work from here on. Nobody is told yet, since the caller may hold a lock.
+    /// Records the error without running listeners, since the caller may hold a lock.
     pub(super) fn set(&self, error: &Arc<io::Error>) {
-        // The first failure is the reason for all others.
+        // Keep the first error, which is the root cause.
         let _ = self.error.set(Arc::clone(error));
     }
 
-    /// Tells everybody; called with no lock held.
+    /// Runs the listeners. The caller must hold no lock.
     pub(super) fn tell(&self) {
         let Some(error) = self.error.get() else {
             return;
@@ -51,7 +51,7 @@ impl PoisonWatch {
         }
     }
 
-    /// Refuses work once writing has ended.
+    /// Fails if the log is poisoned.
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         match self.error.get() {
             None => Ok(()),
@@ -59,7 +59,7 @@ impl PoisonWatch {
         }
     }
 
-    /// Runs `listener` when writing has ended, at once if it has.
+    /// Runs `listener` when the log is poisoned, at once if it already is.
     pub(crate) fn on_poisoned(&self, listener: PoisonListener) {
         let mut listeners = self
             .listeners

@@ -1,9 +1,9 @@
-//! How threads that wait for the log learn that it has moved.
+//! Wakes threads that wait for the log to make progress.
 
 use crate::base::sync::atomic::{AtomicUsize, Ordering};
 use crate::base::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-/// Counts the moves of the log while somebody waits for one.
+/// An event counter that advances only while there are waiters.
 #[derive(Default)]
 pub(super) struct Progress {
     moves: Mutex<u64>,
@@ -11,15 +11,14 @@ pub(super) struct Progress {
     waiting: AtomicUsize,
 }
 
-/// A thread that waits. What it looks at after it was made, and before [`next`](Self::next), cannot change
-/// unnoticed.
+/// A registered waiter. [`next`](Self::next) misses no progress made after the registration.
 pub(super) struct Waiting<'a> {
     progress: &'a Progress,
     seen: u64,
 }
 
 impl Progress {
-    /// Begins to watch.
+    /// Registers a waiter.
     pub(super) fn watch(&self) -> Waiting<'_> {
         self.waiting.fetch_add(1, Ordering::SeqCst);
         let seen = *self.lock();
@@ -29,7 +28,7 @@ impl Progress {
         }
     }
 
-    /// Something was written, synced or given up, and whoever did it holds no lock of the log any more.
+    /// Signals a write, a sync or a failure. The caller must hold no log lock.
     pub(super) fn moved(&self) {
         if self.waiting.load(Ordering::SeqCst) > 0 {
             *self.lock() += 1;
@@ -43,7 +42,7 @@ impl Progress {
 }
 
 impl Waiting<'_> {
-    /// Waits for a move since the last call, or since it was made.
+    /// Waits for progress since the last call, or since the registration.
     pub(super) fn next(&mut self) {
         let moves = self.progress.lock();
         let waited = self

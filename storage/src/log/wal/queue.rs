@@ -1,8 +1,8 @@
-//! What is submitted and not yet written: the active buffer and everything decided with it.
+//! The buffer of submitted, unwritten records and its bookkeeping.
 //!
-//! Places are given out here, under one short lock: the buffer knows in which file and at which
-//! offset it will be written, because the buffers before it are already of known length. Only
-//! copying happens under the lock; checksums are made before it and frame headers after it.
+//! Log positions are assigned here under one short lock. The buffer's file and offset are known,
+//! because the lengths of earlier buffers are fixed. Only copying happens under the lock; checksums
+//! are computed before it and frame headers after it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,11 +29,11 @@ use crate::disk::salt::Salt;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::{Durable, LogNumber};
 
-/// A buffer larger than this is given back to the system after use: a burst should not cost its
-/// memory for ever. Twice the admission threshold, so that normal buffers are kept.
+/// Larger buffers are freed after use, so that a burst does not hold memory forever. Twice the
+/// admission threshold, so that normal buffers are reused.
 const KEPT_BUFFER_BYTES_MAX: usize = 16 << 20;
 
-/// Where a record lies.
+/// The location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     /// Where it starts, header included.
@@ -46,11 +46,11 @@ pub(crate) struct Place {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogHead {
     pub(crate) head: Head,
-    /// Where the first entry present lies; of no meaning in an empty log.
+    /// The position of the first entry; meaningless in an empty log.
     pub(crate) first_lsn: Lsn,
 }
 
-/// Whether submissions are taken.
+/// Whether submissions are accepted.
 #[derive(Clone, Debug)]
 pub(crate) enum Status {
     Open,
@@ -75,15 +75,17 @@ impl Status {
 enum FileEnd {
     #[default]
     WhenFull,
-    /// With the next write, since nobody needs what is in it.
+    /// With the next write, because it has no live data.
     Early,
 }
 
-/// Invariants: `bytes` begins at `offset` of `file`; all lengths are multiples of the alignment;
-/// `heads` is the state of every log after the last record.
+/// Invariants:
+/// - `bytes` begins at `offset` of `file`.
+/// - All lengths are multiples of the alignment.
+/// - `heads` is the state of every log after the last record.
 pub(crate) struct Queue {
     database: DatabaseId,
-    /// The most that a file holds before the next one begins.
+    /// The maximum file length.
     file_bytes: u64,
     /// The length of the current file.
     file_length: u64,
@@ -97,26 +99,26 @@ pub(crate) struct Queue {
     frames: Vec<FrameMark>,
     callbacks: Vec<Durable>,
     spare: Vec<u8>,
-    /// How much of the buffer is the opening of a new file, which needs no write of its own.
+    /// Buffered bytes of a new file's header and heads, which alone do not trigger a write.
     opening_bytes: usize,
     file: FileNumber,
     next_file: FileNumber,
     salt: Salt,
     predecessor: Option<Predecessor>,
     offset: u64,
-    /// The place of the file's first byte.
+    /// The log position of the file's first byte.
     file_lsn: u64,
     next_sequence: u64,
     pub(crate) sync_wanted: bool,
     votes_changed: bool,
-    /// When what was written must be synced although nobody waits for it.
+    /// The deadline for a sync that has no waiter.
     pub(crate) sync_due: Option<Monotonic>,
-    /// Whether the flusher will look at the queue by itself soon.
+    /// Whether the flusher is already scheduled to check the queue.
     pub(crate) timer_armed: bool,
     heads: BTreeMap<LogNumber, LogHead>,
     /// The state of every logged keyspace after the last record.
     pub(crate) keyspaces: KeyspaceMarks,
-    /// Places from which on files are kept for somebody who copies them.
+    /// Positions from which files are pinned while they are copied.
     held: Vec<Lsn>,
 }
 
@@ -166,15 +168,15 @@ impl Queue {
         queue
     }
 
-    /// The file `file` was made with `length` bytes: it is full there.
+    /// Sets the length at which `file` is full.
     pub(crate) fn set_file_length(&mut self, file: FileNumber, length: u64) {
         if self.file == file {
             self.file_length = length.min(self.file_bytes);
         }
     }
 
-    /// Ends the current file with the next write if nobody needs what is in it and it is longer than a new one; answers
-    /// whether.
+    /// Arranges to seal the current file with the next write if it has no live data and is longer
+    /// than a new one. Returns whether it did.
     pub(crate) fn end_unneeded_file(&mut self) -> bool {
         let is_idle = self.offset > 0 && self.waiting_bytes() == 0;
         let ends = is_idle && self.needed_from().is_none() && self.file_length > FIRST_FILE_BYTES;
@@ -212,8 +214,7 @@ impl Queue {
         self.push_parts(parts, format::record_check(parts))
     }
 
-    /// Queues what keyspaces get; each part has its place and the number of its last operation. Answers
-    /// where the record begins and ends.
+    /// Queues a batch, given each part's first and last sequence number. Returns its start and end.
     pub(crate) fn push_batch(
         &mut self,
         batch: EncodedBatch,
@@ -231,8 +232,8 @@ impl Queue {
         (start, self.end())
     }
 
-    /// Queues a batch that is too long for one record; answers where it begins. Older programs refuse a file with such a batch by its
-    /// version.
+    /// Queues a batch that is too long for one record and returns its start. Raises the file's
+    /// version, so that older releases reject the file.
     fn push_pieces(&mut self, payload: &[u8]) -> Lsn {
         if std::mem::replace(&mut self.version, format::VERSION) != format::VERSION {
             let header = self.header().encode(self.version);
@@ -258,12 +259,12 @@ impl Queue {
         self.sync_wanted = true;
     }
 
-    /// The place after everything that was pushed.
+    /// The position after all queued bytes.
     pub(crate) fn end(&self) -> Lsn {
         Lsn(self.file_lsn + self.offset + long(self.bytes.len()))
     }
 
-    /// The place after everything that is written by itself: the opening of a new file waits for what comes behind it.
+    /// Like `end`, but excludes a new file's header and heads while no record follows them.
     pub(crate) fn waiting_end(&self) -> Lsn {
         if self.waiting_bytes() == 0 {
             Lsn(self.file_lsn + self.offset)
@@ -272,21 +273,21 @@ impl Queue {
         }
     }
 
-    /// Keeps all files that are needed now until they are released; answers from where on.
+    /// Pins the live files until `release`; returns the first pinned position.
     pub(crate) fn hold(&mut self) -> Lsn {
         let from = self.live_from();
         self.held.push(from);
         from
     }
 
-    /// Ends one such keeping.
+    /// Undoes one `hold`.
     pub(crate) fn release(&mut self, from: Lsn) {
         if let Some(place) = self.held.iter().position(|held| *held == from) {
             self.held.swap_remove(place);
         }
     }
 
-    /// Takes all that waits. The file is sealed and the next one begun when it is full.
+    /// Takes all queued records. If the file is full, seals it and starts the next one.
     pub(crate) fn take(&mut self) -> Group {
         let end = self.offset + long(self.bytes.len() + FRAME_HEADER_BYTES);
         let sealed = self
@@ -337,8 +338,8 @@ impl Queue {
         group
     }
 
-    /// Adds a frame without records to a file that is not begun, so that the file tells what was
-    /// synced before it. Nothing else may wait, so that the frame counts as added by the log itself.
+    /// Adds an empty frame to an unwritten file, to witness the previous file's sync. The queue
+    /// must be empty, so that the frame does not count as submitted bytes.
     pub(crate) fn push_witness(&mut self) {
         debug_assert_eq!(self.waiting_bytes(), 0, "a witness goes alone");
         self.mark_frame(FrameKind::Data);
@@ -350,12 +351,12 @@ impl Queue {
         self.mark_frame(FrameKind::Seal);
     }
 
-    /// Whether the current file has content that is not only its opening.
+    /// Whether a group was already taken for the current file.
     pub(crate) fn file_is_begun(&self) -> bool {
         self.offset > 0
     }
 
-    /// Takes the callbacks that wait, when nothing will ever be written for them.
+    /// Takes the pending callbacks, when their records will never be written.
     pub(crate) fn take_callbacks(&mut self) -> Vec<Durable> {
         std::mem::take(&mut self.callbacks)
     }
@@ -455,13 +456,13 @@ impl Queue {
         self.opening_bytes = self.bytes.len();
     }
 
-    /// The first place that somebody still needs, at most the start of the current file.
+    /// The first position still needed, at most the start of the current file.
     pub(crate) fn live_from(&self) -> Lsn {
         let first = self.needed_from().unwrap_or(Lsn(u64::MAX));
         first.min(Lsn(self.file_lsn))
     }
 
-    /// The first place that somebody still needs, if anybody needs one.
+    /// The first position that a log, a keyspace or a copy still needs.
     fn needed_from(&self) -> Option<Lsn> {
         let with_entries = self
             .heads
@@ -476,5 +477,5 @@ impl Queue {
     }
 }
 
-// The opening of a file is written together with its first group, and always fits one buffer.
+// A file header is written with the first group and always fits one buffer.
 const _: () = assert!(FILE_HEADER_BYTES < FRAME_BODY_BYTES_TARGET);

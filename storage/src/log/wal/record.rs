@@ -1,4 +1,4 @@
-//! What the records of the write-ahead log say.
+//! The write-ahead log records that change a `Log`.
 //!
 //! Pure encoding and decoding; format page: docs/formats/wal.md.
 
@@ -10,7 +10,7 @@ use crate::log::{EntryTerm, LogNumber, LogPosition};
 
 /// The longest vote: openraft's needs 17 bytes.
 pub(crate) const VOTE_BYTES_MAX: usize = 64;
-/// What precedes the entry's bytes in an append record.
+/// The bytes before the payload in an append record.
 pub(crate) const APPEND_PREFIX_BYTES: usize = 32;
 
 const KIND_APPEND: u8 = 1;
@@ -20,10 +20,10 @@ const KIND_PUT_VOTE: u8 = 4;
 const KIND_PUT_COMMITTED: u8 = 5;
 const KIND_HEAD: u8 = 6;
 
-/// Room for every record but an append's payload: a head of 8 + 9 + 64 + 5 * 25 bytes is longest.
+/// Fits every record except an append's payload; a head (8 + 9 + 64 + 5 * 25 bytes) is longest.
 pub(crate) type EncodedRecord = Small<256>;
 
-/// A vote with the order that storage gave it.
+/// A vote with its storage-assigned sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredVote {
     /// 1 for the first vote of a log, then one more for each.
@@ -31,7 +31,7 @@ pub(crate) struct StoredVote {
     pub(crate) vote: Bytes,
 }
 
-/// All that is known of a log at one point of the write-ahead log, but its entries.
+/// The state of a log, without its entries, at one point of the write-ahead log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Head {
     pub(crate) vote: Option<StoredVote>,
@@ -59,7 +59,7 @@ pub(crate) enum Record<'a> {
     Head(Head),
 }
 
-/// What is encoded before an entry's payload.
+/// Encodes the part of an append record before the payload.
 pub(crate) fn append_prefix(log: LogNumber, position: LogPosition) -> EncodedRecord {
     let mut out = start(KIND_APPEND, log);
     push_position(&mut out, position);
@@ -97,7 +97,7 @@ impl Record<'_> {
 }
 
 impl<'a> Record<'a> {
-    /// The log and the change that a payload describes; none when it is no record.
+    /// Decodes the log number and the record; `None` if `payload` is not a valid record.
     pub(crate) fn decode(payload: &'a [u8]) -> Option<(LogNumber, Self)> {
         let mut reader = Reader::new(payload);
         let kind = reader.u8()?;
@@ -150,7 +150,7 @@ fn take_position(reader: &mut Reader<'_>) -> Option<LogPosition> {
         term: reader.u64()?,
         leader: reader.u64()?,
     };
-    // The last index of the range would have no successor.
+    // `u64::MAX` has no successor.
     (index.get() < u64::MAX).then_some(LogPosition { index, term })
 }
 
@@ -163,7 +163,7 @@ fn push_vote(out: &mut EncodedRecord, vote: &StoredVote) {
 fn take_vote(reader: &mut Reader<'_>) -> Option<StoredVote> {
     let sequence = reader.u64()?;
     let length = usize::from(reader.u8()?);
-    // The last number of the range would have no successor.
+    // `u64::MAX` has no successor.
     if sequence == 0 || sequence == u64::MAX || length > VOTE_BYTES_MAX {
         return None;
     }

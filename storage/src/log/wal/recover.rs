@@ -1,15 +1,13 @@
-//! Reads the write-ahead log at open: what is whole, what is torn, what is corrupt.
+//! Recovers the write-ahead log at open, distinguishing a torn tail from corruption.
 //!
-//! Files are chained by what each knows of the one before it. Every file of the chain but the
-//! newest must be whole to the byte. In the newest, the first place that does not hold is a torn
-//! tail, unless something proves that bytes behind it were durable once: then they are lost and
-//! the log is corrupt. Nothing is changed until [`Recovery::repair`], and a repair is durable
-//! before anything is written after it.
+//! Each file header names its predecessor, which forms a chain. All files but the newest must be
+//! fully intact. In the newest, the first invalid frame is a torn tail, unless a witness or
+//! HARDSTATE proves that it was durable; then the log is corrupt. Nothing is changed until
+//! [`Recovery::repair`], and a repair is durable before any later write.
 //!
-//! What can be read need not be durable: a killed process leaves bytes that were never synced, and
-//! a failed sync leaves bytes that no later sync will bring to the disk. So everything that the
-//! newest file shows and nothing proves durable is written again and synced before it is shown to
-//! anybody.
+//! Readable data need not be durable: a killed process leaves unsynced data, and a failed sync
+//! leaves data that no later sync writes. So data in the newest file that is not proven durable is
+//! rewritten and synced before it becomes visible.
 
 mod repair;
 
@@ -34,7 +32,7 @@ use crate::disk::vfs::Vfs;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::LogNumber;
 
-/// Takes the records of the log in order.
+/// Receives the records of the log in order.
 pub(crate) trait Replay {
     /// Applies a record. An error says why it cannot follow those before it.
     fn apply(&mut self, log: LogNumber, record: Record<'_>, place: Place) -> Result<(), String>;
@@ -42,14 +40,14 @@ pub(crate) trait Replay {
     /// Applies a batch of keyspaces that begins at `start`.
     fn apply_batch(&mut self, batch: DecodedBatch, start: Lsn) -> Result<(), String>;
 
-    /// Compares the keyspaces with how far they were when a file began.
+    /// Checks the keyspaces against the sequence numbers recorded at the start of a file.
     fn check_keyspaces(&self, marks: &[(KeyspaceId, SequenceNumber)]) -> Result<(), String>;
 
-    /// What is still missing once all records were applied: entries that lay in older files.
+    /// After replay, describes the entries that are needed from missing older files, if any.
     fn missing(&self) -> Option<String>;
 }
 
-/// What reading the log came to.
+/// The result of reading the log.
 pub(crate) struct Recovery {
     directory: PathBuf,
     /// The chain, oldest first.
@@ -63,15 +61,13 @@ pub(crate) struct Recovery {
     sealed: bool,
     /// How much of the newest file was durable once, by its own frames and by HARDSTATE.
     durable_upto: u64,
-    /// Places between the frames of the newest file, from the last one at or before what its
-    /// frames say was durable.
+    /// Frame boundaries of the newest file, from the last one that its frames prove durable.
     unwitnessed: VecDeque<Boundary>,
-    /// Files that hold nothing anybody was promised.
+    /// Files without needed data, which `repair` deletes.
     leftovers: Vec<PathBuf>,
 }
 
-/// Reads all files of the log below `directory` into `replay`. `durable` is what HARDSTATE knows to
-/// have been durable.
+/// Replays all log files in `directory`. `durable` is the durable end recorded in HARDSTATE.
 pub(crate) fn read(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -121,7 +117,7 @@ pub(crate) fn read(
     Ok(recovery)
 }
 
-/// Applies what a record says.
+/// Decodes and applies a record.
 fn apply(replay: &mut dyn Replay, payload: &[u8], place: Place) -> Result<(), String> {
     if let Some((log, record)) = Record::decode(payload) {
         replay.apply(log, record, place)
@@ -135,7 +131,7 @@ fn apply(replay: &mut dyn Replay, payload: &[u8], place: Place) -> Result<(), St
 }
 
 impl Recovery {
-    /// Replays one file; answers its valid length.
+    /// Replays one file and returns its valid length.
     fn read_file(
         &mut self,
         file: &WalFile,
@@ -205,7 +201,7 @@ impl Recovery {
         }
     }
 
-    /// The log must reach as far as HARDSTATE saw it durable.
+    /// Checks that the log reaches the durable end recorded in HARDSTATE.
     fn check_durable(&mut self, durable: Option<(FileNumber, u64)>) -> Result<(), OpenError> {
         let Some((number, length)) = durable else {
             return Ok(());
@@ -228,7 +224,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// The file before the next one.
+    /// The predecessor for the next file's header.
     pub(crate) fn predecessor(&self) -> Option<Predecessor> {
         let newest = self.files.last()?;
         Some(Predecessor {
@@ -238,19 +234,18 @@ impl Recovery {
         })
     }
 
-    /// How much of the newest file was certainly durable, if anything was and a repair will change its end.
+    /// The proven durable length of the newest file, if it is non-zero and the file is unsealed.
     pub(crate) fn durable_end(&self) -> Option<(FileNumber, u64)> {
         let newest = self.files.last().filter(|_| !self.sealed)?;
         let length = self.durable_upto.min(self.newest_length);
         (length > 0).then_some((newest.number, length))
     }
 
-    /// The valid length of the newest file.
     pub(crate) fn newest_length(&self) -> u64 {
         self.newest_length
     }
 
-    /// The place after everything.
+    /// The position after the last valid frame.
     pub(crate) fn end(&self) -> Lsn {
         let start = self.files.last().map_or(Lsn(0), |file| file.start);
         Lsn(start.0 + self.newest_length)
@@ -262,14 +257,14 @@ struct Found {
     directory: PathBuf,
     highest: FileNumber,
     headed: BTreeMap<FileNumber, (FileHeader, WalFile)>,
-    /// Files without a header, with what frames in them say.
+    /// Files without a valid header, with the evidence from their frames.
     headless: BTreeMap<FileNumber, (PathBuf, Witness)>,
 }
 
 struct Chain {
     files: Vec<(FileHeader, WalFile)>,
     leftovers: Vec<PathBuf>,
-    /// What frames behind the chain say, in files whose header did not survive.
+    /// Evidence from frames in files after the chain whose header was lost.
     torn_witness: Witness,
 }
 

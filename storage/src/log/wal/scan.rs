@@ -1,4 +1,4 @@
-//! Reads one file of the write-ahead log from its start to the first place that does not hold.
+//! Reads one write-ahead log file up to its seal or its first invalid frame.
 
 use std::io;
 use std::ops::Range;
@@ -28,7 +28,7 @@ pub(super) fn read_header(file: &dyn VfsFile) -> io::Result<Result<FileHeader, H
     Ok(FileHeader::decode(&bytes))
 }
 
-/// What the scanner came to.
+/// The result of reading a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Frame {
     /// An intact frame; its body is in the scanner.
@@ -39,7 +39,7 @@ pub(super) enum Frame {
     Fault(&'static str),
 }
 
-/// A place between two frames.
+/// A position between two frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Boundary {
     pub(super) offset: u64,
@@ -47,7 +47,7 @@ pub(super) struct Boundary {
     pub(super) next_sequence: u64,
 }
 
-/// How much is read at a time: a log of small frames costs few calls.
+/// Read size, so that a log of small frames needs few system calls.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
 
 /// Walks over the frames of a file.
@@ -59,7 +59,7 @@ pub(super) struct Scanner<'a> {
     pub(super) offset: u64,
     /// The sequence that the next record has.
     pub(super) next_sequence: u64,
-    /// The most that a frame so far says was durable.
+    /// The highest durable offset recorded in the frames so far.
     pub(super) synced_upto: u64,
     /// A piece of the file and where it starts.
     window: Vec<u8>,
@@ -87,7 +87,7 @@ impl<'a> Scanner<'a> {
         })
     }
 
-    /// Goes to where a scanner of the same bytes was.
+    /// Resumes at a boundary from an earlier scan of the same file.
     pub(super) fn go_to(&mut self, boundary: Boundary) {
         self.offset = boundary.offset;
         self.next_sequence = boundary.next_sequence;
@@ -100,7 +100,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Reads the next frame whole and checks all of it before anything is believed.
+    /// Reads the next frame and verifies all of it before any record is exposed.
     pub(super) fn next_frame(&mut self) -> io::Result<Frame> {
         let Some(found) = self.fetch(self.offset, FRAME_HEADER_BYTES)? else {
             return Ok(Frame::Fault("the file ends without a seal"));
@@ -155,7 +155,7 @@ impl<'a> Scanner<'a> {
         })
     }
 
-    /// Finds the records of the body. Answers whether they are exactly the promised ones.
+    /// Splits the body into records. Returns whether it is exactly `record_count` valid ones.
     fn split(&mut self, record_count: u32, body_offset: u64) -> bool {
         self.records.clear();
         let body = &self.window[self.body.clone()];
@@ -191,7 +191,7 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// What frames that were found behind a fault say.
+/// Durability evidence from frames found after an invalid one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Witness {
     /// Everything below this offset was durable once.
@@ -200,7 +200,7 @@ pub(super) struct Witness {
     pub(super) predecessor_durable: bool,
 }
 
-/// Looks for frames at every place from `from` on, and asks them what was durable.
+/// Searches for valid frame headers from offset `from` on and collects their evidence.
 pub(super) fn find_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Result<Witness> {
     let mut witness = Witness::default();
     let mut start = from.next_multiple_of(long(ALIGNMENT));
@@ -225,10 +225,10 @@ pub(super) fn find_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Res
     }
 }
 
-/// How a file ends that is whole.
+/// The end reason of an intact file.
 pub(crate) const SEALED: &str = "the file is sealed";
 
-/// Hands each record of a file to `see`, with its place; answers why there are no more. What `see` fails with ends it.
+/// Calls `see` with each record's offset and payload, until it fails. Returns the end reason.
 pub(crate) fn walk<E>(
     file: &dyn VfsFile,
     database: DatabaseId,

@@ -1,41 +1,38 @@
-//! What a power cut leaves of un-synced changes.
+//! Chooses which unsynced changes survive a power loss.
 //!
-//! The rules of what may be lost are in the files and names; which of it is lost is a [`Crash`]'s
-//! choice: drawn, or every choice there is, one after the other.
+//! Files and directories define what may be lost. A [`Crash`] picks, randomly or exhaustively.
 
 use std::path::Path;
 
 use kelp_seams::Rng;
 
-/// The smaller unit that a drive writes as a whole.
+/// The two sizes of a drive's atomic write unit.
 pub(super) const SMALL_SECTOR_BYTES: u64 = 512;
-/// The larger one.
 pub(super) const LARGE_SECTOR_BYTES: u64 = 4096;
 
-/// Something that a power cut loses or not.
+/// A part of a change that a power loss may drop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashPart<'a> {
-    /// A name that was given to a file or taken from it.
+    /// A create, rename or remove.
     Name(&'a Path),
-    /// A length that a file was cut or extended to, or that it grew to by a write whose last bytes
-    /// are lost.
+    /// A length change: a truncation, an extension, or a write whose last bytes are lost.
     Length(&'a Path),
-    /// The growth of a file by a write. Without it nothing behind the former end is kept.
+    /// The growth of a file by a write. Without it nothing past the old end survives.
     Growth(&'a Path),
     /// One sector of a write.
     Sector {
         /// The file.
         path: &'a Path,
-        /// The write's place among all changes of the disk.
+        /// The write's change number.
         change: u64,
         /// The first byte in the file.
         offset: u64,
     },
 }
 
-/// Chooses what a power cut leaves.
+/// Chooses what survives a power loss.
 pub trait Crash {
-    /// What the drive writes as a whole, in bytes: a sector is either the old or the new one.
+    /// The atomic write unit, in bytes.
     fn sector_bytes(&self) -> u64 {
         SMALL_SECTOR_BYTES
     }
@@ -43,16 +40,14 @@ pub trait Crash {
     /// Whether this part of a change reached the disk.
     fn survives(&mut self, part: CrashPart<'_>) -> bool;
 
-    /// Fills bytes by which a file grew while their content was lost; zeros are given. `recycled`
-    /// is what a removed file had on the disk: blocks that a new file may get. Empty while there is
-    /// none.
+    /// Fills `bytes` (initially zeros) where a file grew but the data was lost. `recycled` is the
+    /// content of a removed file, whose blocks may be reused; it may be empty.
     fn fill_lost(&mut self, path: &Path, bytes: &mut [u8], recycled: &[u8]) {
         let _ = (path, bytes, recycled);
     }
 }
 
-/// Draws: all un-synced changes are lost, all survive, or each survives with probability one half
-/// or nine tenths; either size of sectors; lost content of growth reads as zeros or as anything.
+/// A random crash; see `MemFs::crash_clone`.
 pub(super) struct Drawn<'a> {
     rng: &'a dyn Rng,
     odds: u64,
@@ -114,10 +109,10 @@ impl Crash for Drawn<'_> {
     }
 }
 
-/// Every way a power cut can go, one after the other: the first loses all, the last keeps all.
+/// Enumerates all outcomes of a power loss, from losing every change to keeping every change.
 ///
-/// Which parts there are may depend on what became of earlier ones, so this walks a tree of choices:
-/// a crash takes the path that is set and, where it leads further, the losing branch.
+/// Later choices depend on earlier ones, so this walks a decision tree. A crash follows the current
+/// path, and past its end chooses "lost".
 #[derive(Debug, Default)]
 pub struct EveryCrash {
     path: Vec<bool>,
@@ -125,7 +120,7 @@ pub struct EveryCrash {
 }
 
 impl EveryCrash {
-    /// Stands before the first way.
+    /// Starts at the first outcome.
     pub fn new() -> Self {
         Self::default()
     }
@@ -135,7 +130,7 @@ impl EveryCrash {
         self.path.len()
     }
 
-    /// Goes on to the next way after a crash took this one; false when there are no more.
+    /// Moves to the next outcome after a crash; false if there is none.
     pub fn advance(&mut self) -> bool {
         self.path.truncate(self.depth);
         self.depth = 0;

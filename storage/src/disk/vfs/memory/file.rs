@@ -1,4 +1,4 @@
-//! One file of the disk in memory: what programs see, what the disk has, and what lies between.
+//! An in-memory file: its visible content, durable content and pending changes.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,21 +10,22 @@ use super::image::{Image, index, position};
 use super::{MemFs, lock};
 use crate::disk::vfs::VfsFile;
 
-/// Invariants: applying `pending` to `durable`, in order, gives `visible`; `pending` is ordered by
-/// its places among all changes of the disk.
+/// Invariants:
+/// - Applying `pending` to `durable`, in order, gives `visible`.
+/// - `pending` is sorted by change number.
 #[derive(Clone, Default)]
 pub(super) struct Content {
     visible: Image,
     durable: Image,
     pending: Vec<Pending>,
-    /// What was durable in sectors that were written since, oldest first.
+    /// Former durable content of overwritten sectors, oldest first.
     earlier: VecDeque<(u64, Vec<u8>)>,
 }
 
 #[derive(Clone)]
 struct Pending {
     at: u64,
-    /// A failed sync took it: it is visible and never becomes durable.
+    /// Lost by a failed sync: visible, but never durable.
     lost: bool,
     change: Change,
 }
@@ -43,7 +44,7 @@ impl Change {
         }
     }
 
-    /// Changes a lost write as `later`, which became durable, changed what is visible of it.
+    /// Applies the now durable change `later` to the data of this lost write.
     fn hide_behind(&mut self, later: &Self) {
         let Self::Write { offset, data } = self else {
             return;
@@ -91,8 +92,7 @@ impl Content {
         });
     }
 
-    /// Makes durable what was changed before the change `before`, and keeps as many of the sectors
-    /// that it replaces.
+    /// Makes the changes before number `before` durable. Remembers up to `keep` replaced sectors.
     pub(super) fn sync(&mut self, before: u64, keep: usize) {
         let end = self.pending.partition_point(|pending| pending.at < before);
         let rest = self.pending.split_off(end);
@@ -131,8 +131,8 @@ impl Content {
         }
     }
 
-    /// Forgets that writes since the change `since` are still to be synced. Changes of the length
-    /// stay: a system keeps those apart from its page cache.
+    /// Marks writes from change `since` on as lost. Length changes are not in the page cache, so
+    /// they stay.
     pub(super) fn lose_dirty(&mut self, since: u64) {
         for pending in &mut self.pending {
             pending.lost |= pending.at >= since && matches!(pending.change, Change::Write { .. });
@@ -147,7 +147,7 @@ impl Content {
         self.pending.clear();
     }
 
-    /// Puts `bytes` where they are durable and nothing is pending; false when that is not so.
+    /// Replaces durable bytes; false if the range is not durable or has a pending change.
     pub(super) fn overwrite(&mut self, offset: u64, bytes: &[u8]) -> bool {
         let end = offset + position(bytes.len());
         let touched = self.pending.iter().any(|pending| match &pending.change {
@@ -165,7 +165,7 @@ impl Content {
         true
     }
 
-    /// The file as it was before the change `before`, as little durable as it is.
+    /// A copy as of before change `before`; pending changes stay pending.
     pub(super) fn copy(&self, before: u64) -> Self {
         let mut copy = self.clone();
         let end = copy.pending.partition_point(|pending| pending.at < before);

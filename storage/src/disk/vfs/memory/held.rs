@@ -1,4 +1,4 @@
-//! Syncs of the disk in memory: at once, or in flight until somebody says that they have ended.
+//! Syncs of the in-memory disk, which complete at once or are held until the caller settles them.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ pub(super) struct Syncs {
     pub(super) count: u64,
     pub(super) hook: Option<SyncHook>,
     held: bool,
-    /// Those in flight by their place among all changes, oldest first.
+    /// Held syncs with their change numbers, oldest first.
     in_flight: VecDeque<(u64, Target)>,
     /// The count of changes and held syncs so far.
     changes: u64,
@@ -30,19 +30,18 @@ impl Syncs {
 }
 
 impl MemFs {
-    /// Whether syncs from now on stay in flight until [`settle`](Self::settle) lets them end. Those
-    /// that are not held end at once, with all that are in flight.
+    /// Sets whether new syncs stay in flight until [`settle`](Self::settle). A sync that is not
+    /// held completes at once, and completes all held ones.
     pub fn hold_syncs(&self, held: bool) {
         lock(&self.disk.syncs).held = held;
     }
 
-    /// The place that the next change will have among all changes of the disk.
+    /// The number of the next change to the disk.
     pub fn position(&self) -> u64 {
         lock(&self.disk.syncs).changes
     }
 
-    /// Lets the syncs in flight end that were asked for before the change `before`: what was changed
-    /// before them is durable.
+    /// Completes the held syncs that began before change number `before`.
     pub fn settle(&self, before: u64) {
         loop {
             let mut syncs = lock(&self.disk.syncs);
@@ -72,7 +71,7 @@ impl MemFs {
         self.sync(Target::Directory(path.to_owned()));
     }
 
-    /// Where the last sync of a file that is in flight stands among all changes.
+    /// The change number of the file's last held sync, or 0.
     pub(super) fn last_sync_in_flight(&self, content: &Arc<Mutex<Content>>) -> u64 {
         let syncs = lock(&self.disk.syncs);
         let mut of_file = syncs.in_flight.iter().rev().filter(

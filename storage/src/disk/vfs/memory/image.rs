@@ -1,7 +1,6 @@
 //! The bytes of one file, without a history.
 
-/// Bytes of which those beyond the stored ones, up to the length, are zero: a file of 64 MiB that
-/// was only allocated costs nothing.
+/// Sparse content: bytes between `stored` and `length` are zero, so preallocation is free.
 #[derive(Clone, Default)]
 pub(super) struct Image {
     pub(super) stored: Vec<u8>,
@@ -14,7 +13,7 @@ impl Image {
         Self { stored, length }
     }
 
-    /// Copies what is at `offset`; answers the count of bytes, fewer than asked at the end.
+    /// Reads at `offset` and returns the byte count, which is short at the end of the file.
     pub(super) fn read(&self, out: &mut [u8], offset: u64) -> usize {
         let left = self.length.saturating_sub(offset);
         let count = out.len().min(usize::try_from(left).unwrap_or(usize::MAX));

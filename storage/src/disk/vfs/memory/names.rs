@@ -1,4 +1,4 @@
-//! The names of the disk in memory, durable and not.
+//! The visible and durable directory entries of the in-memory disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,9 +22,9 @@ pub(super) struct Names {
     directories: BTreeSet<PathBuf>,
     visible: Files,
     durable: Files,
-    /// By their places among all changes of the disk, which ascend.
+    /// Sorted by change number.
     pending: Vec<(u64, Change)>,
-    /// What the file whose removal became durable last had on the disk.
+    /// The content of the last durably removed file.
     recycled: Vec<u8>,
 }
 
@@ -67,8 +67,8 @@ impl Change {
     }
 }
 
-/// Copies of contents, one for each, however many names it has. By address; each entry keeps its
-/// original alive, so that no address is used twice.
+/// One copy of each file, keyed by address. Entries keep the originals alive, so that no address is
+/// reused.
 struct Copies {
     known: BTreeMap<usize, (Shared, Shared)>,
     /// The change before which the copies are taken.
@@ -162,7 +162,7 @@ impl Names {
         files.map(|(path, content)| (path.as_path(), content))
     }
 
-    /// Makes the names of a directory durable that were changed before the change `before`.
+    /// Makes the changes to `directory` before number `before` durable.
     pub(super) fn sync(&mut self, directory: &Path, before: u64) {
         let pending = std::mem::take(&mut self.pending);
         for (at, change) in pending {
@@ -177,8 +177,7 @@ impl Names {
         }
     }
 
-    /// The same names as before the change `before`, visible and durable, with contents of their
-    /// own.
+    /// A deep copy as of before change `before`.
     pub(super) fn copy(&self, before: u64) -> Self {
         let mut copies = Copies {
             known: BTreeMap::new(),
@@ -213,7 +212,7 @@ impl Names {
                 change.apply(&mut files);
             }
         }
-        // A file may have lost its name and an open handle still change it: copies part the disks.
+        // Copy the contents, so that open handles of the old disk cannot change the new one.
         let mut copies = Files::new();
         for (name, content) in files {
             let content = lock(&content).after_crash(&name, before, &self.recycled, crash);

@@ -27,7 +27,7 @@ fn text(disk: &MemFs, name: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// What every crash leaves, each once.
+/// The distinct outcomes of all crashes.
 fn every_crash<T: Ord>(
     disk: &MemFs,
     before: u64,
@@ -49,7 +49,7 @@ fn every_crash<T: Ord>(
 fn every_crash_is_gone_through_once() {
     let disk = disk();
     let file = durable(&disk, "one", b"");
-    // A growth, and if it survives two sectors; then a length that may be lost with the last one.
+    // Choices: the growth; if it survives, two sectors; if the last is lost, the length.
     file.write_at(&[b'x'; 1_024], 0).unwrap();
     disk.create(&path("two")).unwrap();
     let (count, seen) = every_crash(&disk, u64::MAX, |disk| {
@@ -71,8 +71,7 @@ fn every_crash_is_gone_through_once() {
     ];
     assert_eq!(lengths, expected.into());
     assert_eq!(seen.len(), 12);
-    // Without the growth 1; with it 2 where the last sector survives, 4 where the length is asked
-    // for too. All of that twice, for the name.
+    // Outcomes: 1 without the growth, 2 with the last sector, 4 without it. Times 2 for the name.
     assert_eq!(count, 14);
     let (count, _) = every_crash(&disk.kill_clone(), u64::MAX, |_| ());
     assert_eq!(count, 14, "a kill makes nothing durable");

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Short keys of few bytes, so that ranges meet.
+/// Short keys from a small alphabet, so that ranges overlap.
 fn key() -> impl Strategy<Value = Bytes> {
     vec(prop_oneof![Just(0_u8), Just(1), Just(0xFF)], 0..4).prop_map(Bytes::from)
 }
@@ -12,7 +12,7 @@ fn set() -> impl Strategy<Value = RangeSet> {
     vec((key(), key()), 0..6).prop_map(RangeSet::new)
 }
 
-/// All keys of the strategy and those right behind them.
+/// All keys of the strategy and their successors.
 fn keys() -> Vec<Bytes> {
     let mut keys = vec![Bytes::new()];
     for _ in 0..4 {

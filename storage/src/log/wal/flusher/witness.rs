@@ -7,18 +7,18 @@ use super::super::group::Group;
 use super::{Failure, Writer, classify};
 use crate::base::error::is_no_space;
 
-/// The first place that is not lost together with what ends at `end`.
+/// The first offset that shares no sector with data that ends at `end`.
 pub(super) const fn free_place(end: u64) -> u64 {
     end.next_multiple_of(WITNESS_ALIGNMENT)
 }
 
 impl Writer {
-    /// Says what was synced where the loss of its last sector does not reach, before anybody is told of it:
-    /// from then on damage to it does not pass for a torn write. The frame stands free behind the
-    /// group: what is written next begins where it would have, and covers it in time. It is not synced, so
-    /// a power cut may take it.
+    /// Records the synced length in a separate sector after the group, before the sync is
+    /// acknowledged, so that recovery cannot mistake later damage for a torn write. The next group
+    /// starts at its normal offset and eventually overwrites this frame. The frame is not synced,
+    /// so a power loss may drop it.
     pub(super) fn bear_witness(&mut self, group: &Group) -> Result<(), Failure> {
-        // The first frames of a file bear witness of the file before it.
+        // Nothing is synced in this file yet; its first frames witness the previous file.
         let Some((number, file)) = self.current.as_ref().filter(|_| self.synced > 0) else {
             return Ok(());
         };
@@ -30,12 +30,12 @@ impl Writer {
                 self.witness_at = offset;
                 Ok(())
             }
-            // It may need room where the next group needs none, and that must not wait for it. HARDSTATE has its room.
+            // Do not block the next group, which may need no new space. HARDSTATE is preallocated.
             Err(Failure::NoSpace) => {
                 let noted = self.hard_state.put_durable(*number, self.synced);
                 self.witness_at = u64::MAX;
                 match noted {
-                    // Some file systems need room for each change, and there is none.
+                    // Some file systems need free space even for an overwrite.
                     Err(error) if is_no_space(&error) => Ok(()),
                     noted => noted.map_err(Failure::Broken),
                 }
@@ -44,7 +44,7 @@ impl Writer {
         }
     }
 
-    /// Takes the witness off a file that ended, once the next one bears it.
+    /// Truncates the witness off a sealed file, once the next file serves as its witness.
     pub(super) fn cut_full_file(&mut self) -> io::Result<()> {
         let full = self.full.take();
         full.map_or(Ok(()), |(file, length)| file.set_len(length))

@@ -1,4 +1,4 @@
-//! Makes what was read durable, cuts what is torn, removes what is not needed.
+//! Makes recovered data durable, truncates a torn tail and deletes unneeded files.
 
 use std::io;
 
@@ -13,9 +13,8 @@ use crate::base::error::OpenError;
 use crate::disk::vfs::{Vfs, read_full};
 
 impl Recovery {
-    /// Makes all of the newest file durable, after cutting a torn tail; seals it if it is not, and
-    /// removes what holds nothing. All of it is durable when this returns, and a crash in between
-    /// leaves what the next open repairs again.
+    /// Truncates a torn tail, makes the newest file durable, seals it and deletes leftover files.
+    /// The result is durable on return. After a crash, the next open repeats the repair.
     pub(crate) fn repair(&mut self, vfs: &dyn Vfs) -> Result<(), OpenError> {
         if let Some(newest) = self.files.last() {
             let repaired = self.repair_newest(newest);
@@ -29,7 +28,7 @@ impl Recovery {
             .map_err(OpenError::io("sync", &self.directory))
     }
 
-    /// Answers the length of the newest file once it is sealed.
+    /// Returns the length of the newest file once it is sealed.
     fn repair_newest(&self, newest: &WalFile) -> io::Result<u64> {
         let end = self.newest_length;
         if !self.sealed {
@@ -56,8 +55,8 @@ impl Recovery {
         Ok(end + long(FRAME_HEADER_BYTES))
     }
 
-    /// Writes everything that nothing proves durable in its place again. Each frame is read and
-    /// checked again and written from the same memory: what the first reading saw may be gone.
+    /// Rewrites in place all data that is not proven durable. Each frame is reread, verified and
+    /// written from the same buffer, because the page cache may have dropped it since replay.
     fn write_again(&self, newest: &WalFile) -> io::Result<()> {
         let file = &*newest.file;
         if self.durable_upto < long(FILE_HEADER_BYTES) {
@@ -88,7 +87,7 @@ impl Recovery {
     }
 }
 
-/// The system threw away what it had not brought to the disk, between two looks at it.
+/// The OS dropped unsynced pages between two reads.
 fn reads_differently() -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
