@@ -55,7 +55,7 @@ use crate::upkeep::ingest::{Ingest, IngestParts};
 use crate::upkeep::scrub::ScrubCounters;
 use crate::upkeep::staging::Staging;
 
-/// Queued bytes from which on new writes should be refused. Twice what one write moves well; more
+/// Queue size at which new writes should be refused: twice the size of an efficient write. More
 /// would only add latency.
 const WAL_ADMISSION_BYTES: usize = 8 << 20;
 
@@ -92,14 +92,14 @@ struct Compaction {
 }
 
 struct Scrub {
-    /// None when nothing is scrubbed.
+    /// `None` if scrubbing is disabled.
     job: Option<JobHandle>,
     counters: Arc<ScrubCounters>,
 }
 
 impl Database {
-    /// Opens the database in `directory`, which is made when it is missing or empty. Logs are as
-    /// they were after the last durable submission, or after a later one.
+    /// Opens the database in `directory`, or creates one if that is missing or empty. Logs are
+    /// recovered at least up to the last durable submission.
     ///
     /// # Errors
     /// See [`OpenError`], one variant per reaction. A directory that is refused is not changed.
@@ -111,11 +111,10 @@ impl Database {
         open::open(directory, options, seams)
     }
 
-    /// The log `number`, made if there is none. Many calls for one number give handles of the same
-    /// log.
+    /// Returns log `number`, creating it if needed. Handles for one number share the same log.
     ///
     /// # Errors
-    /// [`StorageError::TooLarge`]: the database has as many logs as it may have.
+    /// [`StorageError::TooLarge`]: the limit on the number of logs is reached.
     pub fn log(&self, number: LogNumber) -> Result<Log, StorageError> {
         let shared = &self.shared;
         shared.damage.check_process()?;
@@ -138,29 +137,28 @@ impl Database {
         ))
     }
 
-    /// The keyspace `name`, made durably if there is none. Its writes are in the write-ahead log: the next
-    /// open finds them, as far as [`Durability`](crate::Durability) promises.
+    /// Returns keyspace `name`, creating it durably if needed. Its writes go to the write-ahead log
+    /// and survive a restart as far as [`Durability`](crate::Durability) guarantees.
     ///
     /// # Errors
-    /// [`StorageError::TooLarge`]: the name is too long, or the database has as many keyspaces as
-    /// it may have. [`StorageError::WrongKind`]: it was made by [`unlogged_keyspace`](Self::unlogged_keyspace).
-    /// [`StorageError::Io`]: it could not be made; it may be tried again.
-    /// [`StorageError::Closed`]: it would have to be made.
+    /// - [`StorageError::TooLarge`]: the name is too long, or there are too many keyspaces.
+    /// - [`StorageError::WrongKind`]: [`unlogged_keyspace`](Self::unlogged_keyspace) created it.
+    /// - [`StorageError::Io`]: creation failed and may be retried.
+    /// - [`StorageError::Closed`]: the keyspace does not exist and the database is closed.
     pub fn keyspace(&self, name: &str) -> Result<Keyspace, StorageError> {
         self.keyspace_with(name, KeyspaceOptions::default())
     }
 
-    /// The keyspace `name`, made durably if there is none, for who writes to it from a log of its own. It is
-    /// not in the write-ahead log: the next open finds what was flushed, which is all up to
-    /// some write and nothing after it.
+    /// Returns keyspace `name`, creating it durably if needed, for a caller with its own log.
+    /// Writes bypass the write-ahead log: a restart recovers only the flushed prefix of them.
     ///
     /// # Errors
-    /// As for [`keyspace`](Self::keyspace), which made those that are of the wrong kind here.
+    /// As for [`keyspace`](Self::keyspace), but here a logged keyspace is the wrong kind.
     pub fn unlogged_keyspace(&self, name: &str) -> Result<Keyspace, StorageError> {
         self.keyspace_with(name, KeyspaceOptions::unlogged())
     }
 
-    /// The keyspace `name`, made durably with `options` if there is none. One that exists keeps its options.
+    /// Returns keyspace `name`, creating it durably if needed. `options` apply only on creation.
     ///
     /// # Errors
     /// As for [`keyspace`](Self::keyspace). [`StorageError::TooLarge`] also when an option is out of its range.
@@ -196,8 +194,8 @@ impl Database {
         })
     }
 
-    /// Writes to several keyspaces at once: after a crash all of `batch` is there or nothing.
-    /// [`views`](Self::views) never fall between its parts.
+    /// Writes to several keyspaces atomically: a crash keeps all of `batch` or none of it, and
+    /// [`views`](Self::views) never see only a part.
     ///
     /// # Errors
     /// As for [`Keyspace::write_with`]. [`StorageError::WrongKind`]: a keyspace is not in the write-ahead log of
@@ -207,7 +205,7 @@ impl Database {
         write::write_atomically(&self.shared.commits, &parts, options, || Ok(()))
     }
 
-    /// Begins a transaction over `keyspaces`, all as they are at one point between two batches.
+    /// Begins a transaction on a consistent snapshot of `keyspaces`.
     ///
     /// # Errors
     /// [`StorageError::WrongKind`]: a keyspace is not in the write-ahead log of this database.
@@ -220,16 +218,15 @@ impl Database {
         Transaction::new(Arc::clone(&self.shared.commits), isolation, keyspaces)
     }
 
-    /// Views of some keyspaces at one point between two batches, in the order of `keyspaces`. Waits for writers
-    /// that are under way.
+    /// Returns mutually consistent views of `keyspaces`, in order. Waits for writes in flight.
     pub fn views(&self, keyspaces: &[&Keyspace]) -> Vec<ReadView> {
         write::views(keyspaces)
     }
 
-    /// The time by which values expire: that of the wall clock, but a jump of more than an hour is not followed until
-    /// [`confirm_clock`](Self::confirm_clock) is called, unless the clock was behind what the last process knew until then.
-    /// It goes back only if the clock was far ahead when the database was opened, and is set right within an hour; until
-    /// then nothing is removed from the disk by it.
+    /// The time used for expiry. It follows the wall clock, except for a jump of more than an hour:
+    /// that needs [`confirm_clock`](Self::confirm_clock), unless the clock was behind the time
+    /// saved by the previous process. It goes back only if the clock was far ahead at open and is
+    /// corrected within an hour; during that hour it causes no removal from disk.
     pub fn now(&self) -> WallMillis {
         self.shared.catalog.time().now()
     }
@@ -239,16 +236,15 @@ impl Database {
         self.shared.catalog.time().has_jumped()
     }
 
-    /// Follows the wall clock from now on: what has expired by it is removed. A program that opens the database for less
-    /// than an hour at a time, and rarely, calls this to free the disk of what has expired.
+    /// Accepts the current wall clock, so values expired by it are removed. A program that opens
+    /// the database rarely and for less than an hour calls this to reclaim their disk space.
     pub fn confirm_clock(&self) {
         self.shared.catalog.time().confirm();
     }
 
-    /// Makes `target`, a directory that is missing or empty, a copy of the database at this moment: all keyspaces and logs
-    /// between the same two batches. Tables are linked where the system can do that, so that it takes little time and
-    /// room; writers go on meanwhile. It can be opened like any database, and must not stand in for a replica beside the
-    /// original.
+    /// Writes a consistent copy of all keyspaces and logs to `target`, a missing or empty
+    /// directory. Tables are hard-linked where possible, and writes continue meanwhile. The copy
+    /// opens like any database, but must not run as a replica alongside the original.
     ///
     /// # Errors
     /// [`StorageError::Io`], [`StorageError::DiskFull`]: there is no checkpoint; remove what is in `target`.
@@ -258,12 +254,13 @@ impl Database {
         made.map_err(|error| error.at("make a checkpoint in", target))
     }
 
-    /// The same with an `earlier` checkpoint of this database: what both have is linked from there and not copied again. So
-    /// backups on another disk take the room of what has changed, each can be opened by itself, and any of them can be removed.
+    /// Creates an incremental checkpoint: tables that the `earlier` checkpoint has are linked from
+    /// there, not copied. Backups on another disk then need space only for the changes, and each
+    /// can be opened or removed independently.
     ///
     /// # Errors
-    /// As for [`checkpoint`](Self::checkpoint). What is missing in `earlier`, or is another table there, is copied. What is linked is not read
-    /// again: [`Inspection`](crate::Inspection) finds what a disk has damaged since.
+    /// As for [`checkpoint`](Self::checkpoint). Tables that are missing or different in `earlier`
+    /// are copied. Linked tables are not verified; use [`Inspection`](crate::Inspection) for that.
     pub fn checkpoint_after(&self, earlier: &Path, target: &Path) -> Result<(), StorageError> {
         self.shared.damage.check_process()?;
         let made = checkpoint::checkpoint(&self.shared, target, Some(earlier));
@@ -288,19 +285,18 @@ impl Database {
         Ok(Ingest::new(keyspace, parts, shared.options.table_bytes))
     }
 
-    /// Begins to take over a state that another database described, in place of what `keyspace`
-    /// holds.
+    /// Begins to receive a snapshot from another database, to replace the contents of `keyspace`.
     ///
     /// # Errors
     /// [`StorageError::TooLarge`]: more than 16 MiB of description or 65,536 files.
-    /// [`StorageError::BadDescription`]: it cannot be what a database said.
+    /// [`StorageError::BadDescription`]: the description is invalid.
     pub fn stage(&self, keyspace: &Keyspace, description: &[u8]) -> Result<Staging, StorageError> {
         self.shared.damage.check_process()?;
         tracing::debug!(keyspace = keyspace.name(), "taking over a shipped state");
         Staging::new(&self.shared.catalog, description)
     }
 
-    /// The name that this directory drew when it was made. An emptied directory gets another one.
+    /// The random ID assigned at creation. An emptied directory gets a new one.
     pub fn id(&self) -> DatabaseId {
         lock(&self.shared.identity).database
     }
@@ -309,8 +305,8 @@ impl Database {
     /// to the same owner changes nothing.
     ///
     /// # Errors
-    /// [`StorageError::OwnedByAnother`], with what is bound. [`StorageError::TooLarge`].
-    /// [`StorageError::Io`]: it may be bound or not; open again to know. [`StorageError::Closed`].
+    /// [`StorageError::OwnedByAnother`], with the current owner. [`StorageError::TooLarge`].
+    /// [`StorageError::Io`]: the outcome is unknown until the next open. [`StorageError::Closed`].
     pub fn bind(&self, owner: &[u8]) -> Result<(), StorageError> {
         let shared = &self.shared;
         let (vfs, directory) = (&*shared.seams.vfs, &*shared.directory);
@@ -318,7 +314,7 @@ impl Database {
             .map_err(|error| error.at("write IDENTITY in", directory))
     }
 
-    /// Whom the directory is bound to.
+    /// The owner that the directory is bound to.
     pub fn owner(&self) -> Option<Bytes> {
         lock(&self.shared.identity).owner.clone()
     }
@@ -328,26 +324,26 @@ impl Database {
         &self.shared.directory
     }
 
-    /// Writes what is queued, seals the log, stops all background work and gives the directory
-    /// free. Blocks until that is done. Later submissions are refused as closed. Views go on, but who opens the
-    /// directory next may remove files that they have not read yet; then they fail.
+    /// Writes queued data, seals the log, stops background work and unlocks the directory. Blocks.
+    /// Later submissions are refused as closed. Views stay usable, but fail if the next open of the
+    /// directory removes files that they have not read yet.
     pub fn close(&self) {
         self.shared.close();
     }
 
-    /// What was found wrong with the files since the open. Nothing is taken any more from then on,
-    /// and nothing that waits becomes durable.
+    /// The damage found since the open, if any. After damage, no writes are accepted and no pending
+    /// write becomes durable.
     pub fn damage(&self) -> Option<Arc<Damage>> {
         self.shared.damage.damage().map(Arc::clone)
     }
 
-    /// Fences the database for a reason that its owner found, as if it were damage that was read: see
-    /// [`damage`](Self::damage). The first reason stays.
+    /// Fences the database as if a read had found `damage`; see [`damage`](Self::damage). Only the
+    /// first reason is kept.
     pub fn quarantine(&self, damage: &Damage) {
         self.shared.damage.report(damage);
     }
 
-    /// Has tables written in `format` from now on. Those that are there stay as they are until they are merged.
+    /// Writes new tables in `format`. Existing tables keep theirs until they are compacted.
     pub fn write_sstables(&self, format: SstableFormat) {
         self.shared.catalog.write_format(format);
     }
@@ -357,7 +353,7 @@ impl Database {
         metrics::collect(&self.shared)
     }
 
-    /// How long the log has been waiting for its disk to write and sync, if it is.
+    /// How long the log's current write and sync has been waiting for the disk, if there is one.
     pub fn disk_wait(&self) -> Option<Duration> {
         let shared = &self.shared;
         shared
@@ -366,8 +362,8 @@ impl Database {
             .disk_wait(shared.seams.clock.monotonic())
     }
 
-    /// Whether the disk keeps up: while this is false, new work should be refused early, though
-    /// submissions and writes are still taken.
+    /// Whether the disk keeps up. If not, the caller should refuse new work early, although
+    /// submissions and writes are still accepted.
     pub fn admission_open(&self) -> bool {
         let shared = &self.shared;
         shared.wal.counters.queued_bytes() < WAL_ADMISSION_BYTES && shared.keyspaces.have_room()
@@ -377,7 +373,7 @@ impl Database {
 impl Shared {
     fn close(&self) {
         if self.damage.check_process().is_err() {
-            // The files, the lock and the jobs are the other process's.
+            // This is a forked child. The parent owns the files, the lock and the jobs.
             return;
         }
         self.stop_tables();
@@ -395,12 +391,12 @@ impl Shared {
         self.catalog.stop();
         self.damage.stop();
         self.leave_marker();
-        // Whoever changes what the directory is has done so before somebody else gets it.
+        // Wait for an identity update in flight before unlocking the directory.
         drop(lock(&self.identity));
         drop(lock(&self.lock).take());
     }
 
-    /// Leaves the marker that the job did not come to, in the short life of a start that fails.
+    /// Writes the quarantine marker if its job has not run yet, as after a failed start.
     fn leave_marker(&self) {
         let Some(damage) = self.damage.damage().filter(|_| !self.damage.is_marked()) else {
             return;
@@ -411,7 +407,7 @@ impl Shared {
         }
     }
 
-    /// The right to change what the directory is, which ends with the database.
+    /// Locks the identity for an update. Fails once the database is closed.
     fn lock_identity(&self) -> Result<MutexGuard<'_, Identity>, StorageError> {
         self.damage.check_process()?;
         let identity = lock(&self.identity);
@@ -421,7 +417,7 @@ impl Shared {
         Ok(identity)
     }
 
-    /// Stops all work on tables, and wakes whoever waits for it.
+    /// Stops all work on tables and wakes all waiters.
     fn stop_tables(&self) {
         self.flush.close();
         self.compaction.job.stop();

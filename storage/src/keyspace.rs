@@ -1,18 +1,17 @@
-//! One named ordered map of the engine, with versions.
+//! A keyspace: a named, ordered, multi-version map.
 //!
-//! Writers go one at a time and atomically: a batch is inserted under its own sequence numbers and
-//! then published with one store. Readers take a [`ReadView`], which is a sequence number and the
-//! list of sources that held everything up to it; they wait for nobody. A keyspace is in the
-//! write-ahead log, from which an open fills its memtables again; or it is not, and whoever embeds it
-//! re-applies what a crash lost from a log of its own.
+//! Writes are serialized and atomic: a batch is inserted under its sequence numbers and then
+//! published with one store. Readers never block: a [`ReadView`] is a sequence number plus the
+//! sources that hold everything up to it. A logged keyspace rebuilds its memtables from the
+//! write-ahead log at open. For an unlogged one, the embedder replays its own log.
 //!
 //! ```text
 //! write [-> write-ahead log] -> active memtable -> frozen memtables -> flush job -> tables of a Version
 //!                                 at its limit, or asked to       ^-- compaction, install
 //! ```
 //!
-//! The sources change as a whole: the writer freezes, with `writer` held; flush, compaction and
-//! install publish, while the catalog lets no other edit happen.
+//! The source list is replaced atomically: by a freeze under the `writer` lock, and by flush,
+//! compaction and install under the catalog's edit lock.
 
 mod atomic_batch;
 mod check;
@@ -67,7 +66,7 @@ pub(crate) use registry::Keyspaces;
 pub(crate) use sources::Sources;
 pub use written::Written;
 
-/// What a keyspace holds in memory.
+/// The memtable usage of a keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemtableUsage {
     /// Estimated memory, list nodes included.
@@ -76,10 +75,10 @@ pub struct MemtableUsage {
     pub entries: usize,
 }
 
-/// Told after each flush that was installed.
+/// Called after each committed flush.
 pub(crate) type FlushListener = Arc<dyn Fn() + Send + Sync>;
 
-/// What of the options concerns a keyspace.
+/// The database options that apply to a keyspace.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) memtable_bytes: usize,
@@ -87,7 +86,7 @@ pub(crate) struct Limits {
     pub(crate) level_0_stop_tables: usize,
 }
 
-/// By when values have expired for who reads `sources` now; before all time without a write-ahead log.
+/// The time against which a new read checks expiry. Zero for an unlogged keyspace.
 fn time_of_reads(log: Option<&GroupCommit>, sources: &Sources) -> WallMillis {
     match log {
         Some(log) if sources.expires() => log.time().now(),
@@ -104,20 +103,20 @@ pub struct Keyspace {
 struct Shared {
     name: String,
     limits: Limits,
-    /// Held by the one writer from the choice of its sequence numbers to their publication, and by
-    /// whoever replaces the active memtable.
+    /// Held from assigning sequence numbers until publishing them, and while replacing the active
+    /// memtable.
     writer: Mutex<()>,
     /// Replaced as a whole. Readers hold the lock for one clone of the `Arc`.
     sources: RwLock<Arc<Sources>>,
     room: Room,
     flush_wanted: AtomicBool,
     listener: Mutex<Option<FlushListener>>,
-    /// Told once, after the next flush.
+    /// Called once, after the next flush.
     flush_waiters: Mutex<Vec<Completion>>,
     control: Arc<FlushControl>,
-    /// None when it is not in the write-ahead log.
+    /// `None` for an unlogged keyspace.
     log: Option<Arc<GroupCommit>>,
-    /// What was written while transactions are open.
+    /// Writes tracked for the conflict checks of open transactions.
     recent: Arc<RecentWrites>,
     /// How far writers are ahead of flushes and compactions.
     schedule: Schedule,
@@ -125,16 +124,15 @@ struct Shared {
     expired_by: AtomicU64,
 }
 
-/// What a keyspace works with.
+/// The dependencies of a keyspace.
 pub(crate) struct KeyspaceParts {
     pub(crate) limits: Limits,
     pub(crate) control: Arc<FlushControl>,
-    /// None for one that is not in the write-ahead log.
+    /// `None` for an unlogged keyspace.
     pub(crate) log: Option<Arc<GroupCommit>>,
 }
 
 impl Keyspace {
-    /// A keyspace that holds what is in `sources`.
     pub(crate) fn new(name: &str, sources: Sources, parts: KeyspaceParts) -> Self {
         let KeyspaceParts {
             limits,
@@ -160,13 +158,13 @@ impl Keyspace {
         }
     }
 
-    /// The name under which the database knows it.
+    /// The keyspace's name.
     pub fn name(&self) -> &str {
         &self.shared.name
     }
 
-    /// Writes as [`write_with`](Self::write_with) does, with the usual options: the operating system has it
-    /// when this returns.
+    /// Calls [`write_with`](Self::write_with) with default options: on return, the write has
+    /// reached the operating system.
     ///
     /// # Errors
     /// See [`write_with`](Self::write_with).
@@ -187,24 +185,23 @@ impl Keyspace {
     /// The newest state.
     pub fn view(&self) -> ReadView {
         let sources = self.sources();
-        // The sources come first: their active memtable knows the newest number that they hold
-        // completely.
+        // Load the sources first: their active memtable has the newest number they fully cover.
         let sequence = sources.active().published();
         let time = time_of_reads(self.shared.log.as_deref(), &sources);
         ReadView::new(sources, sequence).at_time(time)
     }
 
-    /// Lets compaction remove what has expired by `time`, in a keyspace that is not in the write-ahead log: there the caller
-    /// says what time it is, so that replicas agree. From then on views are to be at `time` or later, as an earlier one
-    /// may lack values. It is not remembered over a restart, and never goes back.
+    /// Lets compaction of an unlogged keyspace remove values that have expired by `time`. The
+    /// caller supplies the time so that replicas agree. Later views must use `time` or later, or
+    /// they may miss values. The time never decreases and is not kept across restarts.
     pub fn remove_expired(&self, time: WallMillis) {
         self.shared
             .expired_by
             .fetch_max(time.get(), Ordering::Relaxed);
     }
 
-    /// Asks for everything written so far to be flushed, and returns at once. When nothing waits to
-    /// be flushed, nothing happens and nobody is told.
+    /// Requests a flush of everything written so far, without waiting. If there is nothing to
+    /// flush, no listener is called.
     pub fn flush(&self) {
         self.want_flush();
         self.shared.control.notify();
@@ -215,22 +212,22 @@ impl Keyspace {
         PinnedVersion::new(Arc::clone(self.sources().version()))
     }
 
-    /// Sets the one listener that is told after each flush that was installed.
+    /// Sets the listener that is called after each committed flush, replacing any earlier one.
     pub fn on_flushed(&self, listener: Arc<dyn Fn() + Send + Sync>) {
         let listener = move || event::call("on_flushed", &*listener);
         *lock(&self.shared.listener) = Some(Arc::new(listener));
     }
 
-    /// Whether a writer should go on: false while more waits to be flushed or compacted than the
-    /// options allow. Writes are still taken then. Always true once the database is closed, and
-    /// when [`write`](Self::write) refuses anyway.
+    /// False during a write stall, when the flush or compaction backlog exceeds the limits.
+    /// Unlogged writes are still accepted then. Always true once the database is closed, or if
+    /// [`write`](Self::write) would fail anyway.
     pub fn has_room(&self) -> bool {
         self.shared.control.is_closed()
             || self.sources().have_room(&self.shared.limits)
             || self.shared.control.check().is_err()
     }
 
-    /// Runs `wake` once there is room, at once if there is; also when the database is closed.
+    /// Runs `wake` as soon as there is no write stall, or the database is closed.
     pub fn on_room(&self, wake: Box<dyn FnOnce() + Send>) {
         let wake: Completion = Box::new(|| event::call("on_room", wake));
         if let Some(wake) = self.shared.room.wait(wake, false, || self.has_room()) {
@@ -238,7 +235,7 @@ impl Keyspace {
         }
     }
 
-    /// The same, but `wake` runs as well when nothing can be flushed because the disk is full.
+    /// Like `on_room`, but also runs `wake` if a full disk prevents flushing.
     pub(crate) fn on_room_or_full(&self, wake: Completion) {
         let ends = || self.has_room() || self.shared.control.is_full();
         if let Some(wake) = self.shared.room.wait(wake, true, ends) {
@@ -246,12 +243,10 @@ impl Keyspace {
         }
     }
 
-    /// Replaces everything by a staged state, once the write-ahead log is durable up to all that
-    /// was submitted to it. A crash leaves the old state or the new one. Views that were made
-    /// before keep reading the old state; what was written before and not yet flushed goes with
-    /// it.
+    /// Atomically replaces the contents with `staged`, once all submissions to the write-ahead log
+    /// are durable. Existing views keep reading the old state. Unflushed writes are discarded.
     ///
-    /// `done` runs once: after `Ok` the keyspace is the new state.
+    /// `done` runs once; after `Ok` the keyspace has the new state.
     pub fn install(
         &self,
         staged: StagedVersion,
@@ -265,13 +260,13 @@ impl Keyspace {
         self.sources().frozen_count()
     }
 
-    /// What is held in memory now.
+    /// The current memtable usage.
     pub fn memtable_usage(&self) -> MemtableUsage {
         self.sources().memtable_usage()
     }
 
     pub(crate) fn sources(&self) -> Arc<Sources> {
-        // Poison says nothing here: the value is replaced as a whole.
+        // Lock poisoning is harmless: the value is only ever replaced as a whole.
         Arc::clone(
             &self
                 .shared
@@ -286,7 +281,7 @@ impl Keyspace {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    /// The calls of those who waited for room, if there is some now.
+    /// Takes the callbacks of waiters that can now proceed.
     pub(crate) fn take_wakes(&self) -> Vec<Completion> {
         let is_full = self.shared.control.is_full();
         let mut wakes = self.shared.room.take(|| self.has_room(), is_full);
@@ -296,7 +291,7 @@ impl Keyspace {
         wakes
     }
 
-    /// Refuses what waits for a flush once nothing is flushed any more.
+    /// Fails if flushing has stopped permanently.
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         if self.shared.control.is_closed() {
             return Err(StorageError::Closed);
@@ -304,27 +299,24 @@ impl Keyspace {
         self.shared.control.check()
     }
 
-    /// Runs `wake` after the next flush, or when there will be none any more.
+    /// Runs `wake` after the next flush, or when flushing stops permanently.
     pub(crate) fn on_next_flush(&self, wake: Completion) {
         lock(&self.shared.flush_waiters).push(wake);
     }
 
-    /// Those who wait for a flush.
     pub(crate) fn take_flush_waiters(&self) -> Vec<Completion> {
         std::mem::take(&mut *lock(&self.shared.flush_waiters))
     }
 
-    /// Who is told after a flush.
     pub(crate) fn listener(&self) -> Option<FlushListener> {
         lock(&self.shared.listener).clone()
     }
 
-    /// Takes note that a flush was asked for.
     pub(crate) fn want_flush(&self) {
         self.shared.flush_wanted.store(true, Ordering::Release);
     }
 
-    /// Whether somebody asked for a flush since this was asked last.
+    /// Returns and clears the flush request.
     pub(crate) fn take_flush_wanted(&self) -> bool {
         self.shared.flush_wanted.swap(false, Ordering::AcqRel)
     }
@@ -334,12 +326,12 @@ impl Keyspace {
         self.freeze(&self.shared.lock_writer());
     }
 
-    /// Shows the tables of `version` from now on, which hold the frozen memtables `flushed` too.
+    /// Publishes `version` and drops the `flushed` memtables, whose data it contains.
     pub(crate) fn publish_flushed(&self, version: &Arc<Version>, flushed: &[Arc<Memtable>]) {
         self.replace_sources(|sources| sources.with_version(version, flushed));
     }
 
-    /// Keeps writers out until all is replaced, or the answer is dropped.
+    /// Blocks writers until the returned guard is dropped.
     pub(crate) fn replace(&self) -> Replacement<'_> {
         Replacement {
             keyspace: self,
@@ -347,10 +339,10 @@ impl Keyspace {
         }
     }
 
-    /// Tells the write-ahead log what it need not keep for this keyspace any more.
+    /// Lets the write-ahead log release this keyspace's flushed records.
     pub(crate) fn release_log(&self) {
         if let Some(log) = &self.shared.log {
-            // No write comes between the look and the word.
+            // No write may happen between reading the position and reporting it.
             let _writer = self.shared.lock_writer();
             let sources = self.sources();
             let mut queue = log.wal().lock();
@@ -360,8 +352,7 @@ impl Keyspace {
         }
     }
 
-    /// Freezes the active memtable, unless it is empty; a closed database flushes nothing, so
-    /// there it goes on growing.
+    /// Freezes the active memtable, unless it is empty or the database is closed and cannot flush.
     fn freeze(&self, _writer: &MutexGuard<'_, ()>) {
         let control = &self.shared.control;
         if control.is_closed() || self.sources().active().is_empty() {
@@ -381,7 +372,7 @@ impl Keyspace {
         let before = std::mem::replace(&mut *sources, changed);
         let stalled = shared.room.note(has_room);
         drop(sources);
-        // What only the old sources held is freed with no lock held.
+        // Free the old sources outside the lock.
         drop(before);
         if stalled {
             shared.control.counters().count_stall();
@@ -390,7 +381,7 @@ impl Keyspace {
     }
 }
 
-/// A keyspace without writers, whose content is about to be replaced.
+/// A guard that blocks writers while a keyspace's contents are replaced.
 pub(crate) struct Replacement<'a> {
     keyspace: &'a Keyspace,
     _writer: MutexGuard<'a, ()>,
@@ -402,7 +393,7 @@ impl Replacement<'_> {
         self.keyspace.sources().active().published()
     }
 
-    /// Shows nothing but the tables of `version` from now on, which ends at or after the last write.
+    /// Replaces all sources with `version`, which must end at or after the last write.
     pub(crate) fn publish(&self, version: &Arc<Version>) {
         let shared = &self.keyspace.shared;
         let last = version.last_sequence();

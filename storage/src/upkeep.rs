@@ -1,4 +1,4 @@
-//! Jobs in the background, and what installs tables from elsewhere.
+//! Background jobs (flush, compaction, scrub), ingest and snapshot staging.
 
 pub(crate) mod compaction;
 pub(crate) mod flush;

@@ -1,8 +1,8 @@
-//! A backup: copies of the tables that a flushed state consists of, and a file BACKUP that says which.
+//! A backup: copies of the tables of a flushed state, and a BACKUP file that lists them.
 //!
-//! Tables never change, so a later backup into the same directory copies only those that are new. They are
-//! named by their birth, which is theirs in every database. BACKUP is replaced last and at once: a backup
-//! that broke off leaves the one before it whole.
+//! Tables are immutable, so a later backup into the same directory copies only new ones. Each is
+//! named by its birth (origin and original number), which is the same in every database. BACKUP is
+//! replaced last and atomically, so an interrupted backup leaves the previous one intact.
 //!
 //! ```text
 //! <birth>.sst.part --whole, right hash, synced--> <birth>.sst --all there--> BACKUP --> old tables are removed
@@ -30,34 +30,34 @@ pub use folder::{BackupFolder, CopyingFile};
 const MAGIC: u32 = u32::from_le_bytes(*b"KBAK");
 const VERSION: u16 = 1;
 
-/// Everything before the description, and the check behind it.
+/// The size of the header plus the trailing checksum.
 const FRAME_BYTES: usize = 4 + 2 + 16 + 8 + 8 + 4 + 4;
 
-/// How much of a file is read at once.
+/// The size of one read.
 const PIECE_BYTES: usize = 1 << 20;
 
 /// Why a backup cannot be made, read or restored.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("{path}")]
     Io {
-        /// At this file.
+        /// The file.
         path: PathBuf,
-        /// What it said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The directory holds other things, and no backup.
+    /// The directory contains files that do not belong to a backup.
     #[error("{0} is no backup, and it is not empty")]
     Foreign(PathBuf),
-    /// Somebody else is taking a backup into the directory.
+    /// Another backup is being written to the directory.
     #[error("another backup is being written to {0}")]
     Busy(PathBuf),
     /// There is no backup, or none that was finished.
     #[error("{0} holds no finished backup")]
     Missing(PathBuf),
-    /// A file is not what it was when the backup was made.
+    /// A file has changed since the backup was made.
     #[error("{path} is damaged: {fault}")]
     Damaged {
         /// The file.
@@ -65,21 +65,21 @@ pub enum BackupError {
         /// What is wrong with it.
         fault: &'static str,
     },
-    /// The database that takes the backup over failed.
+    /// The database being restored into failed.
     #[error("the new database failed")]
     Storage(#[from] StorageError),
 }
 
-/// What a backup holds: the content of BACKUP.
+/// The contents of the BACKUP file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
-    /// Whose state it is; means nothing here.
+    /// The owner of the state. Opaque to this crate.
     pub owner: [u8; 16],
-    /// When it was taken, by the clock of the node that gave it.
+    /// The time of the backup, by the source node's clock.
     pub taken: WallMillis,
-    /// The last change in it, as its owner counts; means nothing here.
+    /// The owner's last revision in the backup. Opaque to this crate.
     pub revision: u64,
-    /// What the state consists of, see [`PinnedVersion::description`](crate::PinnedVersion::description).
+    /// The table list; see [`PinnedVersion::description`](crate::PinnedVersion::description).
     pub description: Bytes,
 }
 
@@ -112,7 +112,7 @@ impl Backup {
     /// Reads what [`Backup::encode`] wrote.
     ///
     /// # Errors
-    /// What is wrong with the bytes.
+    /// The reason why the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
         if bytes.len() > FRAME_BYTES + DESCRIPTION_BYTES_MAX {
             return Err("it is too long");
@@ -137,10 +137,10 @@ impl Backup {
         })
     }
 
-    /// The files that belong to it, in the order of the state's own.
+    /// The backup's files, in the order of the description.
     ///
     /// # Errors
-    /// What is wrong with the description.
+    /// The reason why the description is invalid.
     pub fn files(&self) -> Result<Vec<BackupFile>, &'static str> {
         let description = Description::decode(&self.description)?;
         let tables = description.tables.iter();
@@ -161,7 +161,7 @@ impl BackupFile {
         }
     }
 
-    /// Reads a copy to its end; answers what is wrong with it, if anything is.
+    /// Reads all of `copy` and returns the mismatch, if any.
     fn fault(&self, copy: &mut dyn Read) -> io::Result<Option<&'static str>> {
         let mut hasher = Xxh3::new();
         let mut piece = vec![0; PIECE_BYTES];
@@ -177,7 +177,7 @@ impl BackupFile {
         Ok(self.judge(length, hasher.digest()))
     }
 
-    /// What is wrong with a copy of this length and hash.
+    /// Returns the mismatch if `length` or `hash` is not the expected one.
     fn judge(&self, length: u64, hash: u64) -> Option<&'static str> {
         if length != self.bytes {
             return Some("it has another length");

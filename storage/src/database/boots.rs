@@ -1,4 +1,4 @@
-//! How often the directory was started, and what follows when others know of more.
+//! The boot counter, and the quarantine of a directory whose peers have seen a later boot.
 
 use std::io;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use crate::log::hard_state::Boot;
 use crate::log::wal::flusher::end_writing;
 
 impl Database {
-    /// Counts one more start, durably, and answers the new count; the first is 1. To be called
-    /// once per start, before anything that is numbered by it leaves the process.
+    /// Increments the boot counter durably and returns it; the first boot is 1. Call this once per
+    /// start, before anything that carries the boot number leaves the process.
     ///
     /// # Errors
-    /// [`StorageError::Poisoned`]: nothing becomes durable any more and the process must end. [`StorageError::Closed`].
+    /// [`StorageError::Poisoned`]: the process must exit. [`StorageError::Closed`].
     pub fn raise_boot(&self) -> Result<Boot, StorageError> {
         let identity = self.shared.lock_identity()?;
         let raised = self.shared.hard_state.raise_boot();
@@ -34,16 +34,16 @@ impl Database {
         self.shared.hard_state.boot()
     }
 
-    /// Fences the database as [`quarantine`](Self::quarantine) does, for a directory that is an older copy of itself. Its
-    /// starts are counted on from `boot`, the highest number that others know of: once the directory is
-    /// renewed, no number is used twice. Blocks.
+    /// Like [`quarantine`](Self::quarantine), for a directory that was rolled back to an older
+    /// copy. Also raises the boot counter to `boot`, the highest that peers have seen, so that no
+    /// number is reused after a renewal. Blocks.
     ///
     /// # Errors
-    /// The disk did not take it: the next start finds the directory as it was.
+    /// A write failed; the next start finds the directory as it was.
     pub fn quarantine_gone_back(&self, damage: &Damage, boot: Boot) -> Result<(), StorageError> {
         let shared = &self.shared;
         let marker = Quarantine::new(damage, shared.seams.clock.wall());
-        // The low count of starts is a trace of what happened, so the marker comes first.
+        // The low boot counter is the evidence of the rollback, so write the marker first.
         let counted = match marker.store(&*shared.seams.vfs, &shared.directory) {
             Ok(()) => shared.hard_state.raise_boot_to(boot),
             Err(error) => Err(StorageError::Io(Arc::new(error))),

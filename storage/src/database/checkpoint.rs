@@ -1,9 +1,8 @@
-//! A copy of a database at one moment, while it is written to.
+//! Checkpoints: consistent copies of a database, made while writes continue.
 //!
-//! Tables never change, so they are linked, or copied where that is not possible. The state of the moment is written into a
-//! new manifest, and the write-ahead log is copied from the first record that the tables lack. So all
-//! keyspaces are as they were between the same two batches. IDENTITY comes last: a checkpoint that broke off is no
-//! database.
+//! Tables are immutable, so they are hard-linked, or copied if that fails. A new manifest records
+//! the current table sets, and the write-ahead log is copied from the first unflushed record.
+//! IDENTITY is written last, so an interrupted checkpoint cannot be opened.
 
 use std::io;
 use std::path::Path;
@@ -17,11 +16,9 @@ use crate::log::hard_state::HardState;
 use crate::tables::sstable::{BlockCache, SstableReader};
 use crate::tables::table::TableMeta;
 
-/// How much is copied at a time.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Makes the checkpoint `target`, a directory that is not there yet or is empty. Tables that `earlier` has, another checkpoint, are
-/// taken from there.
+/// Creates a checkpoint in the missing or empty `target`, reusing the tables of `earlier`.
 pub(super) fn checkpoint(
     shared: &Shared,
     target: &Path,
@@ -33,16 +30,16 @@ pub(super) fn checkpoint(
     }
     vfs.create_dir_all(target)?;
     let identity = super::lock(&shared.identity).clone();
-    // One that broke off may have files that are not whole.
+    // An interrupted checkpoint may have incomplete files.
     let earlier = match earlier {
         Some(earlier) if vfs.exists(&earlier.join(identity::FILE_NAME))? => Some(earlier),
         _ => None,
     };
-    // From here on no file of the log goes that the tables of now need.
+    // Keeps the log files that the current tables need.
     let hold = wal.hold_files();
-    // The log ends at that state too: no load, no new keyspace and no flush comes between the two.
+    // Capture tables and log end together, with no ingest, new keyspace or flush in between.
     let (versions, files) = shared.catalog.write_state(target, || {
-        // What the system has is enough: the copy is synced.
+        // No sync is needed here, because the copy is synced.
         shared.commits.write_queued()?;
         Ok(wal.files.written_files(hold.from()))
     })?;
@@ -66,14 +63,13 @@ pub(super) fn checkpoint(
     Ok(())
 }
 
-/// Whether `directory` has this very table, as far as its end tells.
+/// Whether `directory` has the same table. Only the end of the file is checked.
 fn has_table(vfs: &dyn Vfs, directory: &Path, table: &TableMeta) -> bool {
     let cache = Arc::new(BlockCache::new(0));
     SstableReader::open(vfs, directory, table.file(), cache).is_ok()
 }
 
-/// Gives a file another name, or copies it where the system has no second names; the first `length` bytes alone if that
-/// is said, for a file that still grows.
+/// Hard-links a file, or copies it if that fails. With `length`, copies only that prefix.
 pub(super) fn link(
     vfs: &dyn Vfs,
     from: &Path,

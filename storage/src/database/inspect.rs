@@ -1,7 +1,6 @@
-//! What the files of a directory say, for people who want to know.
+//! Read-only, human-readable dumps of the files of a database.
 //!
-//! Everything is read and nothing is changed. Each function hands line after line to its caller, who prints them; keys are
-//! shown and values are not, but for their lengths.
+//! Each function passes lines to a callback. The lines show keys, but only the lengths of values.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,26 +22,26 @@ use crate::tables::manifest::{self, Loaded};
 use crate::tables::sstable::{BlockCache, EntryCursor, SstableReader};
 use crate::tables::table::TableMeta;
 
-/// Looks at one directory, which nobody should write to meanwhile.
+/// Inspects a database directory, which should not be written to meanwhile.
 pub struct Inspection {
     vfs: Arc<dyn Vfs>,
     directory: PathBuf,
     identity: Identity,
 }
 
-/// What [`Inspection::verify`] has read.
+/// The result of [`Inspection::verify`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verified {
-    /// Tables that are what the manifest says, byte for byte.
+    /// The number of tables whose length and hash match the manifest.
     pub tables: usize,
-    /// Their length.
+    /// Their total size.
     pub bytes: u64,
-    /// What is wrong, a file each.
+    /// One message per damaged file.
     pub faults: Vec<String>,
 }
 
 impl Inspection {
-    /// Looks at `directory`.
+    /// Opens `directory` for inspection.
     ///
     /// # Errors
     /// [`OpenError::NotADatabase`], [`OpenError::Io`], [`OpenError::Corruption`]: its file IDENTITY cannot be read.
@@ -65,10 +64,10 @@ impl Inspection {
         })
     }
 
-    /// Says what is in the write-ahead log, record for record, up to the first place that cannot be read.
+    /// Lists the records of the write-ahead log, up to the first unreadable one.
     ///
     /// # Errors
-    /// [`OpenError::Io`]; `say` ends it with an error of its own.
+    /// [`OpenError::Io`], or the first error from `say`.
     pub fn wal<E: From<OpenError>>(
         &self,
         mut say: impl FnMut(String) -> Result<(), E>,
@@ -86,10 +85,10 @@ impl Inspection {
         Ok(())
     }
 
-    /// Says how far each log goes.
+    /// Lists the positions and the vote of each log.
     ///
     /// # Errors
-    /// [`OpenError`]: the write-ahead log is damaged; [`wal`](Self::wal) tells how far it can be read.
+    /// [`OpenError`]: the write-ahead log is damaged; [`wal`](Self::wal) shows where.
     pub fn logs<E: From<OpenError>>(
         &self,
         mut say: impl FnMut(String) -> Result<(), E>,
@@ -113,10 +112,10 @@ impl Inspection {
         Ok(())
     }
 
-    /// Says which tables each keyspace consists of.
+    /// Lists the records of the manifest, which define the tables of each keyspace.
     ///
     /// # Errors
-    /// [`OpenError`]; `say` ends it with an error of its own.
+    /// [`OpenError`], or the first error from `say`.
     pub fn manifest<E: From<OpenError>>(
         &self,
         mut say: impl FnMut(String) -> Result<(), E>,
@@ -134,10 +133,10 @@ impl Inspection {
         Ok(())
     }
 
-    /// Says what is in the table `name`, version for version.
+    /// Lists every entry of table `name`.
     ///
     /// # Errors
-    /// [`OpenError`]; `say` ends it with an error of its own.
+    /// [`OpenError`], or the first error from `say`.
     pub fn table<E: From<OpenError>>(
         &self,
         name: &str,
@@ -177,7 +176,7 @@ impl Inspection {
         Ok(())
     }
 
-    /// Reads every table that a keyspace needs and compares it with what the manifest says.
+    /// Checks the length and hash of every live table against the manifest.
     ///
     /// # Errors
     /// [`OpenError`]: the manifest cannot be read.
@@ -199,7 +198,6 @@ impl Inspection {
         &self.identity
     }
 
-    /// Where the file `name` is.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
@@ -208,7 +206,7 @@ impl Inspection {
         manifest::load(&*self.vfs, &self.directory, self.identity.database)
     }
 
-    /// The newest manifest that is whole, whatever CURRENT says; `skipped` hears what is wrong with newer ones.
+    /// Loads the newest intact manifest, ignoring CURRENT. Errors of newer ones go to `skipped`.
     pub(crate) fn newest_manifest(
         &self,
         mut skipped: impl FnMut(OpenError),
@@ -226,7 +224,7 @@ impl Inspection {
         Ok(None)
     }
 
-    /// The tables that a manifest ends with.
+    /// The live tables after all edits of a manifest.
     pub(crate) fn tables(loaded: &Loaded) -> Vec<TableMeta> {
         let mut tables = BTreeMap::new();
         for record in loaded.edits.iter().flat_map(|(_, edit)| edit) {
@@ -241,7 +239,7 @@ impl Inspection {
         tables.into_values().collect()
     }
 
-    /// What is wrong with a table, if anything is.
+    /// Verifies a table and describes the damage, if any.
     pub(crate) fn fault(&self, table: &TableMeta) -> Option<String> {
         let name = table.number.sstable_name();
         match self.hash(&name) {

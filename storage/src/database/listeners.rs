@@ -1,4 +1,4 @@
-//! Who is told what a database does, or what has happened to it. A listener that panics is logged, and nothing else ends.
+//! Listeners for database events and failures. A panic in a listener is caught and logged.
 
 use std::io;
 
@@ -15,24 +15,26 @@ impl Database {
         self.shared.damage.on_damage(Box::new(listener));
     }
 
-    /// Has `listener` hear of every [`Event`](crate::Event) from now on. It runs on the thread of a job or of a writer, without locks:
-    /// it may read and write the database, and should not take long. One that panics is told of the next event all the same. Its writes, to whatever database, are refused with
-    /// [`StorageError::Stalled`](crate::StorageError::Stalled) in place of waiting for flushes and compactions; a load that it would finish, or a database that it would close, waits for ever.
+    /// Calls `listener` for every later [`Event`](crate::Event), even after it has panicked. It
+    /// runs on a job's or writer's thread with no locks held, may read and write the database, and
+    /// should return quickly. Its writes to any database fail with
+    /// [`StorageError::Stalled`](crate::StorageError::Stalled) instead of waiting in a write stall.
+    /// It deadlocks if it finishes an ingest or closes a database.
     pub fn on_event(&self, listener: EventListener) {
         self.shared.catalog.events().add(listener);
     }
 
-    /// Runs `listener` once when a write or a sync of the log, or of a vote, has failed, at once if
-    /// one has: nothing becomes durable any more and the process must end. It runs on the thread of
-    /// a job and must not block. Not all that fails has a callback that would tell.
+    /// Runs `listener` once when a write or sync of the log or of a vote fails, or immediately if
+    /// one already has. Nothing becomes durable after that, and the process must exit. It runs on a
+    /// job's thread and must not block. Some of these failures reach no other callback.
     pub fn on_poisoned(&self, listener: Box<dyn FnOnce(&io::Error) + Send>) {
         let listener =
             |error: &io::Error| event::call("on_poisoned", || listener(of_system(error)));
         self.shared.wal.poison.on_poisoned(Box::new(listener));
     }
 
-    /// Runs `listener` once after damage was found and the marker was tried that keeps the next
-    /// open out, or at once after that; never while the disk does not answer.
+    /// Runs `listener` once after damage was found and the write of the quarantine marker was
+    /// attempted; immediately if that has already happened. It does not run while the disk hangs.
     pub fn on_quarantined(&self, listener: Box<dyn FnOnce(&Damage) + Send>) {
         let listener = |damage: &Damage| event::call("on_quarantined", || listener(damage));
         self.shared.damage.on_marked(Box::new(listener));

@@ -4,7 +4,7 @@ use super::Shared;
 use crate::base::metrics::StorageMetrics;
 use crate::tables::sstable::OpenFiles;
 
-/// A snapshot; parts are read one after the other, so they may differ by what happens meanwhile.
+/// The counters are read one after another, so the snapshot is not atomic.
 pub(super) fn collect(shared: &Shared) -> StorageMetrics {
     let mut metrics = shared.wal.counters.snapshot(shared.seams.clock.monotonic());
     metrics.wal_files = shared.wal.files.count();

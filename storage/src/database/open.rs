@@ -1,7 +1,7 @@
 //! Opens a directory: lock, identity, HARDSTATE, write-ahead log, catalog, in this order.
 //!
-//! Nothing is changed before all checks have passed, but for the LOCK file, and the marker
-//! QUARANTINE when they fail twice. What then runs is built in `start`.
+//! Until all checks pass, only LOCK is written, and QUARANTINE if they fail twice. The `start`
+//! module then builds the running database.
 
 use std::io;
 use std::path::Path;
@@ -24,7 +24,7 @@ use crate::tables::sstable::{BlockCache, OpenFiles};
 
 pub(super) const LOCK_NAME: &str = "LOCK";
 
-/// What an interrupted first open may leave before there is an identity.
+/// Files that an interrupted first open may leave before IDENTITY exists.
 const BEFORE_IDENTITY: [&str; 3] = [LOCK_NAME, hard_state::FILE_NAME, identity::TEMPORARY_NAME];
 
 pub(super) fn open(
@@ -48,7 +48,7 @@ pub(super) fn open(
     open_locked(directory, options, seams, lock, Votes::OfLog)
 }
 
-/// Keeps everybody else out of the directory.
+/// Locks the directory exclusively.
 pub(super) fn lock(vfs: &dyn Vfs, directory: &Path) -> Result<Box<dyn VfsLock>, OpenError> {
     vfs.lock(&directory.join(LOCK_NAME)).map_err(|error| {
         if error.kind() == io::ErrorKind::WouldBlock {
@@ -61,12 +61,12 @@ pub(super) fn lock(vfs: &dyn Vfs, directory: &Path) -> Result<Box<dyn VfsLock>, 
     })
 }
 
-/// Where the votes of a directory are looked for.
+/// The source from which votes are recovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Votes {
-    /// In the write-ahead log, which must have each that HARDSTATE has.
+    /// The write-ahead log, which must contain every vote in HARDSTATE.
     OfLog,
-    /// In HARDSTATE: the log was thrown away on purpose.
+    /// HARDSTATE, because the log was discarded on purpose.
     OfHardState,
 }
 
@@ -91,7 +91,7 @@ pub(super) fn open_locked(
         catalog,
     } = checked;
     hard_state.make_durable(directory)?;
-    // The repair takes away what proves how far the log was durable.
+    // Save the durable end of the log first: the repair removes the evidence for it.
     if let Some((number, length)) = recovery.durable_end()
         && hard_state.wal_mark() < Some((number, length))
     {
@@ -100,7 +100,7 @@ pub(super) fn open_locked(
     }
     recovery.repair(vfs)?;
     if let Some(newest) = recovery.predecessor() {
-        // A process may have ended between the two places of a vote.
+        // A crash may have left a vote in the log but not yet in HARDSTATE.
         let votes = logs.votes();
         let mark = Some((newest.number, newest.length));
         if votes != hard_state.votes() || hard_state.wal_mark() != mark {
@@ -108,7 +108,7 @@ pub(super) fn open_locked(
             stored.map_err(OpenError::io("write the votes in", directory))?;
         }
     }
-    // The log comes first: what a table set holds was in the log before.
+    // Recover the log first: data must be in the log before it is in a table set.
     let catalog = catalog.start(&*seams.executor)?;
     catalog.write_format(options.sstable_format);
     let opened = Opened {
@@ -127,11 +127,11 @@ pub(super) fn open_locked(
     })
 }
 
-/// Makes the directory and what is missing above it, each with a durable name: what is synced in a
-/// directory is lost with its name.
+/// Creates the directory and missing ancestors, and syncs their parents. Otherwise a crash could
+/// lose the directory, including its synced files.
 fn make_directory(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let mut missing = Vec::new();
-    // The last ancestor of a relative path is empty: the working directory, which is there.
+    // The last ancestor of a relative path is empty and means the working directory.
     for path in directory.ancestors().filter(|path| *path != Path::new("")) {
         let exists = vfs.exists(path).map_err(OpenError::io("look for", path))?;
         if exists {
@@ -154,7 +154,7 @@ fn make_directory(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// What was read from a directory and passed all checks.
+/// The recovered state of a directory that passed all checks.
 pub(super) struct Checked {
     identity: Identity,
     hard_state: HardState,
@@ -165,9 +165,8 @@ pub(super) struct Checked {
     pub(super) catalog: CatalogRecovery,
 }
 
-/// Checks what is there, and once more if it is not what was written or cannot be read. What is
-/// found twice is left in the marker QUARANTINE: bytes that change once more, or that a disk gives
-/// back differently the next time, must not pass for whole after that, nor for a torn tail.
+/// Checks the directory, and retries once on corruption or a read error. A second failure writes
+/// QUARANTINE, so that bytes that read differently later cannot pass as intact or as a torn tail.
 fn check_twice(
     directory: &Path,
     options: &DatabaseOptions,
@@ -189,7 +188,7 @@ fn check_twice(
         tracing::error!(%error, "cannot leave the marker of the quarantine");
     }
     match second {
-        // Any other failure of the system may be tried again; this one may not.
+        // Unlike other I/O errors, this one must not be retried.
         Err(OpenError::Io { .. }) => Err(OpenError::Quarantined {
             directory: directory.to_owned(),
             quarantine: Some(Box::new(marker)),
@@ -198,7 +197,7 @@ fn check_twice(
     }
 }
 
-/// Refuses a directory that somebody has open, as far as its lock file tells; makes none.
+/// Fails if the directory is locked. Does not create a lock file.
 pub(super) fn refuse_locked(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let path = directory.join(LOCK_NAME);
     if !vfs
@@ -211,12 +210,12 @@ pub(super) fn refuse_locked(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenE
         Ok(true) => Err(OpenError::Locked {
             directory: directory.to_owned(),
         }),
-        // Some file systems have no locks, or none for those who cannot write.
+        // Some file systems have no locks, or require write access for them.
         _ => Ok(()),
     }
 }
 
-/// Reads what is there; changes nothing.
+/// Reads and checks the directory without changing it.
 pub(super) fn check(
     directory: &Path,
     options: &DatabaseOptions,
@@ -231,7 +230,7 @@ pub(super) fn check(
     let hard_state = HardState::load(vfs, directory, identity.database)?;
     let damage = Arc::<DamageWatch>::default();
     let catalog = read_catalog(directory, options, seams, identity.database, &damage)?;
-    // The log tells of keyspaces what their tables do not have yet.
+    // The log supplies the writes that are not in tables yet.
     let mut replayed = Replayed {
         logs: ReplayLogs::default(),
         keyspaces: ReplayKeyspaces::new(catalog.logged(), options.memtable_bytes),
@@ -262,7 +261,7 @@ pub(super) fn check(
     })
 }
 
-/// A directory with files but without identity is somebody else's, or lost its identity.
+/// Refuses a directory with files but no IDENTITY: it is foreign, or has lost that file.
 fn refuse_foreign(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let names = match vfs.list(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -283,7 +282,7 @@ fn refuse_foreign(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Makes a new database. IDENTITY comes last: without it, all else is made again.
+/// Creates a database. IDENTITY is written last; without it, the next open starts from scratch.
 fn create(seams: &Seams, directory: &Path) -> Result<(), OpenError> {
     let vfs = &*seams.vfs;
     let identity = Identity {

@@ -10,62 +10,61 @@ use crate::keyspace::Limits;
 use crate::tables::sstable::SstableFormat;
 use crate::upkeep::compaction::{CompactionOptions, UPPER_TABLES_MAX};
 
-/// How a database uses memory and disk. Any value of any field gives a correct database; a wrong
-/// one gives a slow one. On a volume of less than 4 GiB shorter files and memtables are used where these would not fit well.
+/// Memory and disk settings. They affect only performance: every value is safe. On a volume below 4
+/// GiB, file and memtable sizes are reduced to fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DatabaseOptions {
-    /// The length at which a file of the write-ahead log is full, in bytes; also how much is
-    /// reserved ahead of time. Small files give space back sooner and cost more renewals. Default
-    /// 64 MiB.
+    /// The size of a write-ahead log file in bytes, which is preallocated. Smaller files free space
+    /// sooner but rotate more often. Default 64 MiB.
     pub wal_file_bytes: u64,
-    /// Whether the write-ahead log is written through memory, on ext4, xfs and tmpfs: a small write costs a fraction of a
-    /// call of the system. A disk that fails while a page is touched ends the process then. Default true.
+    /// Whether the write-ahead log is memory-mapped (ext4, xfs and tmpfs only). A small write then
+    /// costs far less than a system call, but a disk error on a page kills the process. Default
+    /// true.
     pub wal_mapped: bool,
-    /// How much of the write-ahead log may be kept for what a keyspace has only in memory, in bytes. More
-    /// is read again after a crash. Default 512 MiB.
+    /// The limit on write-ahead log bytes kept for unflushed data. A higher limit means more replay
+    /// after a crash. Default 512 MiB.
     pub wal_bytes_max: u64,
     /// How many bytes of its newest entries each log keeps in memory. Followers that are behind by
     /// more are served from the disk. Default 64 MiB.
     pub hot_tail_bytes: usize,
-    /// The memory at which a memtable is full and is flushed. Small ones cost more flushes and
-    /// compactions, large ones memory and time to apply again after a crash. Default 32 MiB.
+    /// The size at which a memtable is flushed. Small ones cause more flushes and compactions;
+    /// large ones need more memory and longer replay after a crash. Default 32 MiB.
     pub memtable_bytes: usize,
-    /// How many memtables a keyspace may have, the one being filled included, before its writer
-    /// should wait. More ride out a slower disk and cost memory. Default 4.
+    /// The number of memtables per keyspace, including the active one, before writes stall. More
+    /// tolerate a slower disk but use more memory. Default 4.
     pub memtables_max: usize,
-    /// How long what was written may stay in memory alone. Shorter keeps logs shorter and makes
-    /// more small tables. Default 60 s.
+    /// How long a write may stay unflushed. A shorter interval keeps logs shorter but creates more
+    /// small tables. Default 60 s.
     pub flush_interval: Duration,
-    /// How much memory is used for blocks of tables that were read. Default 64 MiB.
+    /// The size of the block cache. Default 64 MiB.
     pub block_cache_bytes: u64,
-    /// How many files of tables are kept open. A process may have 1,024 files on many systems, sockets included; fewer
-    /// files than are read all the time cost an open for each read of another one. Default 512.
+    /// The limit on open table files. Many systems allow a process 1,024 descriptors, sockets
+    /// included. With a limit below the working set, reads must reopen files. Default 512.
     pub open_tables_max: usize,
-    /// The length at which a table is full, in bytes. Default 32 MiB.
+    /// The target size of a table, in bytes. Default 32 MiB.
     pub table_bytes: u64,
-    /// How much the level may hold that takes what leaves level 0, in bytes; each deeper level
-    /// holds up to ten times as much as the one above. Default 128 MiB.
+    /// The target size in bytes of the base level, into which level 0 is compacted. Each deeper
+    /// level holds up to ten times as much as the one above. Default 128 MiB.
     pub level_base_bytes: u64,
-    /// How many tables of level 0 that share a key start a compaction. Fewer cost writes, more cost
-    /// reads. Default 4.
+    /// The number of overlapping level 0 tables that triggers a compaction. Fewer cost more writes,
+    /// more cost more reads. Default 4.
     pub level_0_compaction_tables: usize,
-    /// How many tables of level 0 make the writer wait; before that it is slowed down. Never fewer than those
-    /// that start a compaction, nor than as many flushes write when tables are smaller than memtables. Default 36.
+    /// The number of level 0 tables that stalls writes; they are throttled before that. It is
+    /// raised to at least the compaction trigger times the tables per flush. Default 36.
     pub level_0_stop_tables: usize,
-    /// How many bytes of tables are merged in a second, at most; none for as many as there is time for. Less leaves
-    /// more of the disk to others, and makes writers wait when it is less than they need. Default none.
+    /// The compaction rate limit. A low limit leaves more disk bandwidth for other work, but stalls
+    /// writes if compaction falls behind. Default `None` (unlimited).
     pub compaction_bytes_per_second: Option<u64>,
-    /// The format of the tables that are written, until [`write_sstables`](crate::Database::write_sstables) says
-    /// another one. Default the newest.
+    /// The format of new tables, until [`write_sstables`](crate::Database::write_sstables) changes
+    /// it. Default: the newest.
     pub sstable_format: SstableFormat,
-    /// The length that a manifest has at least, in bytes. Small ones are written anew more often.
-    /// Default 4 MiB.
+    /// The minimum manifest size in bytes. Small ones are rewritten more often. Default 4 MiB.
     pub manifest_bytes: u64,
-    /// How often all files are read again to find what has rotted, from the beginning of one pass to
-    /// that of the next; never if none. Default 24 h.
+    /// The time between the starts of two scrub passes, which read all files to find corruption.
+    /// `None` disables scrubbing. Default 24 h.
     pub scrub_interval: Option<Duration>,
-    /// How much of that is read in a second, in bytes; 0 counts as 1. More finds damage sooner and
-    /// takes more from the disk. Default 16 MiB.
+    /// The scrub rate limit; 0 counts as 1. A higher rate finds damage sooner but uses more disk
+    /// bandwidth. Default 16 MiB.
     pub scrub_bytes_per_second: u64,
 }
 
@@ -94,15 +93,15 @@ impl Default for DatabaseOptions {
     }
 }
 
-/// Below this length of a volume options are made to fit it: the defaults need no more.
+/// Options are scaled down on volumes below this size, which is enough for the defaults.
 const FITTED_BYTES: u64 = 4 << 30;
 
-/// Shorter files are not worth their names, however small the volume is.
+/// The lower bound for scaled sizes, however small the volume is.
 const FITTED_BYTES_MIN: u64 = 256 << 10;
 
 impl DatabaseOptions {
-    /// How many tables of level 0 make the writer wait, whatever is in them. A writer never waits for a compaction
-    /// that has no reason to begin, nor because one flush has written many small tables.
+    /// The level 0 table count that stalls writes. It is high enough that writes never stall before
+    /// a compaction is due, or because one flush wrote many small tables.
     pub(crate) fn level_0_tables_max(&self) -> usize {
         let tables_of_flush = long(self.memtable_bytes).div_ceil(self.table_bytes.max(1));
         let flushes = self.level_0_compaction_tables.max(1);
@@ -110,7 +109,7 @@ impl DatabaseOptions {
         self.level_0_stop_tables.max(written)
     }
 
-    /// The same with memory and files that fit the volume of `directory`, so that many of them find space there.
+    /// Limits file and memtable sizes to small fractions of the volume of `directory`.
     pub(super) fn fitted_to(mut self, vfs: &dyn Vfs, directory: &Path) -> Self {
         let volume = volume_bytes(vfs, directory, FITTED_BYTES);
         if volume >= FITTED_BYTES {

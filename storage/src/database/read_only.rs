@@ -1,4 +1,4 @@
-//! A database that is only looked at.
+//! Read-only access to a database.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,15 +13,14 @@ use crate::disk::vfs::{ReadOnlyFs, absolute};
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::replay::ReplayedKeyspace;
 
-/// What a directory held when it was opened. Nothing in it is changed, not even a lock file, so it may lie where nobody can
-/// write. What was in the write-ahead log alone is in memory.
+/// The contents of a directory at the time of the open. Nothing is written, not even a lock file,
+/// so read-only media work. Unflushed writes are replayed into memory.
 pub struct ReadOnlyDatabase {
     views: BTreeMap<String, ReadView>,
 }
 
 impl ReadOnlyDatabase {
-    /// Reads what is in `directory`. Nobody may have it open for writing meanwhile; where there is a lock file, that is
-    /// checked.
+    /// Opens `directory`, which must not be open for writing. Checks the lock file if it exists.
     ///
     /// # Errors
     /// See [`OpenError`]. A damaged directory stays as it is.
@@ -58,7 +57,7 @@ impl ReadOnlyDatabase {
         self.views.keys().map(String::as_str)
     }
 
-    /// What the keyspace `name` holds; none if there is no such keyspace.
+    /// A view of keyspace `name`, or `None` if it does not exist.
     pub fn view(&self, name: &str) -> Option<ReadView> {
         self.views.get(name).cloned()
     }

@@ -1,9 +1,8 @@
-//! A new beginning for a directory whose data cannot be trusted.
+//! Renewal: wipes the data of a quarantined directory.
 //!
-//! Logs and states go; what the replica has promised stays: its identity and its votes, and the count of
-//! its starts goes on. So it is the same replica as before, with everything to learn anew, and never one that votes
-//! twice. The file QUARANTINE goes last: a renewal that was interrupted is begun again, and nobody
-//! starts on what it left.
+//! Logs and keyspaces are removed. Identity, votes and the boot counter are kept, so the replica
+//! stays the same member and never votes twice. QUARANTINE is removed last, so the directory cannot
+//! be opened until an interrupted renewal has been repeated.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,7 +21,7 @@ use crate::disk::vfs::{VfsLock, absolute};
 use crate::log::hard_state::{Boot, HardState};
 use crate::tables::manifest::{CURRENT_NAME, CURRENT_TEMPORARY_NAME};
 
-/// A quarantined directory that is about to lose its data. Nobody else can open it meanwhile.
+/// A quarantined directory that is locked and about to be wiped.
 pub struct Renewal {
     directory: PathBuf,
     seams: Seams,
@@ -32,11 +31,11 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// Looks whether the promises in `directory` are whole; changes nothing.
+    /// Checks that the identity and votes in `directory` are intact. Changes nothing.
     ///
     /// # Errors
-    /// [`OpenError::NotQuarantined`]: its data is as good as any. [`OpenError::Corruption`]: identity or
-    /// votes are damaged, too, so the replica must be replaced by another one.
+    /// [`OpenError::NotQuarantined`]: no renewal is needed. [`OpenError::Corruption`]: the identity
+    /// or votes are damaged too, so the replica must be replaced.
     pub fn prepare(directory: &Path, seams: Seams) -> Result<Self, OpenError> {
         let vfs = &*seams.vfs;
         let directory = &*absolute(vfs, directory)?;
@@ -63,17 +62,17 @@ impl Renewal {
         })
     }
 
-    /// Whom the directory is bound to.
+    /// The owner that the directory is bound to.
     pub fn owner(&self) -> Option<Bytes> {
         self.identity.owner.clone()
     }
 
-    /// How often it was started.
+    /// The boot counter.
     pub fn boot(&self) -> Boot {
         self.hard_state.boot()
     }
 
-    /// The name of the directory.
+    /// The database ID.
     pub fn id(&self) -> DatabaseId {
         self.identity.database
     }
@@ -92,7 +91,7 @@ impl Renewal {
         } = self;
         let vfs = &*seams.vfs;
         hard_state.make_durable(&directory)?;
-        // What others remember of the log that goes is of the starts so far.
+        // Start a new boot, so that what peers know about the old log belongs to earlier boots.
         let counted = hard_state.raise_boot().map_err(io::Error::other);
         counted.map_err(OpenError::io("count a start in", &directory))?;
         let forgotten = hard_state.forget_log();
@@ -117,7 +116,7 @@ impl Renewal {
     }
 }
 
-/// Writes each vote once more, into the new log; closing the database brings them to the disk.
+/// Writes each vote to the new log, and closes the database to make them durable.
 fn store_votes(database: &Database) -> Result<(), StorageError> {
     let numbers: Vec<_> = super::lock(&database.shared.logs).keys().copied().collect();
     let failed = Arc::new(OnceLock::new());

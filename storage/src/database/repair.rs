@@ -1,8 +1,9 @@
-//! Saves what can be read of a damaged database.
+//! Salvages the readable data of a damaged database.
 //!
-//! A new database is made in `lost/new`: the tables that are whole, and the write-ahead log up to the first record that is
-//! not. Then the old files go into `lost/` and the new ones take their place. IDENTITY leaves first and comes last, so that
-//! nobody opens what is half moved, and a marker says how far the moving came.
+//! A new database is built in `lost/new` from the intact tables and the write-ahead log up to its
+//! first damaged record. Then the old files move to `lost/` and the new ones replace them. IDENTITY
+//! moves out first and in last, so a half-moved directory cannot be opened. A marker records
+//! progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -29,30 +30,30 @@ use crate::log::wal::{record, recover};
 use crate::tables::catalog::append_error;
 use crate::tables::manifest::{CURRENT_NAME, Edit, Loaded, ManifestWriter, Record};
 
-/// Where the old files go.
+/// The directory for the old files.
 const LOST: &str = "lost";
-/// Below that, where the new database is made.
+/// Its subdirectory in which the new database is built.
 const NEW: &str = "new";
 
-/// The names that the report has while old files are moved out, while new ones are moved in, and at last, in `lost`.
+/// The report is also the progress marker. These are its names in each phase.
 const MOVING_OUT: &str = "REPAIR-OUT";
 const MOVING_IN: &str = "REPAIR-IN";
 const REPORT: &str = "REPORT";
 
-/// Nobody waits for a single write: the end is synced.
+/// Single writes are not synced; there is one sync at the end.
 const QUICK: WriteOptions = WriteOptions::new(Durability::Buffered);
 
-/// Why there is nothing that a repair could do.
+/// Why a repair failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RepairError {
-    /// A log that has lost entries or votes would break what others were promised.
+    /// The directory is a replica. Dropping its entries or votes would be unsafe for the cluster.
     #[error("{} is a replica: it is replaced from the others, and not repaired", .0.display())]
     Replica(PathBuf),
-    /// What an earlier repair could not use is still there, and would be overwritten.
+    /// Files set aside by an earlier repair would be overwritten.
     #[error("{} is of an earlier repair: move it away first", .0.display())]
     Earlier(PathBuf),
-    /// The directory cannot be used at all: it is open, is no database, or its IDENTITY or manifest is damaged.
+    /// The directory is open, is not a database, or has a damaged IDENTITY or manifest.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The new database could not be written. The old one is as it was.
@@ -67,12 +68,12 @@ impl From<io::Error> for RepairError {
 }
 
 impl Database {
-    /// Makes a database of what can be read in the damaged one in `directory`, and moves the old files to `lost/` below it.
-    /// Answers what was lost, a line each, as does the file `lost/REPORT`; nothing if all was whole.
+    /// Rebuilds the database in `directory` from its readable data and moves the old files to
+    /// `lost/`. Returns one line per loss, as also written to `lost/REPORT`.
     ///
-    /// Where a table is lost, values come to light that it had overwritten or deleted. Of the write-ahead log everything
-    /// behind the first damage is lost. When this is interrupted, the directory cannot be opened, and the next
-    /// repair goes on.
+    /// If a table is lost, values that it overwrote or deleted reappear. The write-ahead log is
+    /// lost from its first damage on. After an interruption the directory cannot be opened, and the
+    /// next repair resumes the work.
     ///
     /// # Errors
     /// See [`RepairError`].
@@ -107,7 +108,7 @@ impl Database {
     }
 }
 
-/// Makes the new database, and at last the report under its first name.
+/// Builds the new database, then writes the report as `MOVING_OUT`.
 fn build(directory: &Path, options: DatabaseOptions, seams: &Seams) -> Result<(), RepairError> {
     let vfs = &*seams.vfs;
     let inspection = Inspection::new(directory, Arc::clone(&seams.vfs))?;
@@ -149,7 +150,7 @@ fn build(directory: &Path, options: DatabaseOptions, seams: &Seams) -> Result<()
     Ok(vfs.sync_dir(directory)?)
 }
 
-/// The manifest that counts, or if CURRENT does not say which, the newest one.
+/// Loads the current manifest, or the newest intact one if CURRENT is damaged.
 fn find_manifest(
     inspection: &Inspection,
     faults: &mut Vec<String>,
@@ -171,7 +172,7 @@ fn find_manifest(
     Ok(Some(newest))
 }
 
-/// Gives the tables that are whole to `new`, with a manifest that knows no others.
+/// Links the intact tables into `new` and writes a manifest that lists only those.
 fn save_tables(
     inspection: &Inspection,
     loaded: &Loaded,
@@ -211,7 +212,7 @@ fn save_tables(
     Ok(())
 }
 
-/// Writes what the log has and the tables lack, up to the first record that cannot be read or that lacks one before it.
+/// Replays the unflushed writes, up to the first unreadable record or sequence gap.
 fn save_log(
     inspection: &Inspection,
     manifest: Option<&Loaded>,
@@ -270,9 +271,9 @@ fn save_log(
     Ok(())
 }
 
-/// Why no more of the log is read.
+/// Why the replay stopped.
 enum Stop {
-    /// A write is not there that others follow.
+    /// The sequence numbers have a gap.
     Missing(String),
     Failed(RepairError),
 }

@@ -1,4 +1,4 @@
-//! Everything that the write-ahead log tells of, while it is rebuilt.
+//! The state rebuilt by replaying the write-ahead log.
 
 use crate::base::ids::{KeyspaceId, Lsn};
 use crate::entries::sequence_number::SequenceNumber;

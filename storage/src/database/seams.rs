@@ -1,4 +1,4 @@
-//! What a database needs of the world around it.
+//! The seams of a database.
 
 use std::fmt;
 use std::io;
@@ -8,7 +8,7 @@ use kelp_seams::{Clock, Executor, OsRng, Rng, SystemClock, ThreadExecutor};
 
 use crate::disk::vfs::{RealFs, Vfs};
 
-/// The doors through which a database touches the world.
+/// The interfaces through which a database uses the operating system.
 #[derive(Clone)]
 pub struct Seams {
     /// The disk.
@@ -25,7 +25,7 @@ impl Seams {
     /// The disk, the clocks, the randomness and threads of this machine.
     ///
     /// # Errors
-    /// The system has no randomness to give.
+    /// The system's random source cannot be opened.
     pub fn system() -> io::Result<Self> {
         let clock = Arc::new(SystemClock::new());
         Ok(Self {

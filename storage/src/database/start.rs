@@ -1,5 +1,4 @@
-//! Builds the running parts of a database over what its directory held: the write-ahead log with its writer, and the
-//! jobs that flush, compact, scrub and watch.
+//! Starts a recovered database: the write-ahead log, its writer and the background jobs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -33,7 +32,7 @@ use crate::upkeep::scrub::{
     ScrubCounters, ScrubFiles, ScrubFilesParts, ScrubJob, ScrubOptions, ScrubParts,
 };
 
-/// What was read from a directory and made durable.
+/// The recovered state of a directory, made durable.
 pub(super) struct Opened {
     pub(super) identity: Identity,
     pub(super) hard_state: HardState,
@@ -44,7 +43,6 @@ pub(super) struct Opened {
     pub(super) damage: Arc<DamageWatch>,
 }
 
-/// Builds the running parts over what was read.
 pub(super) fn start(
     directory: &Path,
     options: DatabaseOptions,
@@ -148,7 +146,7 @@ pub(super) fn start(
     }
 }
 
-/// Has begun anew what was under way when the last process ended. An empty database needs no threads for that.
+/// Resumes pending flushes and compactions. An empty database starts no threads for them.
 fn resume(keyspaces: &Keyspaces, flush: &FlushControl, compaction: &Compaction) {
     let keyspaces = keyspaces.all();
     let sources: Vec<_> = keyspaces.iter().map(Keyspace::sources).collect();
@@ -161,7 +159,7 @@ fn resume(keyspaces: &Keyspaces, flush: &FlushControl, compaction: &Compaction) 
     }
 }
 
-/// Starts the job that makes and removes log files, beside the flusher.
+/// Starts the job that creates and removes log files, and attaches it and the flusher.
 fn start_keeper(seams: &Seams, wal: &Wal, flusher: JobHandle) {
     let notify = flusher.clone();
     let keeper = Keeper {
@@ -215,7 +213,7 @@ fn start_flush(
     let job = FlushJob::new(parts, Arc::clone(&control));
     control.attach(seams.executor.spawn_idle("flush", Box::new(job)));
     let flush = Arc::downgrade(&control);
-    // Those who wait for room would wait for good.
+    // Stalled writers would otherwise wait forever.
     poison.on_poisoned(Box::new(move |_| {
         if let Some(flush) = flush.upgrade() {
             flush.notify();
@@ -257,7 +255,7 @@ fn start_quarantine(directory: &Path, seams: &Seams, wal: &Arc<Wal>, flush: &Arc
     let job = QuarantineJob::new(parts);
     watch.attach(seams.executor.spawn_idle("quarantine", Box::new(job)));
     let flush = Arc::downgrade(flush);
-    // Those who wait for room would wait for good.
+    // Stalled writers would otherwise wait forever.
     watch.on_damage(Box::new(move |_| {
         if let Some(flush) = flush.upgrade() {
             flush.notify();
@@ -265,8 +263,7 @@ fn start_quarantine(directory: &Path, seams: &Seams, wal: &Arc<Wal>, flush: &Arc
     }));
 }
 
-/// Callbacks that wait in the queue will never run with success; those of the group that is
-/// being written are failed by whoever writes it.
+/// Fails all queued callbacks. Those of the group in flight are failed by its writer.
 fn fence_of(wal: Arc<Wal>) -> Fence {
     Box::new(move |error| {
         let (callbacks, error) = (wal.fence(), error.clone());

@@ -5,11 +5,10 @@ use bytes::Bytes;
 use super::Keyspace;
 use crate::entries::batch::WriteBatch;
 
-/// An ordered list of puts and deletes in any keyspaces of one database that are in its write-ahead log.
-/// After a crash all of it is there or nothing.
+/// Ordered puts and deletes across logged keyspaces of one database. A crash keeps all or none.
 #[derive(Clone, Debug, Default)]
 pub struct AtomicBatch {
-    /// In the order of their names, in which their writers are locked.
+    /// Sorted by keyspace name, which is the lock order.
     parts: Vec<(Keyspace, WriteBatch)>,
 }
 
@@ -19,12 +18,12 @@ impl AtomicBatch {
         Self::default()
     }
 
-    /// Appends: `key` has `value` in `keyspace`.
+    /// Appends a put of `key` in `keyspace`.
     pub fn put(&mut self, keyspace: &Keyspace, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         self.part(keyspace).put(key, value);
     }
 
-    /// Appends: `key` is absent in `keyspace`.
+    /// Appends a delete of `key` in `keyspace`.
     pub fn delete(&mut self, keyspace: &Keyspace, key: impl Into<Bytes>) {
         self.part(keyspace).delete(key);
     }
@@ -34,7 +33,7 @@ impl AtomicBatch {
         self.parts.iter().all(|(_, part)| part.is_empty())
     }
 
-    /// What each keyspace gets, in the order of their names.
+    /// The batch of each keyspace, sorted by name.
     pub(crate) fn into_parts(self) -> Vec<(Keyspace, WriteBatch)> {
         self.parts
     }
@@ -42,7 +41,7 @@ impl AtomicBatch {
     fn part(&mut self, keyspace: &Keyspace) -> &mut WriteBatch {
         let before = |(known, _): &(Keyspace, _)| known.name() < keyspace.name();
         let place = self.parts.partition_point(before);
-        // One of another database may have the same name; the write refuses it.
+        // A keyspace of another database may have the same name; the write refuses it.
         let is_known = self
             .parts
             .get(place)

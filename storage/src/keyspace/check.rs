@@ -1,17 +1,17 @@
-//! Whether what is in memory of a keyspace hangs together.
+//! A consistency check of a keyspace's in-memory state.
 
 use super::{Keyspace, Sources};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::version::{LevelsFault, check_levels};
 
-/// What does not hang together.
+/// A violated invariant of a keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyspaceFault {
-    /// The tables cannot be the levels of one version.
+    /// The tables do not form valid levels.
     #[error("{0}")]
     Levels(&'static str),
-    /// A table holds a version that its set does not know of.
+    /// A table has a sequence number beyond the last one of its table set.
     #[error("table {table} holds number {found}, but its set ends at {last}")]
     Beyond {
         /// The number of the file.
@@ -32,9 +32,9 @@ pub enum KeyspaceFault {
 }
 
 impl Keyspace {
-    /// Checks the order of memtables and tables against what every reader relies on: deeper
-    /// levels have no keys in common, level 0 has an order of age, and whatever comes first is
-    /// newer. Looks only into memory; takes time in proportion to the count of tables.
+    /// Checks the invariants that reads rely on: tables within a deeper level do not overlap, level
+    /// 0 is ordered by age, and earlier sources are newer. Does no I/O, and takes time linear in
+    /// the number of tables.
     pub fn self_check(&self) -> Result<(), KeyspaceFault> {
         check(&self.sources())
     }

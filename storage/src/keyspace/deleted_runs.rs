@@ -1,11 +1,11 @@
-//! Runs of deleted keys that scans know of, so that they need not walk over them again.
+//! A cache of runs of deleted keys, which lets scans skip them.
 //!
-//! Whoever takes the first key of a range again and again, as from a queue, leaves a tombstone before the next one each time. A
-//! scan that has passed over many deleted keys in a row leaves word here, and later scans go on behind them. A run
-//! holds for the state in which it was found and for all later ones: a writer cuts it at each key that it gives a value,
-//! before anybody can see that value.
+//! A queue-like workload piles up tombstones before the first live key. A scan that passes many
+//! consecutive deleted keys records the run here, and later scans seek past it. A run is valid for
+//! the state in which it was found and all later ones, because a writer splits it at each put
+//! before the value becomes visible.
 //!
-//! Nothing is noted, and writers pay nothing, until a scan has met such a run.
+//! Tracking is off, and costs writers nothing, until a scan finds such a run.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -19,51 +19,53 @@ use crate::entries::batch::{Change, Operation};
 use crate::entries::internal_key::successor;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// So many runs are known at most: one for each of as many queues in a keyspace. When there are more, all are found anew.
+/// The limit on cached runs (one per queue). The cache is cleared when it is exceeded.
 const RUNS_MAX: usize = 4_096;
 
 /// Runs between longer keys are not remembered.
 const KEY_BYTES_MAX: usize = 1_024;
 
-/// How many of the last values are remembered: more than come while a scan passes over a run.
+/// The number of recent puts tracked: more than arrive while a scan passes over a run.
 const PUTS_MAX: usize = 1_024;
 
-/// After so many values without a scan that a run has helped, writers stop taking note.
+/// Tracking stops after this many puts without a cache hit.
 const UNUSED_PUTS_MAX: usize = 100_000;
 
 /// The known runs of one keyspace.
 #[derive(Default)]
 pub(crate) struct DeletedRuns {
-    /// Whether writers take note of what they put.
+    /// Whether writers track their puts.
     is_wanted: AtomicBool,
     state: Mutex<State>,
 }
 
-/// Invariants: no two runs share a key; every value that was put after `noted_from` is in `puts`.
+/// Invariants:
+/// - Runs do not overlap.
+/// - Every put after `noted_from` is in `puts`.
 #[derive(Default)]
 struct State {
     /// By their first keys.
     runs: BTreeMap<Bytes, Run>,
-    /// The last keys that got values, oldest first.
+    /// The keys of recent puts, oldest first.
     puts: VecDeque<(SequenceNumber, Bytes)>,
-    /// None until a writer takes note.
+    /// `None` until the first tracked write.
     noted_from: Option<SequenceNumber>,
-    /// How many values were put since a run was of use.
+    /// Puts since the last cache hit.
     unused_puts: usize,
 }
 
-/// From its key in the map up to before `end` there is nothing to see.
+/// A range without live keys, from its key in the map up to `end` (exclusive).
 #[derive(Clone, Debug)]
 struct Run {
     end: Bytes,
-    /// In this state of the keyspace and in later ones.
+    /// Valid from this sequence number on.
     since: SequenceNumber,
-    /// At this time and later: values may have expired.
+    /// Valid from this time on, since it may cover expired values.
     time: WallMillis,
 }
 
 impl DeletedRuns {
-    /// The run with `key`, from its start up to before its end, for who sees the keyspace at `sequence` and `time`.
+    /// The half-open run that contains `key` and is valid at `sequence` and `time`.
     pub(crate) fn find(
         &self,
         key: &[u8],
@@ -81,7 +83,7 @@ impl DeletedRuns {
         Some(found)
     }
 
-    /// A scan of the state at `sequence` and `time` has found nothing from `start` up to before `end`.
+    /// Records that a scan at `sequence` and `time` found no live key in `start..end`.
     pub(crate) fn add(
         &self,
         (start, end): (Bytes, Bytes),
@@ -93,7 +95,7 @@ impl DeletedRuns {
         }
         let mut state = self.lock();
         let Some(noted_from) = state.noted_from else {
-            // What was put since then is not known. The next scan is luckier.
+            // Puts since `sequence` were not tracked. Enable tracking for the next scan.
             self.is_wanted.store(true, Ordering::Release);
             return;
         };
@@ -114,7 +116,7 @@ impl DeletedRuns {
         }
     }
 
-    /// Takes note of a batch whose first operation is `first`. The caller is the only writer, and nobody sees the batch yet.
+    /// Tracks a batch that starts at `first`. Call it under the writer lock, before publishing.
     pub(crate) fn note(&self, operations: &[Operation], first: SequenceNumber) {
         if !self.is_wanted.load(Ordering::Acquire) {
             return;
@@ -144,7 +146,7 @@ impl DeletedRuns {
 }
 
 impl State {
-    /// The run that has `key`.
+    /// The run that contains `key`.
     fn with(&self, key: &[u8]) -> Option<(&Bytes, &Run)> {
         let up_to = (Bound::Unbounded, Bound::Included(key));
         let before = self.runs.range::<[u8], _>(up_to).next_back();
@@ -167,7 +169,7 @@ impl State {
         self.puts.push_back((sequence, key));
     }
 
-    /// Takes `key` out of the run that has it.
+    /// Splits the run that contains `key`, leaving the key out.
     fn cut(&mut self, key: &[u8]) {
         let Some((start, run)) = self.with(key) else {
             return;
@@ -184,7 +186,7 @@ impl State {
         }
     }
 
-    /// Adds a run and makes one of it and of those that it meets.
+    /// Adds a run, merging it with overlapping and adjacent ones.
     fn insert(&mut self, mut start: Bytes, mut run: Run) {
         loop {
             let up_to = (Bound::Unbounded, Bound::Included(&run.end));
@@ -229,7 +231,7 @@ mod tests {
 
     const NOW: WallMillis = WallMillis::new(5);
 
-    /// One whose writers take note from operation 10 on.
+    /// A cache that tracks puts from operation 10 on.
     fn wanted() -> DeletedRuns {
         let runs = DeletedRuns::default();
         runs.add(run("a", "z"), at(1), NOW);
@@ -270,7 +272,7 @@ mod tests {
         runs.add(run("k", "p"), at(13), NOW);
         assert_eq!(runs.find(b"l", at(14), NOW), Some(run("k", "m")));
         assert_eq!(runs.find(b"m", at(14), NOW), None);
-        // Who saw the value deleted knows better.
+        // A later scan that saw the key deleted restores the run.
         runs.add(run("k", "p"), at(15), NOW);
         assert_eq!(runs.find(b"m", at(15), NOW), Some(run("k", "p")));
     }

@@ -1,4 +1,4 @@
-//! What the rest of the engine shares with the flush job.
+//! State shared between the flush job and the rest of the engine.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -18,7 +18,7 @@ use crate::keyspace::pace::{Drain, Relief};
 use crate::log::wal::poison::PoisonWatch;
 use crate::tables::staged::StagedVersion;
 
-/// Wakes the flush job, and gives it what cannot be seen in the keyspaces.
+/// Wakes the flush job, and holds its state that belongs to no single keyspace.
 #[derive(Default)]
 pub(crate) struct FlushControl {
     damage: Arc<DamageWatch>,
@@ -27,7 +27,7 @@ pub(crate) struct FlushControl {
     reclaimer: Arc<Reclaimer>,
     counters: Counters,
     events: Arc<Events>,
-    /// How fast memtables become tables, and when those leave L0.
+    /// The flush rate and the L0 drain forecast, for write throttling.
     memtables: Drain,
     tables: Arc<Relief>,
     installs: Mutex<VecDeque<InstallRequest>>,
@@ -36,7 +36,6 @@ pub(crate) struct FlushControl {
     closed: AtomicBool,
 }
 
-/// A snapshot of the counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FlushMetrics {
     pub(crate) flushes: u64,
@@ -55,7 +54,7 @@ pub(crate) enum Stall {
     Memtables,
     /// L0 has too many tables.
     Tables,
-    /// It was only slowed down.
+    /// The writer was throttled, not stopped.
     Paced,
 }
 
@@ -71,7 +70,6 @@ pub(crate) struct Counters {
 }
 
 impl FlushControl {
-    /// For a database whose damage `damage` knows, and `poison` the end of its writing.
     pub(crate) fn new(
         damage: Arc<DamageWatch>,
         poison: Arc<PoisonWatch>,
@@ -100,25 +98,22 @@ impl FlushControl {
         self.full.load(Ordering::Acquire)
     }
 
-    /// Takes note of how a flush ended.
     pub(crate) fn set_full(&self, is_full: bool) {
         self.full.store(is_full, Ordering::Release);
     }
 
-    /// Names the job.
     pub(crate) fn attach(&self, job: JobHandle) {
         self.reclaimer.attach(job.clone());
         let _ = self.job.set(job);
     }
 
-    /// Asks the job to look whether there is work.
+    /// Wakes the job to check for work.
     pub(crate) fn notify(&self) {
         if let Some(job) = self.job.get() {
             job.notify();
         }
     }
 
-    /// Frees memtables.
     pub(crate) fn reclaimer(&self) -> &Arc<Reclaimer> {
         &self.reclaimer
     }
@@ -131,12 +126,10 @@ impl FlushControl {
         &self.counters
     }
 
-    /// How fast memtables become tables.
     pub(crate) fn memtables(&self) -> &Drain {
         &self.memtables
     }
 
-    /// When tables leave L0.
     pub(crate) fn tables(&self) -> &Relief {
         &self.tables
     }
@@ -155,7 +148,7 @@ impl FlushControl {
         }
     }
 
-    /// Queues an install, or answers that it is too late.
+    /// Queues an install, or fails it if the database is closed.
     pub(crate) fn install(&self, keyspace: Keyspace, staged: StagedVersion, answer: Answer) {
         let request = InstallRequest::new(keyspace, staged, answer);
         let mut installs = self.installs();
@@ -168,12 +161,10 @@ impl FlushControl {
         self.notify();
     }
 
-    /// The install that comes next.
     pub(crate) fn take_install(&self) -> Option<InstallRequest> {
         self.installs().pop_front()
     }
 
-    /// Whether an install of `keyspace` waits.
     pub(crate) fn is_install_waiting(&self, keyspace: &Keyspace) -> bool {
         let installs = self.installs();
         installs.iter().any(|request| request.is_of(keyspace))
@@ -184,8 +175,7 @@ impl FlushControl {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Ends all flushing: returns when the job is gone and every install that waited has its
-    /// answer.
+    /// Stops the job, waits for it, and fails all queued installs.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         if let Some(job) = self.job.get() {
@@ -213,7 +203,6 @@ impl Counters {
         self.failures.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A writer waited so long.
     pub(crate) fn count_wait(&self, stall: Stall, waited: Duration) {
         let counter = match stall {
             Stall::Memtables => &self.stall_nanos_memtables,
@@ -224,7 +213,7 @@ impl Counters {
         counter.fetch_add(nanos, Ordering::Relaxed);
     }
 
-    /// A keyspace ran out of room.
+    /// Counts the start of a write stall.
     pub(crate) fn count_stall(&self) {
         self.stalls.fetch_add(1, Ordering::Relaxed);
     }

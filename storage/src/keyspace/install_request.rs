@@ -1,14 +1,13 @@
-//! A shipped state that is to replace a keyspace.
+//! A request to replace a keyspace with a received snapshot.
 
 use crate::base::error::StorageError;
 use crate::keyspace::Keyspace;
 use crate::tables::staged::StagedVersion;
 
-/// Told once how it went.
+/// Called once with the outcome.
 pub(crate) type Answer = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
 
-/// An install that somebody asked for. When it is dropped, the answer is that the database was
-/// closed.
+/// A pending install. Dropping it reports that the database was closed.
 pub(crate) struct InstallRequest {
     keyspace: Keyspace,
     staged: Option<StagedVersion>,
@@ -28,7 +27,6 @@ impl InstallRequest {
         &self.keyspace
     }
 
-    /// What is installed; none the second time.
     pub(crate) fn take_staged(&mut self) -> Option<StagedVersion> {
         self.staged.take()
     }

@@ -1,4 +1,4 @@
-//! A write that is in the write-ahead log, and its way to the disk.
+//! A handle for awaiting the durability of a logged write.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use crate::base::ids::Lsn;
 use crate::log::Durable;
 use crate::log::wal::group_commit::{GroupCommit, Reach};
 
-/// A write to keyspaces in the write-ahead log. One thread can have many on their way to the disk: it
-/// writes with [`Durability::Buffered`] and asks for the last one to be persisted.
+/// A write in the write-ahead log. One thread can have many in flight: it writes with
+/// [`Durability::Buffered`] and persists only the last one.
 #[derive(Clone)]
 pub struct Logged {
     pub(super) log: Arc<GroupCommit>,
@@ -20,23 +20,24 @@ pub struct Logged {
 }
 
 impl Logged {
-    /// Returns once the disk has it, and every write before it.
+    /// Blocks until this write and all earlier ones are durable.
     ///
     /// # Errors
-    /// [`StorageError::DiskFull`]: it will be durable once there is room. [`StorageError::Poisoned`],
-    /// [`StorageError::Damaged`], [`StorageError::Closed`]: nobody knows whether it is.
+    /// [`StorageError::DiskFull`]: the write becomes durable once there is disk space.
+    /// [`StorageError::Poisoned`], [`StorageError::Damaged`], [`StorageError::Closed`]: the outcome
+    /// is unknown.
     pub fn persist(&self) -> Result<(), StorageError> {
         self.log.wait(self.end, Reach::Synced)
     }
 
-    /// Runs `callback` once the disk has it, on the thread of a job, which it must not block. Callbacks run
-    /// in the order of their calls.
+    /// Runs `callback` once the write is durable, on a job's thread, which it must not block.
+    /// Callbacks run in registration order.
     pub fn on_persisted(&self, callback: Durable) {
         let callback = |result| event::call("on_persisted", || callback(result));
         self.log.on_synced(Box::new(callback));
     }
 
-    /// Waits for what `durability` says.
+    /// Waits until the write has reached `durability`.
     pub(super) fn wait(&self, durability: Durability) -> Result<(), StorageError> {
         match durability {
             Durability::Buffered => self.log.bound_queue(self.end),

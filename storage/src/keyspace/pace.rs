@@ -1,8 +1,7 @@
-//! Slows writers down before they would have to stop.
+//! Write throttling: slows writers down before they would stall.
 //!
-//! Flushes and compactions take from a keyspace what its writers put in. When they fall behind, each write uses some
-//! time for its bytes, more the less room is left, so that the rate of writes sinks smoothly to what the
-//! disk can take, and nobody stands still for seconds.
+//! When flushes or compactions fall behind, each write is delayed by its size and by how close the
+//! backlog is to its limit. The write rate thus drops smoothly instead of stalling for seconds.
 
 use std::time::Duration;
 
@@ -11,19 +10,19 @@ use kelp_seams::Monotonic;
 use crate::base::codec::long;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 
-/// How full a limit is, in thousandths.
+/// The used share of a limit, in thousandths.
 pub(crate) type Pressure = u64;
 
-/// From here on writers pay.
+/// Writes are throttled above this pressure.
 const PACED_FROM: Pressure = 600;
 
-/// Where they have to stop.
+/// Writes stall at this pressure.
 pub(crate) const STOPPED_FROM: Pressure = 1_000;
 
-/// Just before the stop a writer uses this many times the time that the background needs for the same bytes.
+/// The largest delay, as a multiple of the background's time for the same bytes.
 const SLOWEST: u64 = 2;
 
-/// What was measured lately: a quarter of each measurement counts, as one slow sync says little.
+/// A moving average. A new sample has weight 1/4, since one slow sync means little.
 #[derive(Debug, Default)]
 struct Average(AtomicU64);
 
@@ -43,14 +42,14 @@ impl Average {
     }
 }
 
-/// How fast the background takes bytes, as measured lately.
+/// The recent throughput of a background job.
 #[derive(Debug, Default)]
 pub(crate) struct Drain {
     nanos_per_mebibyte: Average,
 }
 
 impl Drain {
-    /// It took `elapsed` to take `bytes`.
+    /// Records that processing `bytes` took `elapsed`.
     pub(crate) fn measured(&self, bytes: u64, elapsed: Duration) {
         if bytes < MEASURED_BYTES_MIN {
             return;
@@ -67,7 +66,7 @@ impl Drain {
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// The time that a writer of `bytes` uses under `pressure`.
+    /// The delay for a write of `bytes` under `pressure`.
     pub(crate) fn price(&self, bytes: usize, pressure: Pressure) -> Duration {
         if pressure <= PACED_FROM {
             return Duration::ZERO;
@@ -80,30 +79,30 @@ impl Drain {
     }
 }
 
-/// When tables will leave L0, and how many do in the long run, as far as the compaction job can tell.
+/// The compaction job's forecast of when tables next leave L0, and of their long-term rate.
 ///
-/// They leave many at a time, at the end of a compaction that may take many seconds, and between two of them deeper
-/// levels take their turns. So the count in L0 alone says little: it goes up and down with the turns.
+/// The L0 count alone is a poor signal because it oscillates: many tables leave at the end of a
+/// compaction that may take many seconds, and deeper levels are compacted in between.
 #[derive(Debug, Default)]
 pub(crate) struct Relief {
     nanos: AtomicU64,
-    /// How long it takes until a table has left, with all that is merged meanwhile.
+    /// The average time per table leaving L0, including other compactions in between.
     nanos_per_table: Average,
 }
 
-/// L0 as a writer finds it.
+/// The state of L0 that throttling depends on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Level0 {
-    /// Tables in it and on their way to it.
+    /// L0 tables plus frozen memtables.
     pub(crate) tables: u64,
-    /// At so many writers stop.
+    /// The count at which writes stall.
     pub(crate) stop_tables: u64,
-    /// What a writer fills before there is one more.
+    /// The bytes written per new table.
     pub(crate) memtable_bytes: u64,
 }
 
 impl Relief {
-    /// Tables leave after `time`; none will when it is zero.
+    /// Forecasts that tables leave after `time`. Zero means that none will.
     pub(crate) fn expect_in(&self, time: Duration) {
         self.nanos.store(nanos(time), Ordering::Relaxed);
     }
@@ -113,8 +112,9 @@ impl Relief {
         self.nanos_per_table.add(nanos(elapsed) / tables.max(1));
     }
 
-    /// The time that a writer of `bytes` uses: from a third of the stop on more and more of what it takes until as much
-    /// has left L0, at two thirds all of it; and its share of the room that has to last until tables leave.
+    /// The delay for a write of `bytes`, which is the larger of:
+    /// - the L0 drain time for these bytes, scaled from 0 at 1/3 of the stall limit to 1 at 2/3;
+    /// - the delay that makes the remaining L0 capacity last until tables next leave.
     pub(crate) fn price(&self, bytes: usize, level: Level0) -> Duration {
         let until = u128::from(self.nanos.load(Ordering::Relaxed));
         if until == 0 {
@@ -140,25 +140,24 @@ fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// How far writers are ahead of the pace. Time that passes between writes pays for them, so whoever is slower than the
-/// pace never waits. Pauses of less than a millisecond cost more than they last, so small ones are collected.
+/// Accumulates write delays. Time between writes counts towards them, so a writer below the target
+/// rate never waits. Delays under a millisecond are batched, as such short sleeps cost too much.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
-    /// When all that was written is paid for, in nanoseconds of the clock.
+    /// The clock time, in nanoseconds, at which all delays so far have elapsed.
     paid_at: AtomicU64,
 }
 
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
-/// No write waits for longer, and writers are never further ahead: a forecast may be wrong, and who comes later must not
-/// pay for it.
+/// Caps each pause and the accumulated delay, so a wrong forecast does not hold up later writes.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
-/// What takes less than this tells the time of a sync, and not a speed.
+/// Smaller samples measure sync latency, not throughput.
 const MEASURED_BYTES_MIN: u64 = 1 << 20;
 
 impl Schedule {
-    /// Adds a write that uses `price`, at `now`; answers how long the writer has to pause.
+    /// Adds the delay `price` at `now`, and returns how long the writer must pause.
     pub(crate) fn add(&self, price: Duration, now: Monotonic) -> Option<Duration> {
         let (price, now) = (nanos(price), now.as_nanos());
         let latest = now.saturating_add(nanos(PAUSE_MAX));

@@ -1,7 +1,7 @@
 //! A keyspace as it was right after one operation.
 //!
-//! A view holds its sources, so it outlives later writes and reads the same answer for as long as
-//! it is kept. It costs memory and disk: what it holds cannot be freed.
+//! A view keeps its sources alive, so later writes do not change its results. The memory and disk
+//! space of those sources cannot be freed meanwhile.
 
 mod passed_keys;
 mod range_iterator;
@@ -25,12 +25,12 @@ use crate::tables::version::Version;
 
 pub use range_iterator::RangeIterator;
 
-/// What memory alone knows of a key.
+/// The result of a lookup that does not read the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cached {
-    /// This is the value, or there is none.
+    /// The value, or `None` if the key is absent.
     Hit(Option<Bytes>),
-    /// [`ReadView::get`] finds out, and may read the disk.
+    /// Unknown: use [`ReadView::get`], which may read the disk.
     NeedsDisk,
 }
 
@@ -39,7 +39,7 @@ pub enum Cached {
 pub struct ReadView {
     sources: Arc<Sources>,
     sequence: SequenceNumber,
-    /// What has expired by then is not there.
+    /// Values that have expired by this time are hidden.
     time: WallMillis,
 }
 
@@ -58,7 +58,7 @@ impl StagedVersion {
 }
 
 impl ReadView {
-    /// The state of `sources` right after `sequence`, all of which they hold.
+    /// A view at `sequence`. `sources` must hold everything up to it.
     pub(crate) fn new(sources: Arc<Sources>, sequence: SequenceNumber) -> Self {
         let time = WallMillis::default();
         Self {
@@ -68,8 +68,8 @@ impl ReadView {
         }
     }
 
-    /// The same state at another time: what has expired by then is not there. Views of a keyspace in the write-ahead log
-    /// have the time at which they were made, those of others are before all time.
+    /// Sets the time against which expiry is checked. The default is the view's creation time for a
+    /// logged keyspace, and zero for an unlogged one.
     #[must_use]
     pub fn at_time(mut self, time: WallMillis) -> Self {
         self.time = time;
@@ -88,12 +88,11 @@ impl ReadView {
         self.sequence
     }
 
-    /// The value of `key`. Bytes are shared with the engine, not copied: a value keeps some KiB of others alive, so copy
-    /// what is to be kept for long. May read the disk.
+    /// The value of `key`. May read the disk. The bytes are shared with the engine and keep a few
+    /// KiB of other data alive, so copy values that you keep for long.
     ///
     /// # Errors
-    /// [`StorageError::Corruption`], [`StorageError::Io`]: what the disk holds of the key could not
-    /// be read.
+    /// [`StorageError::Corruption`], [`StorageError::Io`]: a table could not be read.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         if let Some(change) = self.newest_in_memtables(key) {
             return Ok(change.into_value(self.time));
@@ -102,7 +101,7 @@ impl ReadView {
         Ok(found.and_then(|found| found.into_change().into_value(self.time)))
     }
 
-    /// The value of `key` as far as memory knows; never reads the disk.
+    /// Looks `key` up in memory only.
     pub fn get_cached(&self, key: &[u8]) -> Cached {
         if let Some(change) = self.newest_in_memtables(key) {
             return Cached::Hit(change.into_value(self.time));
@@ -119,9 +118,8 @@ impl ReadView {
         self.sources.version().is_empty()
     }
 
-    /// The entries between the two bounds, in the order of `direction`; none if the first bound
-    /// lies behind the second. Reads ahead in small runs, so an iterator that is dropped early
-    /// costs little. The iterator may read the disk.
+    /// Scans the entries within `bounds` in `direction`; empty if the bounds are crossed. The
+    /// iterator may read the disk. It reads ahead only a little, so dropping it early is cheap.
     pub fn range(
         &self,
         bounds: (Bound<Bytes>, Bound<Bytes>),
@@ -132,7 +130,7 @@ impl ReadView {
 
     /// The entries whose keys begin with `prefix`, as [`range`](Self::range) gives them.
     pub fn prefix(&self, prefix: &[u8], direction: Direction) -> RangeIterator {
-        // The first key behind all of them: the last byte that can grow does.
+        // The exclusive end: increment the last byte that is below 0xFF.
         let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
         let end = last.map_or(Bound::Unbounded, |last| {
             let mut end = prefix[..=last].to_vec();
@@ -143,7 +141,7 @@ impl ReadView {
         self.range((start, end), direction)
     }
 
-    /// The change of `key` in the newest memtable that knows it.
+    /// The change of `key` in the newest memtable that has one.
     fn newest_in_memtables(&self, key: &[u8]) -> Option<Change> {
         let mut memtables = self.sources.memtables();
         memtables.find_map(|memtable| memtable.get(key, self.sequence))

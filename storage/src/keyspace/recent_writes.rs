@@ -1,7 +1,7 @@
-//! What was written since the oldest open transaction began: how a transaction learns that it came too late.
+//! Tracks the writes since the oldest open transaction began, for conflict detection.
 //!
-//! Nothing is kept while no transaction is open. Memtables and tables cannot be asked instead: they may be gone, and
-//! forget the numbers of their versions.
+//! Nothing is kept while no transaction is open. Memtables and tables cannot serve this purpose:
+//! they may be gone, and they do not preserve all sequence numbers.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -14,8 +14,7 @@ use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::entries::batch::Operation;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// Keys that are remembered at most. When there are more, all are forgotten, and transactions that began before have to
-/// begin anew.
+/// The limit on tracked keys. Beyond it all are dropped, and open transactions must retry.
 const KEYS_MAX: usize = 1_000_000;
 
 /// The writes of one keyspace.
@@ -29,13 +28,13 @@ pub(crate) struct RecentWrites {
 struct Recent {
     keys: BTreeMap<Bytes, SequenceNumber>,
     ranges: Vec<(Bytes, Bytes, SequenceNumber)>,
-    /// Nothing is known of what was written up to here.
+    /// Writes up to this number are no longer tracked.
     forgotten: SequenceNumber,
-    /// How often everything was replaced without writes.
+    /// How often the keyspace's contents were replaced as a whole.
     replaced: u64,
 }
 
-/// Keeps the writes since its beginning from being forgotten.
+/// A guard that keeps writes tracked from the start of a transaction.
 pub(crate) struct Beginning {
     writes: Arc<RecentWrites>,
     sequence: SequenceNumber,
@@ -43,7 +42,7 @@ pub(crate) struct Beginning {
 }
 
 impl RecentWrites {
-    /// A transaction begins that sees everything up to `sequence`, the last write; the caller keeps writers out.
+    /// Starts tracking after `sequence`, the last write. The caller holds the writer lock.
     pub(crate) fn begin(self: &Arc<Self>, sequence: SequenceNumber) -> Beginning {
         let is_first = self.open.fetch_add(1, Ordering::SeqCst) == 0;
         let mut recent = self.lock();
@@ -59,12 +58,12 @@ impl RecentWrites {
         }
     }
 
-    /// Takes note that every key may have changed without a write.
+    /// Records that every key may have changed without a write.
     pub(crate) fn note_replaced(&self) {
         self.lock().replaced += 1;
     }
 
-    /// Takes note of a batch whose last operation is `last`; the caller is the only writer.
+    /// Records a batch that ends at `last`. The caller holds the writer lock.
     pub(crate) fn note(&self, operations: &[Operation], last: SequenceNumber) {
         if self.open.load(Ordering::SeqCst) == 0 {
             return;
@@ -99,8 +98,7 @@ impl Recent {
 }
 
 impl Beginning {
-    /// Whether something between the two bounds was written since, as far as that is known; what is not known counts as
-    /// written.
+    /// Whether a key within `bounds` was written since the start. True if that is unknown.
     pub(crate) fn was_written(&self, bounds: &(Bound<Bytes>, Bound<Bytes>)) -> bool {
         let recent = self.writes.lock();
         if recent.forgotten > self.sequence || recent.replaced != self.replaced {
@@ -132,18 +130,18 @@ impl Drop for Beginning {
     fn drop(&mut self) {
         if self.writes.open.fetch_sub(1, Ordering::SeqCst) == 1 {
             let mut recent = self.writes.lock();
-            // Others may have begun since, and rely on what is known.
+            // Another transaction may have begun meanwhile and need the keys.
             if self.writes.open.load(Ordering::SeqCst) == 0 {
                 let gone = std::mem::take(&mut recent.keys);
                 drop(recent);
-                // Not with the lock held, for which a writer may wait.
+                // Free the keys outside the lock, which writers need.
                 drop(gone);
             }
         }
     }
 }
 
-/// Whether no key can lie between the two, which a map would panic at.
+/// Whether the bounds are crossed or empty, which can make `BTreeMap::range` panic.
 fn is_crossed(bounds: &(Bound<Bytes>, Bound<Bytes>)) -> bool {
     match bounds {
         (Bound::Included(first), Bound::Included(last)) => first > last,

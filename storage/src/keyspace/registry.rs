@@ -1,4 +1,4 @@
-//! All keyspaces of a database that somebody asked for.
+//! The open keyspaces of a database.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::Keyspace;
 use crate::base::error::StorageError;
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The most keyspaces of a database. Each has memtables of its own; more are a mistake.
+/// The limit on keyspaces per database. It is low because each has its own memtables.
 const KEYSPACES_MAX: usize = 256;
 
 /// Keyspaces by name.
@@ -18,7 +18,7 @@ pub(crate) struct Keyspaces {
 }
 
 impl Keyspaces {
-    /// The keyspace `name`, which `open` makes a handle of the first time.
+    /// Returns keyspace `name`, calling `open` on first use.
     pub(crate) fn get_or_open(
         &self,
         name: &str,
@@ -40,22 +40,22 @@ impl Keyspaces {
         Ok(keyspace)
     }
 
-    /// Takes one that was there when the database was opened.
+    /// Registers a keyspace that was recovered at open.
     pub(crate) fn add(&self, keyspace: Keyspace) {
         self.lock().insert(keyspace.name().to_owned(), keyspace);
     }
 
-    /// Handles of all, by name.
+    /// All handles, sorted by name.
     pub(crate) fn all(&self) -> Vec<Keyspace> {
         self.lock().values().cloned().collect()
     }
 
-    /// Whether every one of them has room.
+    /// Whether no keyspace is in a write stall.
     pub(crate) fn have_room(&self) -> bool {
         self.lock().values().all(Keyspace::has_room)
     }
 
-    /// The calls of those who waited for room and have it now.
+    /// Takes the callbacks of waiters that can now proceed.
     pub(crate) fn take_wakes(&self) -> Vec<Completion> {
         let known = self.all();
         known.iter().flat_map(Keyspace::take_wakes).collect()

@@ -1,7 +1,6 @@
 //! Rebuilds the memtables of logged keyspaces from the write-ahead log at open.
 //!
-//! What a batch got then it gets again: the same numbers, in memtables of the same size. What is in
-//! tables already is passed over.
+//! Sequence numbers and memtable sizes are as originally. Flushed batches are skipped.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +29,7 @@ pub(crate) struct ReplayedKeyspace {
 }
 
 impl ReplayKeyspaces {
-    /// Those that are in `tables`, with names and versions. A memtable is full at `memtable_bytes`.
+    /// Starts from the flushed versions in `tables`. A memtable is full at `memtable_bytes`.
     pub(crate) fn new(
         tables: impl Iterator<Item = (Arc<str>, Arc<Version>)>,
         memtable_bytes: usize,
@@ -48,12 +47,11 @@ impl ReplayKeyspaces {
         }
     }
 
-    /// Who frees their memtables.
     pub(crate) fn reclaimer(&self) -> &Arc<Reclaimer> {
         &self.reclaimer
     }
 
-    /// What the log has to know of them.
+    /// Each keyspace's last sequence number and first needed log position.
     pub(crate) fn marks(&self) -> KeyspaceMarks {
         let mut marks = KeyspaceMarks::default();
         for (id, ReplayedKeyspace { sources, .. }) in &self.known {
@@ -66,13 +64,11 @@ impl ReplayKeyspaces {
         marks
     }
 
-    /// The rebuilt keyspaces.
     pub(crate) fn into_keyspaces(self) -> impl Iterator<Item = ReplayedKeyspace> {
         self.known.into_values()
     }
 
-    /// Applies a batch whose record begins at `start`. One of a keyspace that was dropped, or replaced as a
-    /// whole, says nothing any more.
+    /// Applies the batch logged at `start`. Parts for dropped or replaced keyspaces are ignored.
     pub(crate) fn apply(&mut self, batch: DecodedBatch, start: Lsn) -> Result<(), String> {
         for (place, operations) in batch.parts {
             if let Some(keyspace) = self.known.get_mut(&place.keyspace) {
@@ -83,7 +79,7 @@ impl ReplayKeyspaces {
         Ok(())
     }
 
-    /// Compares with what a file says was written before it.
+    /// Checks that replay has reached the sequence numbers recorded at the start of a log file.
     pub(crate) fn check(&self, marks: &[(KeyspaceId, SequenceNumber)]) -> Result<(), String> {
         for (id, last) in marks {
             let Some(keyspace) = self.known.get(id) else {

@@ -1,14 +1,13 @@
-//! Those who wait until a keyspace has room again.
+//! Waiters for the end of a write stall.
 //!
-//! Nobody is put to sleep: a writer that finds no room leaves a call behind and does something
-//! else. The flush job makes the calls, after the step that made room. Who need not wait for a full disk is called when a
-//! flush fails for want of space, too.
+//! A stalled writer registers a callback, which the flush job runs after the step that ends the
+//! stall. Callbacks with `until_full` also run when a flush fails on a full disk.
 
 use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use kelp_seams::Completion;
 
-/// The calls to be made, and whether there was room when it was looked last.
+/// The registered callbacks, and whether writes were stalled at the last check.
 #[derive(Default)]
 pub(super) struct Room {
     waiting: Mutex<Vec<Waiting>>,
@@ -21,14 +20,14 @@ struct Waiting {
 }
 
 impl Room {
-    /// Takes note of whether there is room now; true when it has just run out.
+    /// Records the current state. Returns true if a stall has just begun.
     pub(super) fn note(&self, has_room: bool) -> bool {
         let stalled_before = self.stalled.swap(!has_room, Ordering::Relaxed);
         !has_room && !stalled_before
     }
 
-    /// Keeps `wake` while there is no room, else gives it back. `has_room` is asked with the lock
-    /// held that [`Room::take`] also holds, so that no call is left behind.
+    /// Registers `wake` during a stall, and returns it otherwise. `has_room` runs under the same
+    /// lock as [`Room::take`], so no wakeup is lost.
     pub(super) fn wait(
         &self,
         wake: Completion,
@@ -43,7 +42,7 @@ impl Room {
         None
     }
 
-    /// The calls to make now.
+    /// Takes the callbacks that are due.
     pub(super) fn take(&self, has_room: impl FnOnce() -> bool, is_full: bool) -> Vec<Completion> {
         let mut waiting = self.lock();
         if waiting.is_empty() {
@@ -54,7 +53,7 @@ impl Room {
         taken.map(|waiting| waiting.wake).collect()
     }
 
-    /// Whether somebody stands still.
+    /// Whether a writer is waiting.
     #[cfg(test)]
     pub(super) fn is_awaited(&self) -> bool {
         !self.lock().is_empty()

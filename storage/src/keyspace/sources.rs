@@ -1,9 +1,8 @@
-//! Where the versions of a keyspace are, newest source first: memtables, then tables.
+//! The data sources of a keyspace, newest first: memtables, then tables.
 //!
-//! The list is immutable; a change installs a new one, and a view keeps the one that it was made
-//! of. Every version in a source is newer than all versions of the same key in the sources after
-//! it, so the first source that knows a key decides. Tables keep the newest version of a key
-//! alone; what a view saw before a flush, it still sees, since its sources have the memtables.
+//! The list is immutable: a change installs a new one, and each view keeps its own. For any key, an
+//! earlier source has newer versions than all later ones, so the first match wins. Tables keep only
+//! the newest version of a key; views from before a flush still read the old memtables.
 
 use std::sync::Arc;
 
@@ -19,19 +18,19 @@ use crate::tables::version::Version;
 
 /// An immutable list of sources.
 ///
-/// Invariants: no frozen memtable is empty; everything that `version` holds was written before
-/// everything in the memtables.
+/// Invariants:
+/// - No frozen memtable is empty.
+/// - All data in `version` is older than all data in the memtables.
 pub(crate) struct Sources {
     active: Arc<Memtable>,
-    /// Memtables that take no more writes, newest first.
+    /// Immutable memtables, newest first.
     frozen: Vec<Arc<Memtable>>,
     version: Arc<Version>,
-    /// What scans know of deleted keys.
     deleted_runs: Arc<DeletedRuns>,
 }
 
 impl Sources {
-    /// What is in tables, and an empty memtable for the writes after `start`.
+    /// The tables of `version`, and an empty memtable for the writes after `start`.
     pub(crate) fn new(
         version: Arc<Version>,
         start: SequenceNumber,
@@ -56,22 +55,19 @@ impl Sources {
         }
     }
 
-    /// The memtable that takes the writes.
     pub(crate) fn active(&self) -> &Memtable {
         &self.active
     }
 
-    /// What scans know of deleted keys, which is forgotten when all is replaced.
+    /// The cache of deleted runs. It is reset when the keyspace's contents are replaced.
     pub(crate) fn deleted_runs(&self) -> &Arc<DeletedRuns> {
         &self.deleted_runs
     }
 
-    /// What is in tables.
     pub(crate) fn version(&self) -> &Arc<Version> {
         &self.version
     }
 
-    /// The count of memtables that take no more writes.
     pub(crate) fn frozen_count(&self) -> usize {
         self.frozen.len()
     }
@@ -87,18 +83,18 @@ impl Sources {
         std::iter::once(&self.active).chain(&self.frozen)
     }
 
-    /// Whether the writer should go on.
+    /// Whether the frozen memtables and L0 are both below their write stall limits.
     pub(super) fn have_room(&self, limits: &Limits) -> bool {
         self.frozen.len() < limits.memtables_max
             && self.version.level(0).len() < limits.level_0_stop_tables
     }
 
-    /// Whether a value in them expires.
+    /// Whether any value has an expiry time.
     pub(crate) fn expires(&self) -> bool {
         self.version.expires() || self.memtables().any(|memtable| memtable.expires())
     }
 
-    /// What the active memtable deletes in tables.
+    /// An estimate of the table data that the active memtable deletes.
     pub(crate) fn hidden_by_active(&self) -> Hidden {
         let ranges = self.active.ranges().to_set();
         let tables = self.version.tables();
@@ -106,7 +102,7 @@ impl Sources {
         Hidden::in_tables(self.active.tombstones(), tables)
     }
 
-    /// Where the write-ahead log has the first write that is in no table; none when it has none.
+    /// The log position of the first unflushed write, if any.
     pub(crate) fn logged_from(&self) -> Option<Lsn> {
         let logged = self.memtables();
         logged.filter_map(|memtable| memtable.logged_from()).min()
@@ -126,7 +122,7 @@ impl Sources {
         }
     }
 
-    /// What a writer waits for that has no room.
+    /// The cause of the current write stall.
     pub(super) fn stall(&self, limits: &Limits) -> Stall {
         if self.frozen.len() < limits.memtables_max {
             Stall::Tables
@@ -153,7 +149,7 @@ impl Sources {
         }
     }
 
-    /// The same sources with another version, which holds the memtables `flushed` too.
+    /// The same sources with `version` in place of the old one and of the `flushed` memtables.
     pub(super) fn with_version(&self, version: &Arc<Version>, flushed: &[Arc<Memtable>]) -> Self {
         let waits = |memtable: &&Arc<Memtable>| {
             let mut flushed = flushed.iter();

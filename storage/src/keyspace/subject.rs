@@ -1,4 +1,4 @@
-//! What compaction needs of a keyspace.
+//! The interface between compaction and a keyspace.
 
 use std::sync::Arc;
 
@@ -10,19 +10,19 @@ use crate::tables::version::Version;
 
 /// A keyspace as compaction sees it.
 pub(crate) trait Subject: Send + Sync {
-    /// For the log.
+    /// For log messages.
     fn name(&self) -> &str;
 
     /// Its newest version.
     fn version(&self) -> Arc<Version>;
 
-    /// By when values have expired that compaction removes.
+    /// Compaction may remove values that have expired by this time.
     fn expired_by(&self) -> WallMillis;
 
     /// Makes `version` the newest one; called while no other edit can happen.
     fn publish(&self, version: &Arc<Version>);
 
-    /// The calls of writers who need not wait for a disk without space.
+    /// Takes the callbacks of stalled writers that give up when the disk is full.
     fn take_refused(&self) -> Vec<Completion> {
         Vec::new()
     }

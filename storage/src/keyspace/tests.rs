@@ -1,5 +1,4 @@
-//! The keyspace as its users see it; `model` compares random histories with the simplest
-//! implementation.
+//! Tests of the keyspace API. `model` compares random histories with a reference model.
 
 mod concurrency;
 mod crash;
@@ -24,7 +23,7 @@ use crate::database::{Database, DatabaseOptions};
 use crate::disk::vfs::MemFs;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// A keyspace of a database on a disk in memory, whose jobs run when the test says so.
+/// A keyspace on an in-memory disk with manually stepped jobs.
 struct Fixture {
     stage: Stage,
     database: Database,

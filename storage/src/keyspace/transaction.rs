@@ -1,7 +1,7 @@
-//! Reads and writes that belong together.
+//! Optimistic transactions.
 //!
-//! A transaction reads its keyspaces as they were when it began, and what it has written itself. It holds nobody up: when
-//! it commits and somebody else has written one of its keys since, it is refused, and the caller begins anew.
+//! A transaction reads a snapshot from its start, plus its own writes, and blocks no other writer.
+//! Its commit fails if one of its keys was written in the meantime; the caller then retries.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,24 +19,24 @@ use crate::keyspace::read_view::{RangeIterator, ReadView};
 use crate::keyspace::{Beginning, Keyspace, Logged, write};
 use crate::log::wal::group_commit::GroupCommit;
 
-/// What a transaction may rely on when it has committed.
+/// The isolation level of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
-    /// Nobody else has written the keys that it has written: snapshot isolation, the first committer wins. Two transactions
-    /// that read the same and write different keys may both commit.
+    /// Snapshot isolation: the first committer of a key wins. Two transactions that read the same
+    /// keys and write different ones may both commit (write skew).
     #[default]
     Snapshot,
-    /// Nobody else has written what it has read either: it is as if transactions ran one after the other.
+    /// Reads are checked for conflicts too, so transactions appear to run one after another.
     Serializable,
 }
 
 type Bounds = (Bound<Bytes>, Bound<Bytes>);
 
-/// A transaction over some keyspaces, from [`Database::begin`](crate::Database::begin). Dropping it undoes it.
+/// A transaction from [`Database::begin`](crate::Database::begin). Dropping it rolls it back.
 pub struct Transaction {
     log: Arc<GroupCommit>,
     isolation: Isolation,
-    /// In the order of their names.
+    /// Sorted by keyspace name.
     parts: Vec<Part>,
 }
 
@@ -45,7 +45,7 @@ struct Part {
     view: ReadView,
     beginning: Beginning,
     writes: BTreeMap<Bytes, Option<Bytes>>,
-    /// What was read, when that matters.
+    /// The read set, kept only for serializable transactions.
     reads: Vec<Bounds>,
 }
 
@@ -118,7 +118,7 @@ impl Transaction {
         })
     }
 
-    /// Has `key` have `value` once it commits.
+    /// Sets `key` to `value` on commit.
     ///
     /// # Errors
     /// [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
@@ -133,7 +133,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Has `key` be absent once it commits.
+    /// Deletes `key` on commit.
     ///
     /// # Errors
     /// [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
@@ -146,11 +146,11 @@ impl Transaction {
         Ok(())
     }
 
-    /// Writes everything at once, and waits for what `options` say.
+    /// Applies all writes atomically and waits for the durability in `options`.
     ///
     /// # Errors
-    /// [`StorageError::Conflict`]: somebody else was faster; nothing was written, and it may be done anew. All others as for
-    /// [`Keyspace::write_with`].
+    /// [`StorageError::Conflict`]: a conflicting write came first; nothing was written, and the
+    /// transaction may be retried. Otherwise as for [`Keyspace::write_with`].
     pub fn commit(self, options: WriteOptions) -> Result<Logged, StorageError> {
         let (mut parts, mut checks) = (Vec::new(), Vec::new());
         let writes = self.parts.iter().any(|part| !part.writes.is_empty());
@@ -164,7 +164,7 @@ impl Transaction {
                     None => batch.delete(key),
                 }
             }
-            // Who has only read has seen one state, and may say so.
+            // A read-only transaction saw a consistent snapshot and needs no check.
             if writes && !reads.is_empty() {
                 parts.push((part.keyspace, batch));
                 checks.push((part.beginning, reads));
@@ -222,7 +222,7 @@ impl Iterator for TransactionRange {
             });
             match order {
                 Some(std::cmp::Ordering::Less) => return self.stored.next(),
-                // The own write decides.
+                // The transaction's own write wins.
                 Some(std::cmp::Ordering::Equal) => drop(self.stored.next()),
                 _ => {}
             }
@@ -242,20 +242,20 @@ impl fmt::Debug for TransactionRange {
     }
 }
 
-/// What came of [`Keyspace::compare_and_set`].
+/// The outcome of [`Keyspace::compare_and_set`].
 #[derive(Clone, Debug)]
 pub enum Swap {
     /// The key has the new value.
     Done(Logged),
-    /// It had another value than was expected, and still has it.
+    /// The key is unchanged, because it has this value instead of the expected one.
     Differs(Option<Bytes>),
 }
 
-/// How often a swap is tried anew when others write the key at the same time: each time one of them has got through.
+/// The limit on attempts under contention. Each conflict means that another write succeeded.
 const SWAPS_MAX: usize = 1_000;
 
 impl Keyspace {
-    /// Has `key` have the value `new`, or be absent, if its value is `expected` now.
+    /// Sets `key` to `new` if its value is `expected`. `None` means absent.
     ///
     /// # Errors
     /// As for [`write_with`](Self::write_with). [`StorageError::WrongKind`]: the keyspace is not in the write-ahead log.

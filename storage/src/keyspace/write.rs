@@ -1,8 +1,8 @@
-//! The way of a batch: numbers, write-ahead log, memtables.
+//! The write path: sequence numbers, write-ahead log, memtables.
 //!
-//! Numbers are given out with the writer's lock held, and the record is queued under the same lock, so
-//! the log has the batches of a keyspace in the order of their numbers. A batch for several keyspaces holds
-//! the locks of all, in the order of their names, and is one record.
+//! Sequence numbers are assigned and the record is queued under the writer lock, so the log has a
+//! keyspace's batches in sequence order. A batch for several keyspaces locks all of them, in name
+//! order, and is one record.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::keyspace::read_view::ReadView;
 use crate::log::wal::batch_record::{BatchPlace, EncodedBatch};
 use crate::log::wal::group_commit::GroupCommit;
 
-/// One keyspace whose writer is locked, and the numbers that its part of a batch gets.
+/// A keyspace's writer lock, and the sequence numbers for its part of a batch.
 struct Turn<'a> {
     keyspace: &'a Keyspace,
     writer: MutexGuard<'a, ()>,
@@ -31,8 +31,7 @@ struct Turn<'a> {
 }
 
 impl<'a> Turn<'a> {
-    /// Waits for the writer before, and makes sure that the active memtable takes `batch`, which is not
-    /// empty.
+    /// Takes the writer lock, and freezes the memtable if the non-empty `batch` does not fit.
     fn take(keyspace: &'a Keyspace, batch: &WriteBatch) -> Self {
         let writer = keyspace.shared.lock_writer();
         let mut sources = keyspace.sources();
@@ -59,7 +58,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Makes the batch visible, whose record begins at `logged_at` if there is one.
+    /// Inserts and publishes `batch`. `logged_at` is the start of its log record, if any.
     fn insert(&self, batch: WriteBatch, logged_at: Option<Lsn>) {
         let active = self.sources.active();
         let was_empty = active.is_empty();
@@ -75,12 +74,12 @@ impl<'a> Turn<'a> {
         if active.bytes() >= self.keyspace.shared.limits.memtable_bytes {
             self.keyspace.freeze(&self.writer);
         } else if was_empty {
-            // The time within which it must be flushed begins.
+            // Start the flush interval.
             self.keyspace.shared.control.notify();
         }
     }
 
-    /// Lets the next writer go.
+    /// Releases the writer lock.
     fn end(self, logged: Option<Logged>) -> Written {
         Written {
             first: self.first,
@@ -92,18 +91,19 @@ impl<'a> Turn<'a> {
 }
 
 impl Keyspace {
-    /// Makes all operations of `batch` visible at once, after every batch written before, and waits for what
-    /// `options` say.
+    /// Applies `batch` atomically after all earlier ones, and waits for the durability in
+    /// `options`.
     ///
-    /// Waits for the writer before it; readers are never held up. An empty batch changes nothing, and both
-    /// numbers are the newest visible one. A keyspace that is not in the write-ahead log waits for
-    /// nothing, and nothing is durable when this returns.
+    /// Writers are serialized; readers never block. An empty batch changes nothing and returns the
+    /// newest visible number as both first and last. A write to an unlogged keyspace does not wait
+    /// and is not durable on return.
     ///
     /// # Errors
-    /// [`StorageError::KeyTooLong`], [`StorageError::BatchTooLarge`], [`StorageError::Stalled`]: nothing
-    /// was written. [`StorageError::DiskFull`] says whether it was. [`StorageError::Damaged`]: the
-    /// database met wrong bytes, so nothing is written any more. [`StorageError::Poisoned`]: the
-    /// write-ahead log has failed, so nothing becomes durable any more.
+    /// - [`StorageError::KeyTooLong`], [`StorageError::BatchTooLarge`], [`StorageError::Stalled`]:
+    ///   nothing was written.
+    /// - [`StorageError::DiskFull`]: its field says whether the write is visible.
+    /// - [`StorageError::Damaged`]: corruption was found, so all writes are refused.
+    /// - [`StorageError::Poisoned`]: the write-ahead log has failed permanently.
     pub fn write_with(
         &self,
         batch: WriteBatch,
@@ -163,9 +163,8 @@ impl Keyspace {
         Err(StorageError::WrongKind { is_logged: false })
     }
 
-    /// Returns once flushes and compactions have caught up enough for `batch`. Who comes before they are far behind only
-    /// keeps a pace. On a disk without space that may never be: values are refused, and deletes go on, as they let
-    /// compactions free some.
+    /// Throttles the write, or blocks during a write stall. On a full disk a stall may never end,
+    /// so puts are refused, while deletes proceed because they let compaction free space.
     fn wait_for_room(&self, options: WriteOptions, batch: &WriteBatch) -> Result<(), StorageError> {
         let (shared, Some(log)) = (&self.shared, &self.shared.log) else {
             return Ok(());
@@ -177,7 +176,7 @@ impl Keyspace {
             match sources.stall(limits) {
                 _ if !only_deletes => return Err(StorageError::DiskFull { is_visible: false }),
                 Stall::Tables => return Ok(()),
-                // They are flushed soon.
+                // The memtables will be flushed soon.
                 Stall::Memtables | Stall::Paced => {}
             }
         }
@@ -206,10 +205,10 @@ impl Keyspace {
         let begun = log.now();
         let (wake, woken) = mpsc::channel();
         self.on_room_or_full(Box::new(move || {
-            // Nobody listens when the writer has given up.
+            // The receiver is gone if the writer has given up.
             let _ = wake.send(());
         }));
-        // A call that is dropped unheard says as much.
+        // A dropped callback also ends the wait.
         let _ = woken.recv();
         let waited = log.now().saturating_duration_since(begun);
         control.counters().count_wait(stall, waited);
@@ -240,8 +239,8 @@ fn check_space<'a>(
     Err(StorageError::DiskFull { is_visible: false })
 }
 
-/// Makes a batch for several keyspaces visible, each part at once, and waits for what `options` say. The parts are in the
-/// order of their names. While all their writers are held up, `check` may refuse; empty parts are there for its sake.
+/// Writes `parts`, which are sorted by keyspace name, as one record and waits as `options` say.
+/// `check` runs under all writer locks and may refuse. Empty parts are locked only for `check`.
 pub(crate) fn write_atomically(
     log: &Arc<GroupCommit>,
     parts: &[(Keyspace, WriteBatch)],
@@ -288,10 +287,10 @@ pub(crate) fn write_atomically(
     Ok(logged)
 }
 
-/// A keyspace, its state at one point, and the memory of what is written from there on.
+/// A keyspace, a view of it, and the guard that tracks later writes.
 type Begun = (Keyspace, ReadView, Beginning);
 
-/// Has a transaction begin: all keyspaces at one point between two batches, in the order of their names.
+/// Begins a transaction: returns consistent views of all keyspaces, sorted by name.
 pub(crate) fn begin(
     log: &Arc<GroupCommit>,
     keyspaces: &[&Keyspace],

@@ -1,4 +1,4 @@
-//! What a writer gets for a batch.
+//! The result of a write.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use super::{Logged, Sources, time_of_reads};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::read_view::ReadView;
 
-/// The sequence numbers that a batch got; operation `k` has `first` + `k`. Keeps what the states
-/// within the batch need, and so the memory of it.
+/// The sequence numbers of a batch; operation `k` has `first` + `k`. Keeps the memory alive that
+/// views within the batch need.
 #[derive(Clone)]
 pub struct Written {
-    /// That of the first operation.
+    /// The number of the first operation.
     pub first: SequenceNumber,
-    /// That of the last operation, which the newest view includes.
+    /// The number of the last operation, which the newest view includes.
     pub last: SequenceNumber,
     /// The sources into whose active memtable it was written.
     pub(super) sources: Arc<Sources>,
@@ -21,8 +21,7 @@ pub struct Written {
 }
 
 impl Written {
-    /// The state right after the operation `sequence` of the batch; a number outside of the batch
-    /// means the nearest one inside.
+    /// A view right after operation `sequence`, which is clamped to the batch.
     pub fn view_at(&self, sequence: SequenceNumber) -> ReadView {
         let sequence = sequence.clamp(self.first, self.last);
         let log = self.logged.as_ref().map(|logged| &*logged.log);
@@ -30,7 +29,7 @@ impl Written {
         ReadView::new(Arc::clone(&self.sources), sequence).at_time(time)
     }
 
-    /// The write in the write-ahead log; none when the keyspace is not in it.
+    /// The durability handle, or `None` for an unlogged keyspace.
     pub fn logged(&self) -> Option<&Logged> {
         self.logged.as_ref()
     }

@@ -1,9 +1,8 @@
-//! Which tables each keyspace consists of.
+//! The catalog: the table sets of all keyspaces.
 //!
-//! The catalog keeps the newest [`Version`] of every keyspace and is the only one to change it.
-//! A change is one edit of the manifest: it is durable before the new version is published, and a
-//! crash leaves it whole or not at all. Flush, compaction and install write their tables first and
-//! make them durable, and then ask for the edit.
+//! Only the catalog changes the current [`Version`] of a keyspace. Each change is one atomic
+//! manifest edit, which is durable before the new version is published. Flush, compaction and
+//! install make their tables durable before they request the edit.
 
 mod commit;
 mod dead_files;
@@ -40,23 +39,23 @@ pub(crate) use dead_files::DeadFiles;
 pub(crate) use open::{CatalogRecovery, CatalogSetup};
 pub use options::{CompactionStyle, KeyspaceOptions};
 
-/// Tables in one edit of a state that is written whole: some hundred kilobytes with usual keys.
+/// Tables per edit when the full state is written: a few hundred kilobytes with typical keys.
 const STATE_TABLES_PER_EDIT: usize = 1024;
 
-/// What an edit changes in the tables of one keyspace.
+/// A change to the tables of one keyspace.
 #[derive(Debug, Default)]
 pub(crate) struct TableChange {
     /// New tables with their levels, oldest first; they and their names are durable already.
     pub(crate) added: Vec<(usize, TableMeta)>,
-    /// Tables that the new ones stand for, with their levels.
+    /// The replaced tables, with their levels.
     pub(crate) removed: Vec<(usize, FileNumber)>,
-    /// What the tables hold from now on; the keyspace's number never goes back.
+    /// The last sequence number that the tables now cover. It never decreases.
     pub(crate) last_sequence: Option<SequenceNumber>,
-    /// Whether the new tables go to the deepest level above which no other table shares keys with them.
+    /// Whether to place the new tables in the deepest level that has no overlap above it.
     pub(crate) sinks: bool,
 }
 
-/// What became of an edit.
+/// The outcome of an edit.
 #[derive(Debug)]
 pub(crate) enum Committed {
     /// It is durable, and this is the new version.
@@ -65,24 +64,22 @@ pub(crate) enum Committed {
         expect(dead_code, reason = "keyspaces take the version when it is published")
     )]
     Published(Arc<Version>),
-    /// The keyspace is gone, or a table that was to be removed is: nothing was changed, and the
-    /// caller discards the new tables.
+    /// The keyspace or a table to remove is gone. Nothing changed; the caller discards its tables.
     Declined,
 }
 
-/// What there is to see for who does not want to wait.
+/// The result of a non-blocking read of the catalog.
 pub(crate) enum Locked<T> {
     Got(T),
-    /// An edit is under way.
+    /// An edit is in progress.
     Busy,
 }
 
-/// Counters of the catalog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CatalogMetrics {
     /// Bytes of the manifest that are in use.
     pub(crate) manifest_bytes: u64,
-    /// Manifests that were written whole since the open.
+    /// Manifest rewrites since the open.
     pub(crate) manifest_rolls: u64,
     /// Tables that no version needs but a reader still holds.
     pub(crate) zombie_tables: u64,
@@ -97,19 +94,21 @@ pub(crate) struct Catalog {
     next_number: AtomicU64,
     dead_files: Arc<DeadFiles>,
     manifest: Arc<ManifestCounters>,
-    /// The time by which values expire; edits remember it once there are any.
+    /// The clock for expiry. Edits persist its time once it has been used.
     time: Arc<GuardedClock>,
     events: Arc<Events>,
     space: Arc<DiskSpace>,
-    /// That of the tables that are written.
+    /// The format of new tables.
     format: Mutex<SstableFormat>,
     /// Held over a write and sync of the manifest, never over reading or writing tables.
     inner: Mutex<Inner>,
-    /// Somebody else may have the directory. Set with `inner` locked.
+    /// Once set, another process may own the directory. Set with `inner` locked.
     closed: AtomicBool,
 }
 
-/// Invariants: a name is bound to one entry; ids are below `next_keyspace`.
+/// Invariants:
+/// - Keyspace names are unique.
+/// - All IDs are below `next_keyspace`.
 struct Inner {
     writer: ManifestWriter,
     keyspaces: BTreeMap<KeyspaceId, Entry>,
@@ -124,12 +123,12 @@ struct Entry {
 }
 
 impl Catalog {
-    /// A number for a new table, never given before.
+    /// Allocates an unused file number.
     pub(crate) fn next_number(&self) -> FileNumber {
         FileNumber::new(self.next_number.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Above all numbers that were given.
+    /// An exclusive upper bound on all allocated numbers.
     pub(crate) fn numbers_end(&self) -> FileNumber {
         FileNumber::new(self.next_number.load(Ordering::Relaxed))
     }
@@ -140,49 +139,42 @@ impl Catalog {
         Birth { origin, number }
     }
 
-    /// Has tables written in `format` from now on.
+    /// Sets the format of new tables.
     pub(crate) fn write_format(&self, format: SstableFormat) {
         *self.format.lock().unwrap_or_else(PoisonError::into_inner) = format;
     }
 
-    /// How a table for `level` of the keyspace of `version` is written.
     pub(crate) fn table_options(&self, version: &Version, level: usize) -> SstableOptions {
         let format = *self.format.lock().unwrap_or_else(PoisonError::into_inner);
         version.options().table(level, format)
     }
 
-    /// Who is told what the database does.
     pub(crate) fn events(&self) -> &Arc<Events> {
         &self.events
     }
 
-    /// The space of the volume.
     pub(crate) fn space(&self) -> &Arc<DiskSpace> {
         &self.space
     }
 
-    /// The time by which values expire.
+    /// The clock for expiry.
     pub(crate) fn time(&self) -> &Arc<GuardedClock> {
         &self.time
     }
 
-    /// The disk.
     pub(crate) fn vfs(&self) -> &Arc<dyn Vfs> {
         &self.setup.vfs
     }
 
-    /// Where the tables are.
     pub(crate) fn directory(&self) -> &Path {
         &self.setup.directory
     }
 
-    /// The blocks that all tables share.
     pub(crate) fn cache(&self) -> &Arc<BlockCache> {
         &self.setup.cache
     }
 
-    /// The newest version of the keyspace `name`, which is made durably if there is none. One that
-    /// exists keeps its options.
+    /// The current version of keyspace `name`, created durably with `options` if it is missing.
     ///
     /// # Errors
     /// [`StorageError::TooLarge`]: the name is too long. [`StorageError::Io`]: it may be tried
@@ -222,8 +214,8 @@ impl Catalog {
         Ok(version)
     }
 
-    /// Writes the state of now into a new manifest in `directory`, which has none; answers the versions in it, which keep
-    /// their tables, and what `look` has found before anything changed.
+    /// Writes the current state as the first manifest of `directory`. Returns its versions, which
+    /// pin their tables, and the result of `look`, which runs under the same lock.
     pub(crate) fn write_state<T>(
         &self,
         directory: &Path,
@@ -246,7 +238,7 @@ impl Catalog {
         Ok((versions.collect(), found))
     }
 
-    /// Has tables removed that never joined a version, as soon as that is safe.
+    /// Schedules uncommitted tables for removal as soon as that is safe.
     pub(crate) fn discard(&self, numbers: &[FileNumber]) {
         let names = numbers.iter().map(|number| number.sstable_name());
         self.dead_files.remove(names);
@@ -263,7 +255,7 @@ impl Catalog {
         }
     }
 
-    /// Writes down by which time values have expired, if any reader was told, so that the next process does not bring them back.
+    /// Persists the expiry time if a reader has used it, so expired values stay so after a restart.
     pub(crate) fn remember_time(&self) {
         if !self.time.has_told() || self.is_closed() {
             return;
@@ -283,7 +275,7 @@ impl Catalog {
         self.dead_files.stop();
     }
 
-    /// Whether the directory may be somebody else's by now.
+    /// If true, another process may own the directory by now.
     pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }
@@ -317,7 +309,7 @@ impl Catalog {
         })
     }
 
-    /// Whether CURRENT names the manifest in use; while that changes, it does.
+    /// Checks that CURRENT names the manifest in use. Passes during a concurrent change.
     pub(crate) fn check_current(&self) -> Result<(), OpenError> {
         let in_use = || match self.manifest_part() {
             Locked::Got(part) => part.map(|part| part.number),
@@ -336,7 +328,7 @@ impl Catalog {
         Err(Corruption::new(path, 0, fault).into())
     }
 
-    /// Looks at the state unless an edit is under way, which may wait for the disk.
+    /// Reads the state, unless an edit holds the lock, since that may be waiting for the disk.
     fn try_look<T>(&self, look: impl FnOnce(&Inner) -> T) -> Locked<T> {
         match self.inner.try_lock() {
             Ok(inner) => Locked::Got(look(&inner)),
@@ -345,7 +337,7 @@ impl Catalog {
         }
     }
 
-    /// Makes an edit durable, in a new manifest where the open one cannot take it.
+    /// Makes an edit durable, first rolling to a new manifest if necessary.
     fn append(&self, inner: &mut Inner, mut edit: Edit) -> Result<(), StorageError> {
         if self.is_closed() {
             return Err(StorageError::Closed);
@@ -380,8 +372,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Writes the state into a new manifest. Once that succeeds no crash brings back an edit that
-    /// failed.
+    /// Writes the state to a new manifest. After that, no crash can bring back a failed edit.
     fn roll(&self, inner: &mut Inner, next: &Edit) -> Result<(), StorageError> {
         let number = self.next_number();
         let state = inner.state(number.next());
@@ -392,13 +383,13 @@ impl Catalog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic while the lock was held may have left manifest and memory apart.
+        // A panic under the lock may have left manifest and memory inconsistent.
         self.inner.lock().expect("no edit panics")
     }
 }
 
 impl Inner {
-    /// Remembers the time if it matters.
+    /// Records the expiry time if a reader has used it.
     fn note_time(&mut self, clock: &GuardedClock) {
         if clock.has_told() {
             self.time = Some(clock.settled());

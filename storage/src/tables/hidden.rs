@@ -1,15 +1,14 @@
-//! How much of some tables newer deletes hide: an estimate from what is known of tables without reading them.
+//! Estimates, from table metadata alone, how much data newer deletes hide.
 //!
-//! Hidden entries take disk space, and the time of every scan, until a merge brings them together with what hides them.
-//! Flushes and compactions ask here whether that merge is worth its cost.
+//! Hidden entries cost disk space and scan time until they are merged with their tombstones. Flush
+//! and compaction use the estimate to decide whether that merge is worthwhile.
 
 use crate::tables::table::TableMeta;
 
-/// A merge is worth its cost when at least one part in so many of what it reads goes. For less it would write many bytes
-/// for each byte that it frees.
+/// A merge must free at least 1/`PARTS` of its input, or it writes too much per byte freed.
 const PARTS: u64 = 8;
 
-/// What deletes hide in older tables.
+/// The data that deletes hide in older tables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Hidden {
     /// The length of the hidden entries.
@@ -19,8 +18,8 @@ pub(crate) struct Hidden {
 }
 
 impl Hidden {
-    /// What `tombstones` hide in `older` tables, each of which comes with the bytes that deleted ranges hide in it. A tombstone counts as
-    /// one entry of the usual length.
+    /// Estimates the bytes hidden in `older` tables, each paired with its range-deleted bytes. Each
+    /// of the `tombstones` counts as one entry of average size.
     pub(crate) fn in_tables<'a>(
         tombstones: u64,
         older: impl Iterator<Item = (&'a TableMeta, u64)>,

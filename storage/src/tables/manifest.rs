@@ -1,10 +1,9 @@
-//! The log of table sets: which tables each keyspace consists of, after every change.
+//! The manifest: a log of the changes to each keyspace's table set.
 //!
-//! A manifest begins with the whole state and goes on with one frame per edit, each durable before
-//! the next is written. CURRENT names the manifest that counts. When edits have grown as long as
-//! they may, or after a failed write or sync, a new manifest is written whole and CURRENT turned to
-//! it. Only the last frame may be torn, and only in the way in which a crash tears; everything
-//! else that does not match is corruption. Format page: docs/formats/manifest.md.
+//! A manifest starts with the full state, followed by one frame per edit; each is durable before
+//! the next is written. CURRENT names the active manifest. When it is full, or a write or sync
+//! fails, a new one is written and CURRENT is switched. Only the last frame may be torn, and only
+//! as a crash tears it; any other mismatch is corruption. Format page: docs/formats/manifest.md.
 
 mod check;
 mod current;

@@ -1,4 +1,4 @@
-//! A flushed state of a keyspace, kept readable while somebody holds it: what a snapshot ships.
+//! A pinned flushed state of a keyspace: the source of a snapshot transfer.
 
 mod description;
 
@@ -12,8 +12,7 @@ use crate::tables::version::Version;
 
 pub(crate) use description::{DESCRIPTION_BYTES_MAX, Description};
 
-/// What the tables of a keyspace held at one moment. Holding it keeps its files on the disk.
-/// Clones share it.
+/// A keyspace's table set at one point in time. Keeps its files on disk; clones share it.
 #[derive(Clone, Debug)]
 pub struct PinnedVersion {
     version: Arc<Version>,
@@ -25,7 +24,6 @@ impl PinnedVersion {
         &self.version
     }
 
-    /// Holds `version`.
     pub(crate) fn new(version: Arc<Version>) -> Self {
         let files = version.tables().map(|(_, table)| Arc::clone(table));
         Self {
@@ -34,7 +32,7 @@ impl PinnedVersion {
         }
     }
 
-    /// What another database needs to know to take this state over; opaque to who ships it.
+    /// The opaque metadata that another database needs to install this state.
     pub fn description(&self) -> Bytes {
         Description::of(&self.version).encode().into()
     }
@@ -55,8 +53,7 @@ impl PinnedVersion {
         self.files.iter().map(|table| table.meta().bytes).sum()
     }
 
-    /// At most `bytes_max` bytes of file `index` from `offset` on; fewer only at its end, nothing
-    /// behind it. Reads the disk.
+    /// Reads `bytes_max` bytes of file `index` at `offset` from disk; fewer only at its end.
     ///
     /// # Errors
     /// [`StorageError::Io`]: reading may be tried again.

@@ -1,4 +1,4 @@
-//! Immutable sorted files: what a memtable becomes when it is flushed, and what compaction merges.
+//! Sstables: the immutable sorted files that flush and compaction write.
 //!
 //! A table holds versions in the order of [`internal_key`](crate::entries::internal_key), packed into
 //! blocks that are read one by one. [`SstableWriter`] makes a file in one pass, [`SstableReader`]
@@ -12,9 +12,9 @@
 //!                                    '----------------------- of partitions
 //! ```
 //!
-//! Every byte is covered by a checksum that is tied to the file and the place in it, and a check
-//! is made on every read from the disk. What does not match is an error that names the file and
-//! the offset, never a missing key. Format page: docs/formats/sstable.md.
+//! Every byte is covered by a checksum that is salted with the file and offset, and verified on
+//! every disk read. A mismatch is an error that names the file and offset, never a missing key.
+//! Format page: docs/formats/sstable.md.
 
 mod block;
 mod cache;
@@ -56,12 +56,11 @@ pub(crate) use writer::{SstableOptions, SstableSummary, SstableWriter};
 pub(crate) struct Found {
     pub(crate) sequence: SequenceNumber,
     pub(crate) kind: Kind,
-    /// Empty for a tombstone. It shares the bytes of its block, which live as long as it does.
+    /// Empty for a tombstone. Keeps its block's bytes alive.
     pub(crate) value: Bytes,
 }
 
 impl Found {
-    /// What the version did to its key.
     pub(crate) fn into_change(self) -> Change {
         Change::from_stored(self.kind, self.value)
     }

@@ -1,11 +1,11 @@
-//! A state from another database that no keyspace has yet.
+//! A snapshot from another database that is not installed yet.
 
 use std::sync::Arc;
 
 use crate::tables::version::Version;
 
-/// A whole shipped state, durable but in no keyspace yet. When it is dropped its files are removed,
-/// once no view reads them.
+/// A complete, durable snapshot that is not installed yet. Dropping it removes its files once no
+/// view reads them.
 #[derive(Debug)]
 pub struct StagedVersion {
     version: Arc<Version>,
@@ -13,7 +13,7 @@ pub struct StagedVersion {
 }
 
 impl StagedVersion {
-    /// Of durable files that no catalog lists.
+    /// Wraps durable files that are not in the catalog.
     pub(crate) fn new(version: Arc<Version>) -> Self {
         Self {
             version,
@@ -21,7 +21,6 @@ impl StagedVersion {
         }
     }
 
-    /// What is staged.
     pub(crate) fn version(&self) -> &Arc<Version> {
         &self.version
     }

@@ -1,8 +1,7 @@
-//! A table that is in use: what the manifest knows of a file, and the file opened.
+//! A live table: its manifest metadata and its reader.
 //!
-//! A table is shared by all versions that hold it and by whoever reads it. It is marked dead when
-//! no later version will hold it; the last holder that lets go of a dead table gives its file to
-//! the remover.
+//! Versions and readers share a table. It is marked dead when no later version will hold it, and
+//! its file is queued for removal when the last reference is dropped.
 
 use std::fmt;
 use std::path::Path;
@@ -22,7 +21,7 @@ use crate::tables::sstable::{
     Birth, BlockCache, SstableError, SstableFile, SstableReader, SstableSummary,
 };
 
-/// What a version knows of a table without reading it.
+/// A table's metadata, as stored in the manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TableMeta {
     /// The number in the file's name.
@@ -31,11 +30,11 @@ pub(crate) struct TableMeta {
     pub(crate) bytes: u64,
     /// XXH3-64 of the whole file.
     pub(crate) hash: u64,
-    /// Which table it is, in every database.
+    /// The table's identity across databases.
     pub(crate) birth: Birth,
-    /// The first user key that it has, or deletes with a range.
+    /// The smallest user key that is stored or range-deleted.
     pub(crate) smallest: Bytes,
-    /// The last one, or one behind it: a range may end where no key is the last.
+    /// The largest such key, or an upper bound, since a half-open range may have no last key.
     pub(crate) largest: Bytes,
     pub(crate) sequence_min: SequenceNumber,
     pub(crate) sequence_max: SequenceNumber,
@@ -47,8 +46,7 @@ pub(crate) struct TableMeta {
 }
 
 impl TableMeta {
-    /// A table that was just written. A merge of tables of level 0 that stays there sets the
-    /// highest epoch of its inputs.
+    /// The metadata of a newly written table, which has no epoch yet.
     pub(crate) fn new(summary: &SstableSummary) -> Self {
         let properties = &summary.properties;
         Self {
@@ -66,7 +64,7 @@ impl TableMeta {
         }
     }
 
-    /// What a reader must find.
+    /// The identity that the reader checks at open.
     pub(crate) fn file(&self) -> SstableFile {
         SstableFile {
             number: self.number,
@@ -91,7 +89,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Opens the file and checks that it is the table that `meta` tells of.
+    /// Opens the file and checks that it matches `meta`.
     pub(crate) fn open(
         vfs: &dyn Vfs,
         directory: &Path,
@@ -120,17 +118,16 @@ impl Table {
         })
     }
 
-    /// Gives it its place among the tables of level 0.
+    /// Sets the table's order within level 0.
     pub(crate) fn set_epoch(&mut self, epoch: u64) {
         self.meta.epoch = epoch;
     }
 
-    /// It is about to be a part of a version: damage in it is damage of the database.
+    /// Reports damage to the database from now on. Call this before the table joins a version.
     pub(crate) fn watch(&self, watch: &Arc<DamageWatch>) {
         self.reader.watch(watch);
     }
 
-    /// What the manifest knows of it.
     pub(crate) fn meta(&self) -> &TableMeta {
         &self.meta
     }
@@ -140,7 +137,7 @@ impl Table {
         &self.reader.properties().deleted
     }
 
-    /// About how many of its bytes are keys of `ranges`; reads nothing.
+    /// Estimates the table's bytes within `ranges`, without I/O.
     pub(crate) fn bytes_within(&self, ranges: &RangeSet) -> u64 {
         let span = std::iter::once((&self.meta.smallest, &self.meta.largest));
         let before = |key: &Bytes| self.reader.bytes_before(key);
@@ -151,12 +148,11 @@ impl Table {
         lengths.sum()
     }
 
-    /// The open file.
     pub(crate) fn reader(&self) -> &Arc<SstableReader> {
         &self.reader
     }
 
-    /// Says that no later version will hold it: its file goes with the last holder.
+    /// Marks the table obsolete: its file is removed after the last reference is dropped.
     pub(crate) fn mark_dead(&self) {
         if !self.dead.swap(true, Ordering::AcqRel) {
             self.dead_files.note_dead(self.meta.bytes);

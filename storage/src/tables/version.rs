@@ -1,9 +1,8 @@
-//! The set of tables of one keyspace at one moment, and how it is read.
+//! A version: the immutable table set of one keyspace at one point in time.
 //!
-//! A version never changes: a flush or a compaction makes the next one, and whoever reads holds
-//! the version that it began with. Level 0 holds whole flushes, newest first, which overlap; every
-//! deeper level is one sorted run of tables that do not. Of two tables that know a key, the one
-//! that comes first in this order has the newer version.
+//! A flush or compaction creates the next version, and readers keep the one they started with.
+//! Level 0 holds overlapping flushes, newest first; each deeper level is one sorted run. If two
+//! tables have the same key, the first in this order has the newer entry.
 
 mod cursor;
 mod levels;
@@ -43,7 +42,6 @@ pub(crate) struct Version {
 }
 
 impl Version {
-    /// A version of the keyspace `id`.
     pub(crate) fn new(
         id: KeyspaceId,
         options: KeyspaceOptions,
@@ -66,17 +64,16 @@ impl Version {
         }
     }
 
-    /// The incarnation of the keyspace.
+    /// The keyspace ID, which changes when a snapshot is installed.
     pub(crate) fn id(&self) -> KeyspaceId {
         self.id
     }
 
-    /// How its tables are written.
     pub(crate) fn options(&self) -> KeyspaceOptions {
         self.options
     }
 
-    /// Everything up to this number is in the tables, or was when it was the newest.
+    /// All writes up to this number have been flushed.
     pub(crate) fn last_sequence(&self) -> SequenceNumber {
         self.last_sequence
     }
@@ -86,7 +83,6 @@ impl Version {
         self.levels.level(level)
     }
 
-    /// All levels.
     pub(crate) fn levels(&self) -> &Levels {
         &self.levels
     }
@@ -107,12 +103,11 @@ impl Version {
         self.has_ranges
     }
 
-    /// Whether there are no tables.
     pub(crate) fn is_empty(&self) -> bool {
         self.tables().next().is_none()
     }
 
-    /// All tables with their levels, in the order in which they are asked for a key.
+    /// All tables with their levels, in lookup order.
     pub(crate) fn tables(&self) -> impl Iterator<Item = (usize, &Arc<Table>)> {
         self.levels.tables()
     }
@@ -131,7 +126,7 @@ impl Version {
         Ok(None)
     }
 
-    /// The same as far as memory knows; never reads a file.
+    /// Like `get`, but never reads a file.
     pub(crate) fn get_cached(&self, key: &[u8], sequence: SequenceNumber) -> CachedLookup {
         for table in self.levels.candidates(key) {
             match table.reader().get_cached(key, sequence) {

@@ -1,11 +1,11 @@
-//! Merges tables, so that reads look at few of them and what was overwritten gives its space back.
+//! Compaction: merges tables to bound read amplification and reclaim disk space.
 //!
-//! A flush adds a table to L0. When L0 or a deeper level is over its target, some of its tables
-//! are merged with those that share their keys in a level below, down to the bottom, which holds
-//! nearly all data. A keyspace may have sorted runs of growing size instead. The parts are pure but for
-//! the last two: [`shape`] knows targets and scores, [`pick`] and [`tiered`] choose the tables, [`merge`] walks them in order, [`retention`] says what stays;
-//! [`output`] and [`run`] read and write. The job does one compaction at a time in small
-//! steps, and waits for nobody; nobody waits for it but a writer without room.
+//! A flush adds a table to L0. When a level exceeds its target, some of its tables are merged with
+//! the overlapping ones of a lower level. The bottom level holds nearly all data. A keyspace may
+//! use size-tiered runs instead. [`shape`] computes targets and scores, [`pick`] and [`tiered`]
+//! choose inputs, [`merge`] orders them, and [`retention`] decides what is kept; only [`output`]
+//! and [`run`] do I/O. The job runs one compaction at a time in small steps. It waits for no other
+//! thread, and only stalled writers wait for it.
 //!
 //! ```text
 //! pick --> one table, nothing below --> commit: it changes its level
@@ -34,37 +34,36 @@ use crate::disk::disk_space::DiskSpace;
 pub(crate) use counters::CompactionCounters;
 pub(crate) use job::Compactor;
 
-/// How many times larger a level may be than the one above it. More makes fewer levels, and every
-/// byte meets more on its way down.
+/// The size ratio between levels. A higher one means fewer levels but more rewriting per level.
 const FANOUT: u64 = 10;
 
 /// When and how compaction works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CompactionOptions {
-    /// The length at which a table is full.
+    /// The target size of a table.
     pub(crate) table_bytes: u64,
-    /// The most that leaves a level in one compaction, if it is more than one table. It bounds how long L0 waits for the
-    /// next turn.
+    /// The limit on upper inputs, unless they are one table. It bounds how long L0 has to wait.
     pub(crate) upper_bytes_max: u64,
-    /// How much a compaction may write before its inputs go.
+    /// How much a compaction may write before its inputs are removed.
     pub(crate) merge_bytes_max: u64,
-    /// Whether what is deleted gives its space back before levels get into shape.
+    /// Whether reclaiming deleted data takes priority over level targets.
     pub(crate) frees_first: bool,
-    /// The most that the level may hold which takes what leaves L0.
+    /// The size limit of the base level, into which L0 is compacted.
     pub(crate) level_base_bytes: u64,
     /// How many tables of L0 a read may have to look at before L0 is compacted.
     pub(crate) l0_trigger: usize,
-    /// How many tables of L0 make the writer wait.
+    /// The L0 table count that stalls writes.
     pub(crate) l0_stop: usize,
-    /// How many bytes of input are merged in a second; none for as many as there is time for.
+    /// The limit on the input rate, if any.
     pub(crate) bytes_per_second: Option<u64>,
 }
 
-/// So many times the size of a table leave a level in one compaction at most.
+/// The limit on a compaction's upper inputs, in multiples of the table size.
 pub(crate) const UPPER_TABLES_MAX: u64 = 25;
 
 impl CompactionOptions {
-    /// The same for the volume of `space`, where a merge has written `written` bytes: what L0 gives meets about as much.
+    /// Fits the limits to the disk space, of which a merge has used `written` bytes. Upper inputs
+    /// get half, as they overlap about as much below.
     fn within(mut self, space: &DiskSpace, written: u64) -> Self {
         let bytes = space.merge_bytes_max(written);
         self.merge_bytes_max = bytes;
@@ -73,8 +72,8 @@ impl CompactionOptions {
         self
     }
 
-    /// How many tables of L0 are too many, though they share no keys: fewer than what makes the
-    /// writer wait, as nobody else would end that.
+    /// The L0 count that triggers a compaction even without overlap. It never exceeds the stall
+    /// limit, since nothing else would end the stall.
     fn l0_tables_due(&self) -> usize {
         let half = (self.l0_stop / 2).max(self.l0_trigger);
         half.min(self.l0_stop).max(1)

@@ -1,10 +1,9 @@
-//! Makes tables of memtables, in the background.
+//! Flush: writes memtables to tables in the background.
 //!
-//! One job serves all keyspaces of a database, one piece of work at a time, so flushes and installs
-//! of a keyspace have an order. A flush takes the oldest frozen memtables of a keyspace and writes
-//! the newest version of every key to tables of level 0. The tables join the keyspace only when the
-//! write-ahead log is durable up to where it ended when the memtables were frozen: what is flushed
-//! must never be ahead of the log that it was applied from.
+//! One job serves all keyspaces, one task at a time, so flushes and installs are ordered. A flush
+//! writes the newest version of each key in the oldest frozen memtables to level 0. It commits only
+//! when the write-ahead log is durable up to its end at the time of the freeze: flushed data must
+//! never be ahead of the log it was applied from.
 //!
 //! ```text
 //!   idle --> writing, 1 MiB a step --> waiting for the log --> committed, published, listener told
@@ -13,7 +12,7 @@
 //!    '---- back-off, files discarded    no flush any more
 //! ```
 //!
-//! Nothing that fails loses anything: the memtables stay until the catalog has taken their tables.
+//! A failure loses nothing: the memtables are kept until their tables are committed.
 
 mod install;
 mod job;

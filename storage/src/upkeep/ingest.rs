@@ -1,4 +1,4 @@
-//! Sorted data that becomes tables without passing through the log and memtables.
+//! Ingest: bulk-loads sorted data into tables, bypassing the log and memtables.
 
 use std::fmt;
 use std::io;
@@ -23,25 +23,26 @@ use crate::tables::sstable::{BlockCache, EntryCursor, SstableReader};
 use crate::tables::version::Version;
 use crate::upkeep::flush::TableOutput;
 
-/// How often the load waits for writes that came while it waited for others.
+/// The limit on flush attempts while concurrent writes keep refilling the memtable.
 const ROUNDS_MAX: usize = 100;
 
-/// A load of sorted entries on its way into a keyspace, from [`Database::ingest`](crate::Database::ingest). Each byte is written
-/// once. Nothing is visible before [`finish`](Self::finish), and all of it after; when it is dropped, its files go.
+/// A bulk load of sorted entries, from [`Database::ingest`](crate::Database::ingest). Each byte is
+/// written once. [`finish`](Self::finish) makes all entries visible atomically; dropping the load
+/// removes its files.
 pub struct Ingest {
     keyspace: Keyspace,
     parts: IngestParts,
     output: TableOutput,
     last: Option<Bytes>,
-    /// Why entries are missing.
+    /// The error that lost entries and so aborted the load.
     void: Option<StorageError>,
 }
 
-/// What a load works with.
+/// The dependencies of an ingest.
 pub(crate) struct IngestParts {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) commits: Arc<GroupCommit>,
-    /// Told when there are new tables.
+    /// Notified of new tables.
     pub(crate) compaction: JobHandle,
 }
 
@@ -57,22 +58,23 @@ impl Ingest {
         }
     }
 
-    /// Adds an entry, whose key comes after all before it.
+    /// Adds an entry. Keys must be strictly ascending.
     ///
     /// # Errors
-    /// [`StorageError::NotAscending`], [`StorageError::KeyTooLong`], [`StorageError::BatchTooLarge`], [`StorageError::DiskFull`]: the entry was not taken. [`StorageError::Io`]: the load is void,
-    /// and each further call gives the same error.
+    /// [`StorageError::NotAscending`], [`StorageError::KeyTooLong`],
+    /// [`StorageError::BatchTooLarge`], [`StorageError::DiskFull`]: the entry was not added.
+    /// [`StorageError::Io`]: the load is aborted, and every later call returns the same error.
     pub fn add(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         self.add_as(key, Kind::Put, value)
     }
 
-    /// Adds all that a table file of another database holds, `NUMBER.sst` as in a closed one, a checkpoint or a backup: values, and
-    /// what it deletes. Its keys come after all before. Every block is checked, and written anew with the options of this
-    /// keyspace.
+    /// Adds the values and deletes of a `NUMBER.sst` file from another, closed database, a
+    /// checkpoint or a backup. Its keys must follow all earlier ones. Every block is verified and
+    /// rewritten with this keyspace's options.
     ///
     /// # Errors
-    /// As for [`add`](Self::add). [`StorageError::Corruption`], [`StorageError::Io`]: the file cannot be read, or is none of this kind;
-    /// the load is void if some of it was taken.
+    /// As for [`add`](Self::add). [`StorageError::Corruption`], [`StorageError::Io`]: the file is
+    /// unreadable or not a table. The load is aborted if part of the file was added.
     pub fn add_table(&mut self, path: &Path) -> Result<(), StorageError> {
         self.check()?;
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -130,8 +132,8 @@ impl Ingest {
         if !self.parts.commits.claim_space(key.len() + value.len()) {
             return Err(StorageError::DiskFull { is_visible: false });
         }
-        // The number decides nothing in a table. A tombstone has one, and so has what becomes one when it expires: the keyspace
-        // goes on behind it.
+        // Table order, not the number, decides precedence. Tombstones and expiring values, which
+        // become tombstones, need a nonzero number; the keyspace continues after it.
         let number = u64::from(kind != Kind::Put);
         let trailer = Trailer::new(SequenceNumber::new(number), kind);
         if let Err(error) = self.output.add(key, trailer, value) {
@@ -142,9 +144,9 @@ impl Ingest {
         Ok(())
     }
 
-    /// Makes all entries visible at once, after every write before. Durable when this returns. Waits until what is in
-    /// memory of the keyspace is flushed, so that the load is newer than it, and holds writers up for one edit of the
-    /// manifest.
+    /// Makes all entries visible and durable atomically, after all earlier writes. Waits for the
+    /// memtables to be flushed, so that the load is newer, and blocks writers for one manifest
+    /// edit.
     ///
     /// # Errors
     /// As for [`Keyspace::write_with`]; [`StorageError::Conflict`] when others write all the time. Nothing is visible then.
@@ -163,10 +165,10 @@ impl Ingest {
             if sources.version().last_sequence() < replacement.newest()
                 || sources.memtables().any(|memtable| !memtable.is_empty())
             {
-                // Somebody has written since.
+                // A write arrived after the flush.
                 continue;
             }
-            // What was written before, to whatever keyspace, is not lost where this is not.
+            // Earlier writes to any keyspace must be durable before the load is.
             self.parts.commits.sync_queued()?;
             let change = TableChange {
                 added: tables.iter().map(|table| (0, table.clone())).collect(),
@@ -177,7 +179,7 @@ impl Ingest {
             let id = sources.version().id();
             let committed = self.parts.catalog.commit(id, change, publish);
             let committed = committed.inspect_err(|_| {
-                // Whoever is told that nothing was loaded should find nothing after a crash either.
+                // A load that is reported as failed should not appear after a crash.
                 if let Err(doubt) = self.parts.catalog.settle() {
                     tracing::warn!(%doubt, "a load that failed may appear after a crash");
                 }
@@ -206,7 +208,7 @@ impl Ingest {
         loop {
             let (flushed, wait) = mpsc::channel();
             self.keyspace.on_next_flush(Box::new(move || {
-                // Nobody listens when it was flushed before.
+                // The receiver is gone if the data was already flushed.
                 let _ = flushed.send(());
             }));
             self.keyspace.flush();
@@ -214,7 +216,7 @@ impl Ingest {
             if self.keyspace.sources().version().last_sequence() >= wanted {
                 return Ok(());
             }
-            // A call that is dropped unheard says as much.
+            // A dropped callback also ends the wait.
             let _ = wait.recv();
         }
     }

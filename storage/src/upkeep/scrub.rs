@@ -1,11 +1,9 @@
-//! Reads everything again, slowly: bytes that nobody asks for rot unseen, until the last good copy of
-//! them is gone too.
+//! Scrub: slowly rereads all files to find latent corruption while a good copy still exists.
 //!
-//! A pass goes over identity, hard state, manifest, the closed files of the write-ahead log and all
-//! tables, one piece per step and no faster than the options allow. It works beside everything else:
-//! it holds no lock while it reads, but for the two pages of the hard state, keeps no file from being
-//! removed for longer than it looks at it, and reads past the block cache. A file that is new since
-//! the pass began waits for the next one.
+//! A pass covers identity, hard state, manifest, closed write-ahead log files and all tables, one
+//! chunk per step, within the rate limit. It holds no lock while reading (except for the two pages
+//! of the hard state), pins only the file it is reading, and bypasses the block cache. Files
+//! created during a pass wait for the next one.
 //!
 //! ```text
 //! wait --> next file --> piece ... piece --> next file ... --> none: the pass is done, wait
@@ -13,8 +11,7 @@
 //!            '--- again ----' the second time: damage
 //! ```
 //!
-//! What lies in the system's cache is read from there, so a pass says of files in daily use what the
-//! memory holds of them, and of all others what the disk does.
+//! Reads go through the page cache, so for cached files a pass verifies memory, not the disk.
 
 mod counters;
 mod files;
@@ -35,16 +32,16 @@ use crate::base::damage::{ReadError, Suspect};
 use crate::disk::check::Check;
 use crate::disk::quarantine::DamageWatch;
 
-/// How much one step reads: some milliseconds of a disk.
+/// Bytes read per step: a few milliseconds of disk time.
 pub(crate) const STEP_BYTES: usize = 1 << 20;
 
-/// How long after an open the first pass begins: a start has better things to read.
+/// The delay of the first pass, so that it does not compete with startup reads.
 const FIRST_DELAY: Duration = Duration::from_mins(1);
 
 /// Pause before a file that is being changed just now is tried again.
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
-/// When and how fast.
+/// The scrub schedule and rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ScrubOptions {
     /// From the beginning of a pass to that of the next one.
@@ -53,7 +50,7 @@ pub(crate) struct ScrubOptions {
 }
 
 impl ScrubOptions {
-    /// None when nothing is to be scrubbed; 0 bytes in a second count as 1.
+    /// Returns `None` if scrubbing is disabled. A rate of 0 counts as 1.
     pub(crate) fn new(interval: Option<Duration>, bytes_per_second: u64) -> Option<Self> {
         interval.map(|interval| Self {
             interval,
@@ -69,7 +66,7 @@ impl ScrubOptions {
     }
 }
 
-/// What the job works with.
+/// The dependencies of the job.
 pub(crate) struct ScrubParts {
     pub(crate) options: ScrubOptions,
     pub(crate) files: ScrubFiles,
@@ -78,15 +75,15 @@ pub(crate) struct ScrubParts {
     pub(crate) counters: Arc<ScrubCounters>,
 }
 
-/// Goes over all files again and again.
+/// Runs scrub passes periodically.
 pub(crate) struct ScrubJob {
     parts: ScrubParts,
     /// When the pass that runs began; none between passes.
     began: Option<Monotonic>,
-    /// Nothing happens before.
+    /// The earliest time for the next step.
     due: Monotonic,
     check: Option<Box<dyn Check>>,
-    /// The file did not hold and is looked at once more.
+    /// Whether the current file failed once and is being rechecked.
     again: bool,
 }
 
@@ -103,7 +100,7 @@ impl ScrubJob {
         }
     }
 
-    /// Does the next piece of work; answers how long it has to last.
+    /// Runs one step and returns the delay until the next.
     fn work(&mut self, now: Monotonic) -> Duration {
         let Some(mut check) = self.check.take() else {
             return self.begin_file(now);
@@ -126,8 +123,8 @@ impl ScrubJob {
         }
     }
 
-    /// What does not hold once is looked at again; twice, it is damage. Another error says nothing
-    /// of the file, which waits for the next pass.
+    /// Rechecks a file after one failure and reports damage after two. On an error that does not
+    /// indicate damage, skips the file until the next pass.
     fn doubt(&mut self, mut check: Box<dyn Check>, error: ReadError) {
         let Some(damage) = error.damage() else {
             let error = crate::base::error::StorageError::from(error);
@@ -172,7 +169,7 @@ impl ScrubJob {
 impl Job for ScrubJob {
     fn step(&mut self) -> Step {
         if self.parts.damage.damage().is_some() {
-            // There is nothing more to find out.
+            // The database is already known to be damaged.
             self.check = None;
             return Step::then(Next::Idle);
         }

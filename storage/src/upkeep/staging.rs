@@ -1,8 +1,8 @@
-//! A state that was shipped from another database, on its way into this one.
+//! Staging: receives the files of a snapshot from another database.
 //!
-//! Its files are written under numbers of this database, in any order but each from its beginning,
-//! and are hashed as they come. A finished staging is durable and can be read; it belongs to no
-//! keyspace until the catalog replaces one by it. Whatever happens before, its files go.
+//! Files get local numbers. They may arrive in any order, each sequentially, and are hashed as they
+//! arrive. A finished staging is durable and readable, but belongs to no keyspace until it is
+//! installed. If it is never installed, its files are removed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,17 +20,16 @@ use crate::tables::staged::StagedVersion;
 use crate::tables::table::TableMeta;
 use crate::tables::version::{Levels, Version};
 
-/// Written bytes are synced in steps, so that no sync of a whole table meets one of the log.
+/// Sync at this interval, so that a log sync never waits behind a whole table.
 const SYNC_BYTES: u64 = 8 << 20;
 
-/// A shipped state whose files are being written. When it is dropped its files are removed; after
-/// a crash the next open does that.
+/// A snapshot being received. Its files are removed on drop, or by the next open after a crash.
 pub struct Staging {
     catalog: Arc<Catalog>,
     description: Description,
     /// One per table of the description.
     files: Vec<StagedFile>,
-    /// Why nothing more is taken.
+    /// The error that aborted the staging.
     void: Option<StorageError>,
     finished: bool,
 }
@@ -45,7 +44,7 @@ struct StagedFile {
 enum FileState {
     Waiting,
     Open(Box<OpenFile>),
-    /// Whole, of the right hash, and synced.
+    /// Complete, verified and synced.
     Done,
 }
 
@@ -57,7 +56,7 @@ struct OpenFile {
 }
 
 impl Staging {
-    /// Begins to take over what `description` tells of.
+    /// Begins to receive the files in `description`.
     pub(crate) fn new(catalog: &Arc<Catalog>, description: &[u8]) -> Result<Self, StorageError> {
         if description.len() > DESCRIPTION_BYTES_MAX {
             return Err(StorageError::TooLarge {
@@ -98,15 +97,14 @@ impl Staging {
         self.files.get(index).map_or(0, StagedFile::written)
     }
 
-    /// Writes the next bytes of file `index`, of which [`Staging::written`] are there; blocks for
-    /// as long as the disk takes. With the last bytes of a file its content is checked and synced.
+    /// Appends to file `index`; `offset` must equal [`Staging::written`]. Blocks on the disk. After
+    /// its last bytes, a file is verified and synced.
     ///
     /// # Errors
-    /// [`StorageError::WrongPiece`]: these are not the next bytes of a file; nothing was taken.
-    /// [`StorageError::Io`]: nothing was taken, and it may be tried again unless a sync failed.
-    /// [`StorageError::Corruption`]: the file is not the one that was described. After this and
-    /// after a failed sync the staging is void, and each call gives the same error.
-    /// [`StorageError::Closed`].
+    /// [`StorageError::WrongPiece`]: these are not the next bytes of a file; nothing was written.
+    /// [`StorageError::Io`]: the call may be retried, unless a sync failed.
+    /// [`StorageError::Corruption`]: the file does not match the description. This or a failed sync
+    /// aborts the staging, and every later call returns the same error. [`StorageError::Closed`].
     pub fn write(&mut self, index: usize, offset: u64, bytes: &[u8]) -> Result<(), StorageError> {
         if let Some(error) = &self.void {
             return Err(error.clone());
@@ -134,7 +132,7 @@ impl Staging {
         }
     }
 
-    /// Checks that all files are whole and makes them durable; opens them.
+    /// Checks that all files are complete, makes them durable and opens them.
     ///
     /// # Errors
     /// As for [`Staging::write`]; the files are removed.
@@ -211,7 +209,7 @@ impl StagedFile {
         }
     }
 
-    /// Appends bytes for which there is room.
+    /// Appends `bytes`, which must fit within the described length.
     fn write(&mut self, catalog: &Catalog, bytes: &[u8]) -> Result<(), WriteError> {
         let path = catalog.directory().join(self.number.sstable_name());
         let open = self
@@ -245,7 +243,7 @@ impl StagedFile {
         Ok(())
     }
 
-    /// The open file; none when it is whole.
+    /// The open file, or `None` if it is complete.
     fn open(&mut self, catalog: &Catalog, path: &Path) -> std::io::Result<Option<&mut OpenFile>> {
         if matches!(self.state, FileState::Waiting) {
             self.state = FileState::Open(Box::new(OpenFile {

@@ -14,10 +14,10 @@ use crate::disk::vfs::{Vfs, VfsFile, VfsLock};
 use crate::keyspace::Keyspace;
 use crate::tables::staged::StagedVersion;
 
-/// The file that says what the others are.
+/// The file that lists the tables.
 const FILE_NAME: &str = "BACKUP";
 
-/// What a file is called while it is written.
+/// The suffix of a file while it is being written.
 const PART_SUFFIX: &str = ".part";
 
 /// Locked while a backup is being taken.
@@ -25,7 +25,7 @@ const LOCK_NAME: &str = "LOCK";
 
 const TABLE_SUFFIX: &str = ".sst";
 
-/// A directory with a backup, or one that is to have one.
+/// A directory that holds, or will hold, a backup.
 #[derive(Clone)]
 pub struct BackupFolder {
     vfs: Arc<dyn Vfs>,
@@ -35,12 +35,12 @@ pub struct BackupFolder {
 impl BackupFolder {
     /// The directory at `path`, which is not touched yet.
     pub fn new(vfs: Arc<dyn Vfs>, path: &Path) -> Self {
-        // Where the working directory is gone, the first use says so.
+        // If the working directory is gone, the first use reports the error.
         let path = vfs.absolute(path).unwrap_or_else(|_| path.to_owned());
         Self { vfs, path }
     }
 
-    /// Makes the directory if there is none. It belongs to whoever holds what this returns.
+    /// Creates the directory if needed, and returns an exclusive lock on it.
     ///
     /// # Errors
     /// [`BackupError::Foreign`] for one that holds something else, [`BackupError::Busy`], [`BackupError::Io`].
@@ -62,7 +62,7 @@ impl BackupFolder {
         })
     }
 
-    /// What the backup holds.
+    /// Reads the BACKUP file.
     ///
     /// # Errors
     /// [`BackupError::Missing`], [`BackupError::Damaged`], [`BackupError::Io`].
@@ -108,11 +108,10 @@ impl BackupFolder {
         })
     }
 
-    /// Makes `backup` the one that this directory holds, once all of its files are here, and removes what only
-    /// the one before it needed.
+    /// Commits `backup`, whose files must all be present, and removes files it does not need.
     ///
     /// # Errors
-    /// [`BackupError::Io`]: the one before it still holds unless only the removal failed.
+    /// [`BackupError::Io`]: the previous backup stays current, unless only the removal failed.
     pub fn seal(&self, backup: &Backup) -> Result<(), BackupError> {
         let path = self.path.join(FILE_NAME);
         let files = backup.files();
@@ -147,7 +146,7 @@ impl BackupFolder {
         Ok(())
     }
 
-    /// Reads all files and checks them. Answers what the backup holds.
+    /// Verifies all files and returns the contents of BACKUP.
     ///
     /// # Errors
     /// As for [`BackupFolder::read`].
@@ -214,7 +213,7 @@ impl BackupFolder {
         Ok(placed.collect())
     }
 
-    /// The name under which a file is written, free now: what an earlier attempt left there is removed.
+    /// Returns the temporary path for `name`, removing any leftover of an earlier attempt.
     fn part(&self, name: &str) -> Result<PathBuf, BackupError> {
         let part = self.path.join(format!("{name}{PART_SUFFIX}"));
         if self.vfs.exists(&part).map_err(at(&part))? {
@@ -241,7 +240,7 @@ pub struct CopyingFile {
 }
 
 impl Drop for CopyingFile {
-    /// A copy that broke off gives its space back at once: it may be what filled the disk.
+    /// Removes an unfinished copy immediately, since it may have filled the disk.
     fn drop(&mut self) {
         if !self.finished
             && let Err(error) = self.folder.vfs.remove(&self.part)
@@ -253,7 +252,7 @@ impl Drop for CopyingFile {
 }
 
 impl CopyingFile {
-    /// How many bytes are there.
+    /// The number of bytes written so far.
     pub fn written(&self) -> u64 {
         self.written
     }
@@ -270,7 +269,7 @@ impl CopyingFile {
         Ok(())
     }
 
-    /// Makes the copy durable under its name, if it is whole.
+    /// Checks length and hash, syncs the copy and gives it its final name.
     ///
     /// # Errors
     /// [`BackupError::Damaged`], [`BackupError::Io`].
@@ -291,7 +290,7 @@ impl CopyingFile {
     }
 }
 
-/// A file that is read from its beginning to its end.
+/// A sequential file reader.
 struct Cursor {
     file: Arc<dyn VfsFile>,
     offset: u64,

@@ -22,7 +22,7 @@ fn backup_of(pinned: &PinnedVersion) -> Backup {
     }
 }
 
-/// Copies what is not there yet; answers how many files that were.
+/// Copies the missing files and returns their number.
 fn take(pinned: &PinnedVersion, folder: &BackupFolder) -> Result<usize, BackupError> {
     let _lock = folder.prepare()?;
     let backup = backup_of(pinned);
@@ -42,7 +42,6 @@ fn take(pinned: &PinnedVersion, folder: &BackupFolder) -> Result<usize, BackupEr
     Ok(copied)
 }
 
-/// How many files there are whose name has this ending.
 fn count(disk: &MemFs, ending: &str) -> usize {
     let names = disk.list(Path::new("/backup")).unwrap();
     let names = names.iter().map(Path::new);

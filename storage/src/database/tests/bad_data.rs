@@ -1,4 +1,4 @@
-//! The policy on bad data, cell by cell: what is found where, and what becomes of the database.
+//! The bad-data policy, case by case: where damage is detected and how the database reacts.
 
 use std::collections::BTreeMap;
 
@@ -92,7 +92,7 @@ impl Running {
         self.keyspace.view().get(b"a")
     }
 
-    /// It takes nothing more, and the next open is refused for this reason.
+    /// Asserts that writes and the next open are refused because of this damage.
     #[track_caller]
     fn must_be_fenced(self, kind: DamageKind, path: &Path) {
         let damage = self.database.damage().unwrap();
@@ -122,7 +122,7 @@ impl Running {
         }
     }
 
-    /// Nothing happened to it, and the next open is none the wiser.
+    /// Asserts that the database is healthy, also after a reopen.
     #[track_caller]
     fn must_be_well(self) {
         assert_eq!(self.database.damage(), None);
@@ -147,7 +147,7 @@ fn files(disk: &MemFs) -> BTreeMap<String, Vec<u8>> {
     names.map(file).collect()
 }
 
-/// Opening fails for corruption, then for ever for what was found then; no byte is changed.
+/// Whether the open reports corruption and later opens the quarantine, with no data changed.
 fn is_refused_for_ever(disk: &MemFs) -> bool {
     let before = files(disk);
     let Err(OpenError::Corruption(found)) = Stage::new(Arc::new(disk.clone())).open() else {
@@ -242,8 +242,7 @@ fn one_copy_of_the_vote_may_be_unreadable_and_the_next_start_mends_it() {
     }
 }
 
-/// A drive puts one write where another belongs: that loses two, the one overwritten and the one
-/// that never came to its place.
+/// A misdirected write loses two copies: the overwritten one and the intended one.
 #[test]
 fn a_newest_copy_of_the_vote_that_lies_in_the_place_of_the_other_counts() {
     let (disk, _) = closed();
@@ -380,7 +379,7 @@ fn nothing_that_waits_or_is_being_written_becomes_durable_any_more() {
     let written = Running::new();
     written.damage_table();
     let view = written.keyspace.view();
-    // The damage is met while the entry is on its way to the disk.
+    // The damage is found while the entry's write is in flight.
     written.disk.on_sync(Arc::new(move |_, _: &MemFs| {
         assert!(view.get(b"a").is_err());
     }));

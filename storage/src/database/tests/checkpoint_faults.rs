@@ -1,5 +1,5 @@
-//! Every operation of the disk fails once while a checkpoint is made: the caller hears why, the database goes on, and what
-//! passes for a checkpoint is whole.
+//! Fails each disk operation of a checkpoint once. The caller gets the cause, the database keeps
+//! working, and any checkpoint that opens is complete.
 
 use kelp_seams::SeededRng;
 
@@ -14,7 +14,7 @@ const ENOSPC: i32 = 28;
 /// How many operations a checkpoint takes at least.
 const OPERATIONS_MIN: u64 = 30;
 
-/// What a failed checkpoint left: nothing that opens, or all, if only its last sync failed.
+/// A failed checkpoint must not open, or must be complete if only its last sync failed.
 fn check_left(disk: &MemFs, target: &Path, expected: &State, place: &str) {
     let stage = Stage::new(Arc::new(disk.clone()));
     let is_empty = disk.list(target).map_or(true, |names| names.is_empty());

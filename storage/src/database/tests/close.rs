@@ -1,4 +1,4 @@
-//! Submissions that race the end of a database, and the order in which callbacks end.
+//! Submissions that race with `close`, and the order of callbacks.
 
 use super::stage::{Outcomes, Snapshot, Stage, entry, must, position};
 use super::*;
@@ -7,7 +7,7 @@ use crate::entries::batch::WriteBatch;
 use crate::log::Durable;
 use crate::log::hard_state::Boot;
 
-/// A log whose file is there already, so that the next sync is one of its content.
+/// A log whose file already exists, so that the next sync is a data sync.
 fn begun_log(stage: &Stage, database: &Database) -> Log {
     let log = database.log(LogNumber::new(0)).unwrap();
     log.put_vote(b"first", must()).unwrap();
@@ -15,8 +15,7 @@ fn begun_log(stage: &Stage, database: &Database) -> Log {
     log
 }
 
-/// Submits at every sync of the closing database; answers how many were taken and what reopening
-/// finds.
+/// Submits at every sync during `close`, and returns the log's state after a reopen.
 fn submit_while_closing(submit: impl Fn(&Log, u64, Durable) + Send + Sync + 'static) -> Snapshot {
     let disk = MemFs::new();
     let stage = Stage::new(Arc::new(disk.clone()));
@@ -90,7 +89,7 @@ fn a_submission_whose_seal_fails_is_told_so() {
     assert_eq!(outcomes.counts(), (1, 1));
 }
 
-/// Notes when it ran and how.
+/// A callback that records its number and outcome.
 fn noting(order: &Arc<Mutex<Vec<(u64, bool)>>>, number: u64) -> Durable {
     let order = Arc::clone(order);
     Box::new(move |result| lock(&order).push((number, result.is_ok())))
@@ -109,7 +108,7 @@ fn callbacks_end_in_the_order_of_submission() {
     }
     stage.executor.run_until_idle();
     assert_eq!(*lock(&order), [(0, true), (1, true), (2, true)]);
-    // The group that waits for space, then what waits behind it.
+    // First the group that waits for disk space, then the submissions queued behind it.
     faults.add(FaultRule {
         count: u64::MAX,
         ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(28))

@@ -1,4 +1,4 @@
-//! Checkpoints, and databases that are only looked at.
+//! Checkpoints, read-only databases and repair.
 
 use std::collections::HashSet;
 use std::ops::Bound;
@@ -184,7 +184,7 @@ fn looking_at_a_database_writes_nothing() {
     );
 }
 
-/// Jobs run by themselves, since a repair writes more than fits in memory.
+/// Jobs run on threads, since a repair writes more than fits in the memtables.
 fn repairing(disk: &MemFs) -> Seams {
     let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
     Seams {
@@ -223,7 +223,7 @@ fn a_repair_saves_what_is_whole_and_says_what_is_lost() {
     let table = names.iter().find(is_table).unwrap();
     disk.corrupt(&directory().join(table), |bytes| bytes[20] ^= 1)
         .unwrap();
-    // A repair that ends at any moment is finished by the next one.
+    // A repair that is interrupted at any point is finished by the next one.
     let images = Arc::new(Mutex::new(vec![disk.kill_clone()]));
     let taken = Arc::clone(&images);
     let crashes = SeededRng::new(1);
@@ -240,7 +240,7 @@ fn a_repair_saves_what_is_whole_and_says_what_is_lost() {
             assert_eq!(count(&database.keyspace("fresh").unwrap().view()), 2);
             Ok::<_, OpenError>(database)
         };
-        // Whatever state it is in, nobody takes it for an empty database.
+        // No intermediate state opens as an empty database.
         drop(check(repairing(&image.kill_clone())));
         let seams = repairing(&image);
         match Database::repair(directory(), options.clone(), &seams) {

@@ -1,4 +1,4 @@
-//! Damage to files at rest: found and named, or without effect, but never less than was promised.
+//! Damage to files at rest is either reported or harmless. It never silently loses durable data.
 
 use super::stage::{Snapshot, Stage, directory, entry, must, position};
 use super::*;
@@ -117,7 +117,7 @@ fn a_flipped_bit_in_a_closed_log_is_found_or_has_no_effect() {
     assert!(found > 10 * harmless, "{found} found, {harmless} harmless");
 }
 
-/// The disk after a power cut that took all that was not synced, such as the proof of the last sync.
+/// The disk after a power loss that dropped all unsynced data, including the last witness.
 fn after_power_cut(disk: &MemFs) -> MemFs {
     disk.crash_before(u64::MAX, &mut EveryCrash::new())
 }
@@ -223,7 +223,7 @@ fn a_log_that_reads_differently_when_it_is_written_again_is_not_opened() {
     let end = end_of_last_entry(&disk, &newest);
     let evicted = copy(&disk);
     let path = newest.clone();
-    // The first sync of an open comes when everything was read once.
+    // An open first syncs after it has read everything once.
     evicted.on_sync(Arc::new(move |ordinal, disk: &MemFs| {
         if ordinal == 0 {
             disk.corrupt(&path, |bytes| bytes[end] ^= 1).unwrap();
@@ -234,7 +234,7 @@ fn a_log_that_reads_differently_when_it_is_written_again_is_not_opened() {
         OpenError::Io { path, .. } => assert_eq!(path, newest),
         other => panic!("expected an error of the disk, got {other:?}"),
     }
-    // The next open takes what is there for a torn tail.
+    // The next open treats the damage as a torn tail.
     state(&stage).unwrap();
 }
 

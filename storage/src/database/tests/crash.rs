@@ -1,6 +1,5 @@
-//! A power cut and a kill at every sync of seeded workloads: what comes back is the state after some
-//! prefix of what was submitted, and never less than what was reported durable, or was shown by an
-//! open before.
+//! Power loss and process kill at every sync of seeded workloads. Recovery must yield a prefix of
+//! the submissions that includes all that were reported durable or visible after an earlier open.
 
 use kelp_seams::{Rng, SeededRng};
 
@@ -67,7 +66,7 @@ impl Workload {
         Self::on(MemFs::new(), history, SeededRng::new(seed))
     }
 
-    /// Goes on with a disk and what is known to be on it.
+    /// Continues from a disk with a known history.
     fn on(disk: MemFs, history: History, rng: SeededRng) -> Self {
         let current = history.states.last().unwrap().clone();
         let history = Arc::new(Mutex::new(history));
@@ -111,7 +110,7 @@ impl Workload {
             .unwrap()
     }
 
-    /// Takes note of a submission; answers the callback that makes it count as durable.
+    /// Records a submission and returns the callback that marks it durable.
     fn submitted(&self) -> (usize, crate::log::Durable) {
         let mut history = self.history.lock().unwrap();
         history.states.push(self.current.clone());
@@ -214,12 +213,12 @@ impl Workload {
         }
     }
 
-    /// Cuts the power and goes on with what is left.
+    /// Simulates a power loss and continues on the surviving data.
     fn crash(&mut self) {
         let rng = SeededRng::new(self.rng.next_u64());
         let cut = self.disk.crash_clone(&rng);
         let image = Image::take(cut, false, &self.history.lock().unwrap());
-        // Nothing is pending on the image, so its crash clone is a copy; looking changes the copy.
+        // The image has no pending writes, so its crash clone is a copy that the open may change.
         let look = Stage::new(Arc::new(image.disk.crash_clone(&rng)));
         let database = look.open().unwrap();
         let found = states(&database);
@@ -298,7 +297,7 @@ fn states(database: &Database) -> State {
     [0, 1].map(|number| Snapshot::of(&database.log(LogNumber::new(number)).unwrap()))
 }
 
-/// What an open shows.
+/// The state visible after an open.
 #[derive(Debug, PartialEq, Eq)]
 struct Shown {
     states: State,
@@ -333,8 +332,7 @@ impl Shown {
     }
 }
 
-/// Opens the image, cuts the power while it is being repaired and afterwards, opens it again, goes
-/// on writing.
+/// Opens the image with power losses during and after recovery, then reopens it and writes.
 fn check(image: &Image, history: &History, rng: &SeededRng) {
     let during: Arc<Mutex<Vec<MemFs>>> = Arc::default();
     let (inside, crashes) = (Arc::clone(&during), SeededRng::new(rng.next_u64()));
@@ -350,7 +348,7 @@ fn check(image: &Image, history: &History, rng: &SeededRng) {
         let stage = Stage::new(Arc::new(disk));
         let database = stage.open().unwrap();
         if image.killed {
-            // Nobody was shown anything yet.
+            // The interrupted open has exposed no state yet.
             Shown::by(&database).check(image, history);
         } else {
             assert_eq!(Shown::by(&database), shown, "a repair changes nothing");
@@ -362,7 +360,7 @@ fn check(image: &Image, history: &History, rng: &SeededRng) {
     check_goes_on(&stage, database, shown.states);
 }
 
-/// A repaired log takes entries and keeps them.
+/// A recovered log accepts and keeps new entries.
 fn check_goes_on(stage: &Stage, database: Database, found: State) {
     let log = database.log(LogNumber::new(0)).unwrap();
     let index = log

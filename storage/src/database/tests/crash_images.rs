@@ -1,5 +1,5 @@
-//! Every sync of seeded runs with every kind of write is a crash: what comes back is the state after one of the
-//! operations, all keyspaces and logs at the same one, and never less than was promised.
+//! Crashes at every sync of seeded runs with every kind of write. All keyspaces and logs must
+//! recover to the same operation boundary and keep every durability guarantee.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -20,7 +20,7 @@ const OPERATIONS: usize = 34;
 /// How many different disks there must be for each seed.
 const IMAGES_MIN: usize = 50;
 
-/// Manifests are written anew every few edits.
+/// The manifest is rewritten every few edits.
 fn options() -> DatabaseOptions {
     DatabaseOptions {
         manifest_bytes: 1 << 10,
@@ -28,7 +28,7 @@ fn options() -> DatabaseOptions {
     }
 }
 
-/// What is done at `step`: each run flushes, compacts, cuts its log and makes a checkpoint, and draws the rest.
+/// Fixed steps force a flush, a compaction, a log cut and a checkpoint. The rest are random.
 fn operation(step: usize, rng: &SeededRng) -> Operation {
     let is_wanted = |operation: &Operation| match step {
         2 | 6 | 18 | 22 => matches!(operation, Operation::Write(0, ..)),
@@ -43,7 +43,7 @@ fn operation(step: usize, rng: &SeededRng) -> Operation {
         .expect("all kinds are drawn")
 }
 
-/// How often the jobs of a run did something.
+/// Counts of completed background work.
 #[derive(Debug, Default)]
 struct Done {
     flushes: u64,
@@ -64,7 +64,7 @@ impl Done {
 struct History {
     /// After each operation that was begun.
     states: Vec<State>,
-    /// How many of them a power cut must leave, and a kill.
+    /// How many must survive a power loss, and how many a kill.
     durable: usize,
     written: usize,
     /// Checkpoints that were made, and after how many operations.
@@ -75,9 +75,9 @@ struct Image {
     disk: MemFs,
     /// The newest checkpoint that must be there.
     copy: Option<(PathBuf, usize)>,
-    /// The first state that may come back, and the last.
+    /// The first and last state that recovery may yield.
     states: (usize, usize),
-    /// What the clock says when the disk is opened.
+    /// The wall clock time at which the image is opened.
     time: WallMillis,
 }
 
@@ -92,7 +92,7 @@ fn digest(disk: &MemFs) -> u64 {
     hasher.finish()
 }
 
-/// Opens the disk twice: what was found once must be found again.
+/// Opens the disk twice and expects the same state.
 fn check(image: &Image, states: &[State]) {
     let stage = Stage::new(Arc::new(image.disk.clone()));
     stage.clock.set_wall(image.time);
@@ -119,7 +119,7 @@ fn check(image: &Image, states: &[State]) {
     }
 }
 
-/// Returns how many disks it has found that were not `tried` before.
+/// Returns the number of disk images that were not yet in `tried`.
 fn run(seed: u64, tried: &mut HashSet<u64>) -> usize {
     let rng = SeededRng::new(seed);
     let disk = MemFs::new();
@@ -227,7 +227,7 @@ fn every_sync_is_survived_whatever_was_written() {
     check_half(0);
 }
 
-/// The other half, beside the first.
+/// The other half of the seeds, so that both run in parallel.
 #[test]
 fn every_sync_is_survived_whatever_was_written_otherwise() {
     check_half(1);

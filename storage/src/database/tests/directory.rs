@@ -1,4 +1,4 @@
-//! Who may open a directory.
+//! Locking, ownership and validation of a directory at open.
 
 use super::stage::{Stage, directory};
 use super::*;

@@ -82,7 +82,7 @@ fn operation_count() -> u64 {
     faults.operation_count()
 }
 
-/// What an open of the disk shows, and the disk after a power cut behind it.
+/// Returns the state after an open, and the disk after a subsequent power loss.
 fn show(disk: &MemFs, rng: &dyn Rng) -> ((Snapshot, u64), MemFs) {
     let database = Stage::new(Arc::new(disk.clone())).open().unwrap();
     let snapshot = Snapshot::of(&database.log(LogNumber::new(0)).unwrap());
@@ -90,8 +90,7 @@ fn show(disk: &MemFs, rng: &dyn Rng) -> ((Snapshot, u64), MemFs) {
     ((snapshot, database.boot().get()), cut)
 }
 
-/// What survives the fault, and a power cut after it, on a disk that works again; and what a start
-/// shows survives a power cut after that.
+/// Durable data survives the fault and a power loss, as does any state that a restart exposed.
 fn check_survivors(disk: &MemFs, run: &Run, seed: u64) {
     let rng = SeededRng::new(seed);
     let (shown, cut) = show(&disk.kill_clone(), &rng);
@@ -159,14 +158,14 @@ fn a_failed_sync_poisons_for_good() {
     }
 }
 
-/// Does `work`, while the first sync of the file `name` fails and takes with it what it should have
-/// synced; then starts again and cuts the power. Answers what the start and the next one show.
+/// Runs `work` while the first sync of file `name` fails and loses its data. Returns the state
+/// after a restart, and after a subsequent power loss.
 fn restart_after_lost_sync(name: &str, work: impl Fn(&Database)) -> [(Snapshot, u64); 2] {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk.clone());
     let stage = Stage::new(Arc::new(faults.clone()));
     let database = stage.open().unwrap();
-    // The log has a file from its first record on.
+    // The first record creates the log file.
     let log = database.log(LogNumber::new(0)).unwrap();
     log.put_vote(b"first", must()).unwrap();
     drop(log);
@@ -188,7 +187,7 @@ fn restart_after_lost_sync(name: &str, work: impl Fn(&Database)) -> [(Snapshot, 
     [shown, found]
 }
 
-/// Draws the crash that loses everything.
+/// Selects the crash that loses all unsynced data.
 struct Zero;
 
 impl Rng for Zero {

@@ -1,5 +1,5 @@
-//! Every operation of the disk fails once in short runs with every kind of write: what is found afterwards is a state
-//! between two of the operations, and never less than was promised.
+//! Fails each disk operation once in short runs with every kind of write. Recovery must end at an
+//! operation boundary and keep every durability guarantee.
 
 use kelp_seams::SeededRng;
 
@@ -14,13 +14,13 @@ const OPERATIONS: usize = 25;
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
-/// The states after each operation that was begun, and how many of them a power cut must leave.
+/// The state after each started operation, and how many must survive a power loss.
 struct Promised {
     states: Vec<State>,
     durable: usize,
 }
 
-/// Goes on until an operation fails.
+/// Runs until an operation fails.
 fn run(seed: u64, faults: &FaultFs) -> Promised {
     let stage = Stage::new(Arc::new(faults.clone()));
     let mut promised = Promised {

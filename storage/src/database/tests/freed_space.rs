@@ -1,4 +1,4 @@
-//! What is deleted gives its disk space back, in the background and without further writes.
+//! Deletes free disk space in the background, without further writes.
 
 use std::ops::Bound;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::entries::batch::WriteBatch;
 /// More than the usual time after which memtables are flushed.
 const WAIT: Duration = Duration::from_mins(2);
 
-/// What an open database takes that holds nothing: a manifest and a file of the log.
+/// The disk usage of an empty open database: a manifest and one log file.
 const EMPTY_BYTES_MAX: u64 = 6 << 20;
 
 struct Bench {
@@ -84,7 +84,7 @@ impl Bench {
         }
     }
 
-    /// Lets time pass, in which nobody writes.
+    /// Advances the clock with no writes.
     fn wait(&self) {
         for _ in 0..WAIT.as_secs() {
             self.stage.clock.advance(Duration::from_secs(1));

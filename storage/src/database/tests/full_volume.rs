@@ -1,4 +1,4 @@
-//! A database that has filled its volume by itself takes deletes, and values again after them.
+//! A database that has filled its volume accepts deletes, and after them puts again.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -23,7 +23,7 @@ struct Bench {
     random: Bytes,
 }
 
-/// Keys that are not written in their order.
+/// Scrambles the key order.
 fn key(number: u32) -> Vec<u8> {
     number.wrapping_mul(0x9E37_79B1).to_be_bytes().to_vec()
 }
@@ -60,7 +60,7 @@ impl Bench {
         written
     }
 
-    /// Puts values until they are refused, also after a while.
+    /// Puts values until they are refused even after a wait.
     fn fill(&self, live: &mut BTreeSet<u32>) {
         let mut number = live.last().map_or(0, |last| last + 1);
         let mut refusals = 0;

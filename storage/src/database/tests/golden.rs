@@ -1,5 +1,4 @@
-//! Directories of version 1: what is written today is byte for byte what was written then, and
-//! what was written then opens for ever.
+//! Golden directories of version 1: the same bytes are still written, and they still open.
 
 use std::ops::Bound;
 
@@ -190,7 +189,7 @@ fn a_directory_of_logged_keyspaces_opens() {
     assert_eq!(found, [users, events]);
 }
 
-/// Too long for a golden file, so that has the checksum of its files.
+/// The files are too large to check in, so the golden file holds their checksum.
 #[test]
 fn a_batch_in_pieces_is_written_as_ever_and_read() {
     let disk = MemFs::new();

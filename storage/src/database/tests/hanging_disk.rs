@@ -1,4 +1,4 @@
-//! Reads of what is in memory, while all that needs the disk waits for it.
+//! Reads of data in memory succeed while the disk hangs.
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -12,7 +12,7 @@ use crate::disk::vfs::{VfsFile, VfsLock};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::Cached;
 
-/// More than any machine needs for what does not wait for its disk.
+/// Ample time on any machine for a call that does not wait for the disk.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Longer than the usual block, so that each value has a block of its own.
@@ -33,10 +33,10 @@ struct HangingFs {
 }
 
 struct Hangs {
-    /// Of each, the next one on a file with this in its name hangs.
+    /// For each pair, the next such operation on a file whose name contains the string hangs.
     chosen: Mutex<Vec<(Operation, &'static str)>>,
     reached: Sender<Operation>,
-    /// Ends when the disk goes on.
+    /// Disconnects when the disk resumes.
     released: Mutex<Receiver<()>>,
 }
 
@@ -52,7 +52,7 @@ impl Hangs {
         };
         chosen.swap_remove(place);
         drop(chosen);
-        // Nobody listens any more when the test has failed.
+        // The receiver is gone if the test has failed.
         let _ = self.reached.send(operation);
         let _ = lock(&self.released).recv();
     }
@@ -212,7 +212,7 @@ impl Bench {
         bench
     }
 
-    /// Has the next such operation hang, to which `cause` leads on another thread.
+    /// Runs `cause` on another thread and makes its next matching operation hang.
     fn hang(
         &self,
         operation: Operation,
@@ -229,7 +229,7 @@ impl Bench {
         assert_eq!(self.reached.recv_timeout(PATIENCE), Ok(operation));
     }
 
-    /// What `call` answers on another thread, although the disk hangs.
+    /// Returns the result of `call`, run on another thread while the disk hangs.
     #[track_caller]
     fn answer<T: Send + 'static>(
         &self,
@@ -238,7 +238,7 @@ impl Bench {
         let (sender, answer) = channel();
         let keyspace = self.keyspace.clone();
         drop(blocking(&*self.executor, move || {
-            // Nobody listens any more when the test has failed.
+            // The receiver is gone if the test has failed.
             let _ = sender.send(call(&keyspace));
         }));
         let answer = answer.recv_timeout(PATIENCE);
@@ -253,14 +253,14 @@ fn put(keyspace: &Keyspace, key: &'static str, durability: Durability) -> Result
     written.map(drop)
 }
 
-/// Has everything hang that uses the disk, the flush at a file with this in its name.
+/// Makes every disk user hang; the flush hangs on a file that matches `flush_hangs_at`.
 fn read_while_the_disk_hangs(flush_hangs_at: &'static str) {
     let bench = Bench::new();
     bench.answer(|keyspace| keyspace.view().get(b"warm"));
     bench.answer(|keyspace| put(keyspace, "frozen", Durability::Os));
     bench.hang(Operation::Write, flush_hangs_at, Keyspace::flush);
     bench.answer(|keyspace| put(keyspace, "active", Durability::Os));
-    // How these two end once the disk goes on is not what this is about.
+    // The results of these two calls do not matter here.
     bench.hang(Operation::Sync, ".wal", |keyspace| {
         let _ = put(keyspace, "synced", Durability::Always);
     });

@@ -1,4 +1,4 @@
-//! What errors say to people: the file, the cause, and "corrupt" only of bytes that were read.
+//! Error messages name the file and the cause, and say "corrupt" only of bytes that were read.
 
 use super::corruption::copy;
 use super::stage::{Stage, directory};
@@ -52,7 +52,7 @@ fn a_start_calls_no_file_corrupt_that_is_missing_or_out_of_reach() {
     let disk = MemFs::new();
     let (database, _) = filled(&Stage::new(Arc::new(disk.clone())));
     database.close();
-    // Without the lock, the directory is named.
+    // An error on LOCK names the directory instead.
     let mut names = disk.list(directory()).unwrap();
     names.retain(|name| name != "LOCK");
     let mut missing = 0;

@@ -1,4 +1,4 @@
-//! The same operations under all kinds of options lead to the same.
+//! The same operations give the same results under any options.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -26,7 +26,7 @@ struct Setting {
     keyspaces: [KeyspaceOptions; 2],
 }
 
-/// Databases that differ much, with any keyspaces.
+/// Widely differing database options, with random keyspace options.
 fn settings(rng: &SeededRng) -> [Setting; 5] {
     let small = DatabaseOptions::for_tests();
     let frequent = DatabaseOptions {
@@ -67,7 +67,7 @@ fn one_of<T: Copy, const N: usize>(rng: &SeededRng, all: [T; N]) -> T {
     all[usize::try_from(rng.next_u64() % N as u64).unwrap()]
 }
 
-/// Panics when a database does not hold what the steps say.
+/// Panics if the database differs from the model.
 fn run(setting: &Setting, steps: &[Step]) {
     let stage = Stage::new(Arc::new(MemFs::new()));
     let mut options = setting.database.clone();
@@ -106,7 +106,7 @@ fn run(setting: &Setting, steps: &[Step]) {
     }
 }
 
-/// What `run` has to say against the steps.
+/// The panic message of `run`, if it fails.
 fn fault(setting: &Setting, steps: &[Step]) -> Option<String> {
     let outcome = catch_unwind(AssertUnwindSafe(|| run(setting, steps)));
     let fault = outcome.err()?;
@@ -114,7 +114,7 @@ fn fault(setting: &Setting, steps: &[Step]) -> Option<String> {
     Some(text.unwrap_or_else(|_| "a panic".to_owned()))
 }
 
-/// Leaves out what is not needed for a failure, in pieces that become smaller.
+/// Minimizes a failing list by removing ever smaller chunks.
 fn shrink<T: Clone>(mut steps: Vec<T>, fails: impl Fn(&[T]) -> bool) -> Vec<T> {
     let mut piece = steps.len().div_ceil(2);
     while piece > 0 {

@@ -1,4 +1,4 @@
-//! Seeded operations on everything that a database holds, and what they must lead to.
+//! Seeded operations on keyspaces and logs, and a model of their effects.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,18 +18,18 @@ const VALUE_BYTES_MAX: u64 = 120;
 
 pub(super) type Rows = BTreeMap<Bytes, Bytes>;
 
-/// What a database holds between two operations.
+/// The model's state between two operations.
 #[derive(Clone, Debug, Default)]
 pub(super) struct State {
     rows: [BTreeMap<Bytes, Value>; 2],
     log: Snapshot,
 }
 
-/// A value, and when it ends if it does.
+/// A value and its expiry time, if any.
 #[derive(Clone, Debug)]
 struct Value(Bytes, Option<WallMillis>);
 
-/// What a reader finds in a database at a time.
+/// The contents read from a database at `time`.
 #[derive(Debug)]
 pub(super) struct Found {
     time: WallMillis,
@@ -47,7 +47,7 @@ pub(super) enum Operation {
     /// Into a directory with this name.
     Checkpoint(PathBuf),
     Append(Bytes),
-    /// As far as there is something to remove.
+    /// Does nothing if there is nothing to remove.
     TruncateLog,
     DiscardLog,
 }
@@ -97,7 +97,7 @@ impl Operation {
         }
     }
 
-    /// What `state` becomes.
+    /// Applies the operation to the model.
     pub(super) fn apply(&self, state: &mut State) {
         match self {
             Self::Write(number, changes, _) => {
@@ -144,7 +144,7 @@ impl Operation {
         }
     }
 
-    /// What must have survived when the operation has returned.
+    /// The guarantee that holds once the operation has returned.
     pub(super) fn durability(&self) -> Durability {
         match self {
             Self::Write(_, _, durability) | Self::WriteBoth(_, durability) => *durability,
@@ -154,7 +154,7 @@ impl Operation {
     }
 }
 
-/// The handles of a database that operations go to.
+/// The database under test and its handles.
 pub(super) struct Subject {
     pub(super) database: Database,
     keyspaces: [Keyspace; 2],
@@ -167,12 +167,12 @@ impl Subject {
         Self::try_open(stage, options).expect("the disk works")
     }
 
-    /// None when the disk does not.
+    /// Returns `None` if the disk fails.
     pub(super) fn try_open(stage: &Stage, options: &DatabaseOptions) -> Option<Self> {
         Self::of(stage.open_with(options.clone()).ok()?, usual_keyspaces())
     }
 
-    /// Takes the two keyspaces, or makes them so.
+    /// Opens the two keyspaces, or creates them with these options.
     pub(super) fn of(database: Database, keyspaces: [KeyspaceOptions; 2]) -> Option<Self> {
         let keyspaces = [
             database.keyspace_with("first", keyspaces[0]).ok()?,
@@ -186,7 +186,7 @@ impl Subject {
         })
     }
 
-    /// What a checkpoint holds.
+    /// The contents of a checkpoint.
     pub(super) fn copied(stage: &Stage, target: &Path) -> Found {
         let options = DatabaseOptions::for_tests();
         let database = Database::open(target, options, stage.seams.clone());
@@ -232,7 +232,7 @@ impl Subject {
         self.attempt(stage, operation).unwrap();
     }
 
-    /// Does one operation. Jobs run before it, and within a load alone.
+    /// Runs one operation. Jobs run before it, and during it only for an ingest.
     pub(super) fn attempt(&self, stage: &Stage, operation: &Operation) -> Result<(), StorageError> {
         let wait = |durability| WriteOptions {
             durability,
@@ -264,7 +264,7 @@ impl Subject {
                 keyspace.flush();
                 stage.executor.run_until_idle();
                 if keyspace.memtable_usage().entries > 0 {
-                    // The load would wait for a flush that fails.
+                    // The ingest would wait for a flush that fails.
                     return Err(StorageError::Stalled);
                 }
                 let mut ingest = self.database.ingest(keyspace)?;
@@ -275,7 +275,7 @@ impl Subject {
             }
             Operation::Flush(number) => self.keyspaces[*number].flush(),
             Operation::Checkpoint(target) => {
-                // What waits may need a file that a job makes.
+                // Queued records may need a file that a job creates.
                 stage.idle();
                 self.database.checkpoint(target)?;
             }
@@ -311,7 +311,7 @@ fn usual_keyspaces() -> [KeyspaceOptions; 2] {
 }
 
 impl State {
-    /// What has not ended by `time`.
+    /// The rows that have not expired by `time`.
     fn rows_at(&self, time: WallMillis) -> [Rows; 2] {
         self.rows.each_ref().map(|rows| {
             let rows = rows.iter();
@@ -323,12 +323,12 @@ impl State {
 }
 
 impl Found {
-    /// Whether it is what `state` holds at this time.
+    /// Whether the contents match `state` at the time of the read.
     pub(super) fn is(&self, state: &State) -> bool {
         self.log == state.log && self.rows == state.rows_at(self.time)
     }
 
-    /// Panics with what differs from `expected` at this time, if anything does.
+    /// Panics with the difference from `expected`, if any.
     #[track_caller]
     pub(super) fn check(&self, expected: &State, place: &str) {
         for (found, expected) in self.rows.iter().zip(&expected.rows_at(self.time)) {

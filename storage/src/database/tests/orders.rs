@@ -1,4 +1,4 @@
-//! Threads in every order that chance gives: writers that share syncs, jobs that flush below them, and readers.
+//! Random thread interleavings of writers that share syncs, background jobs and readers.
 //!
 //! `scripts/check-orders` runs this with the locks and atomics of [shuttle](https://docs.rs/shuttle), which runs one thread
 //! at a time and chooses the next one at each of them.
@@ -19,10 +19,10 @@ use crate::entries::batch::WriteBatch;
 use crate::keyspace::transaction::Swap;
 
 const ORDERS: usize = 800;
-/// The power goes after as many turns of its thread at most: usually all is written by then.
+/// The most scheduling steps before the power loss. Usually all writes are done by then.
 const MOMENT_MAX: u32 = 200;
 
-/// Runs each job on a thread of shuttle. Time stands still, so jobs that wait for it wait for a word.
+/// Runs each job on a shuttle thread. The clock is frozen, so only a notification wakes a job.
 struct Threads;
 
 #[derive(Default)]
@@ -107,7 +107,7 @@ fn keys(database: &Database, name: &str) -> BTreeSet<Bytes> {
     entries.map(|entry| entry.unwrap().0).collect()
 }
 
-/// Two keyspaces, written by three threads that wait for the disk. Another one cuts the power at any moment.
+/// Three threads do synced writes to two keyspaces; a fourth cuts the power at a random point.
 fn acknowledged_writes_survive() {
     let disk = MemFs::new();
     let database = open(&disk);
@@ -154,7 +154,7 @@ fn acknowledged_writes_survive() {
     }
 }
 
-/// A writer changes two keys at a time, while memtables become tables and tables are merged below a reader.
+/// A writer changes two keys at a time, concurrently with flushes, compactions and a reader.
 fn views_are_whole() {
     let disk = MemFs::new();
     let database = open(&disk);
@@ -184,7 +184,7 @@ fn views_are_whole() {
     database.close();
 }
 
-/// Each of three threads adds to one counter: what one has read another may have changed.
+/// Three threads race to increment one counter.
 fn no_increment_is_lost() {
     let database = open(&MemFs::new());
     let keyspace = database.keyspace("test").unwrap();
@@ -212,7 +212,7 @@ fn no_increment_is_lost() {
     database.close();
 }
 
-/// A checkpoint is made while a load is finished, a keyspace is made and others write.
+/// A checkpoint races with an ingest, a keyspace creation and writes.
 fn checkpoints_can_be_opened() {
     let disk = MemFs::new();
     let database = open(&disk);
@@ -238,7 +238,7 @@ fn checkpoints_can_be_opened() {
     let copy = Database::open(target, DatabaseOptions::for_tests(), stage.seams.clone()).unwrap();
     let mut found = keys(&copy, "test");
     found.append(&mut keys(&copy, "new"));
-    // What comes later is there only with all before it.
+    // The checkpoint holds a prefix of the writes.
     let all = ["a", "b", "c", "d"].map(Bytes::from);
     assert!(all[..found.len()].iter().eq(&found), "{found:?}");
 }
@@ -277,8 +277,8 @@ fn views_and_changes_of_tables_in_every_order() {
 #[test]
 fn swaps_in_every_order() {
     in_many_orders(no_increment_is_lost);
-    // Orders in which few changes of the turn decide (Burckhardt et al., ASPLOS 2010). They starve threads, so they are
-    // for runs in which nobody waits for another thread by looking again.
+    // PCT finds bugs that need few context switches (Burckhardt et al., ASPLOS 2010). It starves
+    // threads, so it suits only runs without polling loops.
     shuttle::check_pct(no_increment_is_lost, 4 * ORDERS, 4);
 }
 

@@ -1,4 +1,4 @@
-//! A quarantined directory begins anew, and keeps what it promised, however often that is interrupted.
+//! Renewal of a quarantined directory keeps its identity and votes, even if interrupted.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use crate::log::hard_state::Boot;
 
 const EIO: i32 = 5;
 
-/// Has the database fenced for what others hold.
+/// Quarantines the database as diverged from its peers.
 fn diverge(stage: &Stage, database: &Database) {
     database.quarantine(&Damage {
         kind: DamageKind::Diverged,
@@ -52,7 +52,7 @@ fn renew(stage: &Stage) -> Result<(), OpenError> {
     Renewal::prepare(directory(), stage.seams.clone())?.finish()
 }
 
-/// It is who it was, has voted what it had voted, and knows nothing else.
+/// Asserts that only the identity and the vote remain.
 #[track_caller]
 fn must_be_new(stage: &Stage, id: DatabaseId) {
     let database = stage.open().unwrap();
@@ -134,7 +134,7 @@ fn a_vote_that_only_the_log_had_is_kept_once_a_start_has_shown_it() {
     disk.corrupt(&hard_state, |bytes| before.clone_from(bytes))
         .unwrap();
     vote(b"newer");
-    // The process ended when the log had the vote and this file had not.
+    // Simulate a crash with the vote in the log but not yet in HARDSTATE.
     disk.corrupt(&hard_state, |bytes| bytes.copy_from_slice(&before))
         .unwrap();
     let database = stage.open().unwrap();
@@ -165,7 +165,7 @@ fn tables_of_a_renewed_directory_have_births_of_their_own() {
             .collect::<Vec<_>>()
     };
     let (stage, faults, _) = quarantined();
-    // Whoever looks at the directory as it was is somebody else.
+    // Open the old directory separately to read the births of its tables.
     Quarantine::lift(&faults, directory()).unwrap();
     let database = stage.open().unwrap();
     let old = births(&database);

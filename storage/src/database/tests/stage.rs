@@ -1,4 +1,4 @@
-//! A database on a disk in memory, whose jobs run when the test says so, and what it holds.
+//! Test fixture: a database on an in-memory disk with manually stepped jobs.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -86,7 +86,7 @@ pub(crate) fn must() -> Durable {
     Box::new(|result| result.unwrap())
 }
 
-/// Counts how its callbacks ended.
+/// Counts the outcomes of callbacks.
 #[derive(Clone, Default)]
 pub(crate) struct Outcomes {
     pub(crate) durable: Arc<AtomicUsize>,
@@ -114,7 +114,7 @@ impl Outcomes {
     }
 }
 
-/// All that a log says of itself.
+/// The observable state of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Snapshot {
     pub(crate) entries: Vec<LogEntry>,

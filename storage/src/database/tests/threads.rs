@@ -11,7 +11,7 @@ use super::*;
 
 const ROUNDS: u64 = 400;
 
-/// Appends, votes, discards, truncates and reads back, and answers what the log then holds.
+/// Appends, votes, discards, truncates and reads back. Returns the log's final state.
 fn work(log: &Log) -> Snapshot {
     let (sender, receiver) = mpsc::channel();
     let callback = || -> crate::log::Durable {

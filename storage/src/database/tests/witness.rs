@@ -1,5 +1,4 @@
-//! Damage to the last entry that was reported durable is found after a kill between any two changes
-//! of the disk.
+//! Damage to the last acknowledged entry is detected after a kill at any point.
 
 use super::corruption::{content, wal_paths};
 use super::stage::{Snapshot, Stage, directory, entry, must, position};
@@ -11,10 +10,10 @@ use crate::log::Log;
 const LOG: LogNumber = LogNumber::new(3);
 const SECTOR_BYTES: usize = 4096;
 
-/// From which change of the disk on an entry is the last one that was promised; none if there is none any more.
+/// Pairs of a disk change number and the last acknowledged entry from then on, if any.
 type Promises = Arc<Mutex<Vec<(u64, Option<u64>)>>>;
 
-/// A log that is written to, on a disk that keeps all changes apart.
+/// A log under test, on a disk that records each change separately.
 struct Writing {
     disk: MemFs,
     stage: Stage,
@@ -25,7 +24,7 @@ struct Writing {
     next: u64,
 }
 
-/// Bytes that stand nowhere else.
+/// A byte pattern that is unique on the disk.
 fn payload(index: u64, length: usize) -> Vec<u8> {
     let word = (index + 1)
         .wrapping_mul(0x9E37_79B9_7F4A_7C15)
@@ -70,7 +69,7 @@ impl Writing {
         self.stage.executor.run_until_idle();
     }
 
-    /// Writes something that nobody waits for.
+    /// Writes a record that has no callback.
     fn commit(&mut self) {
         if self.next > 0 {
             self.log.put_committed(position(self.next - 1)).unwrap();
@@ -78,7 +77,7 @@ impl Writing {
         }
     }
 
-    /// Lets go of all entries, and of the files that held them.
+    /// Discards all entries and their files.
     fn discard(&mut self) {
         self.promise(None);
         self.log.discard_prefix(position(self.next - 1)).unwrap();
@@ -100,11 +99,11 @@ impl Writing {
         std::mem::forget(std::mem::replace(&mut self.database, database));
         self.log = log;
         self.stage = stage;
-        // What was shown is promised, too.
+        // Entries visible after an open count as acknowledged.
         self.promise(self.log.last().map(|last| last.index.get()));
     }
 
-    /// Kills the process before each change, and damages the last promised entry then; answers how often.
+    /// Kills before each disk change and damages the last acknowledged entry. Returns the count.
     fn check(&self) -> usize {
         let promises = self.promises.lock().unwrap();
         let mut damaged = 0;
@@ -221,12 +220,12 @@ fn on_a_full_disk_the_last_sync_is_proved_without_more_room() {
     let ballast = disk.create(&directory().join("ballast")).unwrap();
     let left = disk.free_space(directory()).unwrap();
     ballast.allocate(left).unwrap();
-    // It ends in the last sector of the file, so that the witness would stand behind that.
+    // The entry ends in the file's last sector, so the witness would lie past the end.
     log.append(vec![entry(1, payload(1, 5_000))], must())
         .unwrap();
     stage.executor.run_until_idle();
     assert_eq!(log.marks().durable.map(|last| last.index.get()), Some(1));
-    // Nothing else that is not synced is left either.
+    // Drop all other unsynced data too.
     let cut = disk.crash_before(u64::MAX, &mut EveryCrash::new());
     damage(&cut, 1, false);
     let found = Stage::new(Arc::new(cut)).open_with(options);

@@ -10,16 +10,15 @@ use crate::entries::internal_key::successor;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::DeletedRuns;
 
-/// After so many deleted keys the known runs are asked, and again after twice as many each time.
+/// The run cache is consulted after this many deleted keys, and then at each doubling.
 const STEPS_BEFORE_LOOK: usize = 8;
 
-/// A run of so many keys is worth to be known; a scan walks over a shorter one in some microseconds.
+/// The shortest run worth caching. A scan passes a shorter one in microseconds.
 const RUN_KEYS_MIN: usize = 64;
 
-/// A long run is made known in parts, for who gives up on the way.
+/// A long run is recorded at this interval, in case the scan is abandoned.
 const PART_KEYS: usize = 4_096;
 
-/// See the module.
 pub(super) struct PassedKeys {
     runs: Arc<DeletedRuns>,
     /// The state that is scanned.
@@ -28,7 +27,7 @@ pub(super) struct PassedKeys {
     direction: Direction,
     /// The first and the last one, in the order of the scan.
     ends: Option<(Bytes, Bytes)>,
-    /// How many were walked over since the last word of the known runs.
+    /// Keys passed since the last cache hit.
     steps: usize,
 }
 
@@ -49,7 +48,7 @@ impl PassedKeys {
         }
     }
 
-    /// Passes over `key`. Answers a run with it, up to the end of which there is nothing to see.
+    /// Records the deleted `key`. Returns a cached run around it that the scan can skip.
     pub(super) fn pass(&mut self, key: Bytes) -> Option<(Bytes, Bytes)> {
         self.steps += 1;
         let asks = self.steps >= STEPS_BEFORE_LOOK && self.steps.is_power_of_two();

@@ -1,9 +1,8 @@
 //! Merges the sources of a view into one ordered scan.
 //!
-//! Each source stops once per user key, at its newest version within the view, and the newest source that knows a
-//! key decides. A source may have deleted a range of keys in all older ones. Keys in it are passed
-//! over, and after some of them the older sources go on behind the range. All sources go on behind a run of deleted keys
-//! that an earlier scan has found.
+//! Each source yields its newest visible version of each key, and the newest source wins. A range
+//! tombstone hides keys in all older sources, which seek past the range after a few such keys. All
+//! sources seek past a run of deleted keys that an earlier scan has recorded.
 
 use std::fmt;
 use std::iter::FusedIterator;
@@ -23,13 +22,11 @@ use crate::entries::memtable::{Memtable, MemtableCursor};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::version::VersionCursor;
 
-/// So many keys of a deleted range are passed over one by one before the sources leap over the rest of it, which
-/// costs a search in each.
+/// Keys of a deleted range to step over before seeking past it, which costs a search per source.
 const STEPS_BEFORE_LEAP: usize = 8;
 
-/// An owned scan over a [`ReadView`](super::ReadView), which it keeps alive. Yields key and value;
-/// ends for good at the first `None`, which also follows the first error but for
-/// [`StorageError::ManyDeleted`].
+/// An owned scan over a [`ReadView`](super::ReadView), which it keeps alive. Yields key and value.
+/// It is fused, and ends after any error except [`StorageError::ManyDeleted`].
 pub struct RangeIterator {
     /// None once the scan has ended.
     merge: Option<KeyMerge<Cursor>>,
@@ -40,7 +37,7 @@ pub struct RangeIterator {
     has_ranges: bool,
     /// Keys of a deleted range that were passed over one after the other.
     steps: usize,
-    /// How many deleted keys may be passed over at a time, and how many were since the last entry.
+    /// The limit on consecutive deleted keys per call, and the current count.
     deleted_max: usize,
     deleted: usize,
     passed: PassedKeys,
@@ -53,7 +50,7 @@ enum Cursor {
 }
 
 impl Cursor {
-    /// The range with `key` that the source has deleted in all older ones, as seen at `sequence`.
+    /// This source's range tombstone that covers `key` at `sequence`.
     fn deleting(&self, key: &[u8], sequence: SequenceNumber) -> Option<(Bytes, Bytes)> {
         match self {
             Self::Memtable(cursor) => cursor.deleting(key, sequence),
@@ -111,16 +108,16 @@ impl RangeIterator {
         }
     }
 
-    /// Gives back control after `count` deleted keys in a row, at least one: the iterator yields
-    /// [`StorageError::ManyDeleted`], and goes on with the next call. Otherwise a step may take as long as it
-    /// takes to read them all.
+    /// Makes the iterator yield [`StorageError::ManyDeleted`] after `count` (at least 1)
+    /// consecutive deleted keys; the next call resumes. Otherwise one call may have to read them
+    /// all.
     #[must_use]
     pub fn pausing_after_deleted(mut self, count: usize) -> Self {
         self.deleted_max = count.max(1);
         self
     }
 
-    /// The next key of any source with the change that decides it, tombstones included.
+    /// The next key with its newest change, including tombstones.
     fn next_change(&mut self) -> Result<Option<(Bytes, Change)>, StorageError> {
         let Some(merge) = &mut self.merge else {
             return Ok(None);
@@ -148,7 +145,7 @@ impl RangeIterator {
         Ok(Some((key, Change::Delete)))
     }
 
-    /// Passes over a key that is not there, and over all others of a run that is known.
+    /// Skips a deleted key, and the rest of its run if that is cached.
     fn pass(&mut self, key: Bytes) -> Result<(), StorageError> {
         match (self.passed.pass(key), &mut self.merge) {
             (Some(run), Some(merge)) => merge.skip(0, &run),

@@ -1,4 +1,4 @@
-//! Readers beside writers. Threads end by what they see, never by time.
+//! Concurrent readers and writers. Threads stop on an observed state, never on a timer.
 
 #![expect(
     clippy::disallowed_methods,

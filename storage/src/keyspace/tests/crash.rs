@@ -1,5 +1,5 @@
-//! A power cut and a kill at every sync of seeded writes to two logged keyspaces: both are as they were after
-//! one and the same batch, and no write is missing that its writer was told to be safe.
+//! Power loss and process kill at every sync of seeded writes to two logged keyspaces. Both must
+//! recover to the same batch and keep every durability guarantee.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,9 +17,9 @@ type Content = [BTreeMap<Bytes, Bytes>; 2];
 #[derive(Clone, Default)]
 struct History {
     states: Vec<Content>,
-    /// Those that a kill must not take.
+    /// How many must survive a kill.
     written: usize,
-    /// Those that a power cut must not take.
+    /// How many must survive a power loss.
     synced: usize,
 }
 
@@ -74,7 +74,7 @@ impl Workload {
             taken.extend(disks.map(|(disk, written_at_least)| Image {
                 disk,
                 written_at_least,
-                // The batch that is under way is not in the history yet.
+                // The batch in flight is not in the history yet.
                 written_at_most: known.states.len(),
             }));
         }));
@@ -157,7 +157,7 @@ impl Workload {
             self.seen += 1;
             let states = &self.history.lock().unwrap().states;
             let first = check(&image, states, image.written_at_least);
-            // What an open has shown stays, whatever happens next.
+            // Data visible after an open must survive the next crash.
             let next = Image {
                 disk: image.disk.crash_clone(&self.rng),
                 ..image
@@ -167,7 +167,7 @@ impl Workload {
     }
 }
 
-/// Opens the disk; answers after which batch it is.
+/// Opens the disk and returns the index of the recovered state.
 fn check(image: &Image, states: &[Content], at_least: usize) -> usize {
     let stage = Stage::new(Arc::new(image.disk.clone()));
     let found = content(&stage.open().unwrap());

@@ -1,4 +1,4 @@
-//! Scans leap over runs of deleted keys that earlier scans have met, and never over a value.
+//! Scans skip runs of deleted keys that earlier scans found, and never skip a value.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use kelp_seams::Rng;
 
 use super::*;
 
-/// More deleted keys than a scan may pass over, if it need not walk over known ones again.
+/// An upper bound on the deleted keys that a scan visits if it skips cached runs.
 const PASSED_MAX: usize = 130;
 
 fn key(number: u32) -> Bytes {
@@ -36,7 +36,7 @@ fn taking_the_first_key_again_and_again_passes_over_few_deleted_ones() {
             assert_eq!(first, key(expected));
             let mut batch = WriteBatch::new();
             batch.delete(first);
-            // Others go on adding, behind what is taken and at the far end.
+            // Puts continue at both ends of the range.
             batch.put(key(5_000), "last");
             batch.put(key(0), "first");
             batch.delete(key(if direction == Direction::Forward {
@@ -61,7 +61,7 @@ fn an_empty_queue_is_found_empty_at_once() {
     let mut batch = WriteBatch::new();
     (0..1_000).for_each(|number| batch.delete(key(number)));
     keyspace.write(batch).unwrap();
-    // The first scan asks writers to take note, the second one finds the run.
+    // The first scan enables tracking, the second one records the run.
     for _ in 0..2 {
         assert!(scan(&keyspace.view(), Direction::Forward).is_empty());
         put(&keyspace, key(2_000), "job");

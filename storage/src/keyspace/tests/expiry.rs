@@ -60,7 +60,7 @@ fn what_has_expired_vanishes_from_new_views_and_from_the_disk() {
     let stored = sources.version().get(b"short", SequenceNumber::MAX);
     assert_eq!(stored.unwrap(), None, "the expired value is gone");
     database.close();
-    // The clock of the next process is behind; what has expired stays so.
+    // The next process's clock is behind, but expired values stay expired.
     let stage = Stage::new(Arc::new(disk));
     stage.clock.set_wall(WallMillis::new(5));
     let database = stage.open().unwrap();

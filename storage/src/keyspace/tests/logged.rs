@@ -1,4 +1,4 @@
-//! Keyspaces in the write-ahead log: what an open finds, and what a writer is told.
+//! Logged keyspaces: recovery, and the errors that writers get.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::log::LogNumber;
 const ENOSPC: i32 = 28;
 const EIO: i32 = 5;
 
-/// A database with faults on its disk, whose jobs run when the test says so.
+/// A database with disk fault injection and manually stepped jobs.
 struct Bench {
     disk: MemFs,
     faults: FaultFs,
@@ -203,7 +203,7 @@ fn the_log_keeps_what_is_in_no_table_and_no_more() {
     busy.flush();
     bench.run();
     for _ in 0..2 {
-        // A file goes with the next sync after it is not needed any more.
+        // An obsolete file is removed at the next sync.
         busy.write_with(one("last", ""), WriteOptions::new(Durability::Always))
             .unwrap();
         bench.run();
@@ -281,8 +281,7 @@ fn a_log_file_goes_once_a_slow_follower_has_its_entries() {
     );
 }
 
-/// Those of a logged keyspace add some, flushed or not: files are one chain from the first that
-/// is needed.
+/// Logged writes do add files, flushed or not: all files after the first needed one are kept.
 #[test]
 fn unlogged_writes_add_no_files_to_a_log_that_a_follower_needs() {
     let bench = Bench::new();
@@ -423,7 +422,7 @@ fn callbacks_run_in_order_whoever_writes() {
                 told(result);
             }));
         if number % 3 == 0 {
-            // This thread writes for all; their callbacks are still the flusher's.
+            // This thread writes the whole group, but the flusher still runs the callbacks.
             let before = outcomes.counts();
             written.logged().unwrap().persist().unwrap();
             assert_eq!(outcomes.counts(), before);

@@ -1,4 +1,4 @@
-//! Random histories against a list of all operations that is folded anew for each question.
+//! Compares random histories with a model that replays all operations for each query.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,7 +14,7 @@ type Bounds = (Bound<Bytes>, Bound<Bytes>);
 #[derive(Clone, Debug)]
 enum Step {
     Write(Vec<(Bytes, Option<u8>)>),
-    /// Deletes all from the first key up to before the second one, and then puts some.
+    /// Deletes a half-open range, then puts some keys.
     DeleteRange(Bytes, Bytes, Vec<(Bytes, Option<u8>)>),
     /// Puts one key of each first byte, so that scans take more than one run.
     Fill(u8),
@@ -97,7 +97,7 @@ impl Model {
     }
 }
 
-/// The keyspace, its model, and the iterators that are open with what they have still to give.
+/// The keyspace, its model, and the open iterators with their expected remaining entries.
 struct Comparison {
     disk: MemFs,
     options: DatabaseOptions,
@@ -275,7 +275,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What also happens when there are tables.
+/// Adds the steps that involve tables.
 fn step_with_tables() -> impl Strategy<Value = Step> {
     prop_oneof![
         10 => step(),

@@ -1,5 +1,4 @@
-//! Writers that flushes or compactions cannot keep up with are slowed down before they are stopped, and the time that it
-//! costs them is counted by its cause.
+//! Writers are throttled before they stall, and their waiting time is counted by cause.
 
 #![expect(
     clippy::disallowed_methods,
@@ -19,11 +18,11 @@ use crate::tables::catalog::KeyspaceOptions;
 const VALUE_BYTES: usize = 64 << 10;
 
 thread_local! {
-    /// Whether the thread runs jobs. A writer that makes a file of the log is not what is measured.
+    /// Whether this thread runs jobs. A writer that creates a log file is not measured.
     static RUNS_JOBS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Time passes only for who is held up, and for the disk.
+/// The clock advances only during waits and disk operations.
 struct Bench {
     stage: Stage,
     database: Database,
@@ -57,7 +56,7 @@ impl Bench {
         self.stage.clock.monotonic()
     }
 
-    /// Writes a value and answers how long it took. While the writer stands still, jobs run.
+    /// Writes a value and returns how long that took. Jobs run while the writer is stalled.
     fn write(&self, key: u32) -> Duration {
         let begun = self.now();
         let write = || {
@@ -84,7 +83,7 @@ impl Bench {
         self.now().saturating_duration_since(begun)
     }
 
-    /// One step of a job, at the time at which one wants to be stepped.
+    /// Runs one job step, advancing the clock to when it is due.
     fn go_on(&self) {
         RUNS_JOBS.set(true);
         let has_stepped = self.stage.executor.step_one();
@@ -115,7 +114,7 @@ fn writers_are_slowed_down_before_too_many_memtables_stop_them() {
         ..DatabaseOptions::for_tests()
     };
     let bench = Bench::new(options, Duration::from_millis(20));
-    // The pace is that of earlier flushes.
+    // Throttling uses the rate of earlier flushes.
     for key in 0..40 {
         bench.write(key);
     }
@@ -169,7 +168,7 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
         ..DatabaseOptions::for_tests()
     };
     let bench = Bench::new(options, Duration::ZERO);
-    // The pace is that of an earlier compaction.
+    // Throttling uses the rate of an earlier compaction.
     for key in 0..40 {
         bench.write(key % 6);
         bench.stage.executor.run_until_idle();
@@ -205,7 +204,7 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
     );
 }
 
-/// As many small tables as one flush writes say nothing about how far compaction lags.
+/// Many small tables from one flush do not mean that compaction lags.
 #[test]
 fn small_tables_of_one_flush_do_not_stop_writers() {
     let options = DatabaseOptions {

@@ -1,4 +1,4 @@
-//! Threads that write to one keyspace on a real disk, each write synced: they share syncs, and all is there.
+//! Concurrent synced writes to one keyspace on a real disk share syncs and lose nothing.
 
 #![expect(
     clippy::disallowed_methods,

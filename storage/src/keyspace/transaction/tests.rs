@@ -111,7 +111,7 @@ fn a_swap_needs_the_value_that_is_expected() {
     assert_eq!(counters.view().get(b"key").unwrap(), None);
 }
 
-/// What a random transaction does: reads two keys, or all, and writes what it has read to a third one.
+/// A random transaction reads two keys, or all, and writes the result to a third key.
 #[derive(Clone, Debug)]
 enum Step {
     Begin,
@@ -140,7 +140,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a transaction has read from the database, and written.
+/// The reads and writes of a transaction.
 #[derive(Default)]
 struct Done {
     reads: Vec<(Option<u8>, Vec<Option<Bytes>>)>,

@@ -13,10 +13,9 @@ use crate::tables::table::{Table, TableMeta};
 use crate::tables::version::{LEVELS, LevelsFault, Version};
 
 impl Catalog {
-    /// Changes the tables of the keyspace `id`. The new tables are opened first; then the edit is
-    /// made durable, `publish` is called with the new version while no other edit can happen, and
-    /// the removed tables are marked dead. A table that is removed and added changes its level: it
-    /// stays the same open table.
+    /// Changes the tables of keyspace `id`: opens the new tables, makes the edit durable, calls
+    /// `publish` under the edit lock, and marks the removed tables dead. A table that is both
+    /// removed and added only moves to another level.
     ///
     /// # Errors
     /// Nothing was published. The edit may be in the manifest or not, so the new tables may only
@@ -79,7 +78,7 @@ impl Catalog {
     /// edit. The new version's last sequence number is at least `sequence_min`.
     ///
     /// # Errors
-    /// As for [`Catalog::commit`]; the staged files are given back.
+    /// As for [`Catalog::commit`]; the staged files are discarded.
     pub(crate) fn replace(
         &self,
         old: KeyspaceId,
@@ -132,7 +131,7 @@ impl Catalog {
         Ok(Committed::Published(version))
     }
 
-    /// Opens what is new; a table of `current` is shared.
+    /// Opens the added tables, reusing those that `current` already has open.
     fn open_tables(
         &self,
         added: Vec<(usize, TableMeta)>,
@@ -152,7 +151,7 @@ impl Catalog {
         added.into_iter().map(open).collect()
     }
 
-    /// Tables that were written from damaged ones, or by a mistake.
+    /// The error for tables that break the level invariants, due to damaged inputs or a bug.
     fn wrong_tables(&self, added: &[(usize, Arc<Table>)], fault: LevelsFault) -> StorageError {
         let number = added
             .first()
@@ -175,7 +174,7 @@ impl Inner {
     }
 }
 
-/// The deepest level for tables that are newer than all others: no table there or above it shares keys with them.
+/// The deepest level for newest data: no table in or above it overlaps `added`.
 fn lowest_free(version: &Version, added: &[(usize, Arc<Table>)]) -> usize {
     let metas = || added.iter().map(|(_, table)| table.meta());
     let first = metas().map(|meta| &meta.smallest).min();
@@ -191,13 +190,13 @@ fn lowest_free(version: &Version, added: &[(usize, Arc<Table>)]) -> usize {
     met.map_or(LEVELS - 1, |met| met.saturating_sub(1))
 }
 
-/// Those that have no epoch yet follow all others, in their order.
+/// Assigns the next epochs, in order, to the tables that have none.
 fn with_epochs(mut added: Vec<(usize, Arc<Table>)>, old: &Version) -> Vec<(usize, Arc<Table>)> {
     let others = old.tables().map(|(_, table)| table.meta().epoch);
     let given = added.iter().map(|(_, table)| table.meta().epoch);
     let mut newest = others.chain(given).max().unwrap_or(0);
     for (_, table) in &mut added {
-        // A table without an epoch was opened just now, so nobody else has it.
+        // A table without an epoch was just opened, so it is not shared yet.
         if table.meta().epoch == 0
             && let Some(table) = Arc::get_mut(table)
         {

@@ -1,4 +1,4 @@
-//! Files that nobody needs any more, and the job that removes them.
+//! Obsolete files, and the job that removes them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +12,7 @@ use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::Vfs;
 
-/// The queue of the remover, and a count of what waits for readers before it may enter.
+/// The remover's queue, and counters of dead tables that readers still hold.
 #[derive(Default)]
 pub(crate) struct DeadFiles {
     queue: Mutex<Queue>,
@@ -25,16 +25,16 @@ pub(crate) struct DeadFiles {
 struct Queue {
     /// Files that the job may remove.
     ready: Vec<String>,
-    /// Files that an edit names which a crash may bring back, though it failed.
+    /// Files named by a failed edit that a crash could still bring back.
     in_doubt: BTreeSet<String>,
-    /// Those of them that are to be removed once that is certain.
+    /// Files in doubt whose removal is deferred.
     held: Vec<String>,
 }
 
 impl DeadFiles {
-    /// Takes note of the job that empties the queue.
+    /// Attaches the remover job.
     pub(super) fn attach(&self, job: JobHandle) {
-        // A catalog is opened once, so nobody was here before.
+        // A catalog is opened once, so the job is not set yet.
         let _ = self.job.set(job);
         self.notify();
     }
@@ -45,14 +45,14 @@ impl DeadFiles {
         self.zombie_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Takes a dead table that nobody holds any more.
+    /// Queues a dead table for removal after its last reader has dropped it.
     pub(crate) fn bury(&self, number: FileNumber, bytes: u64) {
         self.zombie_tables.fetch_sub(1, Ordering::Relaxed);
         self.zombie_bytes.fetch_sub(bytes, Ordering::Relaxed);
         self.remove([number.sstable_name()]);
     }
 
-    /// Has files removed that nobody knows.
+    /// Queues unreferenced files for removal.
     pub(super) fn remove(&self, names: impl IntoIterator<Item = String>) {
         let mut queue = lock(&self.queue);
         for name in names {
@@ -66,14 +66,13 @@ impl DeadFiles {
         self.notify();
     }
 
-    /// Keeps the files `names` until [`DeadFiles::release`]: a crash might bring back an edit that
-    /// needs them. All others still go, so that a manifest that fails because the disk is full does
-    /// not keep it full.
+    /// Keeps `names` until [`DeadFiles::release`], as a crash may bring back an edit that needs
+    /// them. Other files are still removed, so that a full disk can recover.
     pub(super) fn doubt(&self, names: impl IntoIterator<Item = String>) {
         lock(&self.queue).in_doubt.extend(names);
     }
 
-    /// Lets the held files go, and `unneeded` with them.
+    /// Queues the deferred files and `unneeded` for removal.
     pub(super) fn release(&self, unneeded: Vec<String>) {
         let mut queue = lock(&self.queue);
         queue.in_doubt.clear();

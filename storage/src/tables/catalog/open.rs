@@ -1,5 +1,4 @@
-//! Opens the catalog of a directory: everything is checked first, then made durable, and what no
-//! table set needs is removed last.
+//! Opens the catalog: checks everything, makes it durable, then removes orphan files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,19 +24,19 @@ use crate::tables::sstable::BlockCache;
 use crate::tables::table::Table;
 use crate::tables::version::{Levels, Version};
 
-/// What a catalog is opened with.
+/// The parameters for opening a catalog.
 #[derive(Clone)]
 pub(crate) struct CatalogSetup {
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) directory: PathBuf,
     pub(crate) database: DatabaseId,
-    /// Drawn at each open, and in the births of the tables that are written from then on: a database that was copied
-    /// or begun anew gives the same numbers again, and must not give the same births.
+    /// A random ID per open, part of each new table's birth. A copied or renewed database reuses
+    /// file numbers, but must not reuse births.
     pub(crate) origin: DatabaseId,
     pub(crate) cache: Arc<BlockCache>,
     /// A manifest has at least this length.
     pub(crate) manifest_bytes_min: u64,
-    /// Who is told of damage in the tables of a version.
+    /// Receives reports of damaged tables.
     pub(crate) damage: Arc<DamageWatch>,
     pub(crate) clock: Arc<dyn Clock>,
 }
@@ -52,7 +51,7 @@ pub(crate) struct CatalogRecovery {
     time: Option<WallMillis>,
     keyspaces: BTreeMap<KeyspaceId, Entry>,
     dead_files: Arc<DeadFiles>,
-    /// Files that nobody needs.
+    /// Unreferenced files.
     orphans: Vec<String>,
 }
 
@@ -95,13 +94,13 @@ impl CatalogRecovery {
         entries.map(|entry| (Arc::clone(&entry.name), Arc::clone(&entry.version)))
     }
 
-    /// Those in the write-ahead log.
+    /// The logged keyspaces.
     pub(crate) fn logged(&self) -> impl Iterator<Item = (Arc<str>, Arc<Version>)> {
         self.keyspaces()
             .filter(|(_, version)| version.options().is_logged)
     }
 
-    /// Makes what was read durable, or a new catalog, and removes what nobody needs.
+    /// Makes the recovered catalog durable, or creates one, and removes orphan files.
     pub(crate) fn start(self, executor: &dyn Executor) -> Result<Arc<Catalog>, OpenError> {
         let setup = self.setup;
         let (vfs, directory) = (&setup.vfs, &setup.directory);
@@ -126,7 +125,7 @@ impl CatalogRecovery {
             resumed.map_err(OpenError::io("make durable", path))?;
             remove(&**vfs, directory, &self.orphans);
         } else {
-            // What an interrupted attempt left would be in the way.
+            // Leftovers of an interrupted creation would collide with the new files.
             remove(&**vfs, directory, &self.orphans);
             next_number = create(&mut inner, directory)?;
         }
@@ -194,7 +193,7 @@ fn open_keyspace(
     )))
 }
 
-/// Above every number that was given, as far as anything tells.
+/// A number above all those in the manifest and in the directory.
 fn next_number(state: &State, names: &[String]) -> FileNumber {
     let numbers = names.iter().filter_map(|name| {
         FileNumber::from_sstable_name(name).or_else(|| FileNumber::from_manifest_name(name))
@@ -224,7 +223,7 @@ fn remove(vfs: &dyn Vfs, directory: &Path, names: &[String]) {
     }
 }
 
-/// Makes an empty catalog; answers the next number.
+/// Creates an empty catalog and returns the next file number.
 fn create(inner: &mut Inner, directory: &Path) -> Result<FileNumber, OpenError> {
     let first = FileNumber::new(1);
     let state = inner.state(first.next());

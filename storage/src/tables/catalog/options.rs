@@ -1,7 +1,7 @@
-//! How the tables of a keyspace are written: kept with the keyspace, and shipped with its state.
+//! Keyspace options, which are stored with the keyspace and sent with its snapshots.
 //!
-//! The bytes are those of bincode, behind a version: this is cold metadata that grows field by
-//! field, and its decoder takes no more memory than the limit.
+//! The encoding is versioned bincode: this rarely read metadata grows field by field, and the
+//! decoder's memory use is bounded.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,26 +9,25 @@ use crate::base::codec::index;
 use crate::base::error::StorageError;
 use crate::tables::sstable::{Compression, FilterKind, SstableFormat, SstableOptions};
 
-/// How the tables of a keyspace are kept in shape.
+/// The compaction strategy of a keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CompactionStyle {
-    /// Levels, each ten times as large as the one above it: reads look at few tables, and little space is lost to
-    /// what was overwritten.
+    /// Each level is ten times as large as the one above: low read and space amplification.
     #[default]
     Leveled,
-    /// Few sorted runs of growing size, merged when they are of a size: writes cost a fraction, reads look at more
-    /// tables, and up to twice the space is taken, three times while all is merged. For what is written often and
-    /// seldom read, such as time series.
+    /// A few sorted runs of growing size, merged when similar in size. Writes cost far less, but
+    /// reads check more tables, and data takes up to twice its size (three times during a full
+    /// merge). Suits write-heavy, rarely read data such as time series.
     SizeTiered,
 }
 
 /// Tunables of one keyspace, fixed when it is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyspaceOptions {
-    /// Whether its writes are in the write-ahead log. Without it the next open finds what was flushed, which is
-    /// all up to some write: for who writes from a log of its own. Default true.
+    /// Whether writes go to the write-ahead log. If not, a restart recovers only the flushed prefix
+    /// of the writes, so the caller needs its own log. Default true.
     pub is_logged: bool,
-    /// How its tables are kept in shape.
+    /// The compaction strategy.
     pub compaction: CompactionStyle,
     /// The length of data blocks before compression, in bytes; 1 to 256 KiB. Smaller ones favour single lookups,
     /// larger ones scans and compression. Default 4 KiB.
@@ -40,10 +39,10 @@ pub struct KeyspaceOptions {
     pub filter_bits_per_key: u8,
 }
 
-/// What is encoded: the number of the variant is the version.
+/// The stored form. The variant index is the format version.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Encoded {
-    /// Of a leveled keyspace that is not in the write-ahead log.
+    /// A leveled, unlogged keyspace.
     V1(Tables),
     V2(Tables, Kind),
 }
@@ -92,10 +91,10 @@ impl Default for KeyspaceOptions {
 }
 
 impl KeyspaceOptions {
-    /// Ten times what the fields take.
+    /// Ten times the current encoded size.
     pub(crate) const ENCODED_BYTES_MAX: usize = 256;
 
-    /// The usual ones of a keyspace that is not in the write-ahead log.
+    /// The default options of an unlogged keyspace.
     pub fn unlogged() -> Self {
         Self {
             is_logged: false,
@@ -103,7 +102,7 @@ impl KeyspaceOptions {
         }
     }
 
-    /// Refuses what no keyspace may have.
+    /// Fails if an option is out of range.
     pub(crate) fn check(self) -> Result<(), StorageError> {
         let size = |what, size: u32, size_max: u32| {
             let (size, size_max) = (index(u64::from(size)), index(u64::from(size_max)));
@@ -138,7 +137,7 @@ impl KeyspaceOptions {
             .expect("a few numbers have no form that cannot be written")
     }
 
-    /// None when the bytes are damaged, of a newer version, or ask for what no keyspace may have.
+    /// Returns `None` for damaged bytes, a newer version or an option out of range.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (encoded, read) =
             bincode::serde::decode_from_slice::<Encoded, _>(bytes, CONFIG).ok()?;
@@ -164,7 +163,7 @@ impl KeyspaceOptions {
         (read == bytes.len() && options.check().is_ok()).then_some(options)
     }
 
-    /// As the writer of tables of `format` for `level` takes them.
+    /// The writer options for a table of `format` in `level`.
     pub(crate) fn table(self, level: usize, format: SstableFormat) -> SstableOptions {
         let defaults = SstableOptions::default();
         SstableOptions {

@@ -1,4 +1,4 @@
-//! The state that the edits of a manifest add up to. Pure: it knows tables by name only.
+//! Replays manifest edits into a state. Does no I/O and opens no tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +26,6 @@ pub(super) struct State {
     numbers: BTreeSet<FileNumber>,
 }
 
-/// One keyspace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KeyspaceState {
     pub(super) name: Arc<str>,
@@ -42,7 +41,7 @@ pub(super) struct ReplayFault(pub(super) &'static str);
 const NO_KEYSPACE: ReplayFault = ReplayFault("an edit changes a keyspace that is not there");
 
 impl State {
-    /// That of a new database.
+    /// The state of a new database.
     pub(super) fn new() -> Self {
         Self {
             next_number: FileNumber::new(1),
@@ -58,7 +57,6 @@ impl State {
         self.numbers.contains(&number)
     }
 
-    /// Takes one record over.
     pub(super) fn apply(&mut self, record: Record) -> Result<(), ReplayFault> {
         match record {
             Record::NextNumber(next) => self.next_number = self.next_number.max(next),

@@ -1,5 +1,4 @@
-//! The catalog on a disk in memory: what is committed is there after any crash, and what is not
-//! needed goes.
+//! Catalog tests: committed edits survive any crash, and obsolete files are removed.
 
 mod commit;
 mod crash;

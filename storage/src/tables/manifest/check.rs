@@ -15,7 +15,7 @@ use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
 use crate::disk::vfs::{VfsFile, read_full};
 
-/// A manifest as far as it does not change any more.
+/// The durable, immutable prefix of a manifest.
 pub(crate) struct ManifestPart {
     pub(crate) file: Arc<dyn VfsFile>,
     pub(crate) path: PathBuf,
@@ -25,7 +25,7 @@ pub(crate) struct ManifestPart {
     pub(crate) end: u64,
 }
 
-/// Walks over its frames.
+/// Verifies the frames of a manifest step by step.
 pub(crate) struct ManifestCheck {
     part: ManifestPart,
     /// Where the next frame starts; 0 before the header was read.
@@ -41,7 +41,7 @@ impl ManifestCheck {
         Corruption::new(&self.part.path, self.offset, fault).into()
     }
 
-    /// `count` bytes from where it stands.
+    /// Reads `count` bytes at the current offset.
     fn read(&self, count: u64) -> Result<Vec<u8>, ReadError> {
         let mut bytes = vec![0; index(count)];
         let read = read_full(&*self.part.file, &mut bytes, self.offset)
@@ -81,7 +81,7 @@ impl Check for ManifestCheck {
                     position += length;
                     self.offset += long(length);
                 }
-                // A frame that is longer than a step is read whole: there is one of them at a time.
+                // A frame larger than a step is read in full, one at a time.
                 WholeFrame::Longer(length) if position == 0 && long(length) <= left => {
                     bytes = self.read(long(length))?;
                 }

@@ -1,4 +1,4 @@
-//! CURRENT: the name of the manifest that counts.
+//! CURRENT: the file that names the active manifest.
 //!
 //! One line of text, so that a person can read it: the name, a space, and the CRC-32 of the name
 //! in eight hexadecimal digits.
@@ -11,12 +11,11 @@ use crate::base::error::{Corruption, OpenError};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{Vfs, read_full};
 
-/// The name of the file.
 pub(crate) const FILE_NAME: &str = "CURRENT";
-/// Where a new content is written before it takes the name.
+/// New contents are written here and then renamed.
 pub(crate) const TEMPORARY_NAME: &str = "CURRENT.new";
 
-/// Longer than any content; of a longer file, enough is read to refuse it.
+/// The read limit. It exceeds any valid length, so an overlong file is still refused.
 const BYTES_MAX: u64 = 64;
 
 /// The content that names the manifest `number`.
@@ -34,7 +33,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<FileNumber> {
     (encode(number) == bytes).then_some(number)
 }
 
-/// Reads CURRENT of `directory`; none when there is none.
+/// Reads CURRENT, or returns `None` if it does not exist.
 pub(crate) fn load(vfs: &dyn Vfs, directory: &Path) -> Result<Option<FileNumber>, OpenError> {
     let path = directory.join(FILE_NAME);
     let found = vfs
@@ -50,8 +49,8 @@ pub(crate) fn load(vfs: &dyn Vfs, directory: &Path) -> Result<Option<FileNumber>
     }
 }
 
-/// Makes CURRENT name the manifest `number`, which is durable: durable and whole when this
-/// returns; the old one, none or the new one after an error.
+/// Points CURRENT at the durable manifest `number`, atomically and durably. After an error, CURRENT
+/// is either unchanged or switched.
 pub(super) fn store(vfs: &dyn Vfs, directory: &Path, number: FileNumber) -> io::Result<()> {
     let temporary = directory.join(TEMPORARY_NAME);
     if vfs.exists(&temporary)? {

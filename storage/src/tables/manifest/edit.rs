@@ -1,7 +1,7 @@
 //! One change of the state, as a list of records: each a tag, a length and a value.
 //!
-//! A record with an unknown tag below [`OPTIONAL_TAGS`] refuses the edit, as it changes what the
-//! others mean; one above is skipped.
+//! An unknown tag below [`OPTIONAL_TAGS`] makes the edit unreadable, as it may change the meaning
+//! of other records. Other unknown tags are skipped.
 
 use kelp_seams::WallMillis;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::tables::version::LEVELS;
 
 use super::table_record::{decode_table, encode_table};
 
-/// The longest name of a keyspace. Names are short words of the embedder.
+/// The limit on a keyspace name. Embedders use short names.
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
 
-/// Records from this tag on may be skipped by who does not know them.
+/// Readers may skip unknown records from this tag on.
 const OPTIONAL_TAGS: u64 = 128;
 
 const NEXT_NUMBER: u64 = 1;
@@ -39,7 +39,7 @@ pub(crate) type Edit = Vec<Record>;
 pub(crate) enum Record {
     /// Tables and manifests below this number were made or may have been.
     NextNumber(FileNumber),
-    /// Incarnations below this one were made.
+    /// Keyspace IDs below this one were allocated.
     NextKeyspace(KeyspaceId),
     /// Values have expired up to this time, or may have.
     Time(WallMillis),
@@ -51,7 +51,7 @@ pub(crate) enum Record {
     },
     /// A keyspace is gone, with its tables.
     DropKeyspace(KeyspaceId),
-    /// What the tables of a keyspace hold from now on.
+    /// The last sequence number that a keyspace's tables cover.
     LastSequence(KeyspaceId, SequenceNumber),
     /// A table is not needed any more.
     RemoveTable {
@@ -104,7 +104,7 @@ pub(crate) fn decode(payload: &[u8]) -> Result<Edit, EditFault> {
 }
 
 impl Record {
-    /// Appends the value; answers the tag.
+    /// Appends the value and returns the tag.
     fn encode(&self, out: &mut Vec<u8>) -> u64 {
         let number = |out: &mut Vec<u8>, number: u64| out.extend_from_slice(&number.to_le_bytes());
         match self {

@@ -1,10 +1,9 @@
-//! The frame of a manifest: the file's header, frames, and what may be wrong with the last one.
+//! Manifest framing: the file header, frames and torn-tail detection. Does no I/O.
 //!
-//! Pure encoding and decoding. The file has its full length from the start and is zero behind the
-//! last frame, so a file that was cut is never taken for one that was torn. A crash leaves sectors
-//! of the frame that was being written as they were before, zero; a frame's header never spans two
-//! sectors, and its last byte is never zero. So a frame is torn only where something is missing.
-//! What is there and does not match its check is damage.
+//! The file has its full length from the start and is zero after the last frame, so truncation is
+//! never mistaken for a torn write. A crash leaves unwritten sectors zero, a frame header never
+//! spans two sectors, and a frame's last byte is never zero. So a frame counts as torn only if a
+//! part of it is zero; any other checksum mismatch is damage.
 
 use crate::base::codec::{Reader, index, long, short};
 use crate::disk::file_number::FileNumber;
@@ -17,11 +16,10 @@ pub(super) const VERSION: u16 = 1;
 pub(crate) const FILE_HEADER_BYTES: usize = 64;
 /// The header of a frame; also what frames are aligned to.
 pub(crate) const FRAME_HEADER_BYTES: usize = 16;
-/// The longest file, and so the largest allocation that a file on the disk can ask for: the state
-/// of some millions of tables.
+/// The file size limit, which also bounds allocations. Enough for millions of tables.
 pub(super) const FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// What a disk writes as a whole.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 const MAGIC: u32 = u32::from_le_bytes(*b"KMAN");
 const CHECKED_BYTES: usize = 60;
@@ -119,24 +117,21 @@ pub(crate) fn push_frame(out: &mut Vec<u8>, payload: &[u8], offset: u64, salt: S
     header[12..].copy_from_slice(&check.to_le_bytes());
 }
 
-/// One frame of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Frame<'a> {
     pub(super) offset: u64,
     pub(super) payload: &'a [u8],
 }
 
-/// The frames of a file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Frames<'a> {
     pub(super) whole: Vec<Frame<'a>>,
-    /// The end of the last one.
+    /// The end of the last intact frame.
     pub(super) end: usize,
-    /// Whether there is something behind it that a crash may have left.
+    /// Whether a torn frame follows.
     pub(super) torn: bool,
 }
 
-/// Damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameFault {
     pub(super) offset: u64,
@@ -166,7 +161,7 @@ pub(super) fn read_frames<'a>(
             Place::Unfinished => true,
             Place::Nothing => false,
         };
-        // What was durable before CURRENT named the file cannot be torn by a crash.
+        // Frames that were durable before CURRENT named the file cannot be torn.
         if long(start) < header.state_end {
             return Err(damaged(start, "a part of the state is missing"));
         }
@@ -179,7 +174,7 @@ pub(super) fn read_frames<'a>(
     }
 }
 
-/// What stands at a place where a frame was written.
+/// The result of checking a frame that is known to have been written.
 pub(super) enum WholeFrame {
     /// An intact frame of this length.
     Whole(usize),
@@ -188,7 +183,7 @@ pub(super) enum WholeFrame {
     Damaged(&'static str),
 }
 
-/// Looks at the frame that `bytes` begin with, which stand at `offset` of their file.
+/// Checks the frame at the start of `bytes`, which were read from file offset `offset`.
 pub(super) fn whole_frame_bytes(bytes: &[u8], offset: u64, salt: Salt) -> WholeFrame {
     let Some((header, behind)) = bytes.split_first_chunk::<FRAME_HEADER_BYTES>() else {
         return WholeFrame::Longer(FRAME_HEADER_BYTES);
@@ -206,15 +201,15 @@ pub(super) fn whole_frame_bytes(bytes: &[u8], offset: u64, salt: Salt) -> WholeF
     }
 }
 
-/// What stands where a frame may begin.
+/// The contents of a position where a frame may start.
 enum Place<'a> {
     Frame {
         payload: &'a [u8],
         end: usize,
     },
-    /// Nothing, up to the end of the file.
+    /// Only zeros, up to the end of the file.
     Nothing,
-    /// Parts of a frame of which others were never written.
+    /// A torn frame.
     Unfinished,
     Damaged(&'static str),
 }
@@ -256,7 +251,7 @@ fn frame_at(file: &[u8], start: usize, salt: Salt) -> Place<'_> {
     }
 }
 
-/// Length and check of the body that a frame's header tells of.
+/// Returns the payload length and body checksum from a valid frame header.
 fn decode_header(
     header: &[u8; FRAME_HEADER_BYTES],
     offset: u64,
@@ -283,7 +278,7 @@ fn lacks_part(body: &[u8], start: usize) -> bool {
     body.last() == Some(&0) || first_unwritten || others.chunks(SECTOR_BYTES).any(unwritten)
 }
 
-/// Whether the header of a frame stands anywhere from `start` on.
+/// Whether there is a valid frame header at or after `start`.
 fn is_followed(file: &[u8], start: usize, salt: Salt) -> bool {
     let places = file.get(start..).unwrap_or_default();
     let places = places.chunks_exact(FRAME_HEADER_BYTES).enumerate();

@@ -17,23 +17,23 @@ use crate::disk::vfs::{Vfs, VfsFile, read_full};
 /// The number of the first manifest of a database.
 const FIRST: FileNumber = FileNumber::new(1);
 
-/// What the manifest holds.
+/// The contents of a manifest.
 pub(crate) struct Loaded {
     pub(crate) path: PathBuf,
     pub(crate) number: FileNumber,
-    /// The edits, each with its place in the file.
+    /// The edits, each with its file offset.
     pub(crate) edits: Vec<(u64, Edit)>,
     pub(super) file: Arc<dyn VfsFile>,
     pub(super) file_bytes: u64,
     /// Where the edits end.
     pub(super) end: u64,
-    /// Whether a crash left something behind them.
+    /// Whether a torn frame follows the edits.
     pub(super) torn: bool,
-    /// The last frame, with its place.
+    /// The last frame, with its offset.
     pub(super) last_frame: (u64, Vec<u8>),
 }
 
-/// Reads the manifest of `directory` that counts; none when there never was one. Changes nothing.
+/// Reads the active manifest, or returns `None` if there never was one. Changes nothing.
 pub(crate) fn load(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -46,8 +46,8 @@ pub(crate) fn load(
     load_number(vfs, directory, database, number).map(Some)
 }
 
-/// The first manifest is number 1, and keyspaces and tables come after CURRENT names it. So a directory without CURRENT
-/// that holds more was not interrupted while its catalog was made: it lost CURRENT.
+/// Distinguishes a lost CURRENT from an interrupted creation. Keyspaces, tables and later manifests
+/// appear only after CURRENT exists, so any of them proves a loss.
 fn refuse_lost_current(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -79,7 +79,7 @@ fn has_keyspaces(vfs: &dyn Vfs, directory: &Path, database: DatabaseId) -> bool 
     })
 }
 
-/// Reads the manifest `number`, whether it counts or not. Changes nothing.
+/// Reads manifest `number`, active or not. Changes nothing.
 pub(crate) fn load_number(
     vfs: &dyn Vfs,
     directory: &Path,

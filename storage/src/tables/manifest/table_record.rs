@@ -1,4 +1,4 @@
-//! A table as the manifest and the description of a shipped state hold it.
+//! The encoding of table metadata in the manifest and in snapshot descriptions.
 
 use bytes::Bytes;
 
@@ -10,7 +10,6 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::sstable::Birth;
 use crate::tables::table::TableMeta;
 
-/// Appends `table`.
 pub(crate) fn encode_table(out: &mut Vec<u8>, table: &TableMeta) {
     let mut number = |number: u64| out.extend_from_slice(&number.to_le_bytes());
     number(table.number.get());
@@ -27,14 +26,14 @@ pub(crate) fn encode_table(out: &mut Vec<u8>, table: &TableMeta) {
     push_bytes32(out, &table.largest);
 }
 
-/// Takes a table off the front of `reader`; none when it is cut off or contradicts itself.
+/// Decodes one table. Returns `None` if it is truncated or inconsistent.
 pub(crate) fn decode_table(reader: &mut Reader<'_>) -> Option<TableMeta> {
     let (number, bytes, hash) = (reader.u64()?, reader.u64()?, reader.u64()?);
     let born_number = reader.u64()?;
     let (sequence_min, sequence_max) = (reader.u64()?, reader.u64()?);
     let (entries, tombstones, epoch) = (reader.u64()?, reader.u64()?, reader.u64()?);
     let origin = DatabaseId::from_bytes(reader.array()?);
-    // The key right behind the longest one may begin a deleted range.
+    // A deleted range may start at the successor of a maximum-length key.
     let smallest = reader.bytes32(KEY_BYTES_MAX + 1)?;
     let largest = reader.bytes32(KEY_BYTES_MAX + 1)?;
     let ordered = smallest <= largest && sequence_min <= sequence_max;
@@ -60,5 +59,5 @@ pub(crate) fn decode_table(reader: &mut Reader<'_>) -> Option<TableMeta> {
     })
 }
 
-/// Beyond any count of flushes, and far enough from the end of the range that adding to it is safe.
+/// Above any real flush count, and low enough that additions cannot overflow.
 const EPOCH_MAX: u64 = 1 << 62;

@@ -1,4 +1,4 @@
-//! What survives in a manifest, what is refused, and the bytes that later versions must read.
+//! Manifest tests: round trips, damage and golden files.
 
 mod codec;
 mod damage;
@@ -58,7 +58,7 @@ fn add(number: u64, smallest: &[u8], largest: &[u8]) -> Record {
     }
 }
 
-/// The state with which the file of the tests begins.
+/// The initial state of the test manifest.
 fn state() -> Vec<Edit> {
     let added = Record::AddKeyspace {
         id: id(1),
@@ -74,7 +74,7 @@ fn state() -> Vec<Edit> {
     ]
 }
 
-/// What is appended to it: a flush, a longer one over more than a sector, a compaction.
+/// The appended edits: a flush, a flush that spans sectors, and a compaction.
 fn edits() -> Vec<Edit> {
     let next = |number| Record::NextNumber(FileNumber::new(number));
     let last = |number| Record::LastSequence(id(1), SequenceNumber::new(number));
@@ -125,7 +125,6 @@ fn all() -> Vec<Edit> {
     state().into_iter().chain(edits()).collect()
 }
 
-/// The file's bytes, and a disk with other ones in their place.
 fn bytes_of(disk: &MemFs, name: &str) -> Vec<u8> {
     let file = disk.open(&directory().join(name)).unwrap();
     let mut bytes = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
@@ -134,7 +133,7 @@ fn bytes_of(disk: &MemFs, name: &str) -> Vec<u8> {
     bytes
 }
 
-/// What is read once `bytes` are the manifest.
+/// Replaces the manifest with `bytes` and reads it.
 fn read_instead(disk: &MemFs, bytes: &[u8]) -> Result<Vec<Edit>, OpenError> {
     let path = directory().join(NUMBER.manifest_name());
     disk.corrupt(&path, |file| *file = bytes.to_vec()).unwrap();

@@ -1,5 +1,4 @@
-//! Appends edits, and writes the state into a new manifest where appending is not allowed or not
-//! worth it any more.
+//! Appends edits, and rolls to a new manifest when the current one is full or unusable.
 
 use std::io;
 use std::path::PathBuf;
@@ -16,22 +15,22 @@ use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
 use crate::disk::vfs::{Vfs, VfsFile};
 
-/// The length of the first manifest. Most databases have few tables, so only each next one is longer, up to the option.
+/// The first manifest is small, as most databases have few tables. Later ones grow to the option.
 const FIRST_FILE_BYTES: u64 = 64 << 10;
 
-/// So many times as long.
+/// The growth factor from one manifest to the next.
 const GROWTH: u64 = 4;
 
-/// Why an edit is not in the manifest for sure.
+/// Why an append failed.
 #[derive(Debug)]
 pub(crate) enum AppendError {
-    /// It may be there or not; the next edit goes into a new manifest without it.
+    /// The edit may or may not be on disk. The next edit starts a new manifest without it.
     Io(io::Error),
     /// The state would not fit a manifest; nothing was written.
     TooLarge {
-        /// What it would take.
+        /// The required size.
         bytes: u64,
-        /// What it may take.
+        /// The size limit.
         bytes_max: u64,
     },
 }
@@ -51,19 +50,19 @@ pub(crate) struct ManifestWriter {
     vfs: Arc<dyn Vfs>,
     directory: PathBuf,
     database: DatabaseId,
-    /// A new file has at least this length, or as much as `grown_bytes` says.
+    /// A new file is at least as long as the smaller of this and `grown_bytes`.
     file_bytes_min: u64,
     grown_bytes: u64,
     /// None when the next edit needs a new file.
     open: Option<OpenFile>,
-    /// Files that CURRENT may name after a crash, beside the open one: none when that is certain.
+    /// Files other than the open one that CURRENT may name after a crash.
     stale: Vec<FileNumber>,
-    /// Whether an edit that failed comes back after a crash. A new manifest settles that.
+    /// Whether a crash could bring back a failed edit. A roll clears this.
     is_doubtful: bool,
     counters: Arc<ManifestCounters>,
 }
 
-/// What anybody may look at without waiting for the writer.
+/// Counters that can be read without the writer's lock.
 #[derive(Debug, Default)]
 pub(crate) struct ManifestCounters {
     bytes: AtomicU64,
@@ -76,7 +75,7 @@ impl ManifestCounters {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Manifests that were written whole.
+    /// The number of new manifests written.
     pub(crate) fn rolls(&self) -> u64 {
         self.rolls.load(Ordering::Relaxed)
     }
@@ -110,8 +109,8 @@ impl ManifestWriter {
         }
     }
 
-    /// Goes on with what was read, once that is durable: it may come from a killed process and
-    /// exist only in the system's cache. All but the last frame were synced before it was written.
+    /// Resumes a loaded manifest. First rewrites and syncs its last frame, which a killed process
+    /// may have left only in the page cache. Earlier frames were already synced.
     pub(crate) fn resume(&mut self, loaded: Loaded) -> io::Result<()> {
         let (offset, frame) = &loaded.last_frame;
         loaded.file.write_at(frame, *offset)?;
@@ -132,7 +131,7 @@ impl ManifestWriter {
         Ok(())
     }
 
-    /// The open file as far as it is durable; none when the next edit goes into a new one.
+    /// The durable prefix of the open file, or `None` if the next edit needs a new file.
     pub(crate) fn part(&self) -> Option<ManifestPart> {
         let open = self.open.as_ref()?;
         Some(ManifestPart {
@@ -144,29 +143,28 @@ impl ManifestWriter {
         })
     }
 
-    /// Whether a crash would bring back an edit that has failed.
     pub(crate) fn is_doubtful(&self) -> bool {
         self.is_doubtful
     }
 
-    /// Whether there is room for `edit` in the file.
+    /// Whether `edit` fits in the open file.
     pub(crate) fn has_room(&self, edit: &[Record]) -> bool {
         let bytes = long(frame_bytes(edit::encode(edit).len()));
         let left = |open: &OpenFile| open.file_bytes - open.end;
         self.open.as_ref().is_some_and(|open| bytes <= left(open))
     }
 
-    /// Appends `edit` to the open file, which has room for it; durable when this returns.
+    /// Appends `edit` to the open file and syncs it.
     ///
     /// # Panics
-    /// When there is no room.
+    /// If the edit does not fit.
     pub(crate) fn append(&mut self, edit: &[Record]) -> Result<(), AppendError> {
         assert!(self.has_room(edit), "the caller makes room");
         let mut open = self.open.take().expect("there is room in a file");
         let mut frame = Vec::new();
         let salt = Salt::new(self.database, open.number);
         push_frame(&mut frame, &edit::encode(edit), open.end, salt);
-        // From here on the file counts as damaged until all is well.
+        // Treat the file as damaged until the write and sync succeed.
         self.stale.push(open.number);
         self.is_doubtful = true;
         open.file.write_at(&frame, open.end)?;
@@ -179,8 +177,8 @@ impl ManifestWriter {
         Ok(())
     }
 
-    /// Writes `state` into a new file `number`, with room for `next` behind it, and turns CURRENT
-    /// to it. Answers the names of the files that nobody needs any more.
+    /// Writes `state` to a new file `number` with space for `next`, and switches CURRENT to it.
+    /// Returns the names of the obsolete manifests.
     pub(crate) fn roll(
         &mut self,
         number: FileNumber,
@@ -194,7 +192,7 @@ impl ManifestWriter {
         let file = match self.write_file(number, &bytes, file_bytes) {
             Ok(file) => file,
             Err(error) => {
-                // CURRENT never named it, and on a full disk its room is missed.
+                // CURRENT never named the file, and a full disk needs the space back.
                 if self.remove_file(number) {
                     self.stale.truncate(before);
                 }
@@ -219,7 +217,7 @@ impl ManifestWriter {
         Ok(unneeded.collect())
     }
 
-    /// Makes a manifest with these first bytes, durable under its name.
+    /// Creates a manifest that starts with `bytes`, and syncs it and the directory.
     fn write_file(
         &self,
         number: FileNumber,
@@ -230,7 +228,7 @@ impl ManifestWriter {
             .vfs
             .create(&self.directory.join(number.manifest_name()))?;
         file.write_at(bytes, 0)?;
-        // Room ahead of time is a gift; the length is a part of the format.
+        // Preallocation is optional, but the length is part of the format.
         if let Err(error) = file.allocate(file_bytes) {
             tracing::warn!(%error, "cannot reserve room for a manifest");
             file.set_len(file_bytes)?;
@@ -248,7 +246,6 @@ impl ManifestWriter {
         removed.map_or_else(|error| error.kind() == io::ErrorKind::NotFound, |()| true)
     }
 
-    /// What the writer counts.
     pub(crate) fn counters(&self) -> &Arc<ManifestCounters> {
         &self.counters
     }

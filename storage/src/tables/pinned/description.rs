@@ -1,4 +1,4 @@
-//! What a shipped state consists of, as bytes that travel before its files.
+//! The snapshot description: the list of tables that is sent ahead of the files.
 //!
 //! Format page: docs/formats/description.md.
 
@@ -12,20 +12,19 @@ use crate::tables::sstable::TABLE_BYTES_MIN;
 use crate::tables::table::TableMeta;
 use crate::tables::version::{LEVELS, Version, check_levels};
 
-/// The longest description that is taken: 65,536 files with keys of a hundred bytes.
+/// The size limit: enough for 65,536 files with 100-byte keys.
 pub(crate) const DESCRIPTION_BYTES_MAX: usize = 16 << 20;
-/// The most files: two terabytes in tables of the usual length.
+/// The limit on files: two terabytes at the default table size.
 pub(crate) const FILES_MAX: usize = 65_536;
 
-/// Whoever takes a state over goes on counting from its numbers, so half of each range must be
-/// left; no real state comes near.
+/// The receiver continues these counters, so half of each range must remain. Real values are tiny.
 const LAST_SEQUENCE_MAX: u64 = 1 << 55;
 const EPOCH_MAX: u64 = 1 << 61;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KDSC");
 const VERSION: u16 = 1;
 
-/// A set of tables under the names of the database that described it.
+/// A table set, with the sender's file numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Description {
     pub(crate) options: KeyspaceOptions,
@@ -35,7 +34,6 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    /// Describes `version`.
     pub(super) fn of(version: &Version) -> Self {
         let tables = version.tables();
         let tables = tables.map(|(level, table)| (level, table.meta().clone()));
@@ -61,8 +59,6 @@ impl Description {
         out
     }
 
-    /// # Errors
-    /// What is wrong with the bytes.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
         let mut reader = unseal(bytes, MAGIC, VERSION)?;
         let description = Self::decode_fields(&mut reader).ok_or("it cannot be read")?;
@@ -97,7 +93,7 @@ impl Description {
         })
     }
 
-    /// Whether it could be a version.
+    /// Checks that the tables form a valid version.
     fn check(&self) -> Result<(), &'static str> {
         if self.last_sequence.get() > LAST_SEQUENCE_MAX {
             return Err("the sequence numbers are nearly used up");

@@ -1,8 +1,7 @@
 //! A block of versions in order: the content of data blocks and of the index.
 //!
-//! Keys share their beginning with the key before them, except at restart points, which a search
-//! can jump to. Decoding answers faults, it never trusts the bytes, although a check has covered
-//! them. Format page: docs/formats/sstable.md.
+//! Keys are prefix-compressed, except at restart points, where a search can start. The decoder
+//! validates its input even though it is checksummed. Format page: docs/formats/sstable.md.
 
 mod builder;
 mod cursor;
@@ -38,7 +37,7 @@ const FLAG_HASHED: u32 = 2 << RESTART_COUNT_BITS;
 
 const SHARES_TOO_MUCH: BlockFault = BlockFault("an entry shares more than there is");
 
-/// What is wrong with the bytes of a block.
+/// Why a block is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BlockFault(pub(super) &'static str);
 
@@ -54,7 +53,7 @@ pub(super) struct Block {
     wide: bool,
 }
 
-/// Where a search ended.
+/// The entry that a search found.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     /// Whether the entry has the user key that was searched for.
@@ -109,7 +108,7 @@ impl Block {
         Ok(block)
     }
 
-    /// The memory that it takes.
+    /// The block's size in memory.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -140,7 +139,7 @@ impl Block {
         self.find_from(restart, user_key, trailer)
     }
 
-    /// The same with the fences of this block.
+    /// Like `find`, but narrows the search with this block's fences.
     pub(super) fn find_between(
         &self,
         fences: &Fences,
@@ -151,7 +150,7 @@ impl Block {
         self.find_from(restart, user_key, trailer)
     }
 
-    /// The same from a restart point on, behind which it is.
+    /// Like `find`, but scans from `restart`, which must not be after the target.
     fn find_from(
         &self,
         restart: usize,
@@ -159,7 +158,7 @@ impl Block {
         trailer: Trailer,
     ) -> Result<Option<Place>, BlockFault> {
         let mut offset = self.restart(restart)?;
-        // How many bytes the key of the entry before has, and how many of them `user_key` shares.
+        // The length of the previous key, and of its common prefix with `user_key`.
         let (mut length, mut matched) = (0, 0);
         while offset < self.entries_end {
             let entry = self.entry(offset)?;
@@ -167,8 +166,8 @@ impl Block {
                 return Err(SHARES_TOO_MUCH);
             }
             length = entry.shared + entry.suffix.len();
-            // An entry that shares more than that differs from `user_key` at the same byte as the
-            // one before, which sorts before it.
+            // An entry that shares more than `matched` differs from `user_key` at the same byte as
+            // the previous entry, so it also sorts before `user_key`.
             if entry.shared <= matched {
                 let rest = &user_key[entry.shared..];
                 let order = compare((entry.suffix, entry.trailer), (rest, trailer));
@@ -187,18 +186,16 @@ impl Block {
         Ok(None)
     }
 
-    /// The value of a place in this block. It shares the bytes of the block.
+    /// The value at `place`, sharing the block's bytes.
     pub(super) fn value(&self, place: &Place) -> Bytes {
         self.bytes.slice(place.value.0..place.value.1)
     }
 
-    /// The same, borrowed.
     pub(super) fn value_slice(&self, place: &Place) -> &[u8] {
         &self.bytes[place.value.0..place.value.1]
     }
 
-    /// The last one of `restarts` whose entry is before (`user_key`, `trailer`), or the first one: the
-    /// place that is searched for is not before it.
+    /// The last of `restarts` that sorts before (`user_key`, `trailer`), or else the first.
     fn restart_before(
         &self,
         restarts: Range<usize>,
@@ -264,7 +261,7 @@ impl Block {
     }
 }
 
-/// The length of the common start of two keys.
+/// The length of the common prefix of two keys.
 fn shared_bytes(left: &[u8], right: &[u8]) -> usize {
     let same = |(left, right): &(&u8, &u8)| left == right;
     left.iter().zip(right).take_while(same).count()

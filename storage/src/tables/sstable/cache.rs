@@ -1,4 +1,4 @@
-//! What tables share: blocks that were read, and open files.
+//! The block cache and the open files that all tables share.
 
 use std::hash::{BuildHasherDefault, Hasher};
 
@@ -11,17 +11,16 @@ use super::properties::Birth;
 use crate::base::metrics::StorageMetrics;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 
-/// A block above this is not kept: it would push out too many others, and reading it is dominated
-/// by its length anyway.
+/// Larger blocks are not cached: they evict too much, and their size dominates the read cost.
 const CACHED_BLOCK_BYTES_MAX: usize = 256 * 1024;
 
-/// Each shard takes at least this much, so that a shard has room for many of the largest blocks.
+/// The minimum shard size, so that a shard can hold many of the largest blocks.
 const SHARD_BYTES_MIN: u64 = 4 << 20;
 
 /// More shards than threads that read do not help.
 const SHARDS_MAX: u64 = 16;
 
-/// What an entry takes beside its bytes: key, handle and the cache's own list.
+/// The memory per entry for the key, the handle and the cache's list.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// The usual length of a block, from which the cache guesses how many it will hold.
@@ -35,8 +34,7 @@ pub(crate) struct BlockCache {
     files: Option<OpenFiles>,
 }
 
-/// What lookups in tables came to. Statistics only: a lookup that is tried again after the disk was
-/// asked counts its steps again.
+/// Table lookup statistics. A memory-only lookup that is retried on disk counts twice.
 #[derive(Debug, Default)]
 pub(crate) struct ReadCounters {
     hits: AtomicU64,
@@ -67,7 +65,7 @@ impl ReadCounters {
     }
 }
 
-/// Names a block in any table of any database, for ever: files are never named by inode.
+/// A globally unique block ID. It does not depend on inodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct BlockKey {
     pub(super) table: TableId,
@@ -112,7 +110,7 @@ impl BlockCache {
         }
     }
 
-    /// The same for tables that share `files`.
+    /// Like `new`, with a shared cache of open files.
     pub(crate) fn with_files(bytes: u64, files: OpenFiles) -> Self {
         Self {
             files: Some(files),
@@ -120,7 +118,6 @@ impl BlockCache {
         }
     }
 
-    /// The files that tables share, if they do.
     pub(crate) fn files(&self) -> Option<&OpenFiles> {
         self.files.as_ref()
     }
@@ -139,12 +136,11 @@ impl BlockCache {
         }
     }
 
-    /// What lookups in the tables that share the cache came to.
     pub(crate) fn counters(&self) -> &ReadCounters {
         &self.counters
     }
 
-    /// The memory that is taken now.
+    /// The current memory use.
     pub(crate) fn bytes(&self) -> u64 {
         self.blocks.weight()
     }
@@ -159,7 +155,7 @@ impl Weighter<BlockKey, Block> for BlockWeighter {
     }
 }
 
-/// Mixes the three words of a key. The same in every process, so that a simulation repeats.
+/// Mixes the three words of a key. Deterministic, so that simulations are reproducible.
 #[derive(Default)]
 struct BlockHasher(u64);
 

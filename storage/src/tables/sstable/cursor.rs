@@ -1,5 +1,5 @@
-//! Walks a table in either direction and stops once per user key, at its newest version that the
-//! view may see: the same as the cursor of a memtable, except that it may fail.
+//! Scans a table in either direction and yields the newest visible version of each user key, like a
+//! memtable cursor that can fail.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::entries::batch::Change;
 use crate::entries::internal_key::Trailer;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// Versions of one key that are stepped over one by one before a search leaps over the rest.
+/// Versions of one key to step over before seeking past the rest.
 const VERSION_STEPS_MAX: usize = 8;
 
 /// An owned position between two user keys of a table.
@@ -26,21 +26,20 @@ pub(crate) struct SstableCursor {
     stop: Stop,
 }
 
-/// The next stop, as far as it is known.
+/// The state of the next item.
 enum Stop {
-    /// Not looked for yet; `entries` was never placed.
+    /// Not read yet; `entries` is not positioned.
     Unplaced,
-    /// Not looked for yet; `entries` is at the first version behind the last stop's key.
+    /// Not read yet; `entries` is just past the versions of the previous key.
     Unknown,
     Known(Bytes, Change),
     None,
-    /// The scan cannot go on.
+    /// The scan has failed permanently.
     Failed(SstableError),
 }
 
 impl SstableCursor {
-    /// Stands before the first stop within `bounds` as seen at `sequence`, in the order of
-    /// `direction`.
+    /// A cursor before the first key within `bounds`, in `direction`, reading at `sequence`.
     pub(crate) fn new(
         reader: Arc<SstableReader>,
         sequence: SequenceNumber,
@@ -56,8 +55,7 @@ impl SstableCursor {
         }
     }
 
-    /// The key of the next stop. May read; an error ends the scan and is repeated by every later
-    /// call.
+    /// The next key. May read the disk. An error ends the scan and every later call repeats it.
     pub(crate) fn peek(&mut self) -> Result<Option<&Bytes>, SstableError> {
         if matches!(self.stop, Stop::Unplaced | Stop::Unknown) {
             self.stop = match self.find() {
@@ -73,7 +71,7 @@ impl SstableCursor {
         }
     }
 
-    /// Moves over the next stop. Tombstones are stops, as they hide what older sources hold.
+    /// Returns the next item. Tombstones are included, as they hide keys in older sources.
     pub(crate) fn next(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
         self.peek()?;
         match std::mem::replace(&mut self.stop, Stop::None) {
@@ -119,7 +117,7 @@ impl SstableCursor {
         }
     }
 
-    /// From the newest version of a key on.
+    /// Expects `entries` at the newest version of a key.
     fn find_forward(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
         loop {
             let Some((key, trailer)) = self.entries.entry() else {
@@ -161,7 +159,7 @@ impl SstableCursor {
         self.entries.seek(key, trailer)
     }
 
-    /// From the oldest version of a key on.
+    /// Expects `entries` at the oldest version of a key.
     fn find_reverse(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
         loop {
             let Some((key, _)) = self.entries.entry() else {

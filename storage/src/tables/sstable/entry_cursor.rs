@@ -1,7 +1,6 @@
 //! Walks every version of a table, in either direction.
 //!
-//! The cursor stands on one entry of each block on the way from the index down to the data, and
-//! changes blocks as it passes their ends.
+//! The cursor keeps a position in each block on the path from the index to the data.
 
 use std::sync::Arc;
 
@@ -12,16 +11,15 @@ use super::error::SstableError;
 use super::reader::SstableReader;
 use crate::entries::internal_key::Trailer;
 
-/// A scan leaves the blocks that it reads in the cache up to this, so that a long one does not
-/// push out what others need.
+/// A scan adds at most this much to the cache, so that a long one does not evict hot blocks.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
 /// An owned position in a table: at a version, or at none.
 pub(crate) struct EntryCursor {
     reader: Arc<SstableReader>,
-    /// From the index to the data; shorter than the way when the cursor is at no version.
+    /// The path from the index to the data. Incomplete when the cursor is invalid.
     levels: Vec<Level>,
-    /// How much may still be left in the cache.
+    /// The remaining budget for cache inserts.
     kept_bytes_left: usize,
 }
 
@@ -37,7 +35,7 @@ enum Step {
 }
 
 impl EntryCursor {
-    /// A cursor at no version, whose blocks go into the cache as long as they are few.
+    /// An unpositioned cursor that caches blocks up to `KEPT_BYTES_MAX`.
     pub(crate) fn new(reader: Arc<SstableReader>) -> Self {
         Self {
             reader,
@@ -46,7 +44,7 @@ impl EntryCursor {
         }
     }
 
-    /// The same, for one who reads the whole table once: nothing goes into the cache.
+    /// A cursor for a single full pass, which adds nothing to the cache.
     pub(crate) fn once(reader: Arc<SstableReader>) -> Self {
         Self {
             kept_bytes_left: 0,
@@ -54,25 +52,23 @@ impl EntryCursor {
         }
     }
 
-    /// User key and trailer of the version; none when the cursor is at none.
+    /// The current user key and trailer, if the cursor is valid.
     pub(crate) fn entry(&self) -> Option<(&[u8], Trailer)> {
         let cursor = &self.data()?.cursor;
         Some((cursor.user_key(), cursor.trailer()))
     }
 
-    /// The value of the version, which keeps its block in memory; none when the cursor is at none.
+    /// The current value, if the cursor is valid. It keeps its block in memory.
     pub(crate) fn value(&self) -> Option<Bytes> {
         self.data().map(|level| level.cursor.value())
     }
 
-    /// Goes to the first version.
     pub(crate) fn seek_first(&mut self) -> Result<(), SstableError> {
         self.start();
         self.step_deepest(BlockCursor::seek_first)?;
         self.settle(Step::Next)
     }
 
-    /// Goes to the last version.
     pub(crate) fn seek_last(&mut self) -> Result<(), SstableError> {
         self.start();
         self.step_deepest(BlockCursor::seek_last)?;
@@ -104,12 +100,12 @@ impl EntryCursor {
         }
     }
 
-    /// Goes to the version after this one; at none it stays there.
+    /// Moves to the next version. An invalid cursor stays invalid.
     pub(crate) fn next(&mut self) -> Result<(), SstableError> {
         self.step(Step::Next)
     }
 
-    /// Goes to the version before this one; at none it stays there.
+    /// Moves to the previous version. An invalid cursor stays invalid.
     pub(crate) fn prev(&mut self) -> Result<(), SstableError> {
         self.step(Step::Prev)
     }
@@ -122,7 +118,7 @@ impl EntryCursor {
         self.settle(step)
     }
 
-    /// Goes up where a block has ended and down to the data where it has not.
+    /// Pops exhausted blocks, then descends to the next data entry.
     fn settle(&mut self, step: Step) -> Result<(), SstableError> {
         loop {
             if self.deepest_is_valid() {
@@ -141,7 +137,7 @@ impl EntryCursor {
         }
     }
 
-    /// Stands before the index.
+    /// Resets the path to the root index block.
     fn start(&mut self) {
         let (index, offset) = self.reader.root();
         self.levels.clear();
@@ -151,7 +147,7 @@ impl EntryCursor {
         });
     }
 
-    /// Stands before the block that the deepest entry leads to.
+    /// Pushes the block that the deepest entry points to.
     fn descend(&mut self) -> Result<(), SstableError> {
         let Some(parent) = self.levels.last() else {
             return Ok(());
@@ -177,7 +173,7 @@ impl EntryCursor {
         };
         let offset = level.offset;
         step(&mut level.cursor).map_err(|fault| {
-            // Where the cursor stands now is unknown.
+            // The position is unknown after a fault.
             self.levels.clear();
             self.reader.corrupt(offset, fault)
         })

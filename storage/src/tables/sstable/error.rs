@@ -1,4 +1,4 @@
-//! What can go wrong with an sstable; every error names the file and the place in it.
+//! Sstable errors. Each names the file and, where there is one, the offset.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,16 +23,16 @@ pub(crate) enum SstableError {
         /// The newest version that can be read.
         supported: u16,
     },
-    /// The operating system failed; reading may be tried again, a table half written is void.
+    /// An I/O error. A read may be retried; a partly written table is unusable.
     #[error("cannot {action} {} at byte {offset}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
         /// The file.
         path: PathBuf,
         /// Where in the file.
         offset: u64,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: Arc<io::Error>,
     },
@@ -57,7 +57,7 @@ impl Suspect for SstableError {
     fn damage(&self) -> Option<Damage> {
         match self {
             Self::Corruption(corruption) => Some(corruption.clone().into()),
-            // Tables are opened before they are read, so this is one that changed since.
+            // The version was checked at open, so the file has changed since.
             Self::Newer { path, .. } => Some(Corruption::new(path, 0, self.to_string()).into()),
             Self::Io {
                 path,
@@ -73,12 +73,12 @@ impl From<SstableError> for StorageError {
     fn from(error: SstableError) -> Self {
         match error {
             SstableError::Corruption(corruption) => Self::Corruption(corruption),
-            // The kind is what a caller decides by; the whole error goes along as its source.
+            // Keep the kind, which callers match on, and attach the full error as the source.
             SstableError::Io { ref source, .. } => {
                 let kind = source.kind();
                 Self::Io(Arc::new(io::Error::new(kind, error)))
             }
-            // Tables are opened before they are read, so this is one that changed since.
+            // The version was checked at open, so the file has changed since.
             SstableError::Newer { ref path, .. } => {
                 Self::Corruption(Corruption::new(path, 0, error.to_string()))
             }

@@ -1,8 +1,8 @@
-//! Filters over the user keys of a table: what they let pass may be in it, all else is not.
+//! Membership filters over a table's user keys, with false positives but no false negatives.
 //!
-//! Upper levels are short-lived and get a [`Bloom`] filter, which is built fast. Deeper ones are read for long and
-//! get a [`Fuse`] filter, which is smaller and lets less than half as much pass. Keys are hashed to 64 bits, since
-//! a 32-bit hash alone would let more pass than the filter.
+//! Short-lived upper levels get a [`Bloom`] filter, which is fast to build. Deeper levels get a
+//! [`Fuse`] filter, which is smaller and has less than half the false positives. Keys are hashed to
+//! 64 bits, since 32-bit collisions alone would exceed the filter's false positive rate.
 
 mod bloom;
 mod fuse;
@@ -18,7 +18,7 @@ use self::fuse::Fuse;
 pub(crate) enum FilterKind {
     /// None: each lookup reads a block.
     None,
-    /// A Bloom filter with so many bits per key; 20 are more than help.
+    /// A Bloom filter with this many bits per key. Values beyond 20 do not help.
     Bloom(u8),
     /// A binary fuse filter with nine bits per key.
     Fuse,
@@ -29,7 +29,7 @@ pub(super) fn hash(user_key: &[u8]) -> u64 {
     xxh3_64(user_key)
 }
 
-/// Builds a filter over `hashes`, one per user key. None when it would be longer than a block may be.
+/// Builds a filter from one hash per user key. `None` if disabled or too large for a block.
 pub(super) fn build(hashes: &[u64], kind: FilterKind) -> Option<Vec<u8>> {
     match kind {
         FilterKind::None | FilterKind::Bloom(0) => None,
@@ -38,7 +38,7 @@ pub(super) fn build(hashes: &[u64], kind: FilterKind) -> Option<Vec<u8>> {
     }
 }
 
-/// A filter that was read.
+/// A decoded filter.
 #[derive(Clone, Debug)]
 pub(super) enum Filter {
     Bloom(Bloom),

@@ -1,18 +1,17 @@
-//! The frame of an sstable: how blocks lie in the file, and the footer that leads to them.
+//! The file layout of an sstable: block framing and the footer.
 //!
-//! Pure encoding and decoding; format page: docs/formats/sstable.md. What is in a block is not
-//! known here.
+//! Does no I/O and treats block contents as opaque. Format page: docs/formats/sstable.md.
 
 use crate::base::codec::{Reader, index, long, push_varint, short};
 use crate::disk::salt::Salt;
 
-/// What tables may have. A database reads all formats and writes the one that it is told to, so that older
-/// programs can still read its tables and be sent them.
+/// The table format version. A database reads all formats and writes the configured one, so that
+/// older binaries can still read and receive its tables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SstableFormat {
-    /// What every version of this crate reads. A table that deletes ranges or has values that expire is never one.
+    /// Readable by every version of this crate. Never used with range deletes or expiring values.
     V1,
-    /// Blocks have an index by hash, and deep levels smaller filters.
+    /// Adds a hash index to blocks, and smaller filters for deep levels.
     #[default]
     V2,
 }
@@ -20,11 +19,11 @@ pub enum SstableFormat {
 /// The footer, the last bytes of every file.
 pub(crate) const FOOTER_BYTES: usize = 64;
 
-/// What follows the payload of a block: how it is compressed, and a check.
+/// The compression type and checksum that follow a block's payload.
 pub(super) const BLOCK_TRAILER_BYTES: usize = 1 + 4;
 
-/// The longest block, before and after compression: one value of the largest batch with its key
-/// and room for the rest, and so the largest allocation that a file on the disk can ask for.
+/// The block size limit, compressed or not, which also bounds allocations. It fits the largest
+/// possible value plus its key and overhead.
 pub(super) const BLOCK_BYTES_MAX: usize = (1 << 30) + (1 << 20);
 
 const MAGIC: u64 = u64::from_le_bytes(*b"KELPSST\n");
@@ -42,7 +41,6 @@ const LZ4_GROWTH_MAX: usize = 255;
 /// How blocks are compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compression {
-    /// Not at all.
     None,
     /// With LZ4, where that saves at least an eighth.
     Lz4,
@@ -67,7 +65,7 @@ impl Handle {
         index(u64::from(self.length)) + BLOCK_TRAILER_BYTES
     }
 
-    /// As the value of an index entry.
+    /// Encodes the handle as the value of an index entry.
     pub(super) fn encode(self, out: &mut Vec<u8>) {
         push_varint(out, self.offset);
         push_varint(out, u64::from(self.length));
@@ -84,8 +82,7 @@ impl Handle {
     }
 }
 
-/// Appends `payload` as a block of the file whose bytes so far end at `offset`; answers where it
-/// is.
+/// Appends `payload` as the block at file offset `offset`, and returns its handle.
 pub(super) fn append_block(
     out: &mut Vec<u8>,
     payload: &[u8],
@@ -122,7 +119,7 @@ fn append_compressed(out: &mut Vec<u8>, payload: &[u8]) -> bool {
     worth_it
 }
 
-/// The payload of the block that `stored` is, trailer included, at `offset` of its file.
+/// Verifies and decompresses `stored`, a block with its trailer read from `offset`.
 pub(super) fn open_block(
     mut stored: Vec<u8>,
     offset: u64,
@@ -162,9 +159,9 @@ pub(super) struct Footer {
     /// None when the table has no filter.
     pub(super) filter: Option<Handle>,
     pub(super) salt: Salt,
-    /// Whether the index leads to partitions of the index instead of data blocks.
+    /// Whether the index points to index partitions instead of data blocks.
     pub(super) two_level_index: bool,
-    /// The first one that knows all that the table has.
+    /// The oldest format that supports all features the table uses.
     pub(super) format: SstableFormat,
 }
 
@@ -176,10 +173,10 @@ pub(super) enum FooterFault {
 }
 
 impl SstableFormat {
-    /// The newest one that is read.
+    /// The newest readable format.
     pub(super) const NEWEST: Self = Self::V2;
 
-    /// The number in a file.
+    /// The version number stored in the footer.
     pub(super) const fn version(self) -> u16 {
         match self {
             Self::V1 => 1,
@@ -215,7 +212,7 @@ impl Footer {
         bytes
     }
 
-    /// The footer of a file of `file_bytes`; its blocks are known to lie before it, in order.
+    /// Decodes the footer of a file of `file_bytes`, and checks that its handles are in order.
     pub(super) fn decode(bytes: &[u8; FOOTER_BYTES], file_bytes: u64) -> Result<Self, FooterFault> {
         let damaged = FooterFault::Damaged;
         let (content, tail) = bytes.split_at(FOOTER_CHECKED_BYTES);
@@ -278,7 +275,7 @@ impl Footer {
             && self.properties.end() == file_bytes.checked_sub(long(FOOTER_BYTES))
     }
 
-    /// The end of everything that the index may lead to.
+    /// The offset below which all index entries must point.
     pub(super) fn index_leads_below(&self) -> u64 {
         self.index.offset
     }

@@ -1,14 +1,14 @@
-//! Leads from a key to the block that may hold it.
+//! The table index, which maps a key to the block that may hold it.
 //!
-//! One entry per data block: a version at or behind the last one of the block and before the first
-//! one of the next, and where the block is. An index over [`IndexLimits`] is cut into partitions,
-//! and an index of the partitions leads to them.
+//! Each data block has one entry: its handle, and a separator at or after its last version and
+//! before the next block's first. An index over [`IndexLimits`] is split into partitions under a
+//! top-level index.
 
 use super::block::BlockBuilder;
 use super::format::Handle;
 use crate::entries::internal_key::Trailer;
 
-/// How an index is cut.
+/// The limits for partitioning an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct IndexLimits {
     /// Up to this length, the index is one block, which readers keep in memory.
@@ -54,8 +54,7 @@ impl IndexBuilder {
         self.entries.len()
     }
 
-    /// Writes the index through `append`, which puts a block into the file; answers where the
-    /// index is and whether it leads to partitions.
+    /// Writes the index blocks with `append`. Returns the root handle and whether it is two-level.
     pub(super) fn finish<E>(
         self,
         limits: IndexLimits,
@@ -110,8 +109,8 @@ fn write<E>(
     block.finish(append)
 }
 
-/// A short key and trailer at or behind `last` and before every version of `next`, or, where one
-/// user key goes on in the next block, `last` itself.
+/// A short separator at or after `last` and before every version of `next`. If the user key
+/// continues in the next block, this is `last` itself.
 fn separator(last: (&[u8], Trailer), next: Option<&[u8]>) -> (Vec<u8>, Trailer) {
     let (user_key, trailer) = last;
     let Some(next) = next else {
@@ -122,7 +121,7 @@ fn separator(last: (&[u8], Trailer), next: Option<&[u8]>) -> (Vec<u8>, Trailer) 
     }
     let same = |(left, right): &(&u8, &u8)| left == right;
     let shared = user_key.iter().zip(next).take_while(same).count();
-    // The keys differ, and `next` is the greater one, so it goes on where they part.
+    // `next` is greater, so it has a byte after the common prefix.
     if next.len() > shared + 1 {
         return (next[..=shared].to_vec(), Trailer::AFTER_ALL);
     }

@@ -1,4 +1,4 @@
-//! Whole tables around bytes that a fuzzer made up: all checks are right, so that the decoders behind them see the bytes.
+//! Wraps fuzzer input in a table with valid checksums, so that it reaches the decoders.
 
 use std::convert::Infallible;
 
@@ -13,11 +13,10 @@ use crate::entries::internal_key::Trailer;
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// Behind the keys that matter.
+/// Sorts after all keys of interest.
 const LAST_KEY: &[u8] = &[0xFF; 16];
 
-/// A table whose only data block is `data`, with `filter` if that is not empty, and with an index that leads to the data
-/// unless `index` is another one.
+/// A table with the single block `data`, `filter` if not empty, and `index` or else a valid one.
 pub(crate) fn table(birth: Birth, data: &[u8], filter: &[u8], index: Option<&[u8]>) -> Vec<u8> {
     let salt = Salt::new(birth.origin, birth.number);
     let mut file = Vec::new();

@@ -1,7 +1,7 @@
-//! The files of tables that are open at the moment.
+//! A cache of open table files.
 //!
-//! A process may have few files open, and a database many tables. So a table opens its file when it reads, and the
-//! files that were not read for long are closed.
+//! A database may have more tables than the process has file descriptors, so files are opened on
+//! demand and rarely used ones are closed.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use quick_cache::sync::Cache;
 use super::cache::TableId;
 use crate::disk::vfs::{Vfs, VfsFile};
 
-/// Open files by table, at most as many as it was made for.
+/// A bounded map from table to open file.
 pub(crate) struct OpenFiles {
     vfs: Arc<dyn Vfs>,
     files: Cache<TableId, Arc<dyn VfsFile>>,
@@ -27,13 +27,11 @@ impl OpenFiles {
         }
     }
 
-    /// Takes a file that was just opened.
     pub(super) fn insert(&self, table: TableId, file: Arc<dyn VfsFile>) {
         self.files.insert(table, file);
     }
 
-    /// The file of a table, which is opened if it is not open. Its name stays for as long as somebody has the
-    /// table.
+    /// Returns a table's file, opening it if needed. The path exists while the table is held.
     pub(super) fn get(&self, table: TableId, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         if let Some(file) = self.files.get(&table) {
             return Ok(file);
@@ -43,12 +41,11 @@ impl OpenFiles {
         Ok(file)
     }
 
-    /// Closes the file of a table that nobody has any more: as long as it is open, it takes its space on the disk.
+    /// Closes a dropped table's file. A deleted file uses disk space while it is open.
     pub(super) fn remove(&self, table: TableId) {
         self.files.remove(&table);
     }
 
-    /// How many are open.
     pub(crate) fn count(&self) -> usize {
         self.files.len()
     }

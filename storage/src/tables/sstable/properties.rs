@@ -1,4 +1,4 @@
-//! What a table says about itself.
+//! The properties block: a table's own metadata.
 //!
 //! A list of tagged fields in ascending order: an unknown field is skipped, an unknown required
 //! flag refuses the table. Format page: docs/formats/sstable.md.
@@ -36,38 +36,38 @@ const BORN_NUMBER: u64 = 12;
 const DELETED: u64 = 13;
 const HALF_EXPIRED: u64 = 14;
 
-/// Which table a file is, for ever: a name that its database drew when it was opened, and the number it had
-/// there. A copy in another database has another number there and the same birth.
+/// A table's permanent identity: the random ID of the database open that wrote it, and its original
+/// file number. A copy in another database has a new number but the same birth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Birth {
     pub(crate) origin: DatabaseId,
     pub(crate) number: FileNumber,
 }
 
-/// What a table holds.
+/// Statistics and bounds of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Properties {
     /// Versions, tombstones included.
     pub(crate) entry_count: u64,
     pub(crate) tombstone_count: u64,
-    /// Different user keys.
+    /// Distinct user keys.
     pub(crate) user_key_count: u64,
-    /// Lengths of the user keys of all entries, as if none were shared.
+    /// The total length of all entries' user keys, before prefix compression.
     pub(crate) raw_key_bytes: u64,
     pub(crate) raw_value_bytes: u64,
     pub(crate) data_block_count: u64,
     pub(crate) sequence_min: SequenceNumber,
     pub(crate) sequence_max: SequenceNumber,
-    /// The first user key that it has, or deletes with a range.
+    /// The smallest user key that is stored or range-deleted.
     pub(crate) smallest: Bytes,
-    /// The last one, or one behind it: a range may end where no key is the last.
+    /// The largest such key, or an upper bound, since a half-open range may have no last key.
     pub(crate) largest: Bytes,
     pub(crate) birth: Birth,
-    /// What is deleted in older tables, but for the keys that this one has.
+    /// Ranges deleted in older tables. They do not apply to this table's own keys.
     pub(crate) deleted: RangeSet,
     /// Whether it has values that expire.
     pub(crate) expires: bool,
-    /// When half of its entries have expired, if so many do.
+    /// The time by which half of the entries have expired, if that many expire.
     pub(crate) half_expired: Option<WallMillis>,
 }
 
@@ -107,8 +107,6 @@ impl Properties {
         out
     }
 
-    /// # Errors
-    /// What is wrong with the bytes.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
         let mut fields = Fields::new(bytes)?;
         let properties = Self {
@@ -174,7 +172,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// The next field, whatever it is.
+    /// The next tag and value.
     fn next(&mut self) -> Option<(u64, &'a [u8])> {
         let (tag, length) = (self.reader.varint()?, self.reader.varint()?);
         let ascending = tag > self.tag_before;
@@ -223,7 +221,7 @@ impl<'a> Fields<'a> {
         possible.then(|| SequenceNumber::new(number)).ok_or(DAMAGED)
     }
 
-    /// Skips what newer programs added.
+    /// Skips fields added by newer versions.
     fn finish(&mut self) -> Result<(), &'static str> {
         while !self.reader.rest().is_empty() {
             self.next().ok_or(DAMAGED)?;

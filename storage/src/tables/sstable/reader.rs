@@ -23,31 +23,30 @@ use crate::disk::vfs::{Vfs, VfsFile, read_full};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::sequence_number::SequenceNumber;
 
-/// What is known of a table before it is opened.
+/// The expected name, size and identity of a table file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SstableFile {
     /// The number in its name.
     pub(crate) number: FileNumber,
-    /// Its length.
     pub(crate) bytes: u64,
-    /// Which table it is; a copy from another database had another number there.
+    /// The table's permanent identity, which a copy keeps under a new number.
     pub(crate) birth: Birth,
 }
 
-/// What memory alone knows of a key.
+/// The result of a lookup that does not read the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CachedLookup {
-    /// This version decides.
+    /// The newest visible version.
     Hit(Found),
-    /// The table has no version of the key that may be seen.
+    /// The table has no visible version of the key.
     Absent,
-    /// [`SstableReader::get`] finds out, and may have to read.
+    /// Unknown: use [`SstableReader::get`], which may read the disk.
     NeedsDisk,
 }
 
 /// An open table. It keeps index and filter in memory.
 pub(crate) struct SstableReader {
-    /// None when it is one of the files that tables share.
+    /// `None` if the file is in the shared cache of open files.
     file: Option<Arc<dyn VfsFile>>,
     path: PathBuf,
     bytes: u64,
@@ -60,13 +59,13 @@ pub(crate) struct SstableReader {
     filter: Option<Filter>,
     properties: Properties,
     cache: Arc<BlockCache>,
-    /// Who is told of damage, once the table is a part of the database.
+    /// Receives damage reports once the table is part of the database.
     watch: OnceLock<Arc<DamageWatch>>,
 }
 
 impl Drop for SstableReader {
     fn drop(&mut self) {
-        // Another reader of the same table opens it again.
+        // Any other reader of this table reopens the file.
         if let Some(files) = self.cache.files() {
             files.remove(self.id);
         }
@@ -134,7 +133,7 @@ impl SstableReader {
         })
     }
 
-    /// Opens the table `number` in `directory`, whatever it is: its length and its birth are believed.
+    /// Opens table `number` without checking its length and birth against a manifest.
     pub(crate) fn open_any(
         vfs: &dyn Vfs,
         directory: &Path,
@@ -159,7 +158,7 @@ impl SstableReader {
         Self::open(vfs, directory, table, cache)
     }
 
-    /// Tells `watch` of damage from now on; until then it is the affair of whoever opened it.
+    /// Reports damage to `watch` from now on. Before that, only the caller gets the error.
     pub(crate) fn watch(&self, watch: &Arc<DamageWatch>) {
         self.watch.get_or_init(|| Arc::clone(watch));
     }
@@ -179,15 +178,15 @@ impl SstableReader {
         }
     }
 
-    /// The same as far as memory knows; never reads the file.
+    /// Like `get`, but never reads the file.
     pub(crate) fn get_cached(&self, user_key: &[u8], sequence: SequenceNumber) -> CachedLookup {
         let load = |handle| Ok(self.cached_block(handle));
-        // What is wrong is said by `get`, which meets the same fault.
+        // `get` will hit the same fault and report it.
         self.search(user_key, sequence, load)
             .unwrap_or(CachedLookup::NeedsDisk)
     }
 
-    /// At most `bytes_max` bytes of the file from `offset` on, as they are; fewer only at its end.
+    /// Reads `bytes_max` raw bytes at `offset`; fewer only at the end of the file.
     pub(crate) fn read_file(&self, offset: u64, bytes_max: usize) -> Result<Bytes, SstableError> {
         let left = self.bytes.saturating_sub(offset);
         let length = usize::try_from(left).map_or(bytes_max, |left| left.min(bytes_max));
@@ -200,7 +199,7 @@ impl SstableReader {
         self.bytes
     }
 
-    /// About how many bytes of the table lie before `user_key`, as far as the index in memory tells.
+    /// Estimates, from the in-memory index, how many bytes precede `user_key`.
     pub(crate) fn bytes_before(&self, user_key: &[u8]) -> u64 {
         if user_key > &*self.properties.largest {
             return self.bytes;
@@ -221,12 +220,11 @@ impl SstableReader {
         u64::try_from(part / whole).map_or(self.bytes, |bytes| bytes.min(self.bytes))
     }
 
-    /// What the table holds.
     pub(crate) fn properties(&self) -> &Properties {
         &self.properties
     }
 
-    /// A fault of the table as a whole.
+    /// Reports and returns corruption that has no specific offset.
     pub(crate) fn corruption(&self, fault: impl Into<String>) -> SstableError {
         self.tell(Corruption::new(&self.path, 0, fault).into())
     }
@@ -237,7 +235,7 @@ impl SstableReader {
         self.index.bytes() + self.fences.bytes() + filter + self.properties.deleted.bytes()
     }
 
-    /// A key that the table does not have may be deleted with a range.
+    /// Looks up a key, then falls back to the table's range tombstones.
     fn search(
         &self,
         user_key: &[u8],
@@ -277,7 +275,7 @@ impl SstableReader {
             .index
             .find_between(&self.fences, user_key, trailer)
             .map_err(|fault| self.corrupt(self.index_offset, fault))?;
-        // Behind the last key there may be deleted ranges, of which the index knows nothing.
+        // Range tombstones may extend past the last key in the index.
         if entry.is_none() {
             let deleted = self.properties.deleted.largest();
             if deleted.is_some_and(|end| *user_key <= *end) {
@@ -311,8 +309,7 @@ impl SstableReader {
         Ok(found.map_or(CachedLookup::Absent, CachedLookup::Hit))
     }
 
-    /// The block to which an entry of an index leads, which must be there for a place within the table; the index
-    /// lies at `offset`.
+    /// The handle in `entry` of the index block at `offset`. A missing entry is corruption.
     fn leads_to(
         &self,
         index: &Block,
@@ -326,17 +323,17 @@ impl SstableReader {
         self.handle(index.value_slice(&place), offset)
     }
 
-    /// How many blocks lie on the way to an entry: index, perhaps a partition of it, data.
+    /// The number of blocks on the path to an entry: index, optional partition, data.
     pub(super) fn depth(&self) -> usize {
         if self.two_level_index { 3 } else { 2 }
     }
 
-    /// The index, where every way begins, and its place.
+    /// The root index block and its offset.
     pub(super) fn root(&self) -> (Block, u64) {
         (self.index.clone(), self.index_offset)
     }
 
-    /// The block that an entry of an index with this value leads to; the index lies at `offset`.
+    /// Decodes and bounds-checks the handle `value` from the index block at `offset`.
     pub(super) fn handle(&self, value: &[u8], offset: u64) -> Result<Handle, SstableError> {
         let fault = BlockFault("the index leads out of the table");
         Handle::decode(value)
@@ -344,7 +341,7 @@ impl SstableReader {
             .ok_or_else(|| self.corrupt(offset, fault))
     }
 
-    /// Reads a block, or takes it from the cache; `keep` leaves it there.
+    /// Gets a block from the cache or the file. With `keep`, adds it to the cache.
     pub(super) fn block(&self, handle: Handle, keep: bool) -> Result<Block, SstableError> {
         if let Some(block) = self.cached_block(handle) {
             return Ok(block);
@@ -362,7 +359,7 @@ impl SstableReader {
         Ok(block)
     }
 
-    /// The file, to be read at `offset`.
+    /// The open file. `offset` is only for the error message.
     fn file(&self, offset: u64) -> Result<Arc<dyn VfsFile>, SstableError> {
         match (&self.file, self.cache.files()) {
             (None, Some(files)) => {
@@ -390,7 +387,7 @@ impl SstableReader {
         self.tell(Corruption::new(&self.path, offset, fault.0).into())
     }
 
-    /// Bytes that passed their check and make no sense: reading them again would give the same.
+    /// Reports damage without a reread: the bytes passed their checksum, so they would not change.
     fn tell(&self, error: SstableError) -> SstableError {
         if let (Some(watch), Some(damage)) = (self.watch.get(), error.damage()) {
             watch.report(&damage);
@@ -454,7 +451,7 @@ fn read_block(
         .map_err(|fault| Corruption::new(path, handle.offset, fault).into())
 }
 
-/// Exactly `length` bytes, which the file was found to have.
+/// Reads exactly `length` bytes. A short read is corruption.
 fn read(
     file: &dyn VfsFile,
     path: &Path,

@@ -24,23 +24,22 @@ use crate::entries::internal_key::{Kind, Trailer, compare};
 use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 
-/// The key right behind the longest one may begin a deleted range.
+/// A deleted range may start at the successor of a maximum-length key.
 const TABLE_KEY_BYTES_MAX: usize = KEY_BYTES_MAX + 1;
 
-/// What a tombstone has that stands for a range: no number decides anything in a table.
+/// The number of a placeholder tombstone. It is arbitrary: table order decides precedence.
 const FIRST_NUMBER: SequenceNumber = SequenceNumber::new(1);
 
-/// One user key may grow its block to this many times the target before it goes on in another.
+/// The versions of one key may fill this many times the target block size before a split.
 const SPLIT_KEY_FACTOR: usize = 4;
 
-/// Blocks gathered for one write: large enough that the call does not show.
+/// The write buffer size: large enough to amortize the system call.
 const WRITE_BYTES: usize = 256 * 1024;
 
-/// Written bytes are synced in steps, so that no sync of a whole table meets one of the log.
+/// Sync at this interval, so that a log sync never waits behind a whole table.
 const SYNC_BYTES: u64 = 8 << 20;
 
-/// Readers keep an index up to this length whole; it is about one table of 20 MiB in blocks of
-/// 4 KiB.
+/// The largest unpartitioned index: about that of a 20 MiB table with 4 KiB blocks.
 const INDEX_BYTES_MAX: usize = 128 * 1024;
 
 /// A longer index is cut into partitions of this length.
@@ -52,9 +51,7 @@ pub(crate) struct SstableOptions {
     /// The length of data blocks before compression, in bytes; from 1 on. Smaller ones favour
     /// single lookups, larger ones scans and compression.
     pub(crate) block_bytes_target: usize,
-    /// How blocks are compressed.
     pub(crate) compression: Compression,
-    /// What lookups of absent keys meet first.
     pub(crate) filter: FilterKind,
     /// Whether data blocks have an index by hash, which takes one and a third bytes per key.
     pub(crate) hash_index: bool,
@@ -95,10 +92,9 @@ impl From<&SstableSummary> for SstableFile {
     }
 }
 
-/// A table that grows.
+/// Writes one table.
 ///
-/// After an error, or when the writer is dropped without [`SstableWriter::finish`], the file is
-/// void and the caller removes it.
+/// After an error, or a drop without [`SstableWriter::finish`], the caller must remove the file.
 ///
 /// Invariants:
 /// - Versions come in strictly ascending order, and no tombstone has sequence number 0.
@@ -127,12 +123,12 @@ struct Totals {
     sequence_min: SequenceNumber,
     sequence_max: SequenceNumber,
     smallest: Bytes,
-    /// When the values expire that do.
+    /// The expiry times of the values that have one.
     expiries: Vec<u64>,
 }
 
 impl Totals {
-    /// When half of the entries have expired, if so many do.
+    /// The time by which half of the entries have expired, if that many expire.
     fn half_expired(&mut self) -> Option<WallMillis> {
         let last = index(self.entries.div_ceil(2)).checked_sub(1)?;
         if last >= self.expiries.len() {
@@ -183,7 +179,7 @@ impl SstableWriter {
     /// Adds a version.
     ///
     /// # Panics
-    /// When it is not behind the last one, or over the limits of a keyspace.
+    /// If it does not sort after the previous one, or exceeds the size limits.
     pub(crate) fn add(
         &mut self,
         user_key: &[u8],
@@ -224,19 +220,19 @@ impl SstableWriter {
         Ok(())
     }
 
-    /// The length that the file has by now, without filter and index.
+    /// The current file size, without filter and index.
     pub(crate) fn bytes(&self) -> u64 {
         self.output.offset() + long(self.block.bytes())
     }
 
-    /// Ends the table and makes its content durable; the caller makes the file's name durable. The table deletes
-    /// the ranges `deleted` in older ones, but for the keys that were added.
+    /// Finishes and syncs the table; the caller syncs the directory. The `deleted` ranges apply to
+    /// older tables, not to this table's own keys.
     ///
     /// # Panics
     /// When nothing was added, and nothing is deleted.
     pub(crate) fn finish(mut self, deleted: RangeSet) -> Result<SstableSummary, SstableError> {
         if let (None, Some(first)) = (&self.totals, deleted.smallest()) {
-            // A table has at least one version; this one says what the range says.
+            // A table needs at least one entry, so add a tombstone that the range implies.
             self.add(first, Trailer::new(FIRST_NUMBER, Kind::Delete), &[])?;
         }
         self.finish_block(None)?;
@@ -351,7 +347,7 @@ impl SstableWriter {
     }
 }
 
-/// The file, behind a buffer.
+/// The buffered output file.
 struct Output {
     file: Arc<dyn VfsFile>,
     path: PathBuf,

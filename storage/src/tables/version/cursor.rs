@@ -12,8 +12,7 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::sstable::{SstableCursor, SstableError};
 use crate::tables::table::{Table, TableMeta};
 
-/// An owned scan over tables of which no two share a key, in either direction. It stops once per
-/// user key, at the newest version that the view may see, as the cursor of one table does.
+/// An owned scan over disjoint tables that yields the newest visible version of each key.
 pub(crate) struct VersionCursor {
     version: Arc<Version>,
     level: usize,
@@ -57,7 +56,7 @@ pub(super) fn cursors(
 }
 
 impl VersionCursor {
-    /// The range that a table of the scan deletes in older ones and that has `key`.
+    /// The range tombstone of these tables that covers `key`.
     pub(crate) fn deleting(&self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
         let tables = self.version.level(self.level);
         let table = match self.level {
@@ -67,7 +66,7 @@ impl VersionCursor {
         table.deleted().covering(key)
     }
 
-    /// Goes on from `bound` on, in the order of the scan; it is not behind where the cursor is.
+    /// Skips ahead to `bound`, which the scan must not have passed yet.
     pub(crate) fn skip_to(&mut self, bound: Bound<Bytes>) {
         match self.direction {
             Direction::Forward => self.bounds.0 = bound,
@@ -80,8 +79,8 @@ impl VersionCursor {
         };
     }
 
-    /// Moves over the next stop. Tombstones are stops, as they hide what older sources hold. May read; an
-    /// error ends the scan and is repeated by every later call.
+    /// Returns the next item. Tombstones are included, as they hide keys in older sources. May read
+    /// the disk. An error ends the scan and every later call repeats it.
     pub(crate) fn next(&mut self) -> Result<Option<(Bytes, Change)>, SstableError> {
         loop {
             if let Some(cursor) = &mut self.open
@@ -95,7 +94,7 @@ impl VersionCursor {
         }
     }
 
-    /// Goes on with the next table; false when there is none.
+    /// Opens the next table. Returns false if there is none.
     fn open_next(&mut self) -> bool {
         let next = match self.direction {
             Direction::Forward => self.left.next(),
@@ -122,7 +121,7 @@ fn within(tables: &[Arc<Table>], bounds: &(Bound<Bytes>, Bound<Bytes>)) -> Range
     start..end.max(start)
 }
 
-/// Whether the table has no key at or behind the first bound.
+/// Whether the table lies entirely below the lower `bound`.
 fn ends_before(table: &TableMeta, bound: &Bound<Bytes>) -> bool {
     match bound {
         Bound::Included(key) => table.largest < key,
@@ -131,7 +130,7 @@ fn ends_before(table: &TableMeta, bound: &Bound<Bytes>) -> bool {
     }
 }
 
-/// Whether the table has no key at or before the second bound.
+/// Whether the table lies entirely above the upper `bound`.
 fn starts_behind(table: &TableMeta, bound: &Bound<Bytes>) -> bool {
     match bound {
         Bound::Included(key) => table.smallest > key,

@@ -7,7 +7,7 @@ use super::LEVELS;
 use crate::disk::file_number::FileNumber;
 use crate::tables::table::{Table, TableMeta};
 
-/// What is wrong with a set of tables.
+/// A violated level invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LevelsFault(pub(crate) &'static str);
 
@@ -57,7 +57,7 @@ impl Levels {
         self.0.get(level).map_or(&[], Vec::as_slice)
     }
 
-    /// All tables with their levels, in the order in which they are asked for a key.
+    /// All tables with their levels, in lookup order.
     pub(crate) fn tables(&self) -> impl Iterator<Item = (usize, &Arc<Table>)> {
         let levels = self.0.iter().enumerate();
         levels.flat_map(|(level, tables)| tables.iter().map(move |table| (level, table)))

@@ -14,7 +14,7 @@ use crate::entries::batch::Change;
 use crate::tables::catalog::tests::shelf::{Shelf, published, state, write_changes};
 use crate::tables::catalog::{Catalog, TableChange};
 
-/// What one flush writes: keys and whether they are deleted.
+/// The keys of one flush, and whether each is deleted.
 type Flush = BTreeMap<Vec<u8>, bool>;
 
 fn any_key() -> impl Strategy<Value = Vec<u8>> {
@@ -60,7 +60,7 @@ fn note(model: &mut Model, sequence: u64, flush: &Flush) {
     }
 }
 
-/// All that the cursors stop at, newest source first decides.
+/// Merges the items of all cursors; the newest source wins.
 fn scan(
     version: &Arc<Version>,
     bounds: &(Bound<Bytes>, Bound<Bytes>),

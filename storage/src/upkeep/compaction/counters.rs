@@ -1,9 +1,9 @@
-//! What compaction counts.
+//! Compaction counters.
 
 use crate::base::metrics::StorageMetrics;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 
-/// The live counters of the job. Statistics only: no decision rests on their order.
+/// Statistics only, so relaxed ordering is enough.
 #[derive(Debug, Default)]
 pub(crate) struct CompactionCounters {
     compactions: AtomicU64,
@@ -29,7 +29,6 @@ impl CompactionCounters {
         self.debt.store(bytes, Ordering::Relaxed);
     }
 
-    /// Fills in what compaction counts.
     pub(crate) fn fill(&self, metrics: &mut StorageMetrics) {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         metrics.compactions = read(&self.compactions);

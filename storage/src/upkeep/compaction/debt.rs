@@ -1,4 +1,4 @@
-//! How much is still to be merged.
+//! Compaction debt: the bytes still to be merged.
 
 use kelp_seams::WallMillis;
 
@@ -9,7 +9,7 @@ use super::tiered::pick_tiered;
 use crate::tables::catalog::CompactionStyle;
 use crate::tables::version::Version;
 
-/// The bytes that compaction must still move until `version` is in shape.
+/// The bytes to merge until `version` needs no more compaction.
 pub(super) fn debt(version: &Version, options: &CompactionOptions, now: WallMillis) -> u64 {
     match version.options().compaction {
         CompactionStyle::Leveled => {
@@ -22,7 +22,7 @@ pub(super) fn debt(version: &Version, options: &CompactionOptions, now: WallMill
     }
 }
 
-/// The bytes that are merged for the space of what is deleted, while all levels are within their targets.
+/// The bytes to merge only to reclaim deleted data, regardless of level targets.
 pub(super) fn debt_of_deletes<T: Described>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,

@@ -1,7 +1,7 @@
 //! The job: one compaction at a time over all keyspaces, the most urgent first.
 //!
-//! A merge of deep levels takes many seconds. When too many tables pile up in L0 meanwhile, it stands aside for one merge of
-//! those, as long as the two have no level in common.
+//! A deep merge takes many seconds. If L0 fills up meanwhile, the merge is suspended for one L0
+//! compaction, provided that the two share no level.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,11 +31,10 @@ use crate::tables::version::Version;
 /// How much input one step merges: some milliseconds of work.
 const STEP_BYTES: usize = 1 << 20;
 
-/// A merge of deep levels stands aside once L0 has this part of the tables at which writers stop: from there on they are slowed
-/// down.
+/// A deep merge is suspended when L0 reaches 1/N of the stall limit, where throttling begins.
 const PRESSING_PARTS: usize = 3;
 
-/// How often tables are looked at whose values expire: space is given back that much later.
+/// How often tables are checked for expired values. Reclaiming space lags by up to this.
 const EXPIRY_LOOK: Duration = Duration::from_mins(1);
 
 /// Lists the keyspaces.
@@ -43,12 +42,11 @@ type Subjects = Box<dyn Fn() -> Vec<Arc<dyn Subject>> + Send>;
 
 /// Compacts the keyspaces of a database.
 ///
-/// A keyspace whose inputs are corrupt is left alone: what is good in it stays readable, nothing is
-/// made of what is bad, and the database, which hears of the damage from the table itself, takes no
-/// writes. Every other failure voids the outputs, and the same is tried again later.
+/// A keyspace with corrupt inputs is no longer compacted: intact data stays readable and damage
+/// does not spread. The table reports the damage to the database, which refuses writes. After any
+/// other failure, the outputs are discarded and the compaction is retried later.
 ///
-/// Invariants: tables are named in the manifest only when they are durable; files that are not
-/// are given back.
+/// Invariant: the manifest lists only durable tables, and all other outputs are discarded.
 pub(crate) struct Compactor {
     catalog: Arc<Catalog>,
     subjects: Subjects,
@@ -57,47 +55,47 @@ pub(crate) struct Compactor {
     counters: Arc<CompactionCounters>,
     /// How fast inputs are merged.
     speed: Drain,
-    /// Told when tables will leave L0.
+    /// The L0 drain forecast that throttles writers.
     relief: Arc<Relief>,
-    /// When tables left L0 for the last time, or the first one had to; none while none has to.
+    /// When tables last left L0, or L0 became due. `None` while it is not due.
     relieved: Option<Monotonic>,
     turns: BTreeMap<KeyspaceId, Turns>,
-    /// Those with corrupt inputs, for as long as the database that heard of it stays open.
+    /// Keyspaces with corrupt inputs, which stay halted until the database closes.
     halted: BTreeSet<KeyspaceId>,
     work: Option<Work>,
-    /// What stands aside for it.
+    /// The compaction that was suspended for `work`.
     aside: Option<Aside>,
-    /// When the work goes on, if its rate is limited.
+    /// When the rate limit allows the next step.
     resume: Option<Monotonic>,
     retry: Retry,
-    /// What the step leaves to be done without locks.
+    /// Callbacks to run after the step, with no locks held.
     completions: Vec<Completion>,
 }
 
-/// A compaction under way.
+/// A running compaction.
 struct Work {
     subject: Arc<dyn Subject>,
     id: KeyspaceId,
     compaction: Compaction<Table>,
     run: Run,
     begun: Monotonic,
-    /// It has merged at least so much before it stands aside again.
+    /// It cannot be suspended again before it has read this many bytes.
     steady_until: u64,
 }
 
-/// A merge of L0 that cannot wait, and where.
+/// An urgent L0 compaction, with its keyspace and version.
 type Urgent = (Arc<dyn Subject>, Arc<Version>, Compaction<Table>);
 
-/// A merge of deep levels that waits for one of L0.
+/// A deep compaction that is suspended for an L0 compaction.
 struct Aside {
     work: Work,
     since: Monotonic,
-    /// The length of what is merged meanwhile.
+    /// The input size of that L0 compaction.
     bytes: u64,
 }
 
 impl Work {
-    /// Whether a merge of L0 into `base` touches nothing of it in the keyspace of `version`.
+    /// Whether this work is independent of a merge of L0 into `base` in `version`.
     fn is_apart_from(&self, version: &Version, base: usize) -> bool {
         let levels = [self.compaction.upper_level, self.compaction.output_level];
         version.id() != self.id || !levels.contains(&base)
@@ -165,7 +163,7 @@ impl Compactor {
         self.start(subject, version, compaction)
     }
 
-    /// Begins with a compaction, or is done with it at once.
+    /// Starts a compaction. A trivial move is committed immediately.
     fn start(
         &mut self,
         subject: &Arc<dyn Subject>,
@@ -197,7 +195,7 @@ impl Compactor {
         }
     }
 
-    /// Nothing is to be done until something is written, or much has expired.
+    /// Goes idle, or schedules the next expiry check if any value can expire.
     fn wait_for_expiry(&self, states: &[Arc<Version>]) -> Next {
         if !states.iter().any(|version| version.expires()) {
             return Next::Idle;
@@ -206,7 +204,7 @@ impl Compactor {
         Next::At(self.clock.monotonic() + EXPIRY_LOOK)
     }
 
-    /// What has to leave L0 before `work` goes on.
+    /// The L0 compaction that should preempt `work`, if any.
     fn urgent(&self, work: &Work) -> Option<Urgent> {
         if work.compaction.upper_level == 0 || work.run.bytes_read() < work.steady_until {
             return None;
@@ -226,7 +224,7 @@ impl Compactor {
         })
     }
 
-    /// Goes on with what stood aside.
+    /// Resumes the suspended compaction.
     fn return_to(&mut self, aside: Aside) -> Next {
         let Aside {
             mut work,
@@ -246,7 +244,7 @@ impl Compactor {
         let progress = work.run.step(STEP_BYTES);
         let merged = work.run.bytes_read() - before;
         let rate = self.options.bytes_per_second;
-        // The next step waits, whatever it is about.
+        // The rate limit delays the next step, even that of another compaction.
         self.resume = rate.map(|rate| begun + time_for(merged, rate));
         match progress {
             Ok(Progress::More) => {
@@ -270,7 +268,7 @@ impl Compactor {
                     self.relieved = Some(now);
                 }
                 if let Some(resume) = self.resume {
-                    // No table leaves L0 before.
+                    // No table leaves L0 during the pause.
                     let pause = resume.saturating_duration_since(now);
                     self.relief.expect_in(pause);
                 }
@@ -280,7 +278,7 @@ impl Compactor {
         }
     }
 
-    /// Whether a merge leaves the space that deletes need to be written.
+    /// Whether the merge leaves enough disk space for writing deletes.
     fn has_space_for(&self, work: &Work) -> bool {
         let aside = self.aside.as_ref();
         let aside = aside.map_or(0, |aside| aside.work.run.bytes_written());
@@ -290,7 +288,7 @@ impl Compactor {
         written <= space.merge_bytes_max(written)
     }
 
-    /// Tells writers when tables will leave L0, if they have to.
+    /// Updates the forecast of when tables next leave L0.
     fn forecast(&mut self, work: &Work) {
         let mut left = work.run.left_of(work.compaction.input_bytes());
         if work.compaction.upper_level > 0 {
@@ -299,7 +297,7 @@ impl Compactor {
                 let version = subject.version();
                 let shape = shape(&version);
                 let then = shape.due_in_l0(&self.options)?;
-                // Their turn comes after this work, unless it stands aside.
+                // L0 must wait for this work, unless the work can be suspended.
                 let base = shape.targets(&self.options).base;
                 let before = if work.is_apart_from(&version, base) {
                     0
@@ -319,8 +317,7 @@ impl Compactor {
         self.relief.expect_in(self.speed.time_for(left));
     }
 
-    /// Has the version with `tables` instead of the inputs published. `files` are those that were
-    /// written for it.
+    /// Commits `tables` in place of the inputs. The new `files` are discarded if that fails.
     fn commit(
         &mut self,
         subject: &dyn Subject,
@@ -405,7 +402,7 @@ impl Compactor {
         }
     }
 
-    /// Gives the files back and tries the same again later.
+    /// Discards `files` and schedules a retry.
     fn put_off(&mut self, keyspace: &str, error: &StorageError, files: &[FileNumber]) -> Next {
         self.catalog.discard(files);
         self.counters.failed();
@@ -469,7 +466,7 @@ impl Drop for Compactor {
     }
 }
 
-/// What comes next in `version`.
+/// Picks the next compaction for `version`.
 fn pick_in(
     version: &Version,
     options: &CompactionOptions,

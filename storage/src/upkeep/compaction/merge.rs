@@ -9,7 +9,7 @@ use crate::entries::loser_tree::LoserTree;
 pub(super) trait Source {
     type Error;
 
-    /// The version at which it stands; none at the end.
+    /// The current version, or `None` at the end.
     fn entry(&self) -> Option<(&[u8], Trailer)>;
 
     /// The value of that version; none at the end.
@@ -19,15 +19,15 @@ pub(super) trait Source {
     fn advance(&mut self) -> Result<(), Self::Error>;
 }
 
-/// Walks all versions of all sources by key. Of one key, those of newer sources come first, whatever their numbers
-/// say: a load that was ingested has none.
+/// Yields all versions in key order. For equal keys, newer sources come first, regardless of
+/// sequence numbers, which ingested data lacks.
 pub(super) struct Merge<S> {
     sources: Vec<S>,
     tree: LoserTree,
 }
 
 impl<S: Source> Merge<S> {
-    /// Merges sources that stand at their first versions, newest source first.
+    /// `sources` must be positioned at their first versions, newest source first.
     pub(super) fn new(sources: Vec<S>) -> Self {
         let tree = LoserTree::new(sources.len(), |left, right| {
             comes_first(&sources, left, right)
@@ -35,13 +35,12 @@ impl<S: Source> Merge<S> {
         Self { sources, tree }
     }
 
-    /// The source that stands at the next version; none at the end.
+    /// The source with the next version, or `None` at the end.
     pub(super) fn head(&self) -> Option<&S> {
         let source = &self.sources[self.tree.winner()?];
         source.entry().is_some().then_some(source)
     }
 
-    /// Goes over the next version.
     pub(super) fn advance(&mut self) -> Result<(), S::Error> {
         let Some(winner) = self.tree.winner() else {
             return Ok(());

@@ -1,8 +1,7 @@
-//! Writes the tables that a merge gives.
+//! Writes the output tables of a compaction.
 //!
-//! A table ends when it is full, or when it would meet too much of the level after: that bounds
-//! the compactions that it takes part in later. It never ends within a user key, as the merge
-//! leaves one version of each.
+//! A table ends when it is full or would overlap too much of the next level, which bounds its later
+//! compactions. A user key never spans tables, as the merge keeps one version of each.
 
 use std::sync::Arc;
 
@@ -15,17 +14,16 @@ use crate::entries::range_tombstone::RangeSet;
 use crate::tables::catalog::Catalog;
 use crate::tables::sstable::{SstableError, SstableOptions, SstableSummary, SstableWriter};
 
-/// A table meets at most this many times the size of a table in the level after, and the one
-/// table that takes it over.
+/// A table is cut once it overlaps more than this many table sizes in the next level.
 const OVERLAP_TABLES_MAX: u64 = 10;
 
-/// The tables of one compaction, as far as they are written.
+/// The output tables of one compaction.
 pub(super) struct Outputs {
     catalog: Arc<Catalog>,
     sstable: SstableOptions,
     cutter: Cutter,
     current: Option<SstableWriter>,
-    /// What the tables delete with ranges, from the last one that ended on.
+    /// Range tombstones not yet written to a finished table.
     deleted: RangeSet,
     last_key: Vec<u8>,
     finished: Vec<SstableSummary>,
@@ -53,7 +51,7 @@ impl Outputs {
         }
     }
 
-    /// Adds a version of a user key that is behind the last one.
+    /// Adds an entry. User keys must be strictly ascending.
     pub(super) fn add(
         &mut self,
         user_key: &[u8],
@@ -84,7 +82,7 @@ impl Outputs {
         SstableWriter::create(vfs, directory, catalog.birth(number), self.sstable)
     }
 
-    /// Ends the last table and makes all names durable.
+    /// Finishes the last table and syncs the directory.
     pub(super) fn finish(&mut self) -> Result<(), SstableError> {
         let deleted = std::mem::take(&mut self.deleted);
         if !deleted.is_empty() && self.current.is_none() {
@@ -99,7 +97,7 @@ impl Outputs {
         Ok(())
     }
 
-    /// The files that were made; void unless a commit names them.
+    /// All created files. They must be discarded unless they are committed.
     pub(super) fn numbers(&self) -> &[FileNumber] {
         &self.numbers
     }
@@ -111,7 +109,6 @@ impl Outputs {
         finished.sum::<u64>().saturating_add(current)
     }
 
-    /// The tables that are finished.
     pub(super) fn finished(&self) -> &[SstableSummary] {
         &self.finished
     }
@@ -127,11 +124,11 @@ impl Outputs {
 /// Decides where a table ends.
 pub(super) struct Cutter {
     table_bytes: u64,
-    /// Largest key and length of each table of the level after, by key.
+    /// The largest key and size of each table in the next level, in key order.
     grandparents: Vec<(Bytes, u64)>,
-    /// The first one that does not end before the last key.
+    /// The first grandparent that does not end before the last key.
     at: usize,
-    /// The length of those that the open table has passed.
+    /// The total size of the grandparents that the open table has passed.
     passed_bytes: u64,
 }
 

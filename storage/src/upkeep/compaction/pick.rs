@@ -1,11 +1,11 @@
 //! Decides what to compact next: a pure function of the table set.
 //!
-//! Three things are tried in order. A level over its target gives one table, that which meets
-//! least below; equal ones take turns. L0 gives a group of tables that share keys, from the
-//! oldest on. When all levels are within their targets, what is deleted gives its space back: a table sinks that is mostly
-//! tombstones or expired values, deletes a range, or hides much in older tables, since that takes space until they meet. From
-//! L0 that is due only where it hides much, or a whole table. At the bottom a table is written anew without what has
-//! expired. On a volume that is nearly full, what needs too much space waits until smaller merges have made way for it.
+//! - A level over its target yields the table with the least overlap below; ties rotate.
+//! - L0 yields a group of overlapping tables, oldest first.
+//! - With all levels within target, a table moves down to reclaim space if it is mostly tombstones
+//!   or expired values, deletes a range, or hides much older data. Deletes in L0 qualify only if
+//!   they hide much, or a whole table. Bottom tables are rewritten to drop expired values.
+//! - On a nearly full volume, a large merge waits until smaller ones have made it fit.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -20,24 +20,26 @@ use crate::tables::hidden::Hidden;
 use crate::tables::table::TableMeta;
 use crate::tables::version::LEVELS;
 
-/// A table is not moved as it is where it would meet more than this many times the size of a
-/// table in the level after: merging it further would take too long.
+/// No trivial move if the table would overlap more than this many table sizes in the next level,
+/// since its next merge would take too long.
 const MOVE_OVERLAP_TABLES_MAX: u64 = 25;
 
-/// A level with this little to the one below is due as if it had a hundredth of its target.
+/// The floor for the lower level's score when it is used as a divisor: 1% of its target.
 const SCORE_BELOW_MIN: Score = 10;
 
 /// Which tables to merge, and where the result goes.
 ///
-/// Invariants: the output level is below the upper one, or the same when tables of the oldest data are written anew; every
-/// table of the output level that shares keys with the upper inputs is an input; so is every table of L0 that is older than an input of L0 and shares keys with it.
+/// Invariants:
+/// - The output level is below the upper level, or the same for a rewrite of the oldest data.
+/// - Every output-level table that overlaps the upper inputs is an input.
+/// - Every L0 table that overlaps a newer L0 input is an input.
 #[derive(Debug)]
 pub(crate) struct Compaction<T> {
     /// The level that the data leaves.
     pub(crate) upper_level: usize,
     /// The inputs there: from L0 newest first, else by key. At least one.
     pub(crate) upper: Vec<Arc<T>>,
-    /// The inputs of levels between the two, by level: whole levels, and only in a keyspace of sorted runs.
+    /// Whole levels between the two that are inputs too. Size-tiered compaction only.
     pub(crate) between: Vec<(usize, Vec<Arc<T>>)>,
     /// The level that the data joins.
     pub(crate) output_level: usize,
@@ -67,14 +69,14 @@ impl<T: Described> Compaction<T> {
     }
 }
 
-/// Where each level was compacted last, so that tables that are as good take turns.
+/// The last compacted key of each level, for round-robin among equally good tables.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Turns {
     after: [Option<Bytes>; LEVELS],
 }
 
 impl Turns {
-    /// Takes note of a compaction that was done.
+    /// Records a finished compaction.
     pub(crate) fn done<T: Described>(&mut self, compaction: &Compaction<T>) {
         if let Some(last) = compaction.upper.last() {
             self.after[compaction.upper_level] = Some(last.meta().largest.clone());
@@ -87,7 +89,7 @@ impl Turns {
     }
 }
 
-/// The most urgent compaction and how urgent it is, if there is any. What expires by `now` is of no use any more.
+/// The most urgent compaction and its score, if any. Values expired by `now` count as garbage.
 pub(crate) fn pick<T: Described>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
@@ -138,7 +140,7 @@ pub(crate) fn pick<T: Described>(
         }
         too_large.get_or_insert(picked);
     }
-    // The less there is in the level that takes it, the less space a merge needs: deeper levels make way.
+    // Nothing fits. Compact deeper levels first: a smaller output level needs less merge space.
     let (score, too_large) = too_large?;
     let deeper = (1..BOTTOM).rev().find_map(|level| {
         let sinking = sink(levels, options, level, turns, |_| true)?;
@@ -165,7 +167,7 @@ fn sink<T: Described>(
     some.then(|| complete(levels, options, level, upper, level + 1))
 }
 
-/// Whether a table of a deeper level goes down though the level has space for it.
+/// Whether a table should move down to reclaim space, even if its level is within target.
 pub(super) fn has_to_sink<T: Described>(
     levels: &Shape<'_, T>,
     level: usize,
@@ -176,7 +178,7 @@ pub(super) fn has_to_sink<T: Described>(
     table.is_wasteful(now) || hidden().is_worth_merging(table.meta().bytes)
 }
 
-/// Whether L0 has expired, or hides much: one of its tables alone, or all of them together.
+/// Whether an L0 table is half expired, or L0 tables hide much data, singly or together.
 pub(super) fn has_waste_in_l0<T: Described>(levels: &Shape<'_, T>, now: WallMillis) -> bool {
     let mut all = Hidden::default();
     for table in levels.level(0) {
@@ -193,7 +195,7 @@ pub(super) fn has_waste_in_l0<T: Described>(levels: &Shape<'_, T>, now: WallMill
     all.is_worth_merging(levels.bytes(0))
 }
 
-/// What leaves L0 next, if it has to.
+/// The next L0 compaction, if one is due and fits on the disk.
 pub(super) fn pick_from_l0<T: Described>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
@@ -208,7 +210,7 @@ pub(super) fn pick_from_l0<T: Described>(
     picked.filter(|picked| has_space(picked, options))
 }
 
-/// Writes tables of the oldest data anew where they are.
+/// A compaction that rewrites the oldest data within its level.
 pub(super) fn rewrite<T>(level: usize, tables: Vec<Arc<T>>) -> Compaction<T> {
     Compaction {
         upper_level: level,
@@ -221,8 +223,8 @@ pub(super) fn rewrite<T>(level: usize, tables: Vec<Arc<T>>) -> Compaction<T> {
     }
 }
 
-/// The levels that need compaction, the most urgent first. What is over its target weighs less
-/// while the level below is over its own: that one has to give first.
+/// The levels that need compaction, most urgent first. Each score is divided by that of the level
+/// below, so an overfull lower level goes first.
 fn due<T: Described>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
@@ -241,7 +243,7 @@ fn due<T: Described>(
     due
 }
 
-/// Whether nothing of some table in a deeper level is left for readers since `newer` deleted ranges.
+/// Whether the range tombstones of `newer` cover a whole table in a deeper level.
 fn deletes_a_table<T: Described>(levels: &Shape<'_, T>, newer: &T) -> bool {
     let meta = newer.meta();
     newer.deletes_ranges()
@@ -251,9 +253,8 @@ fn deletes_a_table<T: Described>(levels: &Shape<'_, T>, newer: &T) -> bool {
         })
 }
 
-/// The tables of L0 to compact, newest first: of those that are linked by shared keys, the deepest
-/// pile, and of it as many as are not too much, from the oldest on. What stays is newer or shares
-/// no key, so nothing sinks below older data.
+/// The L0 inputs, newest first: the oldest tables of the deepest overlapping group, up to the size
+/// limit. The remaining tables are newer or disjoint, so nothing moves below older data.
 fn group<T: Described>(newest_first: &[Arc<T>], options: &CompactionOptions) -> Vec<Arc<T>> {
     let mut by_key: Vec<usize> = (0..newest_first.len()).collect();
     by_key.sort_by(|&left, &right| {
@@ -288,8 +289,7 @@ fn group<T: Described>(newest_first: &[Arc<T>], options: &CompactionOptions) -> 
     pile.split_off(pile.len() - count)
 }
 
-/// Of the tables of `level` that are `wanted`, the one that meets least below for its size; the
-/// next in turn among equals. Empty when there is none.
+/// The `wanted` table of `level`, if any, with the least overlap below per byte. Ties rotate.
 fn cheapest<T: Described>(
     levels: &Shape<'_, T>,
     level: usize,
@@ -307,7 +307,7 @@ fn cheapest<T: Described>(
     best.cloned().into_iter().collect()
 }
 
-/// Adds what the merge needs to the upper inputs.
+/// Builds the full compaction for the given upper inputs.
 pub(super) fn complete<T: Described>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
@@ -349,9 +349,8 @@ pub(super) fn complete<T: Described>(
     }
 }
 
-/// The tables of the output level that share keys with `upper`, and those beside them that are no
-/// larger than all before, as long as one table takes them all: so a stream of small tables that
-/// share nothing gives few large ones, and each byte is rewritten a few times.
+/// The output-level tables that overlap `upper`, plus neighbours no larger than the inputs so far,
+/// while the total fits one table. Small disjoint tables thus coalesce with few rewrites per byte.
 fn with_small_neighbours<'a, T: Described>(
     levels: &Shape<'a, T>,
     options: &CompactionOptions,
@@ -380,7 +379,7 @@ fn with_small_neighbours<'a, T: Described>(
     }
 }
 
-/// The first and the last key of tables, of which there is one at least.
+/// The smallest and largest key of `tables`, which must not be empty.
 fn hull<T: Described>(tables: &[Arc<T>]) -> (&Bytes, &Bytes) {
     let metas = || tables.iter().map(|table| table.meta());
     let smallest = metas().map(|meta| &meta.smallest).min();

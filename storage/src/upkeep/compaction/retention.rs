@@ -1,10 +1,9 @@
-//! The drop rule: which versions of a merge stay, and as what.
+//! The drop rule: which versions a merge keeps.
 //!
-//! Views pin the tables that they read, so a table keeps one version per user key: the newest. A
-//! tombstone stays as long as an older table outside the merge may hold its key, since it hides
-//! what is there. Where none may, the tombstone goes, and a value loses its sequence number, which
-//! nothing is compared with any more. A range that was deleted stays as far as it meets such tables; what
-//! lies in it in older inputs of the merge is left out before this rule is asked.
+//! Views pin their tables, so only the newest version of a key is kept. A tombstone is kept while
+//! an older table outside the merge may hold its key. Otherwise tombstones are dropped and values
+//! get sequence number zero. Range tombstones are kept where they overlap such tables; the caller
+//! drops the entries of older inputs that they cover.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -18,7 +17,7 @@ use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::version::LEVELS;
 
-/// What becomes of a version.
+/// The decision for one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     Drop,
@@ -26,11 +25,11 @@ pub(super) enum Fate {
     Keep(Trailer),
 }
 
-/// A version that comes before the one before it.
+/// The input keys were not sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OutOfOrder;
 
-/// Decides over the versions of a merge, which come in order.
+/// Applies the drop rule to the sorted versions of a merge.
 pub(super) struct Retention<T> {
     older: OlderTables<T>,
     last_key: Option<Vec<u8>>,
@@ -44,7 +43,7 @@ impl<T: Described> Retention<T> {
         }
     }
 
-    /// What becomes of the next version.
+    /// Decides whether to keep the next version.
     pub(super) fn fate(&mut self, user_key: &[u8], trailer: Trailer) -> Result<Fate, OutOfOrder> {
         match &mut self.last_key {
             Some(last) => match user_key.cmp(last.as_slice()) {
@@ -73,9 +72,10 @@ impl<T: Described> Retention<T> {
 
 /// The tables outside a compaction that may hold older versions of its keys.
 pub(super) struct OlderTables<T> {
-    /// By key, with the first one that ends at or after the last key that was asked for.
+    /// Each level's tables, and the index of the first that does not end before the last queried
+    /// key.
     levels: Vec<(Vec<Arc<T>>, usize)>,
-    /// Those of L0.
+    /// The older L0 tables.
     loose: Vec<Arc<T>>,
 }
 
@@ -95,7 +95,7 @@ impl<T: Described> OlderTables<T> {
                 .max(),
             _ => None,
         };
-        // What lies above the inputs is newer; what lies between them and the output is older.
+        // Tables above the inputs are newer; those between the inputs and the output are older.
         let loose = levels.level(0).iter().filter(|table| {
             newest_input.is_some_and(|newest| table.meta().epoch < newest) && !is_input(table)
         });
@@ -117,7 +117,7 @@ impl<T: Described> OlderTables<T> {
         metas.map(|meta| (&meta.smallest, &meta.largest))
     }
 
-    /// Whether one of them may hold `key`; asked for ascending keys.
+    /// Whether one of the tables may hold `key`. Keys must be queried in ascending order.
     fn may_hold(&mut self, key: &[u8]) -> bool {
         let mut held = self.loose.iter().any(|table| {
             let meta = table.meta();

@@ -1,4 +1,4 @@
-//! The pauses after compactions that failed.
+//! Exponential backoff after failed compactions.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use kelp_seams::Monotonic;
 /// How long to wait after the first failure in a row.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 
-/// The wait doubles up to this: a full disk is noticed soon enough after it has space again.
+/// The longest delay: short enough to resume soon after a full disk has space again.
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
 /// When to try again after failures.

@@ -22,7 +22,7 @@ use crate::tables::sstable::{EntryCursor, SstableError, SstableReader, SstableSu
 use crate::tables::table::Table;
 use crate::tables::version::Version;
 
-/// Why a compaction cannot go on.
+/// Why a compaction failed.
 #[derive(Clone, Debug)]
 pub(super) enum Failure {
     /// An input cannot be read.
@@ -40,14 +40,14 @@ pub(super) enum Progress {
     Done,
 }
 
-/// A merge under way. It keeps the inputs open, whatever becomes of their version meanwhile.
+/// A running merge. It keeps its inputs open even if their version is replaced.
 ///
-/// Invariants: each version of the inputs was written or dropped, counted once.
+/// Invariant: every input entry is counted exactly once, as written or as dropped.
 pub(super) struct Run {
     merge: Merge<TableRun>,
     retention: Retention<Table>,
     outputs: Outputs,
-    /// What has expired by then is dropped.
+    /// Values that have expired by this time are dropped.
     time: WallMillis,
     bytes_read: u64,
     entries_expected: u64,
@@ -57,7 +57,7 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Stands before the first version of the inputs.
+    /// Positions the merge at the start of the inputs.
     pub(super) fn start(
         catalog: &Arc<Catalog>,
         version: &Version,
@@ -76,7 +76,7 @@ impl Run {
         let (mut sources, mut deleted) = (Vec::new(), RangeSet::default());
         let mut entries_expected = 0;
         for mut run in runs {
-            // What a newer table has deleted as a whole need not even be read.
+            // Skip tables that a newer range tombstone covers completely.
             run.retain(|table| !deleted.covers_all(&table.meta().smallest, &table.meta().largest));
             entries_expected += run.iter().map(|table| table.meta().entries).sum::<u64>();
             let own = run.iter().map(|table| table.deleted());
@@ -117,7 +117,7 @@ impl Run {
             bytes += entry_bytes;
             self.bytes_read += long(entry_bytes);
             self.entries_read += 1;
-            // What has expired is a tombstone: older versions must not come to light.
+            // An expired value becomes a tombstone, so that older versions do not reappear.
             let expired = trailer.kind() == Kind::PutUntil && has_expired(&value, self.time);
             let (trailer, value) = if expired {
                 let sequence = trailer.sequence().max(SequenceNumber::new(1));
@@ -186,20 +186,19 @@ impl Run {
     }
 }
 
-/// Walks tables that follow one another.
+/// Iterates over a sorted run of tables.
 struct TableRun {
     left: vec::IntoIter<Arc<Table>>,
-    /// The table in which it stands, and how many versions that has given.
+    /// The current table and its cursor.
     current: Option<(Arc<SstableReader>, EntryCursor)>,
-    /// What newer inputs have deleted with ranges.
+    /// The range tombstones of newer inputs.
     deleted: RangeSet,
     entries_expected: u64,
     entries_read: u64,
 }
 
 impl TableRun {
-    /// Stands at the first version of `tables`, which are in order of their keys; newer inputs have deleted
-    /// the ranges `deleted`.
+    /// Starts at the first version of the sorted `tables`. `deleted` comes from newer inputs.
     fn start(tables: Vec<Arc<Table>>, deleted: RangeSet) -> Result<Self, Failure> {
         let mut run = Self {
             left: tables.into_iter(),
@@ -236,7 +235,7 @@ impl TableRun {
         self.deleted.covering(key).is_some()
     }
 
-    /// A fault in the table in which it stands.
+    /// Reports corruption in the current table.
     fn corrupt(&self, fault: String) -> Failure {
         let (reader, _) = self.current.as_ref().expect("it stands in a table");
         Failure::Input(reader.corruption(fault))

@@ -1,9 +1,9 @@
 //! How full the levels are, and how full they should be.
 //!
-//! Targets follow the data instead of the number of a level: the bottom may be as large as it is,
-//! each level above it a tenth of the one below, up to the first target that the base size
-//! covers. That level is the base, which takes what leaves L0; the levels between are empty. So
-//! at most about a ninth of the data lies above the bottom, whatever its size.
+//! Targets are dynamic: the bottom level's target is its actual size, and each level above gets a
+//! tenth of the one below, up to the first target within the base size. That is the base level,
+//! which receives L0's output; levels in between are empty. So at most about a ninth of the data is
+//! above the bottom.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,24 +19,23 @@ use crate::tables::version::{LEVELS, Version};
 /// The deepest level.
 pub(super) const BOTTOM: usize = LEVELS - 1;
 
-/// What the table set looks like to whoever plans a compaction.
+/// The table information that compaction planning needs.
 pub(crate) trait Described {
-    /// What is known of the table.
     fn meta(&self) -> &TableMeta;
 
     /// Whether it deletes ranges of keys in older tables.
     fn deletes_ranges(&self) -> bool;
 
-    /// Whether it deletes all that `older` has with ranges.
+    /// Whether its range tombstones cover all of `older`.
     fn deletes_all_of(&self, older: &TableMeta) -> bool;
 
     /// About how many bytes of `older` it deletes with ranges.
     fn deleted_bytes_of(&self, older: &Self) -> u64;
 
-    /// When half of its entries have expired, if so many do.
+    /// The time by which half of its entries have expired, if that many expire.
     fn half_expired(&self) -> Option<WallMillis>;
 
-    /// Whether much of it, or of what lies below it, is of no use to a reader at `now`.
+    /// Whether it deletes ranges, or at least half of it is tombstones or expired at `now`.
     fn is_wasteful(&self, now: WallMillis) -> bool {
         let meta = self.meta();
         self.deletes_ranges()
@@ -72,21 +71,20 @@ impl Described for Table {
 /// Invariants: from L1 on, no two tables of a level share a user key.
 pub(crate) struct Shape<'a, T>([&'a [Arc<T>]; LEVELS]);
 
-/// A measure of how much a level needs compaction: 1,000 is where it begins.
+/// A level's need for compaction, in thousandths of its target.
 pub(super) type Score = u64;
 
 /// The score from which on a level is compacted.
 pub(super) const SCORE_DUE: Score = 1_000;
 
-/// Which level takes what leaves L0, and how large each level may be.
+/// The base level, and the target size of each level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Targets {
     pub(super) base: usize,
-    /// From the base on.
+    /// Valid from the base level down.
     bytes: [u64; LEVELS],
 }
 
-/// That of a version.
 pub(crate) fn shape(version: &Version) -> Shape<'_, Table> {
     Shape::new(std::array::from_fn(|level| version.level(level)))
 }
@@ -132,7 +130,7 @@ impl<'a, T: Described> Shape<'a, T> {
         &self.0[level][self.places(level, smallest, largest)]
     }
 
-    /// Where in `level` they are.
+    /// The indices of the tables that `overlapping` returns.
     pub(super) fn places(&self, level: usize, smallest: &[u8], largest: &[u8]) -> Range<usize> {
         let tables = self.0[level];
         let start = tables.partition_point(|table| &*table.meta().largest < smallest);
@@ -140,7 +138,7 @@ impl<'a, T: Described> Shape<'a, T> {
         start..start + count
     }
 
-    /// What the deletes of `table`, which is in `level`, hide in older tables.
+    /// Estimates the older data hidden by the deletes of `table` in `level`.
     pub(super) fn hidden_by(&self, level: usize, table: &T) -> Hidden {
         let meta = table.meta();
         if meta.tombstones == 0 && !table.deletes_ranges() {
@@ -158,8 +156,7 @@ impl<'a, T: Described> Shape<'a, T> {
         Hidden::in_tables(meta.tombstones, older)
     }
 
-    /// The score of L0: a read looks at each of its runs, the base must take its bytes, and a
-    /// writer waits when there are too many tables, whatever is in them.
+    /// The highest of L0's scores for sorted runs (read cost), bytes, and table count (stalls).
     pub(super) fn score_of_l0(&self, options: &CompactionOptions) -> Score {
         let tables = self.0[0];
         let runs = score(long(run_count(tables)), long(options.l0_trigger));
@@ -168,15 +165,14 @@ impl<'a, T: Described> Shape<'a, T> {
             .max(score(self.bytes(0), options.level_base_bytes))
     }
 
-    /// What a compaction of L0 has to merge, if one is due.
+    /// The input bytes of an L0 compaction, if one is due.
     pub(super) fn due_in_l0(&self, options: &CompactionOptions) -> Option<u64> {
         let base = self.targets(options).base;
         let is_due = self.score_of_l0(options) >= SCORE_DUE;
         is_due.then(|| self.bytes(0).saturating_add(self.bytes(base)))
     }
 
-    /// The bytes that must be read and written until every level is within its target: L0 and
-    /// what is over each target, and what each of them meets in the level below.
+    /// The bytes to merge until all levels are within target: each excess plus its overlap below.
     pub(super) fn debt(&self, options: &CompactionOptions) -> u64 {
         let targets = self.targets(options);
         let (mut debt, mut incoming) = (0_u64, 0);
@@ -187,7 +183,7 @@ impl<'a, T: Described> Shape<'a, T> {
         for level in targets.base..BOTTOM {
             let bytes = self.bytes(level).saturating_add(incoming);
             incoming = bytes.saturating_sub(targets.bytes(level));
-            // What moves down meets its share of the level below.
+            // The excess overlaps a proportional share of the level below.
             let both = u128::from(bytes) + u128::from(self.bytes(level + 1));
             let moved = u128::from(incoming) * both / u128::from(bytes.max(1));
             debt = debt.saturating_add(u64::try_from(moved).unwrap_or(u64::MAX));
@@ -197,10 +193,10 @@ impl<'a, T: Described> Shape<'a, T> {
 }
 
 impl Targets {
-    /// Targets for levels of these sizes; that of L0 does not count.
+    /// Computes targets from level sizes, ignoring L0.
     pub(super) fn new(sizes: [u64; LEVELS], base_bytes: u64) -> Self {
         let largest = sizes[1..].iter().copied().max().unwrap_or(0);
-        // Data above the base would be passed by what leaves L0, so the base is not below it.
+        // The base cannot be below a non-empty level, or L0's output would bypass older data.
         let highest = (1..BOTTOM).find(|&level| sizes[level] > 0);
         let highest = highest.unwrap_or(BOTTOM);
         let mut targets = Self {
@@ -234,8 +230,7 @@ pub(super) fn bytes<T: Described>(tables: &[Arc<T>]) -> u64 {
     tables.iter().map(|table| table.meta().bytes).sum()
 }
 
-/// How many tables of L0 hold the key that most of them hold, counted as a reader meets them: a
-/// table lies above every older one whose range it shares.
+/// The number of sorted runs in L0, with each table stacked above all older ones it overlaps.
 pub(super) fn run_count<T: Described>(newest_first: &[Arc<T>]) -> usize {
     let mut heights: Vec<(&TableMeta, usize)> = Vec::with_capacity(newest_first.len());
     for table in newest_first.iter().rev() {

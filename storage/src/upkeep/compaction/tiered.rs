@@ -1,10 +1,10 @@
-//! Decides what to compact next in a keyspace of sorted runs: a pure function of the table set.
+//! The size-tiered compaction picker: a pure function of the table set.
 //!
-//! L0 collects flushes. Each deeper level is one run, and the runs grow with their age. When L0 is full, it is merged
-//! into a new run right above the newest one, together with the runs that are not larger than all before them: so
-//! each byte is merged about as often as its run can double. When what is newer has twice the size of the oldest
-//! run, all is merged, since much of that run may be overwritten by then. The same happens once half of all bytes are deleted, or in tables that
-//! are mostly tombstones or expired values.
+//! Each level below L0 is one sorted run, and older runs are larger. A full L0 is merged into a new
+//! run, together with each next run that is no larger than the inputs so far. So a byte is
+//! rewritten about once per doubling. Everything is merged when newer data exceeds twice the oldest
+//! run, much of which may be overwritten by then, or when half of all bytes are deleted or in
+//! tables of mostly tombstones or expired values.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ pub(super) fn pick_tiered<T: Described>(
     let newer = newer.sum::<u64>() + levels.bytes(0);
     let oldest = runs.last().map_or(u64::MAX, |level| levels.bytes(*level));
     let all = newer > oldest.saturating_mul(NEWER_FACTOR_MAX);
-    // The last run that is merged, and whether it is.
+    // The output level: that of the last merged run, or the free one above the newest run.
     let mut output = runs.first().map_or(BOTTOM, |first| first - 1);
     let mut merged = levels.bytes(0);
     for level in &runs {
@@ -84,7 +84,7 @@ fn is_half_wasted<T: Described>(levels: &Shape<'_, T>, now: WallMillis) -> bool 
     all > 0 && wasted.saturating_mul(2) >= all
 }
 
-/// Makes one run of everything, of which there is something.
+/// Merges all tables, of which there must be at least one, into one run.
 fn merge_all<T>(levels: &Shape<'_, T>, runs: &[usize]) -> Compaction<T>
 where
     T: Described,

@@ -1,4 +1,4 @@
-//! The installation of a shipped state in the place of a keyspace.
+//! Installs a received snapshot in place of a keyspace's contents.
 
 use std::io;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use crate::keyspace::install_request::InstallRequest;
 use crate::log::wal::flusher::end_writing;
 use crate::tables::catalog::Committed;
 
-/// An install on its way: it waits for the log, since what the log holds behind the old state may
-/// contradict the new one and must not come to light after it.
+/// A pending install. It waits for the log to be durable, so that old log contents that contradict
+/// the new state cannot reappear after it.
 pub(super) struct Install {
     request: InstallRequest,
     log: LogWait,
@@ -36,13 +36,12 @@ impl Install {
         &self.log
     }
 
-    /// Gives the request back with the failure of the log.
+    /// Returns the request with the log's error.
     pub(super) fn refuse(self, error: StorageError) -> (InstallRequest, Result<(), StorageError>) {
         (self.request, Err(error))
     }
 
-    /// Binds the keyspace's name to the staged state; gives the request back with what came of it. `completions` are to be
-    /// called.
+    /// Commits the staged state and returns the outcome. The caller must run `completions`.
     pub(super) fn commit(
         mut self,
         parts: &FlushParts,
@@ -57,10 +56,10 @@ impl Install {
         let publish = |version: &Arc<_>| replacement.publish(version);
         let result = match parts.catalog.replace(old, staged, newest, publish) {
             Ok(Committed::Published(_)) => Ok(()),
-            // Nobody but this job replaces a keyspace, so it can only have ended.
+            // Only this job replaces keyspaces, so the keyspace must be closed.
             Ok(Committed::Declined) => Err(StorageError::Closed),
             Err(error) => {
-                // What is written from here on belongs to the old state: no crash may bring the new one.
+                // Later writes build on the old state, so no crash may bring back the new one.
                 if let Err(doubt) = parts.catalog.settle()
                     && keyspace.is_logged()
                 {

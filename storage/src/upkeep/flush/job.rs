@@ -1,4 +1,4 @@
-//! The flush job: what it does next.
+//! The flush job's state machine.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -18,35 +18,34 @@ use crate::keyspace::{Keyspace, Keyspaces, Sources};
 use crate::log::wal::Wal;
 use crate::tables::catalog::Catalog;
 
-/// The pause after the first failure. What fails for a moment is over by then.
+/// The first retry delay, long enough for a transient failure to pass.
 const BACK_OFF_MIN: Duration = Duration::from_millis(100);
 
 /// The longest pause: a disk that was full is used again within seconds of having space.
 const BACK_OFF_MAX: Duration = Duration::from_secs(5);
 
-/// A memtable that hides much in tables is flushed after this part of the usual time: what it deletes takes space until
-/// then.
+/// A memtable that deletes much table data is flushed after 1/N of the interval, to free space.
 const EARLY_DIVISOR: u32 = 10;
 
-/// The same for every memtable while the disk has no space for values.
+/// The divisor for all memtables while disk space is too short for puts.
 const SHORT_DIVISOR: u32 = 60;
 
-/// How much that is at least.
+/// The minimum of hidden bytes for an early flush.
 const EARLY_BYTES_MIN: u64 = 4 << 20;
 
-/// What the job works with.
+/// The dependencies of the job.
 pub(crate) struct FlushParts {
     pub(crate) keyspaces: Arc<Keyspaces>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) wal: Arc<Wal>,
     pub(crate) clock: Arc<dyn Clock>,
-    /// Told when there are new tables.
+    /// Notified of new tables.
     pub(crate) compaction: JobHandle,
-    /// How long something may stay in an active memtable.
+    /// How long a write may stay in the active memtable.
     pub(crate) interval: Duration,
     /// How much of the write-ahead log an active memtable may need.
     pub(crate) wal_bytes_max: u64,
-    /// The length at which a table is full.
+    /// The target size of a table.
     pub(crate) table_bytes: u64,
 }
 
@@ -57,9 +56,9 @@ pub(crate) struct FlushJob {
     work: Work,
     /// The pause after the next failure.
     back_off: Duration,
-    /// The log has failed: no flush can join any more.
+    /// The log has failed, so no flush can commit any more.
     log_failed: bool,
-    /// The keyspace that had its turn last.
+    /// The keyspace flushed last, for round-robin.
     last: String,
     /// By keyspace, how long the active memtable has waited.
     waiting: BTreeMap<String, Waiting>,
@@ -68,10 +67,10 @@ pub(crate) struct FlushJob {
 /// An active memtable that is not empty.
 #[derive(Clone, Copy)]
 struct Waiting {
-    /// Which one it is.
+    /// Identifies the memtable.
     start: SequenceNumber,
     since: Monotonic,
-    /// When to look at it again, or to freeze it.
+    /// When to check it again or freeze it.
     due: Monotonic,
 }
 
@@ -125,7 +124,7 @@ impl FlushJob {
         }
     }
 
-    /// Chooses what to do.
+    /// Starts the next install or flush.
     fn begin(&mut self) -> Next {
         if self.begin_install() {
             return Next::Again;
@@ -159,10 +158,9 @@ impl FlushJob {
         true
     }
 
-    /// Freezes the active memtable when somebody asked for it or its time has come, unless there
-    /// is enough to flush before it.
+    /// Freezes the active memtable if requested or due, unless a full flush is already queued.
     fn freeze_if_due(&mut self, keyspace: &Keyspace) {
-        // Taken before the sources are: they hold all that it was asked for.
+        // Read the flag before the sources, so that they include all writes it refers to.
         let wanted = keyspace.take_flush_wanted();
         let sources = keyspace.sources();
         let active = sources.active();
@@ -187,7 +185,7 @@ impl FlushJob {
         }
     }
 
-    /// When the active memtable of `sources` has to be frozen, or is to be looked at again.
+    /// When to freeze the active memtable of `sources`, or check it again.
     fn due(&mut self, keyspace: &str, sources: &Sources, now: Monotonic) -> Monotonic {
         let active = sources.active();
         let known = self.waiting.get(keyspace);
@@ -218,7 +216,7 @@ impl FlushJob {
 
     fn flush(&mut self, mut flush: Box<Flush>, completions: &mut Vec<Completion>) -> Next {
         if self.control.is_install_waiting(flush.keyspace()) {
-            // What it writes is about to be replaced.
+            // Abandon the flush, as the install will replace its output.
             return Next::Again;
         }
         if !flush.is_written() {
@@ -306,7 +304,7 @@ impl FlushJob {
         match &result {
             Ok(()) => {
                 tracing::info!("a shipped state is installed");
-                // What they wait for is gone with the rest.
+                // The memtables that these waiters wanted flushed are gone.
                 completions.extend(request.keyspace().take_flush_waiters());
                 self.parts.compaction.notify();
             }

@@ -7,13 +7,13 @@ use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::keyspace::flush_control::FlushControl;
 use crate::log::wal::Wal;
 
-/// Everything that was submitted to the log before it was made becomes durable.
+/// A pending sync of all log submissions made before its creation.
 pub(super) struct LogWait {
     outcome: Arc<Mutex<Option<Result<(), StorageError>>>>,
 }
 
 impl LogWait {
-    /// Asks for what was submitted so far; the flush job is notified when the answer is there.
+    /// Requests the sync. The flush job is notified when it completes.
     pub(super) fn start(wal: &Wal, control: &Arc<FlushControl>) -> Self {
         let outcome = Arc::new(Mutex::new(None));
         let (inside, control) = (Arc::clone(&outcome), Arc::clone(control));
@@ -27,7 +27,7 @@ impl LogWait {
         Self { outcome }
     }
 
-    /// None while it waits.
+    /// `None` while the sync is pending.
     pub(super) fn outcome(&self) -> Option<Result<(), StorageError>> {
         lock(&self.outcome).clone()
     }

@@ -12,11 +12,10 @@ use crate::entries::key_merge::{KeyMerge, KeySource, Newest};
 use crate::entries::memtable::{Memtable, MemtableCursor, Stop};
 use crate::entries::range_tombstone::RangeSet;
 
-/// Walks memtables in key order and stops once per key, at the newest version of it in any of them; that is
-/// a tombstone when the key was deleted with a range later.
+/// Yields each key's newest version in key order, or a tombstone if a later range deleted it.
 pub(super) struct MemtableMerge {
     merge: KeyMerge<MemtableCursor>,
-    /// For each memtable what was deleted with ranges in those before it, and after the last one in all.
+    /// Element `i` holds the range tombstones of all memtables newer than `i`; the last holds all.
     deleted: Vec<RangeSet>,
 }
 
@@ -34,7 +33,7 @@ impl KeySource for MemtableCursor {
 }
 
 impl MemtableMerge {
-    /// Stands before the first key of `memtables`, which take no more writes; newest first.
+    /// Starts before the first key of the frozen `memtables`, which are newest first.
     pub(super) fn new(memtables: &[Arc<Memtable>]) -> Self {
         let cursor = |memtable: &Arc<Memtable>| {
             let everything = (Bound::Unbounded, Bound::Unbounded);

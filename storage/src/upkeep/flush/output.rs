@@ -11,13 +11,12 @@ use crate::tables::sstable::{SstableOptions, SstableWriter};
 use crate::tables::table::TableMeta;
 use crate::tables::version::Version;
 
-/// Tables that grow one after the other. Unless they are kept, their files are discarded when it is
-/// dropped.
+/// Writes a sequence of tables. Dropping it discards their files, unless `keep` was called.
 pub(crate) struct TableOutput {
     catalog: Arc<Catalog>,
     options: SstableOptions,
     table_bytes: u64,
-    /// What the tables delete with ranges, from the last one that ended on.
+    /// Range tombstones not yet written to a finished table.
     deleted: RangeSet,
     open: Option<SstableWriter>,
     finished: Vec<TableMeta>,
@@ -44,7 +43,7 @@ impl TableOutput {
         }
     }
 
-    /// Adds the only version of a key, which comes after the keys before.
+    /// Adds an entry. Keys must be strictly ascending.
     pub(crate) fn add(
         &mut self,
         key: &[u8],
@@ -65,7 +64,7 @@ impl TableOutput {
         Ok(())
     }
 
-    /// Has the tables delete `ranges`, which begin behind all keys so far.
+    /// Adds range tombstones, which must start after all keys so far.
     pub(crate) fn delete(&mut self, ranges: &RangeSet) {
         self.deleted = self.deleted.union(ranges);
     }
@@ -85,14 +84,14 @@ impl TableOutput {
         Ok(self.finished.clone())
     }
 
-    /// The tables have joined a version.
+    /// Keeps the files, once they are committed.
     pub(crate) fn keep(mut self) {
         self.numbers.clear();
     }
 
     fn begin(&mut self) -> Result<SstableWriter, StorageError> {
         let number = self.catalog.next_number();
-        // It counts as begun even when making it fails: who knows what is there.
+        // Record the number first: a failed create may still leave a file.
         self.numbers.push(number);
         let (vfs, directory) = (self.catalog.vfs(), self.catalog.directory());
         let birth = self.catalog.birth(number);

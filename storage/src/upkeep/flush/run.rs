@@ -20,27 +20,25 @@ use crate::tables::catalog::{Committed, TableChange};
 use crate::tables::table::TableMeta;
 use crate::tables::version::Version;
 
-/// Memtables that are flushed together: merging four writes a key that changes often once instead
-/// of four times, and more would hold up the room that the flush makes.
+/// Memtables per flush. Merging writes a hot key only once, but more would prolong a write stall.
 pub(super) const FLUSH_MEMTABLES_MAX: usize = 4;
 
-/// Keys and values that one step writes: some milliseconds, after which others may get their turn.
+/// Key and value bytes per step: a few milliseconds of work.
 const STEP_BYTES: usize = 1 << 20;
 
-/// The frozen memtables of a keyspace on their way into tables.
+/// A running flush of one keyspace's frozen memtables.
 pub(super) struct Flush {
     keyspace: Keyspace,
-    /// The incarnation to which they belong.
+    /// The keyspace's ID at the start. An install changes it.
     id: KeyspaceId,
-    /// The tables that were there when it began. Later versions hold no key that they do not hold,
-    /// since nothing but a flush adds keys.
+    /// The tables at the start. Later versions have no other keys, as only a flush adds keys.
     version: Arc<Version>,
-    /// The oldest ones, newest first.
+    /// The memtables being flushed, newest first.
     memtables: Vec<Arc<Memtable>>,
     last_sequence: SequenceNumber,
     merge: MemtableMerge,
     output: TableOutput,
-    /// What was written, once all is.
+    /// The output tables, once all are written.
     written: Option<Vec<TableMeta>>,
     log: LogWait,
     begun: Monotonic,
@@ -58,7 +56,7 @@ impl Flush {
         let memtables = sources.oldest_frozen(FLUSH_MEMTABLES_MAX);
         let last_sequence = memtables.first()?.published();
         let merge = MemtableMerge::new(&memtables);
-        // A range hides what lies in tables, and no older memtable is left.
+        // No older memtable remains, so ranges matter only where they overlap tables.
         let deleted = merge.deleted().within(version.spans());
         let output = TableOutput::new(&parts.catalog, &version, parts.table_bytes, deleted);
         Some(Self {
@@ -68,8 +66,7 @@ impl Flush {
             merge,
             output,
             written: None,
-            // All memtables are frozen by now, so what was submitted to the log so far contains
-            // what was there at their freezing.
+            // The memtables are already frozen, so this covers all submissions before the freeze.
             log: LogWait::start(&parts.wal, control),
             version,
             memtables,
@@ -81,13 +78,12 @@ impl Flush {
         &self.keyspace
     }
 
-    /// The memory that it gives back, and since when it has been under way.
+    /// The memory that the flush will free, and its start time.
     pub(super) fn progress(&self) -> (usize, Monotonic) {
         let bytes = self.memtables.iter().map(|memtable| memtable.bytes());
         (bytes.sum(), self.begun)
     }
 
-    /// What the log has to say.
     pub(super) fn log(&self) -> &LogWait {
         &self.log
     }
@@ -106,8 +102,7 @@ impl Flush {
                 return Ok(());
             };
             match &stop.change {
-                // It hides nothing: no table has the key, and older memtables come along. Or a range
-                // hides it, too.
+                // Drop a tombstone if no table may have its key, or if a range covers it.
                 Change::Delete if !self.version.may_hold(&stop.key) => continue,
                 Change::Delete if self.merge.deleted().covering(&stop.key).is_some() => continue,
                 _ => {}
@@ -120,8 +115,7 @@ impl Flush {
         Ok(())
     }
 
-    /// Has the tables join the keyspace in the place of the memtables; answers their bytes, or
-    /// none when the keyspace has become another incarnation.
+    /// Replaces the memtables with the tables. Returns their size, or `None` after an install.
     pub(super) fn commit(self, parts: &FlushParts) -> Result<Option<u64>, StorageError> {
         let tables = self.written.unwrap_or_default();
         let bytes = tables.iter().map(|table| table.bytes).sum();

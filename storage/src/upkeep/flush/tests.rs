@@ -1,5 +1,4 @@
-//! Flushes as whoever writes to a keyspace sees them. Histories against a model are in the tests of
-//! the keyspace; `crash` cuts the power, `fault` fails the disk.
+//! Flush tests through the keyspace API. The model tests are with those of the keyspace.
 
 mod crash;
 mod exhaustive;
@@ -31,7 +30,7 @@ use crate::log::LogNumber;
 const ENOSPC: i32 = 28;
 const ENOMEM: i32 = 12;
 
-/// A database with one keyspace, whose jobs run when the test says so.
+/// A database with one keyspace and manually stepped jobs.
 struct Bench {
     disk: MemFs,
     faults: FaultFs,
@@ -74,7 +73,7 @@ impl Bench {
         self.run();
     }
 
-    /// The same disk after a clean end.
+    /// Closes cleanly and reopens on the same disk.
     fn reopened(&self) -> Self {
         self.database.close();
         Self::on(self.disk.clone())

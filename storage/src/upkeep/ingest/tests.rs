@@ -12,7 +12,7 @@ use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::transaction::Isolation;
 
-/// A database whose jobs run by themselves, since an ingest waits for them.
+/// A database whose jobs run on threads, since an ingest waits for them.
 fn open(disk: &MemFs) -> Database {
     let mut stage = Stage::new(Arc::new(disk.clone()));
     let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
@@ -73,7 +73,7 @@ fn a_value_that_no_table_takes_is_refused_and_the_load_goes_on() {
     let database = open(&disk);
     let keyspace = database.keyspace("test").unwrap();
     let mut ingest = database.ingest(&keyspace).unwrap();
-    // The system gives zeros without memory for them, and nobody looks at them.
+    // The zeroed pages are never touched, so they use no memory.
     let refused = ingest.add(b"key", &vec![0; BATCH_BYTES_MAX + 1]);
     assert!(matches!(refused, Err(StorageError::BatchTooLarge { .. })));
     ingest.add(b"key", b"value").unwrap();
@@ -197,7 +197,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
             assert!(stage.executor.step_one(), "the flush is a job");
         }
     };
-    // What hides nothing is not even written.
+    // Tombstones that hide nothing would not be flushed.
     for key in [150, 350] {
         put(&from, key, "older");
     }
@@ -265,7 +265,7 @@ fn tables_of_another_database_are_taken_with_what_they_delete() {
         [Some("value".into()), Some("short".into())]
     );
 
-    // So it is where nothing was ever written.
+    // The same holds for a keyspace that was never written to.
     let loaded = database.keyspace("loaded").unwrap();
     let mut first = database.ingest(&loaded).unwrap();
     first.add(&150_u32.to_be_bytes(), b"before").unwrap();

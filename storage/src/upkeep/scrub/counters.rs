@@ -1,4 +1,4 @@
-//! What the scrub counts about itself.
+//! Scrub counters.
 
 use kelp_seams::Monotonic;
 
@@ -9,7 +9,7 @@ use crate::base::sync::atomic::{AtomicU64, Ordering};
 /// No pass has ended yet.
 const NEVER: u64 = u64::MAX;
 
-/// Statistics only: no decision rests on them.
+/// Statistics only, so relaxed ordering is enough.
 #[derive(Debug)]
 pub(crate) struct ScrubCounters {
     bytes: AtomicU64,
@@ -47,7 +47,6 @@ impl ScrubCounters {
         self.ended.store(now.as_nanos(), Ordering::Relaxed);
     }
 
-    /// Adds its part to a snapshot.
     pub(crate) fn fill(&self, metrics: &mut StorageMetrics, now: Monotonic) {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         metrics.scrub_bytes = read(&self.bytes);

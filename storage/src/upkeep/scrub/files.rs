@@ -17,17 +17,16 @@ use crate::tables::manifest::ManifestCheck;
 
 /// The files of a database, in the order of a pass.
 ///
-/// Files are found one by one, by their numbers: those that go meanwhile are never met.
+/// Files are looked up one at a time by number, so files removed meanwhile are skipped.
 pub(crate) struct ScrubFiles {
     parts: ScrubFilesParts,
     position: Position,
-    /// Files of the log and tables from these numbers on wait for the next pass: otherwise a pass
-    /// might run after new ones for ever.
+    /// Files from these numbers on wait for the next pass, so that every pass ends.
     log_end: FileNumber,
     tables_end: FileNumber,
 }
 
-/// What of a database the scrub needs.
+/// The parts of a database that the scrub reads.
 pub(crate) struct ScrubFilesParts {
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) directory: PathBuf,
@@ -37,7 +36,7 @@ pub(crate) struct ScrubFilesParts {
     pub(crate) wal: Arc<WalFiles>,
 }
 
-/// Whose turn it is.
+/// The next file to check.
 #[derive(Clone, Copy, Debug, Default)]
 enum Position {
     #[default]
@@ -52,10 +51,10 @@ enum Position {
     End,
 }
 
-/// What comes next.
+/// The result of asking for the next file.
 pub(super) enum Turn {
     File(Box<dyn Check>),
-    /// Somebody is changing the list just now.
+    /// A catalog edit is in progress.
     Busy,
     End,
 }

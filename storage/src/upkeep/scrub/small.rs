@@ -1,4 +1,4 @@
-//! The files that are looked at in one step.
+//! Checks of the small files, each done in one step.
 
 use std::io;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use crate::disk::vfs::Vfs;
 use crate::log::hard_state::{HardState, SLOTS_BYTES, SlotsFound};
 use crate::tables::catalog::Catalog;
 
-/// About the length of the smallest files: what counts is that somebody looks.
+/// The nominal size counted for a small file.
 const SMALL_BYTES: usize = 64;
 
 /// IDENTITY must be there and name this database.
@@ -46,8 +46,7 @@ impl Check for IdentityCheck {
     fn restart(&mut self) {}
 }
 
-/// Of the two slots of HARDSTATE the newest must hold. One that does not is written again, as the
-/// memory knows it: that is what there are two for.
+/// The newest of HARDSTATE's two slots must be intact. A damaged one is rewritten from memory.
 pub(super) struct HardStateCheck {
     hard_state: Arc<HardState>,
     path: PathBuf,

@@ -1,4 +1,4 @@
-//! A table: all of its bytes against the hash that the manifest knows.
+//! Verifies a table against its hash in the manifest.
 
 use std::io;
 use std::path::PathBuf;

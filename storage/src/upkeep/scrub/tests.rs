@@ -1,5 +1,5 @@
-//! What has rotted is found wherever it lies; what is whole, vanishes or is being changed is not
-//! taken for damage; nobody is disturbed.
+//! The scrub finds corruption in any file, does not report intact, removed or changing files, and
+//! does not disturb other work.
 
 use std::path::{Path, PathBuf};
 

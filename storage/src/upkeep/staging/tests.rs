@@ -1,4 +1,4 @@
-//! A state that is shipped from one database to another: whole, or nothing of it.
+//! A snapshot is transferred between databases completely or not at all.
 
 use bytes::Bytes;
 

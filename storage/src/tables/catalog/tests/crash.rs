@@ -1,6 +1,5 @@
-//! A power cut and a kill at every sync of seeded sequences of flushes, merges, installs and
-//! manifests that are full: what comes back is the state after some prefix of the edits, and never
-//! less than what was acknowledged.
+//! Power loss and process kill at every sync of seeded flushes, merges, installs and manifest
+//! rolls. Recovery must yield a prefix of the edits that includes all acknowledged ones.
 
 use std::sync::Mutex;
 
@@ -176,8 +175,7 @@ impl Workload {
     }
 }
 
-/// Opens the image, cuts the power while that makes it durable and afterwards, opens it again, goes
-/// on with it.
+/// Opens the image with power losses during and after recovery, then reopens and edits it.
 fn check(image: &Image, history: &History, rng: &SeededRng) {
     let allowed = &history.states[image.acknowledged..=image.begun];
     let during: Arc<Mutex<Vec<MemFs>>> = Arc::default();

@@ -1,5 +1,4 @@
-//! Failed operations: an edit fails, nothing is published, the next edit works, and whatever a
-//! crash leaves in between can be opened.
+//! A failed edit publishes nothing, the next edit works, and a crash in between is recoverable.
 
 use kelp_seams::SeededRng;
 
@@ -59,7 +58,7 @@ fn after_a_failed_append_the_next_edit_goes_into_a_new_manifest() {
         let path = directory().join(&manifest);
         let length_before = shelf.disk.open(&path).unwrap().len().unwrap();
 
-        // A crash now shows the edit or not, and has its table if so.
+        // After a crash the edit may be present; if so, its table must exist.
         for seed in 0..8 {
             let disk = shelf.disk.crash_clone(&SeededRng::new(seed));
             check_failed(disk, &before, 1);
@@ -85,7 +84,7 @@ fn after_a_failed_append_the_next_edit_goes_into_a_new_manifest() {
     }
 }
 
-/// Opens a disk on which an edit failed: it shows the state before or one table more, twice.
+/// Opens a disk twice after a failed edit; expects the old state, with or without the edit.
 fn check_failed(disk: MemFs, before: &Shape, more: usize) {
     let shelf = Shelf::new(disk);
     let catalog = shelf.open().unwrap();

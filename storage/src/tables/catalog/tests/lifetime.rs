@@ -1,4 +1,4 @@
-//! Files live as long as somebody may need them, and no longer.
+//! Files are kept exactly as long as they may be needed.
 
 use super::super::*;
 use super::shelf::*;

@@ -1,4 +1,4 @@
-//! What an open refuses: each error names the file.
+//! Errors at open. Each one names the file.
 
 use super::super::*;
 use super::shelf::*;
@@ -15,7 +15,7 @@ fn shelf_with_tables() -> (Shelf, String) {
     (shelf, name)
 }
 
-/// Reads, which must fail and change nothing.
+/// Asserts that the open fails and changes nothing.
 fn refused(shelf: &Shelf) -> OpenError {
     let before = shelf.names();
     let error = shelf.open().map(drop).unwrap_err();

@@ -1,4 +1,4 @@
-//! A catalog on a disk in memory, whose remover runs when the test says so, and small tables.
+//! Test fixture: a catalog on an in-memory disk with a manually stepped remover.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ impl Shelf {
         Self::over(disk, vfs)
     }
 
-    /// A shelf that reaches `disk` through `vfs`.
+    /// A fixture that accesses `disk` through `vfs`.
     pub(crate) fn over(disk: MemFs, vfs: Arc<dyn Vfs>) -> Self {
         disk.create_dir_all(directory()).unwrap();
         let clock = Arc::new(ManualClock::new()) as Arc<dyn Clock>;

@@ -1,5 +1,4 @@
-//! Every cut and every flipped bit is found; only what a crash does to the last frame is taken for
-//! a crash.
+//! Every truncation and bit flip is detected. Only a torn last frame is tolerated.
 
 use super::super::frame::{FILE_HEADER_BYTES, FRAME_HEADER_BYTES};
 use super::*;

@@ -1,4 +1,4 @@
-//! The bytes of a manifest and of CURRENT, for ever.
+//! Golden files for the manifest and CURRENT.
 
 use kelp_seams::WallMillis;
 
@@ -10,7 +10,7 @@ use crate::tables::catalog::CompactionStyle;
 #[test]
 fn a_manifest_has_the_bytes_of_its_golden_file() {
     let (disk, ends) = written();
-    // What is behind the last frame is zero up to the file's length.
+    // The rest of the file is zero.
     let bytes = bytes_of(&disk, "MANIFEST-000003");
     let end = *ends.last().unwrap();
     assert!(bytes[end..].iter().all(|byte| *byte == 0));

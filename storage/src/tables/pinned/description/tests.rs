@@ -1,4 +1,4 @@
-//! Descriptions survive encoding, and one that is no version is refused.
+//! Descriptions round-trip, and invalid ones are refused.
 
 use bytes::Bytes;
 use proptest::collection::vec;

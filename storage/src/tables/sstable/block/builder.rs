@@ -7,10 +7,10 @@ use super::{
 use crate::base::codec::{long, push_varint, short};
 use crate::entries::internal_key::Trailer;
 
-/// At most four varints of ten bytes and the kind stand before key and value.
+/// An entry header is at most four 10-byte varints and the kind.
 const ENTRY_HEADER_BYTES_MAX: usize = 4 * 10 + 1;
 
-/// A block that grows. Entries come in order; that is the caller's promise.
+/// Builds a block. The caller must add entries in order.
 #[derive(Debug, Default)]
 pub(in super::super) struct BlockBuilder {
     bytes: Vec<u8>,
@@ -18,12 +18,12 @@ pub(in super::super) struct BlockBuilder {
     /// The user key of the last entry.
     key: Vec<u8>,
     entry_count: usize,
-    /// None for a block that is never asked for single keys.
+    /// `None` for a block without a hash index.
     hashes: Option<HashIndexBuilder>,
 }
 
 impl BlockBuilder {
-    /// A block that is asked for single keys.
+    /// A builder that adds a hash index for point lookups.
     pub(in super::super) fn hashed() -> Self {
         Self {
             hashes: Some(HashIndexBuilder::default()),
@@ -35,13 +35,13 @@ impl BlockBuilder {
         self.entry_count == 0
     }
 
-    /// The length that the block would have now, restart points included, as if they were wide.
+    /// The current encoded size, assuming wide restart offsets.
     pub(in super::super) fn bytes(&self) -> usize {
         let hashes = self.hashes.as_ref().map_or(0, HashIndexBuilder::bytes);
         self.bytes.len() + self.restarts.len() * 4 + hashes + super::TAIL_BYTES
     }
 
-    /// An upper bound of what one more entry adds, but for two bytes of an index by hash.
+    /// An upper bound on the size of one entry, excluding up to two bytes of hash index.
     pub(in super::super) fn entry_bytes_max(user_key: &[u8], value: &[u8]) -> usize {
         ENTRY_HEADER_BYTES_MAX + user_key.len() + value.len() + 4
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{Block, BlockFault, SHARES_TOO_MUCH};
 use crate::entries::internal_key::Trailer;
 
-/// A place in a block: at an entry, or at none.
+/// A position in a block: at an entry, or invalid.
 #[derive(Clone, Debug)]
 pub(in super::super) struct BlockCursor {
     block: Block,
@@ -37,7 +37,6 @@ impl BlockCursor {
         self.offset < self.block.entries_end
     }
 
-    /// The user key of the entry.
     pub(in super::super) fn user_key(&self) -> &[u8] {
         &self.user_key
     }
@@ -47,23 +46,20 @@ impl BlockCursor {
         self.trailer
     }
 
-    /// The value of the entry. It shares the bytes of the block, which live as long as it does.
+    /// The entry's value, which keeps the block's bytes alive.
     pub(in super::super) fn value(&self) -> Bytes {
         self.block.bytes.slice(self.value_start..self.next)
     }
 
-    /// The same, borrowed.
     pub(in super::super) fn value_slice(&self) -> &[u8] {
         &self.block.bytes[self.value_start..self.next]
     }
 
-    /// Goes to the first entry.
     pub(in super::super) fn seek_first(&mut self) -> Result<(), BlockFault> {
         self.jump(0)?;
         self.next()
     }
 
-    /// Goes to the last entry.
     pub(in super::super) fn seek_last(&mut self) -> Result<(), BlockFault> {
         self.offset = self.block.entries_end;
         self.prev()
@@ -79,7 +75,7 @@ impl BlockCursor {
             self.next = self.block.entries_end;
             return self.next();
         };
-        // The entry shares no more with the one before than that has in common with the target.
+        // The prefix that the entry shares with its predecessor is also a prefix of the target.
         self.user_key.clear();
         self.user_key.extend_from_slice(user_key);
         self.next = place.offset;
@@ -93,7 +89,6 @@ impl BlockCursor {
         Ok(())
     }
 
-    /// Goes to the entry after this one.
     #[inline]
     pub(in super::super) fn next(&mut self) -> Result<(), BlockFault> {
         self.offset = self.next;

@@ -1,18 +1,18 @@
-//! Tells a search of a large block where to begin.
+//! Fence keys, which narrow the search in a large block.
 //!
-//! A search that jumps from restart point to restart point waits for memory at each of them. The first bytes in which their
-//! keys differ fit one short array, which leaves few of them to look at.
+//! A binary search over restart points has a cache miss at each step. The first distinguishing
+//! bytes of their keys fit in one small array, which leaves only a few to visit.
 
 use std::ops::Range;
 
 use super::{Block, BlockFault, shared_bytes};
 use crate::entries::key_merge::prefix;
 
-/// What the keys at the restart points of one block begin with.
+/// The prefixes of the keys at a block's restart points.
 pub(in super::super) struct Fences {
-    /// What all of them have in common.
+    /// The prefix that all of them share.
     common: Vec<u8>,
-    /// What follows in each, in their order; see [`prefix`].
+    /// The next bytes of each key, in order; see [`prefix`].
     beginnings: Vec<u64>,
 }
 
@@ -32,12 +32,12 @@ impl Fences {
         })
     }
 
-    /// The memory that they take.
+    /// The size in memory.
     pub(in super::super) fn bytes(&self) -> usize {
         self.common.len() + self.beginnings.len() * size_of::<u64>()
     }
 
-    /// Restart points, at least one, among which is the last one before `user_key`, or the first one of all.
+    /// A non-empty range that includes the last restart point before `user_key`, or else the first.
     pub(super) fn around(&self, user_key: &[u8]) -> Range<usize> {
         let count = self.beginnings.len();
         let Some(rest) = user_key.strip_prefix(self.common.as_slice()) else {

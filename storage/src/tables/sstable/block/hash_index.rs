@@ -1,26 +1,25 @@
-//! Leads from a key to the restart point before it, without a search.
+//! A per-block hash index from a key to its restart point.
 //!
-//! A bucket has the restart point of the one key that falls into it. It saves lookups the comparisons with some
-//! restart points; scans do without.
+//! Each bucket holds a restart point. Point lookups skip the binary search; scans do not use it.
 
 use super::super::filter;
 use crate::base::codec::{index, long};
 
-/// A bucket of no key, and one of several keys, which must be searched for. No restart point has these numbers.
+/// Reserved bucket values: empty, and a collision, which needs a search.
 const NO_KEY: u8 = 255;
 const SEVERAL_KEYS: u8 = 254;
 
-/// What stands behind the buckets: their count.
+/// The size of the bucket count that follows the buckets.
 pub(super) const COUNT_BYTES: usize = 2;
 
-/// What the index knows of a key.
+/// The result of a hash index lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lead {
-    /// The block does not have it.
+    /// The key is not in the block.
     Absent,
-    /// If the block has it, then behind this restart point.
+    /// If present, the key follows this restart point.
     Restart(usize),
-    /// Nothing.
+    /// The block must be searched.
     Unknown,
 }
 
@@ -32,7 +31,7 @@ pub(super) struct HashIndexBuilder {
 }
 
 impl HashIndexBuilder {
-    /// Adds a key whose newest version stands behind `restart`.
+    /// Adds a key whose newest version follows `restart`.
     pub(super) fn add(&mut self, user_key: &[u8], restart: usize) {
         self.keys.push((filter::hash(user_key), restart));
     }
@@ -42,7 +41,7 @@ impl HashIndexBuilder {
         bucket_count(self.keys.len()) + COUNT_BYTES
     }
 
-    /// Appends the index to a block and is empty again; false when the block has too much for one.
+    /// Appends the index to `out` and resets. Returns false if the block is too large to index.
     pub(super) fn finish(&mut self, out: &mut Vec<u8>) -> bool {
         let keys = std::mem::take(&mut self.keys);
         let count = bucket_count(keys.len());
@@ -68,7 +67,7 @@ impl HashIndexBuilder {
     }
 }
 
-/// What the buckets of a block know of the key with this hash.
+/// Looks up a key's hash in a block's buckets.
 pub(super) fn lead(buckets: &[u8], hash: u64) -> Lead {
     match buckets.get(bucket(hash, buckets.len())) {
         None | Some(&SEVERAL_KEYS) => Lead::Unknown,

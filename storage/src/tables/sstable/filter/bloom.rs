@@ -17,8 +17,7 @@ pub(super) const KIND: u8 = 1;
 /// More probes cost time and win nothing up to twenty bits per key.
 const PROBES_MAX: u8 = 12;
 
-/// Builds a filter over `hashes`, one per user key, with `bits_per_key` above 0. None when it
-/// would be longer than a block may be.
+/// Builds a filter from one hash per key; `bits_per_key` > 0. `None` if too large for a block.
 pub(super) fn build(hashes: &[u64], bits_per_key: u8) -> Option<Vec<u8>> {
     let bits = hashes.len().checked_mul(usize::from(bits_per_key))?;
     let line_count = bits.div_ceil(LINE_BYTES * 8).max(1);
@@ -43,7 +42,7 @@ pub(super) fn build(hashes: &[u64], bits_per_key: u8) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// One that was read.
+/// A decoded Bloom filter.
 #[derive(Clone, Debug)]
 pub(in crate::tables::sstable) struct Bloom {
     lines: Bytes,

@@ -1,8 +1,8 @@
 //! A binary fuse filter: small and precise (Graf, Lemire: Binary Fuse Filters, 2022).
 //!
-//! Each key has three slots of one byte, in three segments that follow one another; xored they give the key's
-//! fingerprint. One absent key in 256 passes. Slots are found by peeling: a slot that one key alone has can be
-//! set last, so that key is put aside, and others become alone.
+//! Each key has three one-byte slots in consecutive segments, whose XOR is its fingerprint. The
+//! false positive rate is 1/256. Construction uses peeling: a slot used by only one key can be set
+//! last, so that key is removed, which leaves further slots with only one key.
 
 use bytes::Bytes;
 
@@ -20,10 +20,10 @@ const SLOTS: u32 = 3;
 /// Segments have at most 2^18 slots, which fit the second-level cache.
 const SEGMENT_BITS_MAX: u8 = 18;
 
-/// A try fails once in a hundred times or less, so this many in a row never do.
+/// An attempt fails at most 1% of the time, so this limit is never reached in practice.
 const TRIES_MAX: u64 = 100;
 
-/// How hashes lead to slots.
+/// The parameters that map hashes to slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Shape {
     seed: u64,
@@ -80,7 +80,7 @@ impl Shape {
 /// Builds a filter over `hashes`. None when it would be longer than a block may be.
 pub(super) fn build(hashes: &[u64]) -> Option<Vec<u8>> {
     let mut hashes = hashes.to_vec();
-    // Equal hashes would never be alone.
+    // Duplicate hashes cannot be peeled.
     hashes.sort_unstable();
     hashes.dedup();
     let shape = Shape::of(hashes.len())?;
@@ -103,10 +103,9 @@ pub(super) fn build(hashes: &[u64]) -> Option<Vec<u8>> {
     Some(slots)
 }
 
-/// An order in which each hash has a slot that none after it has, with that slot; none when there is no such
-/// order for this seed.
+/// The peeling order: each hash with a slot that no later one uses. `None` if this seed fails.
 fn peel(hashes: &[u64], shape: Shape, slot_count: usize) -> Option<Vec<(u64, usize)>> {
-    // For each slot the count of hashes, and all of them xored: the last one when it is alone.
+    // Per slot, the count and XOR of its hashes. At count 1, the XOR is the remaining hash.
     let mut counts = vec![0_u32; slot_count];
     let mut sums = vec![0_u64; slot_count];
     for &hash in hashes {
@@ -134,7 +133,7 @@ fn peel(hashes: &[u64], shape: Shape, slot_count: usize) -> Option<Vec<(u64, usi
     (order.len() == hashes.len()).then_some(order)
 }
 
-/// One that was read.
+/// A decoded fuse filter.
 #[derive(Clone, Debug)]
 pub(in crate::tables::sstable) struct Fuse {
     slots: Bytes,

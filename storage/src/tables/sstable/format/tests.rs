@@ -26,7 +26,7 @@ fn footer() -> Footer {
     }
 }
 
-/// A changed footer with a right check.
+/// Recomputes the checksum of a modified footer.
 fn with_check(mut bytes: [u8; FOOTER_BYTES]) -> [u8; FOOTER_BYTES] {
     let check = crc32fast::hash(&bytes[..FOOTER_CHECKED_BYTES]);
     bytes[52..56].copy_from_slice(&check.to_le_bytes());

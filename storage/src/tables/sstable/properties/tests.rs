@@ -48,7 +48,7 @@ fn unknown_fields_are_skipped() {
 
 #[test]
 fn unknown_required_features_are_refused() {
-    // The first two are known: a field is missing without the ranges, and nothing is with values that expire.
+    // Bits 0 and 1 are known. Bit 0 still fails, as the ranges field is missing.
     for bit in (0..32).filter(|bit| *bit != 1) {
         let mut bytes = properties().encode();
         bytes[bit / 8] |= 1 << (bit % 8);

@@ -1,4 +1,4 @@
-//! What memory answers, and what stays in it.
+//! The block cache and memory-only lookups.
 
 use super::*;
 

@@ -1,5 +1,4 @@
-//! Damaged tables: each gives an error that names the file, or what was written; never another
-//! answer, never a panic.
+//! A damaged table returns the right data or an error that names the file, and never panics.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -50,7 +49,7 @@ fn check_names_the_place(error: &SstableError, bytes: usize) {
     }
 }
 
-/// Opens the table and reads all of it in all ways; true when nothing was amiss.
+/// Reads the whole table in every way. Returns true if there was no error.
 fn reads_right(disk: &MemFs, summary: &SstableSummary) -> bool {
     let bytes = content(disk).len();
     let check = |error: SstableError| check_names_the_place(&error, bytes);

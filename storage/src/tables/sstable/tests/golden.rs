@@ -1,5 +1,4 @@
-//! Tables of each format: what is written today is byte for byte what was written then, and what was written
-//! then is read for ever.
+//! Golden tables of each format: the same bytes are still written, and they are still readable.
 
 use bytes::Bytes;
 use kelp_seams::WallMillis;
@@ -65,7 +64,7 @@ fn golden_table(number: u64) -> Arc<SstableReader> {
     Arc::new(SstableReader::open(&disk, directory(), file, cache).unwrap())
 }
 
-/// What version 1 has no place for.
+/// A table with features that version 1 lacks.
 struct Special {
     number: u64,
     entries: Vec<(Vec<u8>, Trailer, Bytes)>,
@@ -73,7 +72,7 @@ struct Special {
     half_expired: Option<u64>,
 }
 
-/// Deleted ranges beside keys, and alone; values of which half expire, and fewer.
+/// Range deletes with and without keys; tables in which half, or fewer, of the values expire.
 fn specials() -> [Special; 4] {
     let range = |start: &'static str, end: &'static str| (Bytes::from(start), Bytes::from(end));
     let plain = |key: u8| {
@@ -124,7 +123,7 @@ fn the_bytes_of_deleted_ranges_and_of_values_that_expire_are_written() {
             ..small_options()
         };
         let mut writer = SstableWriter::create(&disk, directory(), birth, options).unwrap();
-        // The writer itself gives a table a version that has nothing but ranges.
+        // The writer itself adds one entry to a table that has only ranges.
         let is_empty = special.number == 7;
         for (key, trailer, value) in special.entries.iter().filter(|_| !is_empty) {
             writer.add(key, *trailer, value).unwrap();

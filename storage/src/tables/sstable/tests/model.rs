@@ -76,7 +76,7 @@ fn visible<'a>(versions: &'a [Version], key: &[u8], sequence: u64) -> Option<&'a
         .find(|version| version.0 == key && version.1 <= sequence)
 }
 
-/// The stops of a scan, forward.
+/// The expected items of a forward scan.
 fn stops(
     versions: &[Version],
     sequence: u64,

@@ -1,4 +1,4 @@
-//! A merge of deep levels stands aside when tables pile up in L0.
+//! A deep merge is suspended when tables pile up in L0.
 
 use std::sync::{Arc, Mutex};
 
@@ -39,7 +39,7 @@ fn tables_leave_l0_in_the_middle_of_a_merge_of_deep_levels() {
     };
     let old = database.keyspace_with("old", plain).unwrap();
     let new = database.keyspace_with("new", plain).unwrap();
-    // The first flush sinks, and the second one meets it on its way down.
+    // The first flush moves down, and the second is later merged with it.
     write(&old, 0..800);
     stage.executor.run_until_idle();
     let done = Arc::new(Mutex::new(Vec::new()));

@@ -1,7 +1,6 @@
 //! A power cut and a kill at every sync of a run with flushes, compactions and new manifests.
 //!
-//! What comes back is the state after some batch: none that was reported flushed is missing, and
-//! what one open shows the next one shows too.
+//! Recovery must end at a batch boundary, include every reported flush, and be repeatable.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -72,7 +71,7 @@ fn random_fault(rng: &SeededRng) -> FaultRule {
         Fault::LostSync { errno: 5 },
     ];
     let operation = operations[below(operations.len())];
-    // What cannot be read twice is damage, which ends the database.
+    // Two failed reads in a row count as damage and fence the database.
     let count_max = if operation == FaultOperation::Read {
         1
     } else {
@@ -87,7 +86,7 @@ fn random_fault(rng: &SeededRng) -> FaultRule {
     }
 }
 
-/// Every table on the disk is one of the keyspace, and there is one manifest.
+/// Asserts that there are no orphan tables and exactly one manifest.
 fn check_files(subject: &Subject) {
     let names = subject.disk.list(directory()).unwrap();
     let tables = names

@@ -19,7 +19,7 @@ use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
 
 pub(super) type Model = BTreeMap<Bytes, Bytes>;
 
-/// A database that runs when the test says so, and what must be in it.
+/// A manually stepped database and its model.
 pub(super) struct Subject {
     pub(super) disk: MemFs,
     pub(super) executor: Arc<SteppedExecutor>,
@@ -74,7 +74,7 @@ impl Subject {
         Self::of(disk, opened, seed, key_count)
     }
 
-    /// What was opened on `disk`, perhaps with something in between.
+    /// Wraps a database that was opened on `disk`, possibly through a wrapper.
     pub(super) fn of(
         disk: MemFs,
         (database, executor, clock): (Database, Arc<SteppedExecutor>, Arc<ManualClock>),
@@ -108,7 +108,7 @@ impl Subject {
         }
     }
 
-    /// A key so far behind `key` that some fiftieths of all lie between them.
+    /// A key a few fiftieths of the key range after `key`.
     fn key_behind(&self, key: &Bytes) -> Bytes {
         match <[u8; 8]>::try_from(key.as_ref()) {
             Ok(number) => {
@@ -249,7 +249,7 @@ fn run(seed: u64, actions: usize) -> usize {
         match subject.below(40) {
             0..24 => subject.write(),
             24..34 => {
-                // Work is stopped anywhere.
+                // Stop the jobs at a random step.
                 for _ in 0..subject.below(12) {
                     subject.executor.step_one();
                 }

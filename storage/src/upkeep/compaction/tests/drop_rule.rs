@@ -1,9 +1,8 @@
 //! Every small history of flushes and compactions, against the plainest model.
 //!
-//! All states are walked that some order of at most a few flushes and of any legal compactions
-//! leads to, also of such as the picker would not choose. After each step every key must read
-//! as the model says; a tombstone that goes too early shows as a value that comes back. When
-//! all is compacted to the bottom, only live values are left.
+//! Explores all states reachable by a few flushes and any legal compactions, even those the picker
+//! would not choose. After each step every key must match the model; a tombstone dropped too early
+//! makes a value reappear. A full compaction must leave only live values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -16,12 +15,12 @@ use super::super::shape::{BOTTOM, overlap};
 use super::*;
 use crate::entries::internal_key::{Kind, Trailer};
 
-/// Levels that data may be in, L0 apart: enough for a table between two others.
+/// The highest level used besides L0. Three levels allow a table between two others.
 const HIGHEST: usize = BOTTOM - 2;
 
 type Entry = (Bytes, Trailer, Bytes);
 
-/// A table with what is in it; a value is the number of the write that made it.
+/// An in-memory table. Each value is the number of its write.
 #[derive(Debug)]
 struct Held {
     meta: TableMeta,
@@ -224,8 +223,7 @@ impl State {
         outputs.into_iter().map(make).collect()
     }
 
-    /// Reads as a version does, where the first table that knows a key decides, and as a scan of
-    /// everything by sequence number would: both must give the model.
+    /// Reads by table order and by sequence number. Both must match the model.
     fn check(&self) {
         let _ = self.shape();
         let entries = || {
@@ -256,7 +254,7 @@ impl State {
         }
     }
 
-    /// Compacted as far as it goes, only what is live remains, without its numbers.
+    /// A full compaction leaves only live values, with sequence number zero.
     fn check_bottom(mut self) {
         while !self.levels[..BOTTOM].iter().all(Vec::is_empty) {
             let whole = self.levels[0].len();
@@ -275,8 +273,7 @@ impl State {
         assert!(entries.iter().all(|entry| entry.1.kind() == Kind::Put));
     }
 
-    /// What decides how it goes on: kinds, order of sequence numbers, levels. Two states that only
-    /// differ in the numbers of their tables and writes are one.
+    /// A canonical form (kinds, sequence order, levels) that ignores table and write numbers.
     fn signature(&self) -> String {
         let tables = || self.levels.iter().flatten();
         let trailers: BTreeSet<_> = tables()
@@ -306,7 +303,7 @@ impl State {
     }
 }
 
-/// Walks all states; answers how many there are.
+/// Explores all states and returns their count.
 fn explore(key_count: u32, flushes_max: usize) -> usize {
     let kinds = [None, Some(Kind::Put), Some(Kind::Delete)];
     let memtables: Vec<Vec<_>> = (1..3_usize.pow(key_count))

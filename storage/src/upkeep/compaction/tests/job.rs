@@ -17,7 +17,7 @@ use crate::tables::version::Version;
 
 const NO_SPACE: i32 = 28;
 const EIO: i32 = 5;
-/// Says nothing of the disk, where EIO would be read again and then be damage.
+/// A transient error. EIO would be retried and then count as damage.
 const NO_MEMORY: i32 = 12;
 
 fn failing(operation: FaultOperation, name: &str, skip: u64, count: u64, errno: i32) -> FaultRule {
@@ -249,7 +249,7 @@ fn outputs_are_given_back_when_an_input_is_gone_meanwhile() {
     let stage = Stage::new();
     stage.flush_many(4, 100);
     stage.job.notify();
-    // A step begins, and the next one merges all: the commit finds what the test does between.
+    // One step starts and the next one commits, so the commit sees the change made in between.
     assert!(stage.executor.step_one());
     let version = stage.keyspace.version();
     let gone = version.level(0)[3].meta().number;

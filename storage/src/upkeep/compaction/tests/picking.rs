@@ -1,4 +1,4 @@
-//! What is picked: given shapes, and rules that hold for any.
+//! The picker: fixed examples and property tests.
 
 use std::collections::BTreeSet;
 
@@ -187,7 +187,7 @@ fn tombstones_leave_l0_when_they_hide_much_of_older_tables() {
         entries: count,
         ..table(number, "a", "z", 2)
     };
-    // One of twenty entries: what goes is not worth a merge of everything.
+    // One tombstone for twenty entries frees too little to justify a full merge.
     plan[0] = shared([dead(9, 1)]);
     assert_eq!(first_pick(&plan), None);
     assert_eq!(

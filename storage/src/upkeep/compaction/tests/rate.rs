@@ -1,4 +1,4 @@
-//! Compaction merges no more in a second than it may, whatever the sizes of values and tables.
+//! Compaction obeys its rate limit for all value and table sizes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,7 @@ use crate::tables::catalog::KeyspaceOptions;
 
 const BYTES_PER_SECOND: u64 = 2 << 20;
 
-/// Writes `rounds` tables that all have the same keys, and lets the time pass that merging them takes. Answers how many bytes
-/// were merged, and in what time.
+/// Writes and merges `rounds` tables with the same keys. Returns the merged bytes and the time.
 fn merge(rounds: u32, keys: u32, value_bytes: usize) -> (u64, Duration) {
     let stage = Stage::new(Arc::new(MemFs::new()));
     let options = DatabaseOptions {
@@ -60,7 +59,7 @@ fn merge(rounds: u32, keys: u32, value_bytes: usize) -> (u64, Duration) {
     (merged, last.saturating_duration_since(begun))
 }
 
-/// One step of a mebibyte is merged before it is paid for.
+/// Allows for one 1 MiB step, since the delay comes after each step.
 fn check(rounds: u32, keys: u32, value_bytes: usize) {
     let (merged, elapsed) = merge(rounds, keys, value_bytes);
     let due = merged.saturating_sub(1 << 20) * 1_000 / BYTES_PER_SECOND;

@@ -1,4 +1,4 @@
-//! What the last process left undone is done by the next one, though nobody writes.
+//! Pending compactions resume after a restart, even without writes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -98,10 +98,10 @@ fn debt_counts_what_moves_and_what_it_meets() {
     let mut plan = Plan::default();
     plan[6] = full(6, 50, 10);
     plan[5] = full(5, 10, 10);
-    // L5 may hold 50 and has 100; each of the 50 that go meets five of L6.
+    // L5 has 100 with a target of 50. Each excess byte overlaps five in L6.
     assert_eq!(levels(&plan).debt(&options()), 50 * 6);
     plan[0] = vec![Arc::new(table(9, "000", "900", 100))];
-    // L0 meets all of L5, then 150 leave a level of 200, which meets 500.
+    // L0 merges with all of L5. Then 150 of its 200 move down into a level of 500.
     assert_eq!(levels(&plan).score_of_l0(&options()), SCORE_DUE);
     assert_eq!(levels(&plan).debt(&options()), 100 + 100 + 150 * 700 / 200);
 }

@@ -1,5 +1,4 @@
-//! A catalog with one keyspace on a disk in memory, flushes on demand, and the job, which runs
-//! when the test says so.
+//! Test fixture: an in-memory catalog with one keyspace and a manually stepped compaction job.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -119,7 +118,7 @@ impl Stage {
         }
     }
 
-    /// Adds a table to L0 with these changes, in order of their keys; none deletes.
+    /// Adds an L0 table with these sorted changes. `None` is a delete.
     pub(super) fn flush(&self, changes: &[(&str, Option<&str>)]) {
         let mut written = self.written.borrow_mut();
         let catalog = &self.catalog;

@@ -1,4 +1,4 @@
-//! Real threads and real files: readers see whole batches while tables come and go under them.
+//! Real threads and files: readers see complete batches during flushes and compactions.
 
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,7 +27,7 @@ fn amount(value: &[u8]) -> u64 {
 }
 
 fn set(batch: &mut WriteBatch, account: u64, amount: u64) {
-    // An empty account is no account.
+    // Empty accounts are deleted.
     if amount == 0 {
         batch.delete(name(account));
     } else {
@@ -35,7 +35,7 @@ fn set(batch: &mut WriteBatch, account: u64, amount: u64) {
     }
 }
 
-/// Moves money about; answers when no transfer is left.
+/// Runs all transfers between accounts.
 fn transfer(keyspace: &Keyspace) {
     let rng = SeededRng::new(5);
     let (wake, woken) = mpsc::channel();
@@ -61,7 +61,7 @@ fn transfer(keyspace: &Keyspace) {
     }
 }
 
-/// Adds everything up, forward and in reverse by turns, until told to stop; answers how often.
+/// Sums all accounts in alternating directions until stopped. Returns the number of scans.
 fn audit(keyspace: &Keyspace, stop: &AtomicBool) -> u64 {
     let mut audits = 0;
     while !stop.load(Ordering::Relaxed) {

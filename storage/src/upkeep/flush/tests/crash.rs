@@ -1,6 +1,5 @@
-//! A power cut and a kill at every sync of seeded runs of one who appends to a log and applies what
-//! it appended to a keyspace: the keyspace comes back as it was after some prefix of the entries,
-//! and the log is never behind it.
+//! Power loss and process kill at every sync while log entries are appended and applied to a
+//! keyspace. The keyspace must recover to a prefix of the entries, never ahead of the log.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -12,7 +11,7 @@ use super::*;
 /// Operations of each entry: the applied record, one put and one delete.
 const OPERATIONS: u64 = 3;
 
-/// What entry `index` does: it puts one key and deletes another.
+/// The key that entry `index` puts, and the one it deletes.
 fn keys(index: u64) -> (Bytes, Bytes) {
     let key = |number: u64| Bytes::from(format!("key {:03}", number % 97));
     (key(index * 31), key(index * 17 + 5))
@@ -43,7 +42,7 @@ fn apply(keyspace: &Keyspace, index: u64) {
     keyspace.write(batch).unwrap();
 }
 
-/// A disk after the end of the process, and how many entries were in tables for sure.
+/// A disk after a crash, and the number of entries known to be flushed.
 struct Image {
     disk: MemFs,
     flushed: u64,
@@ -57,8 +56,7 @@ struct History {
     images: Vec<Image>,
 }
 
-/// The count of entries in the keyspace that `disk` shows; it is the state after exactly these, and
-/// the log has them too.
+/// Returns the number of applied entries on `disk`, after checking keyspace and log against it.
 fn check_shown(disk: &MemFs) -> u64 {
     let bench = Bench::on(disk.clone());
     let log = bench.database.log(LogNumber::new(0)).unwrap();
@@ -98,7 +96,7 @@ fn check(image: &Image, rng: &dyn Rng) {
     assert_eq!(again, shown, "what was shown is durable");
 }
 
-/// Runs a while; answers the count of images that were checked.
+/// Runs one seed and returns the number of images checked.
 fn run(seed: u64) -> usize {
     let rng = SeededRng::new(seed);
     let bench = Bench::new();
@@ -154,7 +152,7 @@ fn run(seed: u64) -> usize {
             check(image, &rng);
         }
     }
-    // The end of the database writes what waits.
+    // Closing the database writes the queued records.
     bench.faults.clear();
     checked
 }

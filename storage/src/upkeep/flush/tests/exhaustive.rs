@@ -1,14 +1,13 @@
-//! Every short history, every crash in it: after each sequence of at most three operations the power
-//! is cut at each sync of the last one, and after a single one also while the database is closed.
-//! Most crash bugs of file systems and stores need no longer history.
+//! Exhaustive crash tests. For each sequence of up to three operations, power is lost at each sync
+//! of the last one; for single operations also during close. Most crash bugs in file systems and
+//! stores need no longer history.
 //!
-//! A crash of at most two operations goes every way that loses pending changes; no sync leaves more
-//! than 512. Of three operations each crash of at most 128 ways does, and of the few with more, some
-//! ways are drawn. Each way is the open of a database, half a millisecond of a debug build: all of
-//! them would take half as long again as these tests do, and those of all closes a minute.
+//! For up to two operations, every way of losing pending changes is tried (at most 512 per sync).
+//! For three, crashes with more than 128 outcomes are sampled. Each outcome costs an open, 0.5 ms
+//! in a debug build: trying all would add 50% to the run time, and all closes a minute.
 //!
-//! What comes back must be a state that was submitted, not older than what was reported durable, and
-//! the keyspace a prefix of the log that has at least what was flushed.
+//! Recovery must yield a submitted state that includes everything reported durable. The keyspace
+//! must be a prefix of the log that includes everything flushed.
 
 use std::sync::Mutex;
 
@@ -17,12 +16,12 @@ use crate::database::tests::stage::{Snapshot, position};
 use crate::disk::vfs::EveryCrash;
 use crate::log::{Durable, Log, LogEntry};
 
-/// How a crash is tried.
+/// How many outcomes of a crash are tried.
 #[derive(Clone, Copy, Debug)]
 struct Ways {
-    /// A crash with at most so many ways goes all of them.
+    /// Up to this many outcomes, all are tried.
     all_max: usize,
-    /// How many ways are drawn of another.
+    /// The number of samples otherwise.
     samples: u64,
 }
 
@@ -64,7 +63,7 @@ const OPERATIONS: [Operation; 7] = [
     Operation::Roll,
 ];
 
-/// What must come back.
+/// The expected state after recovery.
 #[derive(Clone, Default)]
 struct Facts {
     states: Vec<Snapshot>,
@@ -130,12 +129,12 @@ impl History {
             }));
     }
 
-    /// Cuts it no more.
+    /// Stops taking crash images.
     fn look_away(&self) {
         self.bench.disk.on_sync(Arc::new(|_, _| {}));
     }
 
-    /// Takes note of a change of the log that `change` makes.
+    /// Applies `change` to the log and `shown` to the model.
     fn submit(&self, change: impl FnOnce(&Log, Durable), shown: impl FnOnce(&mut Snapshot)) {
         let mut facts = self.facts.lock().unwrap();
         let mut next = facts.states.last().unwrap().clone();
@@ -172,7 +171,7 @@ impl History {
         );
     }
 
-    /// Discards what is in tables.
+    /// Discards the flushed log entries.
     fn purge(&self) {
         let Some(last) = self.facts.lock().unwrap().flushed.checked_sub(1) else {
             return;
@@ -200,7 +199,7 @@ impl History {
             Operation::Flush => self.bench.flush(),
             Operation::Purge => self.purge(),
             Operation::Compact => {
-                // Two tables in level 0 are enough for one.
+                // Two tables in level 0 trigger a compaction.
                 for _ in 0..2 {
                     self.append(10);
                     self.bench.flush();
@@ -266,8 +265,7 @@ fn check(image: &Image) {
     assert_eq!(scan(&view, Direction::Forward).unwrap(), expected);
 }
 
-/// Runs `before` and then `last`, whose crashes are checked, and if it is the only one those of the
-/// close too; answers how many there were.
+/// Runs `before`, then checks and counts the crashes of `last` (and of the close, if it is alone).
 fn run(before: &[Operation], last: Operation, ways: Ways) -> usize {
     let mut history = History::new();
     for operation in before {

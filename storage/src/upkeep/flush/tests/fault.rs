@@ -5,7 +5,7 @@ use super::*;
 
 const EIO: i32 = 5;
 
-/// What belongs to flushing; a fault of the log ends writing for good and is tested there.
+/// The files that a flush uses. Log faults are fatal and are tested with the log.
 const NAMES: [&str; 4] = ["*.sst", "MANIFEST-*", "CURRENT*", "data"];
 
 fn fill(bench: &Bench) {
@@ -32,7 +32,7 @@ const OPERATIONS: [FaultOperation; 7] = [
     FaultOperation::Resize,
 ];
 
-/// Flushes with `fault` in the way; answers whether it struck.
+/// Flushes with `fault` injected. Returns whether it fired.
 fn flush_with_fault(fault: &FaultRule) -> bool {
     let expected = expected();
     let bench = Bench::new();
@@ -44,7 +44,7 @@ fn flush_with_fault(fault: &FaultRule) -> bool {
     bench.keyspace.flush();
     for _ in 0..4 {
         bench.run();
-        // The fault may strike the scan, which says so then.
+        // The fault may hit the scan, which then returns an error.
         if let Ok(found) = scan(&bench.keyspace.view(), Direction::Forward) {
             assert_eq!(found, expected);
         }
@@ -72,7 +72,7 @@ fn flush_with_fault(fault: &FaultRule) -> bool {
     struck
 }
 
-/// Every table on the disk is one of the keyspace.
+/// Asserts that there are no orphan tables.
 fn check_files(bench: &Bench) {
     bench.run();
     let known = bench.database.metrics().level_tables.iter().sum::<u64>();
@@ -142,7 +142,7 @@ fn no_files_pile_up_while_the_manifest_cannot_be_written() {
         bench.flush();
         let tables_before = bench.tables().len();
         fill(&bench);
-        // The first edit fails in the manifest that is there, later ones cannot begin another.
+        // The first edit fails in the existing manifest; later ones fail to create a new one.
         for (operation, count) in [(FaultOperation::Sync, 1), (operation, u64::MAX)] {
             bench.faults.add(FaultRule {
                 name: Some("MANIFEST-*".to_owned()),

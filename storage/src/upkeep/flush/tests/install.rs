@@ -1,4 +1,4 @@
-//! A shipped state takes the place of a keyspace.
+//! Installing a snapshot in place of a keyspace's contents.
 
 use std::sync::Mutex;
 
@@ -176,7 +176,7 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
         let mut certain = false;
         for step in 0..60 {
             if step % 7 == 3 && !certain {
-                // What is written meanwhile goes with the old state; a flush of it is declined.
+                // Concurrent writes are discarded with the old state, and their flush is declined.
                 bench.put("meanwhile", vec![0; 100]);
                 bench.keyspace.flush();
             }
@@ -264,7 +264,7 @@ fn no_crash_brings_back_an_install_that_failed() {
         let mut batch = WriteBatch::new();
         batch.put("after", "value");
         let written = bench.keyspace.write(batch);
-        // Where nobody can tell which state a crash leaves, nothing more is acknowledged.
+        // If the state after a crash is unknown, no more writes are acknowledged.
         assert_eq!(written.is_err(), is_over, "{written:?}");
         if is_over {
             assert!(matches!(written, Err(StorageError::Poisoned(_))));

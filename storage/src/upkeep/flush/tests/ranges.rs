@@ -1,4 +1,4 @@
-//! Ranges that were deleted, on their way through tables.
+//! Range deletes in flush and compaction.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -60,7 +60,7 @@ fn a_range_hides_tables_until_nothing_is_left_of_them() {
         assert!(view.get(b"key 0190").unwrap().is_some());
         assert_eq!(view.get_cached(b"key 0150 and more"), Cached::Hit(None));
     }
-    // Whatever is merged next takes the deleted tables along.
+    // The next merge also drops the deleted tables.
     for round in 0..4 {
         bench.put("key 0000", format!("{round}"));
         bench.put("key 0199", format!("{round}"));

@@ -1,4 +1,4 @@
-//! Writers that go faster than flush and compaction.
+//! Write stalls: writers that outrun flush and compaction.
 
 use super::*;
 
@@ -10,7 +10,7 @@ fn no_tables(count: u64) -> FaultRule {
     }
 }
 
-/// Writes until there is no room.
+/// Writes until a write stall begins.
 fn fill(bench: &Bench) -> usize {
     let mut written = 0;
     while bench.keyspace.has_room() {

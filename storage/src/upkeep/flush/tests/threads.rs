@@ -1,5 +1,4 @@
-//! Real threads and real files: one who writes and waits for room, readers beside it, flush and
-//! compaction below them.
+//! Real threads and files: a writer that waits in stalls, readers, flush and compaction.
 
 #![expect(
     clippy::disallowed_methods,
@@ -31,7 +30,7 @@ fn key(number: u64) -> Bytes {
     Bytes::from(format!("key {:04}", number % KEYS))
 }
 
-/// Write `number` says that it was the last one, and puts and deletes a key.
+/// Stores `number` as the last write, and puts and deletes a key.
 fn write(keyspace: &Keyspace, number: u64) {
     let (sender, room) = mpsc::channel();
     keyspace.on_room(Box::new(move || sender.send(()).unwrap()));
@@ -43,7 +42,7 @@ fn write(keyspace: &Keyspace, number: u64) {
     keyspace.write(batch).unwrap();
 }
 
-/// Whether `view` is the state after some write, as far as one scan tells.
+/// Checks with one scan that `view` is the state after some write.
 fn check(view: &ReadView, direction: Direction) -> u64 {
     let last = view.get(b"last").unwrap().unwrap();
     let last: u64 = std::str::from_utf8(&last).unwrap().parse().unwrap();
