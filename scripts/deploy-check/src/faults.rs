@@ -44,7 +44,7 @@ pub(crate) fn run(root: &Path, folder: &Path, names: &[String]) -> Result<()> {
     }
     ensure!(
         silent.is_empty(),
-        "{} of {} alerts do not tell of their fault",
+        "{} of {} alerts fail their fault test",
         silent.len(),
         wanted.len()
     );

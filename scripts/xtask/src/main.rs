@@ -62,7 +62,7 @@ fn main() -> ExitCode {
         .first()
         .and_then(|name| CHORES.iter().find(|chore| chore.name == name));
     let Some(chore) = chosen else {
-        eprintln!("usage: cargo xtask <chore> [arguments]");
+        eprintln!("usage: cargo xtask <task> [arguments]");
         for chore in CHORES {
             eprintln!("  {:<14} {}", chore.name, chore.help);
         }

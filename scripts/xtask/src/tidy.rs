@@ -19,7 +19,7 @@ use crate::repository;
 use layers::Layers;
 use rules::Severity;
 
-pub(crate) const HELP: &str = "left-over marks, module essays, long files, functions and lines";
+pub(crate) const HELP: &str = "left-over marks, module docs, long files, functions and lines";
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     ensure!(arguments.is_empty(), "usage: cargo xtask tidy");

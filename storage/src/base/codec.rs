@@ -13,7 +13,7 @@ pub(crate) fn unseal(bytes: &[u8], magic: u32, version: u16) -> Result<Reader<'_
     }
     let mut reader = Reader::new(content);
     if reader.u32() != Some(magic) {
-        return Err("it is something else");
+        return Err("wrong magic number");
     }
     if reader.u16() != Some(version) {
         return Err("it has a version that is not known");

@@ -137,19 +137,19 @@ pub enum StorageError {
         got: LogIndex,
     },
     /// The disk or a quota is full. Writes resume automatically once space is free.
-    #[error("the disk is full{}", if *is_visible { ", and a write waits for room" } else { "" })]
+    #[error("the disk is full{}", if *is_visible { ", and a write is pending" } else { "" })]
     DiskFull {
         /// Whether the write took effect and becomes durable later; otherwise nothing was written.
         is_visible: bool,
     },
     /// A scan has skipped its limit of deleted keys; the next call continues after them.
-    #[error("the scan has passed over many deleted keys and is not at its end")]
+    #[error("the scan skipped many deleted keys and is not finished")]
     ManyDeleted {
         /// The last key skipped.
         through: bytes::Bytes,
     },
     /// The transaction conflicts with a concurrent write. Nothing was written; retry it.
-    #[error("somebody else was faster")]
+    #[error("transaction conflict")]
     Conflict,
     /// A transaction was begun without this keyspace.
     #[error("the keyspace does not belong to the transaction")]
@@ -190,13 +190,13 @@ pub enum StorageError {
     #[error("the database stopped: {0}")]
     Damaged(Arc<Damage>),
     /// The description of a transferred snapshot is invalid; nothing was changed.
-    #[error("the description of a shipped state is wrong: {fault}")]
+    #[error("invalid snapshot description: {fault}")]
     BadDescription {
         /// The reason.
         fault: &'static str,
     },
     /// A chunk of a transferred snapshot is out of order and was rejected.
-    #[error("a piece at byte {got} of file {index}, which goes on at byte {next}")]
+    #[error("a chunk at byte {got} of file {index}, expected byte {next}")]
     WrongPiece {
         /// The file.
         index: usize,

@@ -136,7 +136,7 @@ impl GuardedClock {
             tracing::warn!(
                 wall = wall.get(),
                 expected,
-                "the clock has jumped ahead and is not believed until that is confirmed"
+                "the clock has jumped ahead and is ignored until it is confirmed"
             );
         }
         let time = if has_jumped || is_far_behind(wall, expected) {

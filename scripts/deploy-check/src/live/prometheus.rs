@@ -118,7 +118,7 @@ impl Prometheus {
             }
             ensure!(
                 Instant::now() < end,
-                "alerts of a cluster that is well: {names:#?}"
+                "alerts on a healthy cluster: {names:#?}"
             );
             std::thread::sleep(POLL);
         }

@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 pub(super) const USAGE: &str = "\
 usage: scripts/bench-redis [options]
   --clients N        connections [default: 50]
-  --pipelines A,B    commands under way on each connection [default: 1,16]
+  --pipelines A,B    commands in flight on each connection [default: 1,16]
   --requests N       commands of a kind and round at pipeline 1; more in proportion with deeper
                      pipelines [default: 20000]
   --rounds N         rounds, of which the median counts [default: 5]

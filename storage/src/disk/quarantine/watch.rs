@@ -58,7 +58,7 @@ impl DamageWatch {
             offset = kept.offset,
             reason = %kept.kind,
             fault = kept.fault,
-            "the data cannot be trusted: the database takes nothing more"
+            "the data cannot be trusted: the database has stopped"
         );
         self.found.tell(kept);
         if let Some(job) = self.job.get() {
@@ -82,7 +82,7 @@ impl DamageWatch {
         self.count_reread();
         let again = read();
         match &again {
-            Ok(_) => tracing::warn!(%suspicion, "a second look found nothing wrong"),
+            Ok(_) => tracing::warn!(%suspicion, "a second read found nothing wrong"),
             Err(error) => {
                 if let Some(damage) = error.damage() {
                     self.report(&damage);

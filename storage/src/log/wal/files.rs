@@ -286,7 +286,7 @@ impl WalFiles {
         let length = self.next_length();
         let reserved = file.allocate(length);
         if let Err(error) = &reserved {
-            tracing::warn!(%error, "cannot reserve room for a log file");
+            tracing::warn!(%error, "cannot preallocate a log file");
         }
         let synced = file.sync_all().and_then(|()| self.sync_name());
         synced.map_err(|error| CreateError {
@@ -381,7 +381,7 @@ impl Located {
                     payload,
                 },
             )) if found == log && at == position => payload.len(),
-            _ => return Err(self.corruption("another record stands where an entry was")),
+            _ => return Err(self.corruption("expected an entry, found another record")),
         };
         let start = bytes.len() - length;
         Ok(bytes::Bytes::from(bytes).slice(start..))

@@ -126,7 +126,7 @@ fn apply(replay: &mut dyn Replay, payload: &[u8], place: Place) -> Result<(), St
     } else if let Some(marks) = decode_keyspaces(payload) {
         replay.check_keyspaces(&marks)
     } else {
-        Err("an intact record says nothing known".to_owned())
+        Err("an intact record cannot be decoded".to_owned())
     }
 }
 
