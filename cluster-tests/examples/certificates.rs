@@ -4,8 +4,8 @@
 //! cargo run -p kelp-cluster-tests --example certificates -- NEW_FOLDER
 //! ```
 //!
-//! The folder must not exist yet; it then takes the place of `fixtures/certificates`, which this
-//! program is built with. Keys differ each time, and with them every run in wire mode.
+//! The folder must not exist yet. Use it to replace `fixtures/certificates`, which this binary is
+//! built with. New keys change every run in wire mode.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use kelp_node::certs::{AUTHORITY_LIFETIME, Authority, NodeRequest};
 use kelp_raft::NodeId;
 use kelp_seams::{ManualClock, OsRng, WallMillis};
 
-/// 2025-01-01: two years before simulated clocks start, so that none is early enough to be outside.
+/// 2025-01-01: two years before simulated clocks start, so that it is in the past for all of them.
 const VALID_FROM: WallMillis = WallMillis::new(1_735_689_600_000);
 
-/// As long as the authority.
+/// The same as the lifetime of the CA.
 const LIFETIME: Duration = AUTHORITY_LIFETIME;
 
 fn main() -> anyhow::Result<()> {

@@ -1,5 +1,5 @@
-//! Faults of alerts that are about the process and its certificates, which no simulation has. They happen to
-//! real nodes, and a sample is taken right after the other: to the rules they are five seconds apart.
+//! Alert faults that involve the process or its certificates, and so need real nodes. Samples are
+//! taken back to back, but the alert rules see them five seconds apart.
 
 pub mod program;
 
@@ -15,10 +15,10 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use crate::DevCluster;
 use crate::sim::alerts::Sampled;
 
-/// Makes the fault happen and tells what was seen.
+/// Injects the fault and returns the sampled metrics.
 pub type RealCause = fn(&Path) -> Result<Sampled>;
 
-/// All of them.
+/// The faults that need real nodes, by alert name.
 pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpNodeRestarts", restarts),
     ("KelpSlowSync", slow_syncs),
@@ -31,13 +31,13 @@ pub const CAUSES: &[(&str, RealCause)] = &[
     }),
 ];
 
-/// What samples count as.
+/// The nominal time between two samples.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Samples before the fault.
 const WELL: usize = 12;
 
-/// The series with a time in it, which rules compare with now; their now begins at 0.
+/// Timestamp series that rules compare with the current time, which starts at 0 in rule tests.
 const TIMES: [&str; 2] = [
     "kelp_node_certificate_expiry_timestamp_seconds ",
     "kelp_node_last_backup_timestamp_seconds ",
@@ -60,18 +60,18 @@ fn restarts(program: &Path) -> Result<Sampled> {
         }
         wait_until_all_answer(&cluster)?;
         sample(&cluster, &mut sampled, 2)?;
-        // Processes tell the second in which they began.
+        // The process start time has a resolution of one second.
         std::thread::sleep(Duration::from_secs(1));
     }
     cluster.stop()?;
     Ok(sampled.finished())
 }
 
-/// Begins a sync only after a while. `cc` is what links programs, too.
+/// C source that delays every sync. `cc` is available because it is also the linker.
 const SLOW_SYNC: &str = "#include <unistd.h>\n#include <sys/syscall.h>\n\
     int fdatasync(int file) { usleep(200000); return syscall(SYS_fdatasync, file); }\n";
 
-/// The simulated time of a sync passes after it, so that nobody measures it.
+/// Needs real nodes: a simulated sync is delayed after the call, where no metric measures it.
 fn slow_syncs(program: &Path) -> Result<Sampled> {
     let folder = tempfile::tempdir()?;
     let directory = folder.path().join("cluster");
@@ -138,8 +138,7 @@ fn wait_until_all_answer(cluster: &DevCluster) -> Result<()> {
     Ok(())
 }
 
-/// Connections of clients with nothing to say, beside which the comings and goings of a node's own files
-/// do not count.
+/// Enough idle connections to make changes in the number of the node's open files negligible.
 const IDLE_CLIENTS: usize = 400;
 
 /// Descriptors that are left when all of them are connected.
@@ -176,7 +175,7 @@ fn descriptors(program: &Path) -> Result<Sampled> {
     Ok(sampled.finished())
 }
 
-/// A cluster whose certificates were made for two years, and then one of a node for some days.
+/// Replaces the two-year certificate of one node by one that is valid for `days`.
 fn certificate(program: &Path, days: u32) -> Result<Sampled> {
     let folder = tempfile::tempdir()?;
     let directory = folder.path().join("cluster");
@@ -220,7 +219,7 @@ fn refused_clients(program: &Path) -> Result<Sampled> {
     for _ in 0..3 {
         let mut client = TcpStream::connect(&cluster.node(1)?.client)?;
         client.write_all(b"GET / HTTP/1.1\r\nhost: kelp\r\n\r\n")?;
-        // The node closes it, perhaps with what it did not read.
+        // The node closes the connection, and may reset it because of unread data.
         let _ = client.read_to_end(&mut Vec::new());
         sample(&cluster, &mut sampled, 2)?;
     }
@@ -250,7 +249,7 @@ fn sample(cluster: &DevCluster, sampled: &mut Sampled, count: usize) -> Result<(
     sample_later(cluster, sampled, count, Duration::ZERO)
 }
 
-/// Samples as if so much time had passed.
+/// Samples as if the clock had advanced by `passed`.
 fn sample_later(
     cluster: &DevCluster,
     sampled: &mut Sampled,
@@ -269,7 +268,7 @@ fn sample_later(
     Ok(())
 }
 
-/// The same with times counted from now.
+/// Makes the timestamps in `text` relative to `now`.
 fn since(text: &str, now: f64) -> String {
     let moved = |line: &str| {
         let name = TIMES.into_iter().find(|name| line.starts_with(name))?;

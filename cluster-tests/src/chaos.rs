@@ -1,11 +1,10 @@
-//! Kills nodes under load and judges what is left.
+//! Kills nodes under load and checks that no acknowledged write is lost.
 //!
-//! Writers put and delete through all nodes, each on keys of its own, and note every answer in a
-//! [`Ledger`]. Meanwhile, round after round, a node, or all of them, is killed as `kill -9` does,
-//! sometimes half a frame is appended to its log (a killed process alone leaves no torn tail, since
-//! the page cache survives it), and it is started again and must catch up. Others add to one counter
-//! all the time. At the end nobody writes, and every node must have applied the same entries, have the same
-//! chain hash, hold what the ledger allows, and a counter of as many as were added.
+//! Writers put and delete their own keys through all nodes and record every outcome in a
+//! [`Ledger`]. Other clients increment a shared counter. Each round kills one or all nodes with
+//! `kill -9`, and restarts them. Sometimes half a frame is appended to the log first: a kill alone
+//! leaves no torn tail, because the page cache survives it. At the end all nodes must have the same
+//! applied index and chain hash, data that the ledger allows, and the correct counter value.
 
 mod adder;
 mod journey;
@@ -35,12 +34,12 @@ pub use journey::{JourneyReport, run as run_journey};
 pub use resources::NodeResources;
 pub use rounds::RoundReport;
 
-/// What to do to the cluster.
+/// Options of a chaos run.
 #[derive(Clone, Debug)]
 pub struct ChaosOptions {
-    /// The `kelp` program.
+    /// Path of the `kelp` binary.
     pub program: PathBuf,
-    /// Folder for the data of all nodes; a cluster that lies there is resumed.
+    /// Data directory of all nodes. An existing cluster in it is resumed.
     pub directory: PathBuf,
     /// How often a node is killed.
     pub rounds: u32,
@@ -50,7 +49,7 @@ pub struct ChaosOptions {
     pub keys_per_writer: u32,
     /// Writes every key once before the first kill, so that the data set has its full size.
     pub fill: bool,
-    /// Shortest time of load before a kill; up to twice as long by chance.
+    /// Minimum time of load before a kill; randomly up to twice as long.
     pub calm: Duration,
     /// Bytes of each value, at least [`ChaosOptions::VALUE_BYTES_MIN`].
     pub value_bytes: usize,
@@ -63,28 +62,28 @@ impl ChaosOptions {
     pub const VALUE_BYTES_MIN: usize = 32;
 }
 
-/// What came of it.
+/// The result of a chaos run.
 #[derive(Debug)]
 pub struct ChaosReport {
-    /// What happened round by round.
+    /// One report per round.
     pub rounds: Vec<RoundReport>,
     /// All writes together.
     pub ledger: Ledger,
-    /// What was added to the counter.
+    /// Increments of the shared counter.
     pub additions: Additions,
     /// Records that every node held at the end.
     pub record_count: usize,
     /// The applied index and the chain hash that all nodes agreed on.
     pub agreed: (u64, String),
-    /// What may not be; empty when nothing was lost.
+    /// Empty if nothing was lost.
     pub violations: Vec<Violation>,
 }
 
-/// Runs the whole test; `say` gets a line for people now and then.
+/// Runs the test and passes progress lines to `say`.
 ///
 /// # Errors
-/// When the cluster does not do what it must within its time: start, go on without the victim,
-/// take the victim back, agree at the end. A lost write is no error but a violation in the report.
+/// When the cluster does not start, fail over, catch up or converge in time. A lost write is not an
+/// error but a violation in the report.
 pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<ChaosReport> {
     if options.value_bytes < ChaosOptions::VALUE_BYTES_MIN {
         bail!(
@@ -160,8 +159,8 @@ pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<Ch
     })
 }
 
-/// Clients that add to the counter: enough that one always has a request under way when a node dies.
+/// Clients that increment the counter: enough that a request is in flight at every kill.
 const ADDERS: usize = 4;
 
-/// Nobody writes: only what is in flight has to arrive.
+/// Time for the nodes to converge after the writers have stopped.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_mins(1);

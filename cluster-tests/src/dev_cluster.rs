@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 /// A killed process ends at once; noticing it takes the supervisor a moment on a busy machine.
 const END_TIMEOUT: Duration = Duration::from_secs(20);
-/// How often `cluster.json` is looked at.
+/// Polling interval for `cluster.json`.
 const POLL: Duration = Duration::from_millis(10);
 
 /// One node as `cluster.json` describes it.
@@ -110,7 +110,7 @@ impl DevCluster {
             lines.any(|line| line.starts_with("ready")),
             "kelp dev ended before it was ready"
         );
-        // Reads on, so that `kelp dev` never waits for room in the pipe.
+        // Drain the pipe, so that `kelp dev` never blocks on it.
         std::thread::spawn(move || lines.for_each(drop));
         Ok(cluster)
     }
@@ -126,7 +126,7 @@ impl DevCluster {
         Ok(file.nodes)
     }
 
-    /// Where the cluster lives.
+    /// The directory of the cluster.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -140,7 +140,7 @@ impl DevCluster {
         found.with_context(|| format!("the cluster has no node {id}"))
     }
 
-    /// Kills nodes as `kill -9` does, and waits until their end has been noticed.
+    /// Kills nodes with `SIGKILL` and waits until the supervisor reports them as down.
     ///
     /// # Errors
     /// When one of them is down already, or does not end.

@@ -1,17 +1,15 @@
-//! What was acknowledged, and what may therefore be found.
+//! Records the outcomes of writes and checks reads against them.
 //!
-//! Each key has one writer, which sends its next write when the last one is answered, and never
-//! writes the same value twice. Then what a key may hold is easily said: the effect of its last
-//! acknowledged write, or that of any write whose outcome is unknown. An unknown write may still be
-//! on its way through another node, so it stays possible for ever, also after later acknowledged
-//! ones. Everything else is a violation: a lost write, a write that came back, a deleted key that
-//! lives, or the value of a write that was refused.
+//! Each key has one writer, which has one write in flight and never repeats a value. So a key holds
+//! the effect of its last acknowledged write, or of any write with an unknown outcome. Such a write
+//! may still be in flight through another node, so it stays possible even after later acknowledged
+//! writes. Anything else is a violation: a lost, resurrected or refused write.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-/// What a write does to its key.
+/// The effect of a write on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// The key holds this value.
@@ -29,7 +27,7 @@ impl Effect {
     }
 }
 
-/// What the answer to a write said.
+/// The outcome of a write as the client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It is executed and durable.
@@ -40,14 +38,14 @@ pub enum Outcome {
     NotExecuted,
 }
 
-/// Something that may not be.
+/// A read result that the recorded writes do not allow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Where it was found.
+    /// The key that was read.
     pub key: Bytes,
-    /// What was found; `None` when the key is absent.
+    /// The value found; `None` if the key is absent.
     pub found: Option<Bytes>,
-    /// What might have been there.
+    /// The allowed values.
     pub possible: Vec<Option<Bytes>>,
 }
 
@@ -63,9 +61,9 @@ pub struct Ledger {
 /// The writes of one key, as far as they still matter.
 #[derive(Debug, Default)]
 struct History {
-    /// What the last acknowledged write left; absent from the start.
+    /// The value after the last acknowledged write; initially absent.
     settled: Option<Bytes>,
-    /// What each write of unknown outcome would leave.
+    /// The value of each write with an unknown outcome.
     open: Vec<Option<Bytes>>,
 }
 
@@ -92,7 +90,7 @@ impl Ledger {
         }
     }
 
-    /// Judges what a read of `key` found, while no write of that key is on its way.
+    /// Checks the result of a read of `key`. No write of that key may be in flight.
     ///
     /// # Errors
     /// The violation, when the key may not hold what was found.
@@ -115,8 +113,7 @@ impl Ledger {
         })
     }
 
-    /// Judges the whole state as read through one node: every key of the ledger, and every key that
-    /// was found without having been written.
+    /// Checks the full state of one node, including keys that were never written.
     pub fn check_all(&self, state: &BTreeMap<Bytes, Bytes>) -> Vec<Violation> {
         let written = self.keys.keys().map(|key| (key, state.get(key)));
         let strange = state
@@ -131,7 +128,7 @@ impl Ledger {
     /// Takes in the ledger of another writer, which has other keys.
     ///
     /// # Panics
-    /// When both have written one key: then neither can be judged.
+    /// When both ledgers have the same key.
     pub fn merge(&mut self, other: Self) {
         for (key, history) in other.keys {
             let earlier = self.keys.insert(key, history);

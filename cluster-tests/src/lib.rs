@@ -1,10 +1,9 @@
-//! Clusters of real processes and simulated ones, and what checks them.
+//! Test harnesses and checkers for real and simulated clusters.
 //!
-//! [`sim`] runs whole nodes in one process under a seed and a virtual clock.
-//! [`history`] takes down what clients saw of a cluster and judges it.
-//! [`DevCluster`] starts `kelp dev` and kills and restarts its nodes; [`Ledger`] remembers what was
-//! acknowledged and judges what is found later; [`chaos`] puts the two together. Tests in `tests/`
-//! and the program `chaos` use the same parts.
+//! [`sim`] runs complete nodes in one process with a seed and a virtual clock. [`history`] records
+//! and checks client histories. [`DevCluster`] starts `kelp dev` and kills and restarts its nodes.
+//! [`Ledger`] checks reads against acknowledged writes. [`chaos`] combines these two, for the tests
+//! in `tests/` and the `chaos` binary.
 
 #![expect(
     clippy::disallowed_methods,

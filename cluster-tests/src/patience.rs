@@ -1,16 +1,15 @@
-//! Waiting for something that is about to happen.
+//! Polling with a timeout.
 
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-/// Far longer than anything here takes; only a hang meets it.
+/// Long enough that only a hang reaches it.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-/// How often something is looked at again.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Asks again and again until there is an answer.
+/// Polls `ask` until it returns a value.
 ///
 /// # Panics
 /// When there is none within a minute.

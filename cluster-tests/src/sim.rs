@@ -1,15 +1,13 @@
 //! A deterministic simulator: whole nodes in one process, on one thread, under a seed.
 //!
-//! The nodes are those of production, with their ports, their way of writes, Raft and the engine.
-//! What differs is behind the seams: time, randomness, disks and networks are simulated, and one
-//! seed decides all of it. The same seed gives the same run, bit for bit, in another process too,
-//! provided that the process has taken over the system's randomness and clocks, as the program
-//! `sim` does.
+//! The nodes run production code: listeners, write path, Raft and the engine. Time, randomness,
+//! disks and networks are simulated behind the seams. The same seed gives the same run, bit for
+//! bit, in any process that intercepts OS randomness and clocks, as the `sim` binary does.
 //!
 //! ```text
 //! Plan (of a seed) -> World: ticks, phases, checks
 //!                       |-> Cluster: SimNode (Machine, SimDisk, Node), Network, WorldClock
-//!                       |-> Nemesis: what breaks them, a kind each
+//!                       |-> Nemesis: injects faults, one per kind
 //!                       '-> Workload: clients on a machine of their own
 //! ```
 

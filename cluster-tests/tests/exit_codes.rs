@@ -1,5 +1,4 @@
-//! Bad input, from outside: the real program answers with one line and its exit code, quickly, and
-//! loses nothing.
+//! Given bad input, the real binary fails fast with one line and an exit code, and loses no data.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test starts programs, looks at files and looks for free ports"
@@ -16,13 +15,13 @@ use std::process::{Child, Command, Output, Stdio};
 use kelp_cluster_tests::kelp_program;
 use rustix::process::{Pid, Signal};
 
-/// Longer than any answer takes on a busy machine; a wrong certificate is told long before.
+/// Longer than any reply takes on a busy machine. Certificate errors are reported much sooner.
 const PATIENCE: &str = "60s";
 
-/// A user with no rights but everyone's.
+/// An unprivileged user.
 const NOBODY: u32 = 65_534;
 
-/// A folder to work in, and the program.
+/// A working directory and the `kelp` binary.
 struct Stage {
     program: PathBuf,
     folder: tempfile::TempDir,
@@ -40,7 +39,7 @@ impl Stage {
         self.folder.path().join(name)
     }
 
-    /// The program in the folder, with the words of one line and without any `KELP_` variable.
+    /// A command for `line` in the working directory, without any `KELP_` variable.
     fn command(&self, line: &str) -> Command {
         self.command_of(&self.program, line)
     }
@@ -73,7 +72,7 @@ impl Stage {
         child.wait_with_output().expect("it ends by itself")
     }
 
-    /// Runs one line, which must end with this code and say this.
+    /// Runs `line` and asserts its exit code and message.
     #[track_caller]
     fn check(&self, line: &str, exit: i32, says: &str) {
         self.check_with(line, b"", exit, says);
@@ -105,7 +104,7 @@ impl Stage {
         RunningNode(child.expect("the program starts"))
     }
 
-    /// An authority `ca` with the bundles `n1` and `client`.
+    /// Creates the CA `ca` and the bundles `n1` and `client`.
     fn certify(&self, prefix: &str) {
         self.check(&format!("certs init --ca-dir {prefix}ca"), 0, "");
         self.certify_node(prefix, 1);
@@ -127,7 +126,7 @@ fn words(line: &str) -> Vec<&str> {
 /// The first of `count` ports in a row that are free now.
 fn free_ports(count: u16) -> u16 {
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    // Below the ports that the system hands out, so that nobody gets one by chance.
+    // Below the ephemeral range, so that no other socket gets one by chance.
     let first = 12_000 + u16::try_from(std::process::id() % 15_000).expect("it is below 15,000");
     (first..)
         .step_by(usize::from(count))
@@ -205,7 +204,7 @@ fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
         ("foreign", "holds notes"),
         ("file", "is a file"),
         ("file/below", "is a file"),
-        // Nobody makes directories there, not even the administrator.
+        // Not even root can create directories there.
         ("/sys/kelp-test", "choose another with --dir"),
     ] {
         let start = format!(
@@ -268,7 +267,7 @@ fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
 
     let stranger = format!("start --dir data --certs other-n1 {listeners}");
     stage.check(&stranger, 5, "data belongs to node 1 of cluster");
-    // A copy is known by this file, wherever the file system knows when files were made.
+    // This file detects a copied directory, if the file system has creation times.
     let origin = stage.path("data/ORIGIN");
     if fs::metadata(&origin).unwrap().created().is_ok() {
         fs::create_dir(stage.path("copied")).unwrap();
@@ -277,7 +276,7 @@ fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
         stage.check(&copied, 5, "is a copy of the data directory");
     }
 
-    // A directory with another name is none. The list of members is in the log by now.
+    // A renamed directory is not a copy. The member list is in the log by now.
     fs::rename(stage.path("data"), stage.path("renamed")).unwrap();
     let node = stage.start(&format!("start --dir renamed --certs n1 {listeners}"));
     let output = stage.run(&format!("get key {reach}"), b"");
@@ -341,7 +340,7 @@ fn a_node_goes_on_when_its_log_lines_cannot_be_written() {
     drop(node);
 }
 
-/// No node runs, and `copy` is a backup, which is whole again afterwards.
+/// Expects no running node and a backup in `copy`, which it leaves intact.
 fn finds_damage_in_a_backup(stage: &Stage) {
     stage.check("backup verify copy", 0, "");
     let files = fs::read_dir(stage.path("copy")).expect("it was made");
@@ -400,7 +399,7 @@ fn shows_what_is_in_files(stage: &Stage) {
     stage.check("debug sst data ../key", 5, "../key");
 }
 
-/// Although nothing changes that it would have to write.
+/// The watch must exit even though it has no changes to print.
 fn ends_a_watch_that_nobody_reads(stage: &Stage, reach: &str) {
     let mut command = stage.command(&format!("watch quiet {reach}"));
     let mut watch = command.stdout(Stdio::piped()).spawn();

@@ -1,4 +1,4 @@
-//! A real extract of the Debian package index goes in through one node and comes out of another, byte for byte.
+//! Imports part of the Debian package index through one node and exports it unchanged from another.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test starts programs and writes their input"

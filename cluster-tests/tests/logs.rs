@@ -1,4 +1,4 @@
-//! What the logs of a cluster tell operators: who leads and why, who is away, and who cleared or changed what.
+//! Logs must report leader changes with their cause, unreachable nodes, and admin actions.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test reads the logs of real nodes"
@@ -31,7 +31,7 @@ impl Log {
         Self { node, seen }
     }
 
-    /// Those with all of these texts in them.
+    /// The new lines that contain all of `texts`.
     fn lines(&self, texts: &[&str]) -> Vec<String> {
         let text = fs::read(&self.node.log).expect("it has a log");
         let text = String::from_utf8_lossy(&text[self.seen..]).into_owned();

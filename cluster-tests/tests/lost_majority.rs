@@ -1,4 +1,4 @@
-//! What a node does that has lost the others, and how it goes on without them.
+//! A node's behaviour after losing its majority, and recovery as a single node.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test starts programs and looks at files"
@@ -56,7 +56,7 @@ async fn writes_resume_when_one_of_the_lost_returns_or_is_given_up() {
     goes_on_alone(&program, &survivor, &certificates).await;
 }
 
-/// Makes the survivor the only member, after a look at what that costs.
+/// Previews the recovery, then makes the survivor the only member.
 fn recover(program: &Path, survivor: &ClusterNode) {
     let recover = |more: &[&str]| {
         let mut command = Command::new(program);
@@ -99,7 +99,7 @@ fn recover(program: &Path, survivor: &ClusterNode) {
     assert!(again.contains("is the only voter"), "{again}");
 }
 
-/// The node has what was acknowledged, and takes writes, with nobody else there.
+/// Asserts that the node alone has all acknowledged data and accepts writes.
 async fn goes_on_alone(program: &Path, survivor: &ClusterNode, certificates: &Path) {
     // All ports are free at an address that no other test uses.
     let [.., high, low] = std::process::id().to_be_bytes();

@@ -88,7 +88,7 @@ impl Site {
     }
 }
 
-/// Asks a node to stop, and waits until it has handed over and closed its files.
+/// Stops a node and waits until it has transferred leadership and closed its files.
 async fn stop(mut node: Child) {
     let pid = node.id().and_then(|id| i32::try_from(id).ok());
     let pid = pid.and_then(rustix::process::Pid::from_raw);

@@ -1,4 +1,4 @@
-//! What an operator asks a running cluster and does to its members, with the program alone.
+//! Operator commands for inspecting a running cluster and changing its members.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test looks at files and at the time"
@@ -16,17 +16,17 @@ use kelp_node::status_report::StatusReport;
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 
-/// Far longer than anything here takes; only a hang meets it.
+/// Long enough that only a hang reaches it.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-/// A leader counts a voter as answering for two election timeouts after its last word.
+/// A leader counts a voter as reachable for two election timeouts after its last reply.
 const SILENCE: Duration = Duration::from_millis(1_500);
 
 /// No other text has these in it.
 const KEY: &str = "unmistakable-key";
 const VALUE: &str = "unmistakable-value";
 
-/// Somebody who sits in `folder`, beside the cluster `c`, and knows one of its nodes.
+/// Runs commands in `folder`, next to the cluster `c`, against one of its nodes.
 struct Operator {
     program: PathBuf,
     folder: PathBuf,
@@ -45,13 +45,13 @@ impl Operator {
         command
     }
 
-    /// The exit code of a line, and all that it said.
+    /// The exit code and output of a command line.
     async fn run(&self, line: &str) -> (Option<i32>, String) {
         let output = self.command(line).output().await;
         said(output.expect("the program starts"))
     }
 
-    /// What a line says that must succeed.
+    /// The output of a command line that must succeed.
     async fn does(&self, line: &str) -> String {
         let (code, said) = self.run(line).await;
         assert_eq!(code, Some(0), "kelp {line}: {said}");
@@ -64,7 +64,7 @@ impl Operator {
         client.expect("the address is one")
     }
 
-    /// Waits until the known node says so of the cluster.
+    /// Waits until the node's status report satisfies the predicate.
     async fn until(&self, is_so: impl Fn(&StatusReport) -> bool) -> StatusReport {
         let client = self.client();
         until(async || {
@@ -75,7 +75,7 @@ impl Operator {
         .await
     }
 
-    /// Starts a new node as `kelp member add` has told, but for the directories.
+    /// Starts a new node with the commands that `kelp member add` printed, in other directories.
     async fn follow(&self, told: &str) -> Child {
         let told = told
             .replace("\\\n", " ")
@@ -168,7 +168,7 @@ async fn collects_neither_keys_nor_values(operator: &Operator) {
     for file in findings.expect("it was made") {
         let file = file.expect("the directory can be read");
         names.insert(file.file_name().to_string_lossy().into_owned());
-        // Nothing is packed: all of it is text for people to look through.
+        // Nothing is compressed, so that operators can review the files.
         all += &fs::read_to_string(file.path()).expect("it is a file with text");
     }
     for name in ["status.txt", "status.json", "version.txt", "README.txt"] {
@@ -222,7 +222,7 @@ async fn members_are_forgotten_forced_out_and_promoted() {
     cluster.kill(&[dead.id]).await.unwrap();
     let killed = Instant::now();
 
-    // What is to be done next is told after asking all members, of which two are not there.
+    // The command queries all members before it prints the next steps, and two are down.
     let add = async |number, how| {
         let host = own_host(number);
         let line = format!("member add {host}:4801 {how} --timeout 1s");
@@ -250,7 +250,7 @@ async fn members_are_forgotten_forced_out_and_promoted() {
     operator.until(|report| report.members_changing).await;
     cluster.restart(dead.id).unwrap();
     let (code, done) = said(forced.unwrap().wait_with_output().await.unwrap());
-    // If the leadership moves meanwhile, the next leader finishes what nobody can promise now.
+    // After a leader change the outcome is unknown, and the next leader finishes the removal.
     assert!(matches!(code, Some(0 | 4)), "{code:?}: {done}");
     let is_out = |report: &StatusReport| !is_member(report, leaving.id) && !report.members_changing;
     let report = operator.until(is_out).await;

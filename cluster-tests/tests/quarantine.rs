@@ -1,5 +1,5 @@
-//! A file that rots on the disk of one node: the scrub finds it, the node ends, the others raise
-//! the alarm and go on, the node is not started again, and gets its data anew by one command.
+//! The scrub finds a corrupt file on one node, which exits and is not restarted. The other nodes
+//! raise an alarm and continue, and one command rebuilds the node.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test starts programs and damages files"
@@ -14,7 +14,7 @@ use std::time::Duration;
 use kelp_client::Client;
 use kelp_cluster_tests::{DevCluster, kelp_program, until};
 
-/// Far longer than anything here takes; only a hang meets it.
+/// Long enough that only a hang reaches it.
 const PATIENCE: Duration = Duration::from_mins(1);
 
 /// The file that is damaged. It is there from the start, unlike tables, which take megabytes.
@@ -69,8 +69,8 @@ async fn a_rotten_file_fences_its_node_and_nobody_else() {
         assert!(said.contains(word), "{word}: {said}");
     }
 
-    // The others run on, also when all is started again. Then, as the instructions say, the node begins
-    // anew, and is worth as much as any.
+    // The other nodes also survive a full restart. Rebuilding the node as instructed then makes it
+    // a full member again.
     cluster.stop().unwrap();
     let cluster = DevCluster::start_with(&program, &folder, &often).unwrap();
     let nodes = cluster.nodes().unwrap();

@@ -1,5 +1,4 @@
-//! Signals to a node that runs: SIGHUP renews its certificate, and none of those that ask other servers for something
-//! ends it.
+//! SIGHUP reloads a node's certificate, and other servers' control signals do not terminate it.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test starts programs, changes files and opens a socket as any client does"
@@ -18,7 +17,7 @@ use rustls::{ClientConfig, RootCertStore, crypto::ring};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// The certificate that a node shows to a client that trusts its authority.
+/// The certificate that a node presents to a client that trusts its CA.
 async fn shown(node: &ClusterNode, authority: &Path) -> CertificateDer<'static> {
     let mut roots = RootCertStore::empty();
     roots.add(certificate(authority)).expect("it is one");

@@ -1,4 +1,4 @@
-//! The simulator as people use it: a process for each run.
+//! Runs the `sim` binary as users do, one process per run.
 
 #![expect(
     clippy::disallowed_methods,
@@ -7,7 +7,7 @@
 
 use std::process::Command;
 
-/// Runs the simulator and answers its output; panics when it found something.
+/// Runs the simulator and returns its output. Panics if the run fails.
 fn sim(arguments: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(arguments)

@@ -1,10 +1,9 @@
 //! Randomness and time of the whole process from a seed and a virtual clock.
 //!
-//! Kelp's own code asks its seams. What it is built on does not: hash maps of the standard library
-//! draw their keys from the system, as do the generators inside openraft, tokio and the TLS
-//! provider, and tokio's clock starts at the system's. A program that links this crate replaces
-//! three functions of the C library with those below. Until [`take_over`] they do what the
-//! originals do; after it they answer from the seed and from the time that [`set_time`] was told.
+//! Kelp's own code uses seams, but its dependencies do not: std hash maps, openraft, tokio and the
+//! TLS provider get randomness from the OS, and tokio's clock starts at the system time. Linking
+//! this crate replaces three libc functions. They behave like the originals until [`take_over`],
+//! and then use the seed and the time passed to [`set_time`].
 //!
 //! Only a program with one thread may take over. The replaced functions are `getrandom`, `syscall`
 //! (some libraries call the system without the wrapper) and `clock_gettime`.
@@ -30,7 +29,7 @@ static NOW_NANOS: AtomicU64 = AtomicU64::new(0);
 static RANDOM_CALLS: AtomicU64 = AtomicU64::new(0);
 static CLOCK_CALLS: AtomicU64 = AtomicU64::new(0);
 
-/// From here on all randomness follows from `seed`, and time stands at its start.
+/// Derives all further randomness from `seed` and resets the clocks to their start.
 pub fn take_over(seed: u64) {
     STATE.store(seed, Ordering::Relaxed);
     NOW_NANOS.store(0, Ordering::Relaxed);
@@ -47,7 +46,7 @@ pub fn set_time(nanos: u64) {
     NOW_NANOS.store(nanos, Ordering::Relaxed);
 }
 
-/// How often randomness and time were asked for since the start of the process, after the take-over.
+/// Counts of the calls for randomness and for time that were intercepted in this process.
 pub fn calls() -> (u64, u64) {
     let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
     (read(&RANDOM_CALLS), read(&CLOCK_CALLS))
@@ -81,7 +80,7 @@ unsafe fn fill(out: *mut c_void, length: usize) {
     }
 }
 
-/// Enters the kernel; answers what it answers, errors as negative numbers.
+/// Makes a raw system call. Errors are returned as negative numbers.
 ///
 /// # Safety
 /// The arguments are right for the system call `number`.
@@ -113,7 +112,7 @@ fn argument(value: c_int) -> isize {
     isize::try_from(value).unwrap_or(-1)
 }
 
-/// Turns the kernel's answer into that of a C function.
+/// Converts a raw system call result to the C convention of -1 and `errno`.
 fn answer(result: isize) -> isize {
     if !(-4095..0).contains(&result) {
         return result;

@@ -1,5 +1,5 @@
-//! `sim alerts`: lets the fault of each alert happen, and writes down what Prometheus would have seen: one JSON file
-//! for each alert in a folder, for `scripts/check-deploy faults`. Each fault has a process of its own.
+//! `sim alerts`: injects the fault of each alert, in a separate process, and records what
+//! Prometheus would scrape. Writes one JSON file per alert for `scripts/check-deploy faults`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode};
@@ -12,24 +12,24 @@ use super::CAUSES;
 use crate::kelp_program;
 use crate::sim::alerts::{Sampled, causes};
 
-/// Lets the fault of each alert happen.
+/// Injects the fault of each alert and records the metrics.
 #[derive(Parser)]
 #[command(name = "sim alerts", about)]
 struct Arguments {
-    /// Where the files go
+    /// Output directory
     #[arg(long, default_value = "target/alerts")]
     folder: PathBuf,
-    /// Processes at the same time
+    /// Number of parallel processes
     #[arg(long, default_value_t = 2)]
     jobs: usize,
-    /// The alerts; all if none
+    /// Alert names; all alerts by default
     names: Vec<String>,
-    /// Let the fault of the one alert happen in this process
+    /// Inject the fault of a single alert in this process
     #[arg(long, hide = true)]
     here: bool,
 }
 
-/// Runs the program; it fails when some fault does not happen.
+/// Runs the command. Fails if any fault cannot be injected.
 #[expect(clippy::print_stderr, reason = "a program says what is wrong")]
 pub fn run() -> ExitCode {
     match happen_all(&Arguments::parse_from(std::env::args_os().skip(1))) {

@@ -18,16 +18,16 @@ use clap::Parser;
 use kelp_cluster_tests::chaos::{self, Additions, ChaosOptions};
 use kelp_cluster_tests::{Ledger, Violation, kelp_program};
 
-/// Writes through three nodes, kills one after the other with SIGKILL, and judges what is left.
+/// Writes through three nodes, kills them with SIGKILL, and checks that no write is lost.
 #[derive(Parser)]
 struct Arguments {
-    /// The `kelp` program; the one beside this program by default.
+    /// Path of the `kelp` binary; by default the one next to this binary.
     #[arg(long)]
     kelp: Option<PathBuf>,
     /// Folder for the data of the nodes; a temporary one by default.
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// How often a node is killed.
+    /// Number of kill rounds.
     #[arg(long, default_value_t = 10)]
     rounds: u32,
     /// Writers, each with one write at a time.
@@ -42,13 +42,13 @@ struct Arguments {
     /// Write every key once before the first kill.
     #[arg(long)]
     fill: bool,
-    /// Seconds of load before each kill; up to twice as long by chance.
+    /// Minimum seconds of load before each kill; randomly up to twice as long.
     #[arg(long, default_value_t = 0.5)]
     calm: f64,
     /// Replace every node, shrink to one and grow again, instead of rounds of kills.
     #[arg(long)]
     members: bool,
-    /// Repeats the choices of an earlier run.
+    /// Random seed, to repeat the choices of an earlier run.
     #[arg(long)]
     seed: Option<u64>,
 }
@@ -64,7 +64,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Answers whether nothing was lost.
+/// Returns true if nothing was lost.
 fn run() -> Result<bool> {
     let arguments = Arguments::parse();
     let temporary = tempfile::tempdir()?;
@@ -114,7 +114,7 @@ fn print_ledger(ledger: &Ledger, additions: Additions) {
     );
 }
 
-/// Gives the verdict.
+/// Prints the verdict and returns true if there are no violations.
 fn judge(violations: &[Violation]) -> bool {
     for violation in violations {
         println!("violation: {violation:?}");

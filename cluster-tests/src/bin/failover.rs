@@ -1,8 +1,8 @@
-//! `scripts/bench-failover`: how long writes wait after the leader is killed, halted or cut off, and when it hands over.
+//! `scripts/bench-failover`: write downtime after a leader failure or a leadership transfer.
 //!
-//! Three nodes, each in a network namespace of its own that the script has made. Clients that know one
-//! other node each begin a write every ten milliseconds, whether or not the ones before were answered. The clock runs
-//! from the fault until a write that was begun after it is acknowledged.
+//! Three nodes run in network namespaces that the script creates. One client per follower starts a
+//! write every 10 ms, without waiting for replies. Downtime is measured from the fault until a
+//! write that started after it is acknowledged.
 
 #![expect(
     clippy::disallowed_methods,
@@ -27,7 +27,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 const NODES: u8 = 3;
 
-/// Between the beginnings of two writes.
+/// Interval between the starts of two writes.
 const PROBE_EVERY: Duration = Duration::from_millis(10);
 
 /// A write that waits longer has failed.
@@ -36,42 +36,41 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(15);
 /// Far longer than a cluster may take for anything here.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-/// How long all is well before the next fault.
+/// Healthy period before the next fault.
 const CALM: Duration = Duration::from_millis(700);
 
-/// Measures how long writes wait after something happens to the leader. Needs the namespaces that
-/// `scripts/bench-failover` makes.
+/// Measures write downtime after a leader fault. Needs the namespaces of `scripts/bench-failover`.
 #[derive(Parser)]
 struct Arguments {
-    /// The `kelp` program.
+    /// Path of the `kelp` binary.
     #[arg(long)]
     kelp: PathBuf,
-    /// What the names of the namespaces begin with; the number of the node follows.
+    /// Prefix of the namespace names; the node id is appended.
     #[arg(long)]
     namespaces: String,
-    /// The first three numbers of the addresses; the number of the node follows.
+    /// First three octets of the node addresses; the node id is the fourth.
     #[arg(long)]
     network: String,
-    /// How often each fault happens.
+    /// Number of times each fault is injected.
     #[arg(long, default_value_t = 50)]
     rounds: usize,
-    /// What happens; all of it if nothing is named.
+    /// Faults to inject, separated by commas; all by default.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<Fault>,
 }
 
-/// What happens to the leader.
+/// A fault injected into the leader.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Fault {
     Kill,
     Halt,
-    /// Nothing of the other nodes reaches it.
+    /// Drop packets from the other nodes to the leader.
     Deaf,
-    /// Nothing of it reaches the other nodes.
+    /// Drop packets from the leader to the other nodes.
     Mute,
-    /// Another node is to lead.
+    /// Transfer leadership.
     Move,
-    /// It is asked to end.
+    /// Stop the leader with SIGTERM.
     Stop,
 }
 
@@ -107,7 +106,7 @@ struct Cluster {
     arguments: Arguments,
     directory: PathBuf,
     processes: Vec<Child>,
-    /// The command that asked for another leader.
+    /// The running `kelp leader move` command.
     moving: Option<Child>,
 }
 
@@ -187,7 +186,7 @@ impl Cluster {
             .append(true)
             .open(self.directory.join(format!("log{node}")))?;
         let mut command = Command::new("ip");
-        // `ip` becomes the program that it starts, so the process is that of the node.
+        // `ip` execs its command, so the child process is the node itself.
         command.args(["netns", "exec"]);
         command.arg(format!("{}{node}", self.arguments.namespaces));
         command.arg(&self.arguments.kelp).arg("start").arg("--dir");
@@ -235,7 +234,7 @@ impl Cluster {
         }
     }
 
-    /// Lets a fault happen once; answers how long writes waited.
+    /// Injects a fault once and returns the write downtime.
     async fn measure(&mut self, fault: Fault) -> Result<Duration> {
         self.settled().await?;
         sleep(CALM).await;
@@ -309,7 +308,7 @@ impl Cluster {
         Ok(rustix::process::kill_process(id, signal)?)
     }
 
-    /// Adds or removes the rules that keep the other nodes from this one, in one direction.
+    /// Adds or removes the iptables rules that isolate `node` in one direction.
     fn cut(&self, node: u8, fault: Fault, action: &str) -> Result<()> {
         let (chain, side) = match fault {
             Fault::Deaf => ("INPUT", "--source"),
@@ -339,7 +338,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Begins a write again and again, and tells when each was begun and acknowledged.
+/// Starts writes at a fixed rate and reports when each started and was acknowledged.
 async fn probe(client: Client, tell: mpsc::UnboundedSender<(Instant, Instant)>) {
     let mut beat = interval(PROBE_EVERY);
     beat.set_missed_tick_behavior(MissedTickBehavior::Burst);
@@ -349,7 +348,7 @@ async fn probe(client: Client, tell: mpsc::UnboundedSender<(Instant, Instant)>) 
         tokio::spawn(async move {
             let begun = Instant::now();
             if client.put("probe", "").await.is_ok() {
-                // Nobody listens any more once the first one has come.
+                // The receiver is dropped when the measurement ends.
                 let _ = tell.send((begun, Instant::now()));
             }
         });

@@ -28,16 +28,15 @@ use tokio::task::JoinSet;
 /// Writes in flight while the log is filled.
 const WRITERS: u64 = 256;
 
-/// One attempt of the read that ends the clock; short, so that the clock is not rounded up.
+/// Timeout of one probe read; short, so that it does not inflate the measurement.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Longer than any start is worth waiting for.
 const START_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Fills the log, kills one node, or all of them, with SIGKILL, starts it again, and tells how long that took.
+/// Fills the log, kills one or all nodes with SIGKILL, and measures the restart time.
 #[derive(Parser)]
 struct Arguments {
-    /// The `kelp` program; the one beside this program by default.
+    /// Path of the `kelp` binary; by default the one next to this binary.
     #[arg(long)]
     kelp: Option<PathBuf>,
     /// Keys and values to write before each kill, in MiB.
@@ -46,7 +45,7 @@ struct Arguments {
     /// Bytes of each value.
     #[arg(long, default_value_t = 1000)]
     value_bytes: usize,
-    /// How often it is done.
+    /// Number of rounds.
     #[arg(long, default_value_t = 5)]
     rounds: u32,
     /// Kill all nodes, and wait until each of them serves again.
@@ -143,7 +142,7 @@ async fn wait_until_it_reads(node: &ClusterNode, begun: Instant) -> Result<()> {
     Ok(())
 }
 
-/// The length of the node's log files; the newest one has its room reserved.
+/// Total size of the node's log files, including the preallocated space of the newest.
 fn log_bytes(node: &ClusterNode) -> Result<u64> {
     let mut bytes = 0;
     for file in std::fs::read_dir(&node.data_dir)? {

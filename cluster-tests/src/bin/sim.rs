@@ -1,5 +1,5 @@
-//! Simulates clusters under faults; see `kelp_cluster_tests::sim`. `sim alerts` lets the fault of each alert happen; see
-//! `kelp_cluster_tests::alerts`.
+//! Simulates clusters under faults; see `kelp_cluster_tests::sim`. `sim alerts` injects the fault
+//! of each alert; see `kelp_cluster_tests::alerts`.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,4 @@
-//! Clients that add to one counter, through whichever node answers: each addition counts once, whatever
-//! was killed between the request and its answer.
+//! Clients that increment a shared counter. Each increment must apply exactly once despite kills.
 
 use bytes::Bytes;
 use kelp_client::{Client, Executed};
@@ -7,17 +6,17 @@ use tokio::sync::watch;
 
 use crate::Violation;
 
-/// What was added to a counter.
+/// Counts of the increments of a counter, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Additions {
     /// Additions of one that were acknowledged.
     pub acknowledged: u64,
-    /// Additions of which nobody knows; a client that waits long enough has none.
+    /// Increments with an unknown outcome; zero if the client retries long enough.
     pub unknown: u64,
 }
 
 impl Additions {
-    /// Adds one to `key` again and again until it is told to stop.
+    /// Increments `key` in a loop until `stopped` is set.
     pub(super) async fn run(client: Client, key: Bytes, stopped: watch::Receiver<bool>) -> Self {
         let mut additions = Self::default();
         while !*stopped.borrow() {
@@ -30,7 +29,7 @@ impl Additions {
         additions
     }
 
-    /// These and those of another client.
+    /// Sums the counts of two clients.
     pub(super) fn and(self, other: Self) -> Self {
         Self {
             acknowledged: self.acknowledged + other.acknowledged,

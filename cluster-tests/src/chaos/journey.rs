@@ -1,8 +1,8 @@
-//! A cluster that becomes another one while it serves: it grows, every node is replaced, it shrinks to a
-//! single node and grows again. All the while clients write, and with each step some node is killed.
+//! Membership changes under write load: the cluster grows, has every node replaced, shrinks to one
+//! node and grows again. Each step also kills a node.
 //!
-//! Clients know the nodes that are there when a step begins, so each step has clients and keys of its
-//! own; what all of them were told is judged at the end.
+//! Clients only know the nodes that exist when a step begins, so each step has its own clients and
+//! keys. All outcomes are checked at the end.
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use super::writer::Writer;
 use super::{AGREEMENT_TIMEOUT, Additions, ChaosOptions};
 use crate::{DevCluster, Ledger, Violation};
 
-/// What happens to the members in one step. The oldest one is the one to go.
+/// One membership change. `Replace` and `Remove` remove the oldest member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Add,
@@ -51,26 +51,25 @@ const STEPS: [Step; 13] = [
 /// Time for one step: elections, a copy of the state, and nodes that start again.
 const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Pause between two looks at the members.
 const POLL: Duration = Duration::from_millis(100);
 
-/// The latest moment of a step at which a node is killed.
+/// Maximum delay from the start of a step to the kill.
 const KILL_WITHIN_MILLIS: u64 = 1_500;
 
-/// What came of it.
+/// The result of a run with membership changes.
 #[derive(Debug)]
 pub struct JourneyReport {
     /// All writes together.
     pub ledger: Ledger,
-    /// What was added to the counter.
+    /// Increments of the shared counter.
     pub additions: Additions,
     /// The ids of the members in the end.
     pub members: Vec<u16>,
-    /// What may not be; empty when nothing was lost.
+    /// Empty if nothing was lost.
     pub violations: Vec<Violation>,
 }
 
-/// What `kelp member list -o json` says.
+/// The output of `kelp member list -o json`.
 #[derive(Debug, Deserialize)]
 struct MemberList {
     members: Vec<ListedMember>,
@@ -83,11 +82,10 @@ struct ListedMember {
     role: String,
 }
 
-/// Runs the whole journey; `say` gets a line for people with each step.
+/// Runs all steps and passes one progress line per step to `say`.
 ///
 /// # Errors
-/// When the cluster does not do what it must within its time. A lost write is no error but a violation
-/// in the report.
+/// When a step times out. A lost write is not an error but a violation in the report.
 pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<JourneyReport> {
     let journey = Journey {
         options,
@@ -137,7 +135,6 @@ struct Journey<'a> {
     random: SeededRng,
 }
 
-/// What came of one step.
 struct Told {
     ledger: Ledger,
     additions: Additions,
@@ -152,7 +149,7 @@ impl Journey<'_> {
         let nodes = Nodes::connect(&self.cluster)?;
         let (end, ended) = watch::channel(false);
         let options = ChaosOptions {
-            // With it go the keys.
+            // The keys are derived from the seed.
             seed: self.options.seed.wrapping_add(number << 32),
             ..self.options.clone()
         };
@@ -183,7 +180,7 @@ impl Journey<'_> {
         Ok(told)
     }
 
-    /// Does what an operator does, again if it has no outcome, and waits until all members vote.
+    /// Runs the operator commands for `step`, with retries, and waits until all members are voters.
     async fn change(&self, step: Step) -> Result<Vec<u16>> {
         let before = self.members().await?;
         let oldest = before.first().copied().context("a cluster has members")?;
@@ -199,7 +196,7 @@ impl Journey<'_> {
             let deadline = Instant::now() + STEP_TIMEOUT;
             while self.members().await?.contains(&oldest) {
                 ensure!(Instant::now() < deadline, "node {oldest} is not removed");
-                // That it is gone already, or that the outcome is unknown, shows in the list.
+                // The exit status is ignored: the member list shows whether the node was removed.
                 self.kelp(&["member", "remove", &oldest.to_string()])
                     .await?;
             }
@@ -215,7 +212,7 @@ impl Journey<'_> {
         Ok(members)
     }
 
-    /// Waits until there are so many members, all of them with a vote.
+    /// Waits until there are `count` members, all of them voters.
     async fn wait_for(&self, count: usize) -> Result<Vec<u16>> {
         let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
@@ -229,7 +226,7 @@ impl Journey<'_> {
         }
     }
 
-    /// Kills some node at some moment, and starts it again if it still belongs to the cluster.
+    /// Kills a random node after a random delay, and restarts it if it is still a member.
     async fn kill_one(&self) -> Result<u16> {
         sleep(Duration::from_millis(
             self.random.next_u64() % KILL_WITHIN_MILLIS,
@@ -242,7 +239,7 @@ impl Journey<'_> {
             .collect();
         let count = u64::try_from(running.len())?;
         let victim = running[usize::try_from(self.random.next_u64() % count)?];
-        // It may have been removed at this very moment, and end by itself.
+        // The node may just have been removed and have exited.
         if self.cluster.kill(&[victim]).await.is_ok() {
             sleep(Duration::from_millis(self.random.next_u64() % 500)).await;
             let belongs = || self.cluster.node(victim).is_ok();

@@ -11,15 +11,13 @@ use tokio::time::{Instant, sleep};
 
 use crate::DevCluster;
 
-/// One call, all attempts together. Longer than an election, so that a roaming client rides over
-/// it; short enough that the round goes on.
+/// Timeout of a call with its retries: longer than an election, but too short to stall a round.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Longer than all nodes are away together, so that no outcome stays unknown.
+/// Longer than a full cluster outage, so that no outcome stays unknown.
 const PATIENT_CALL_TIMEOUT: Duration = Duration::from_mins(1);
-/// How often a status is asked for while waiting.
 const POLL: Duration = Duration::from_millis(50);
 
-/// What a node says about itself; fields that are not needed here are passed over.
+/// The fields of a node's status that are needed here.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct NodeStatus {
     pub(super) node: u16,
@@ -56,12 +54,12 @@ impl Nodes {
         client(self.endpoints.clone(), CALL_TIMEOUT)
     }
 
-    /// A client that uses any node, and asks until it knows.
+    /// A client that uses any node and retries until the outcome is known.
     pub(super) fn patient_client(&self) -> Result<Client> {
         client(self.endpoints.clone(), PATIENT_CALL_TIMEOUT)
     }
 
-    /// A client that stays with the node at this position, counted round and round.
+    /// A client that only uses the node at `position`, modulo the node count.
     pub(super) fn pinned_client(&self, position: usize) -> Result<Client> {
         client(
             [self.endpoints[position % self.endpoints.len()].clone()],
@@ -69,7 +67,6 @@ impl Nodes {
         )
     }
 
-    /// What node `id` says about itself.
     pub(super) async fn status(&self, id: u16) -> Result<NodeStatus> {
         let client = self
             .clients
@@ -84,7 +81,7 @@ impl Nodes {
         Ok(status)
     }
 
-    /// The node that leads, as soon as one says that it does.
+    /// Waits until a node reports that it is the leader.
     pub(super) async fn leader(&self, timeout: Duration) -> Result<u16> {
         let deadline = Instant::now() + timeout;
         while Instant::now() < deadline {

@@ -1,4 +1,4 @@
-//! What a node takes of its machine.
+//! Resource usage of nodes.
 
 use std::fmt;
 use std::fs;
@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 
 use crate::DevCluster;
 
-/// What one node takes at one moment.
+/// A sample of one node's resource usage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeResources {
     /// The node id.
@@ -26,7 +26,7 @@ pub struct NodeResources {
 }
 
 impl NodeResources {
-    /// Looks at every node of `cluster` that runs.
+    /// Samples every running node of `cluster`.
     pub(super) fn of(cluster: &DevCluster) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for node in cluster.nodes()? {
@@ -46,7 +46,7 @@ impl NodeResources {
     fn measure_directory(&mut self, directory: &Path) -> Result<()> {
         for file in fs::read_dir(directory)? {
             let file = file?;
-            // It may go between the two calls.
+            // The file may have been deleted since it was listed.
             let Ok(metadata) = file.metadata() else {
                 continue;
             };

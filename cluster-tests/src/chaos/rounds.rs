@@ -1,4 +1,4 @@
-//! One round: let the writers write, kill a node, see that the others go on, take it back.
+//! One round: apply load, kill a node, check that writes continue, restart the node.
 
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
@@ -13,18 +13,17 @@ use super::resources::NodeResources;
 use super::torn_tail;
 use crate::DevCluster;
 
-/// Answers that were on their way when a process died have arrived after this.
+/// Time for replies that were in flight at a kill to arrive.
 const STRAGGLERS: Duration = Duration::from_millis(500);
 /// Writing every key once may take this long without any progress.
 const FILL_STALL: Duration = Duration::from_secs(30);
-/// An election, and the clients' way to another node; far more than it should take.
+/// A generous limit for an election and client failover.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
-/// Start, replay of the log and the way back into the cluster.
+/// Limit for starting, replaying the log and catching up.
 const REJOIN_TIMEOUT: Duration = Duration::from_mins(1);
-/// How often it is looked whether writes go on.
 const POLL: Duration = Duration::from_millis(10);
 
-/// What the writers have got done.
+/// Progress counters shared by all writers.
 #[derive(Debug, Default)]
 pub(super) struct Progress(Mutex<Acknowledged>);
 
@@ -38,7 +37,6 @@ struct Acknowledged {
 }
 
 impl Progress {
-    /// Notes an acknowledged write.
     pub(super) fn acknowledged(&self) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
@@ -48,12 +46,12 @@ impl Progress {
         state.count += 1;
     }
 
-    /// Notes that a writer has a key behind it for the first time, whatever came of it.
+    /// Counts the first write of a key, whatever its outcome.
     pub(super) fn filled(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).filled += 1;
     }
 
-    /// Waits until `key_count` keys are behind the writers.
+    /// Waits until the first write of `key_count` keys has completed.
     pub(super) async fn wait_until_filled(&self, key_count: u64) -> Result<()> {
         let mut before = (0, Instant::now());
         loop {
@@ -82,7 +80,7 @@ impl Progress {
     }
 }
 
-/// What happened in one round.
+/// The result of one round.
 #[derive(Clone, Debug)]
 pub struct RoundReport {
     /// The number of the round, from 1.
@@ -99,7 +97,7 @@ pub struct RoundReport {
     pub rejoin: Duration,
     /// Writes acknowledged since the first round.
     pub acknowledged: u64,
-    /// What each node takes at the end of the round.
+    /// Resource usage of each node at the end of the round.
     pub resources: Vec<NodeResources>,
 }
 
@@ -127,7 +125,7 @@ impl fmt::Display for RoundReport {
 /// Every so many rounds all nodes are killed at once, as by a power cut.
 const KILL_ALL_EVERY: u32 = 5;
 
-/// Runs one round. Odd ones kill the leader, even ones a node by chance, each fifth one all.
+/// Runs one round. Odd rounds kill the leader, even ones a random node, every fifth all nodes.
 pub(super) async fn run(
     round: u32,
     calm: Duration,
@@ -197,7 +195,7 @@ fn pick(ids: &[u16], random: &SeededRng) -> u16 {
     ids[usize::try_from(random.next_u64() % count).unwrap_or(0)]
 }
 
-/// A number from 0 to 1 by chance.
+/// A random number from 0 to 1.
 fn fraction(random: &SeededRng) -> f64 {
     f64::from(u32::try_from(random.next_u64() >> 32).unwrap_or(0)) / f64::from(u32::MAX)
 }

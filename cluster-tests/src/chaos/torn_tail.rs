@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail};
 const FILE_HEADER_BYTES: u64 = 64;
 const FRAME_HEADER_BYTES: u64 = 40;
 const FRAME_MAGIC: &[u8; 4] = b"KFRM";
-/// Where the length of its body stands in the header of a frame.
+/// Offset of the body length in a frame header.
 const BODY_LENGTH_AT: usize = 8;
 const ALIGNMENT: u64 = 8;
 
@@ -19,7 +19,7 @@ const ALIGNMENT: u64 = 8;
 /// # Errors
 /// When the directory holds no log with a frame in it.
 pub(super) fn append(data_directory: &Path) -> Result<()> {
-    // The newest file may be one that was made ahead of its use.
+    // The newest file may be preallocated and still empty.
     for path in logs_newest_first(data_directory)? {
         let file = File::options().read(true).write(true).open(path)?;
         if let Some((start, bytes)) = last_frame(&file) {

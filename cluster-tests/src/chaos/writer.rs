@@ -18,7 +18,6 @@ const DELETE_EVERY: u64 = 5;
 /// One write in so many is followed by a read through another client.
 const READ_EVERY: u64 = 8;
 
-/// A writer and what it has noted.
 pub(super) struct Writer {
     number: u32,
     client: Client,
@@ -47,7 +46,7 @@ impl Writer {
         } else {
             nodes.roaming_client()?
         };
-        // A run on resumed data has keys of its own, since its ledger knows nothing of the earlier.
+        // Keys are unique to a run, because the ledger does not cover earlier runs.
         let run = options.seed;
         let keys = (0..options.keys_per_writer)
             .map(|key| Bytes::from(format!("chaos/{run:016x}/{number:03}/{key:05}")))
@@ -68,7 +67,7 @@ impl Writer {
         })
     }
 
-    /// Writes until it is told to stop; returns what was answered, and what a read found wrong.
+    /// Writes until stopped. Returns the outcomes and the violations that reads found.
     pub(super) async fn run(mut self) -> Result<(Ledger, Vec<Violation>)> {
         if self.fill {
             for key in self.keys.clone() {
@@ -139,7 +138,7 @@ fn outcome(answer: Result<&(), &ClientError>) -> Outcome {
         Ok(()) => Outcome::Acknowledged,
         Err(error) => match error.executed() {
             Executed::No => Outcome::NotExecuted,
-            // Executed, but the answer makes no sense: count on nothing.
+            // A write that was executed but got an invalid reply counts as unknown.
             Executed::Unknown | Executed::Yes => Outcome::Unknown,
         },
     }

@@ -1,9 +1,8 @@
-//! What Prometheus sees of a cluster with a fault: for each alert of `deploy/` the fault that it is about.
+//! Injects the fault behind each alert in `deploy/` and records the metrics.
 //!
-//! Alerts look back over minutes, which a simulated cluster passes in seconds. So each fault happens to one here, whose
-//! nodes are asked for their metrics every five seconds as Prometheus would. What they answered is written down, and
-//! `scripts/check-deploy faults` has Prometheus evaluate the rules on it: the alert must be silent until the fault comes, and
-//! must fire then.
+//! Alert windows span minutes, which a simulated cluster passes in seconds. The nodes are scraped
+//! every five seconds, and `scripts/check-deploy faults` has Prometheus evaluate the rules on the
+//! samples. The alert must be silent before the fault and fire after it.
 
 mod disks;
 mod nodes;
@@ -23,12 +22,11 @@ use scrape::Scraper;
 pub struct Cause {
     /// The alert.
     pub alert: &'static str,
-    /// Part of its expression and what stands there in the test: gigabytes and ten thousands of entries are
-    /// hundreds here.
+    /// A threshold in the alert expression, and the smaller value that replaces it in the test.
     pub shrunk: Option<(&'static str, &'static str)>,
-    /// Makes the usual plan into the one that the fault needs.
+    /// Adapts the default plan to the fault.
     prepare: fn(&mut Plan),
-    /// Brings the fault about and lasts as long as the alert needs.
+    /// Injects the fault and runs for as long as the alert needs.
     bring: fn(&mut Watched) -> Result<(), Failure>,
 }
 
@@ -53,10 +51,10 @@ impl Cause {
         }
     }
 
-    /// Lets the fault happen to a cluster that was well for a while; answers with what was seen.
+    /// Runs a healthy cluster, injects the fault, and returns the samples.
     ///
     /// # Errors
-    /// What was found in the run.
+    /// The failure of the run.
     pub fn happen(&self) -> Result<Sampled, Failure> {
         let mut plan = Plan::of(1);
         plan.faults.clear();
@@ -85,13 +83,13 @@ impl Cause {
     }
 }
 
-/// Elections and first connections are over then.
+/// Time for the first election and the first connections.
 const SETTLED_AFTER: Duration = Duration::from_secs(15);
 
 /// How long the alert has to be silent.
 const WELL: Duration = Duration::from_mins(1);
 
-/// Long enough for what looks back over five minutes and wants that for five minutes more.
+/// Long enough for a rule with a five-minute window and a five-minute `for` clause.
 const LONG: Duration = Duration::from_mins(12);
 
 /// All alerts that the faults of simulated clusters cause.
@@ -131,7 +129,7 @@ struct Watched {
 }
 
 impl Watched {
-    /// Lets time pass.
+    /// Advances time while scraping.
     fn pass(&mut self, time: Duration) -> Result<(), Failure> {
         let until = self.world.cluster().now() + time;
         while self.world.cluster().now() < until {

@@ -1,9 +1,9 @@
 //! The certificates of simulated clusters, and the provider that uses them.
 //!
-//! They are the same in all runs, because keys that are made anew would make each run another one.
-//! They lie in `fixtures/certificates` and are made by the example `certificates`; their keys are
-//! public and protect nothing. The provider is ring: it asks the system for all of its randomness,
-//! which a simulation takes over, while that of production has a generator of its own.
+//! The certificates are fixed, because fresh keys would make runs differ. The `certificates`
+//! example generates them for `fixtures/certificates`; their keys are public and protect nothing.
+//! The provider is ring, which gets all randomness from the OS, where the simulator intercepts it.
+//! The production provider has its own generator.
 
 use std::fmt;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ macro_rules! bundle {
     };
 }
 
-/// Authority, certificate and key of each node.
+/// CA certificate, certificate and key of each node.
 const NODES: [[&str; 3]; NODE_COUNT as usize] = [
     bundle!("n1", "node"),
     bundle!("n2", "node"),
@@ -83,7 +83,7 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// What `node` proves itself with, valid for decades around the start of simulated clocks.
+/// The TLS credentials of `node`, valid for decades around the start of simulated clocks.
 ///
 /// # Panics
 /// For ids that no simulated node has.
@@ -95,12 +95,12 @@ pub fn material(node: NodeId, clock: Arc<dyn Clock>) -> TlsMaterial {
         .expect("the fixtures are whole")
 }
 
-/// What the client called [`CLIENT`] proves itself with.
+/// The TLS credentials of [`CLIENT`].
 pub fn client_bundle() -> Bundle {
     bundle(BundleKind::Client, CLIENT_PARTS)
 }
 
-/// How a node answers clients that have to show a certificate.
+/// Server TLS configuration that requires client certificates.
 ///
 /// # Panics
 /// For material that is not of the fixtures.
@@ -108,10 +108,10 @@ pub fn port(material: &TlsMaterial) -> PortTls {
     PortTls::new(material, ClientAuth::Required, &[], false).expect("the fixtures are whole")
 }
 
-/// How the client called [`CLIENT`] meets any node. Each connection shakes hands wholly.
+/// TLS configuration of [`CLIENT`] for any node, without session resumption.
 ///
 /// # Panics
-/// Never: the fixtures are whole.
+/// Only if the fixtures are invalid.
 pub fn client_tls(clock: Arc<dyn Clock>) -> Tls {
     let [authority, certificate, key] = CLIENT_PARTS.map(str::as_bytes);
     let mut roots = RootCertStore::empty();
@@ -134,7 +134,7 @@ pub fn client_tls(clock: Arc<dyn Clock>) -> Tls {
     }
 }
 
-/// Lets rustls read the time of the world.
+/// Gives rustls the simulated time.
 struct ClockTime(Arc<dyn Clock>);
 
 impl fmt::Debug for ClockTime {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// Where wall clocks start: a plausible date, far from zero.
 const WALL_START_MILLIS: u64 = 1_800_000_000_000;
 
-/// The true time, which only the driver moves. Clones show the same.
+/// The true time, which only the driver advances. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct WorldClock {
     nanos: Arc<AtomicU64>,
@@ -23,7 +23,7 @@ impl WorldClock {
         Self::default()
     }
 
-    /// Lets `distance` pass.
+    /// Advances the clock by `distance`.
     pub fn advance(&self, distance: Duration) {
         let nanos = u64::try_from(distance.as_nanos()).unwrap_or(u64::MAX);
         self.nanos.fetch_add(nanos, Ordering::Relaxed);
@@ -40,24 +40,23 @@ impl Clock for WorldClock {
     }
 }
 
-/// The clock of one machine in one of its lives: it follows the paused clock of the machine's
-/// runtime, which drifts as the driver lets it, and its wall clock may be wrong on top of it.
+/// The clock of one node process. It follows the paused clock of the machine's runtime, including
+/// its drift. The wall clock can also be skewed.
 #[derive(Debug)]
 pub struct NodeClock {
     runtime: Handle,
     start: Instant,
-    /// What the wall clock shows at `start`.
+    /// Wall time at `start`.
     wall_start: u64,
     skew_millis: AtomicI64,
-    /// What the machine's time since its start was at `start`, in nanoseconds.
+    /// Machine uptime at `start`, in nanoseconds.
     boottime_start: u64,
-    /// The start of the machine by its number.
+    /// The boot number of the machine.
     machine_start: AtomicU64,
 }
 
 impl NodeClock {
-    /// The clock of the machine that `runtime` stands for, whose wall clock is right now, and which has
-    /// run for so many nanoseconds by its own account.
+    /// A clock for `runtime` with the correct wall time and `boottime_start` ns of uptime.
     pub(crate) fn new(runtime: Handle, world: &WorldClock, boottime_start: u64) -> Self {
         let start = {
             let _inside = runtime.enter();
@@ -73,17 +72,17 @@ impl NodeClock {
         }
     }
 
-    /// The moment of the runtime that is `time` on this clock.
+    /// Converts `time` to an instant of the runtime.
     pub(crate) fn moment(&self, time: Monotonic) -> Instant {
         self.start + Duration::from_nanos(time.as_nanos())
     }
 
-    /// Sets how far the wall clock is ahead of where it would be; also back.
+    /// Sets the offset of the wall clock, which may be negative.
     pub fn skew(&self, millis: i64) {
         self.skew_millis.store(millis, Ordering::Relaxed);
     }
 
-    /// Says which start of the machine this is.
+    /// Sets the boot number of the machine.
     pub(crate) fn set_machine_start(&self, number: u64) {
         self.machine_start.store(number, Ordering::Relaxed);
     }

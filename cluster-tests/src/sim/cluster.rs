@@ -1,5 +1,4 @@
-//! A simulated cluster: its machines, its network, its time, and a supervisor that starts again
-//! what ended by itself.
+//! A simulated cluster: machines, network, time, and a supervisor that restarts exited nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,20 +19,20 @@ use super::node::{Exit, SimNode};
 use super::setup::{Knobs, Setup};
 use super::{SimRng, Trace};
 
-/// The pause of the supervisor before it starts again what ended by itself.
+/// Range of the delay before the supervisor restarts an exited node.
 const RESTART_PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(2));
 
-/// How often members without a machine are looked for; a multiple of every tick.
+/// Interval of the check for new members without a machine; a multiple of every tick length.
 const LOOK_FOR_RECRUITS_NANOS: u64 = 20_000_000;
 
-/// A process that ended by itself.
+/// A process that exited without being killed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// When.
+    /// The time of the exit.
     pub at: Monotonic,
-    /// Whose it was.
+    /// The node.
     pub node: NodeId,
-    /// How.
+    /// The exit status.
     pub exit: Exit,
 }
 
@@ -47,15 +46,15 @@ pub struct Cluster {
     clients: Machine,
     /// Nodes that were removed and have ended.
     departed: BTreeSet<NodeId>,
-    /// Whether what the cluster lets in is started.
+    /// Whether new members are started automatically.
     recruits: bool,
-    /// When the supervisor starts which node.
+    /// Scheduled restarts.
     restarts: BTreeMap<NodeId, Monotonic>,
     ended: Vec<Ended>,
     atlas: FaultAtlas,
-    /// Nodes whose disks were damaged since somebody asked.
+    /// Nodes whose disks were damaged since the last `take_damaged`.
     newly_damaged: Vec<NodeId>,
-    /// Shared with every change of the members that was asked for and has no outcome.
+    /// Each pending membership change holds a clone.
     changes: Arc<()>,
     rng: SimRng,
     trace: Trace,
@@ -67,7 +66,7 @@ impl Cluster {
         let clock = WorldClock::new();
         super::time::show(&clock);
         if let Some(level) = log {
-            // A second cluster of a process prints to where the first one does.
+            // A second cluster in the process reuses the subscriber of the first.
             let _ = super::logs::print(level, clock.clone());
         }
         let network = Network::new(rng.fork("network"), trace.clone());
@@ -111,7 +110,7 @@ impl Cluster {
         &self.network
     }
 
-    /// What the nodes agree on.
+    /// The configuration shared by all nodes.
     pub fn setup(&self) -> &Setup {
         &self.setup
     }
@@ -146,12 +145,12 @@ impl Cluster {
         &self.departed
     }
 
-    /// From now on starts every node that the cluster lets in, as an operator would.
+    /// From now on, starts every newly added member, as an operator would.
     pub fn recruit(&mut self) {
         self.recruits = true;
     }
 
-    /// Has `leader` change the members within `deadline`. It may refuse for many good reasons.
+    /// Requests a membership change from `leader` and ignores the result.
     pub fn change_members(&self, leader: NodeId, change: MemberChange, deadline: Duration) {
         let asked = Arc::clone(&self.changes);
         self.node(leader).spawn_inside(|inside| async move {
@@ -160,7 +159,7 @@ impl Cluster {
         });
     }
 
-    /// Whether all members are here and vote, nobody else is, and no change is under way or asked for.
+    /// Whether the nodes are exactly the members, all are voters, and no change is pending.
     pub fn is_settled(&self) -> bool {
         if Arc::strong_count(&self.changes) > 1 {
             return false;
@@ -169,7 +168,7 @@ impl Cluster {
         let Some(status) = self.leader().and_then(|leader| statuses.get(&leader)) else {
             return false;
         };
-        // The end of a change that nobody finishes may be in a single log, and bind that node alone.
+        // The last entry of an abandoned change may be in a single log and affect only that node.
         let mut all = statuses.values();
         let agree =
             all.all(|own| !own.members_are_changing && own.members_since == status.members_since);
@@ -181,7 +180,7 @@ impl Cluster {
             && status.members.len() == self.nodes.len()
     }
 
-    /// Starts what was let in for good and has no machine yet.
+    /// Creates and starts a node for each committed member that has none.
     fn start_recruits(&mut self) {
         let statuses = self.statuses();
         let Some(status) = self.leader().and_then(|leader| statuses.get(&leader)) else {
@@ -208,7 +207,7 @@ impl Cluster {
         &self.nodes[&id]
     }
 
-    /// One node, to do something to it.
+    /// Mutable access to one node.
     ///
     /// # Panics
     /// When the cluster has none of this id.
@@ -241,8 +240,7 @@ impl Cluster {
         }
     }
 
-    /// Ends the process of a node, or takes the power from its machine. It stays off until it is
-    /// started.
+    /// Kills a node's process or cuts its power. The node stays down until it is started.
     pub fn kill(&mut self, id: NodeId, death: Death) {
         self.restarts.remove(&id);
         let now = self.clock.monotonic();
@@ -257,7 +255,7 @@ impl Cluster {
         }
     }
 
-    /// Freezes the process of a node, or lets it go on.
+    /// Freezes or resumes the process of a node.
     pub fn freeze(&mut self, id: NodeId, frozen: bool) {
         let now = self.clock.monotonic();
         self.trace
@@ -273,7 +271,7 @@ impl Cluster {
         self.node_mut(id).stop(grace);
     }
 
-    /// Lets one tick pass: messages arrive, machines run, the supervisor looks.
+    /// Runs one tick: delivers messages, runs the machines, then the supervisor.
     pub fn tick(&mut self) {
         self.clock.advance(self.tick);
         super::time::show(&self.clock);
@@ -295,7 +293,7 @@ impl Cluster {
         }
     }
 
-    /// Takes note of processes that ended by themselves, and plans their next start.
+    /// Records exited processes and schedules their restarts.
     fn bury(&mut self, now: Monotonic) {
         for (id, node) in &mut self.nodes {
             let Some(exit) = node.take_exit(&self.network) else {
@@ -323,19 +321,17 @@ impl Cluster {
         self.nodes.retain(|id, _| !departed.contains(id));
     }
 
-    /// Says how much may be damaged, before anything is.
+    /// Sets the damage limit. Call it before any damage is done.
     pub fn allow_damage(&mut self, mode: AtlasMode) {
         self.atlas = FaultAtlas::new(mode, self.setup.nodes());
     }
 
-    /// Whether so much is damaged that the cluster may stop for good; whatever it answers must be
-    /// right all the same.
+    /// Whether the damage allows the cluster to halt. Its replies must still be correct.
     pub fn may_halt(&self) -> bool {
         self.atlas.expect() == Expectation::MayHalt
     }
 
-    /// Damages what a node's disk holds, if that is allowed: usually a majority must stay whole
-    /// without that node. Answers whether it was done.
+    /// Corrupts a node's disk if the damage limit allows it. Returns whether it did.
     pub fn damage(&mut self, id: NodeId, damage: Damage, class: FileClass) -> bool {
         if !self.atlas.allows(id, class) {
             return false;
@@ -366,8 +362,7 @@ impl Cluster {
         self.lose(id);
     }
 
-    /// Takes note that a disk no longer gives what was written to it, so that its node may be out
-    /// for good.
+    /// Records that a node has lost data, so that it may stay down permanently.
     pub fn lose(&mut self, id: NodeId) {
         self.atlas.lost(id);
         self.newly_damaged.push(id);
@@ -383,7 +378,7 @@ impl Cluster {
         self.atlas.is_damaged(id)
     }
 
-    /// What each serving node says of its replica.
+    /// The Raft status of each serving node.
     pub fn statuses(&self) -> BTreeMap<NodeId, RaftStatus> {
         let status = |node: &SimNode| {
             let status = node.look(|inside| inside.raft.status())?;
@@ -392,7 +387,7 @@ impl Cluster {
         self.nodes.values().filter_map(status).collect()
     }
 
-    /// The node that leads, as far as nodes say: the one with the newest term.
+    /// Of the nodes that claim leadership, the one with the highest term.
     pub fn leader(&self) -> Option<NodeId> {
         let statuses = self.statuses();
         let leaders = statuses

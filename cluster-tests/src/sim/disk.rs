@@ -1,14 +1,13 @@
 //! A simulated disk: what was synced survives everything but damage, nothing else is promised.
 //!
-//! A [`SimDisk`] is one process's view of a node's drive. When the process dies, by a kill or by a
-//! power cut, its disk freezes and the next process gets another one, with what the drive then
-//! holds. Operations take effect at once for who reads them, and take simulated time for what
-//! waits for them: an executor puts each step between [`SimDisk::begin`] and [`IoBatch::wait`]. In
-//! between, syncs are in flight and a power cut undoes them. Syncs outside of a batch take effect
-//! at once.
+//! A [`SimDisk`] is one process's view of a node's drive. A kill or power cut freezes it, and the
+//! next process gets a new one with the surviving data. Operations are visible at once but take
+//! simulated time to complete: the executor runs each step between [`SimDisk::begin`] and
+//! [`IoBatch::wait`]. In between, syncs are in flight and a power cut undoes them. Syncs outside a
+//! batch take effect at once.
 //!
 //! ```text
-//!   step of a job --> SimDisk --> faults, room, time --> MemFs: durable + pending
+//!   step of a job --> SimDisk --> faults, space, time -> MemFs: durable + pending
 //!                        |                                  |
 //!                        '-- frozen, stalled                '-- kill, power cut --> next SimDisk
 //! ```
@@ -47,16 +46,16 @@ const EARLIER_SECTORS_MAX: usize = 64;
 
 type Wake = Box<dyn FnOnce() + Send>;
 
-/// The disk of one life of a node. Clones are the same disk.
+/// The disk of one node process. Clones share it.
 #[derive(Clone)]
 pub struct SimDisk {
     life: Arc<Life>,
 }
 
-/// The content of a disk at some moment.
+/// A point-in-time copy of a disk.
 pub struct VolumeSnapshot(MemFs);
 
-/// What one process sees of the drive.
+/// One process's view of the drive.
 struct Life {
     memory: MemFs,
     drive: Arc<Mutex<Drive>>,
@@ -72,7 +71,7 @@ struct View {
     timeline: Timeline,
 }
 
-/// What outlives processes.
+/// Drive state that outlives processes.
 struct Drive {
     rng: SimRng,
     speed: DiskSpeed,
@@ -124,8 +123,8 @@ impl SimDisk {
         }
     }
 
-    /// The process died: another disk with the same visible bytes, as little durable as they were.
-    /// This one is frozen: each later operation on it fails and changes nothing.
+    /// Simulates a kill. Returns the disk of the next process, where unsynced data is visible but
+    /// still not durable. This disk is frozen: later operations fail and change nothing.
     #[must_use]
     pub fn killed(&self) -> Self {
         let before = self.freeze();
@@ -133,8 +132,7 @@ impl SimDisk {
         self.next(self.life.memory.kill_before(before))
     }
 
-    /// The power failed: another disk with what was synced, and any part of the rest. This one is
-    /// frozen.
+    /// Freezes this disk and returns one with the synced data and a random part of the rest.
     #[must_use]
     pub fn power_cut(&self) -> Self {
         let before = self.freeze();
@@ -148,7 +146,7 @@ impl SimDisk {
         self.next(memory)
     }
 
-    /// What a snapshot of the volume holds that is taken now: as much as a power cut would leave.
+    /// Takes a crash-consistent snapshot of the volume.
     pub fn snapshot(&self) -> VolumeSnapshot {
         let reached = lock(&self.life.view).timeline.reached(self.now());
         self.finish_changes(reached.settled);
@@ -156,7 +154,7 @@ impl SimDisk {
         VolumeSnapshot(self.life.memory.crash_before(reached.begun, &mut cut))
     }
 
-    /// The volume was put back to `snapshot`, while no process ran: another disk with what it held then.
+    /// Returns a disk restored from `snapshot`. No process may be running.
     #[must_use]
     pub fn rolled_back(&self, snapshot: &VolumeSnapshot) -> Self {
         self.freeze();
@@ -177,8 +175,7 @@ impl SimDisk {
         IoBatch::new(self.clone())
     }
 
-    /// Ends the batch that was begun last and finishes it at once; answers the time it would have
-    /// taken. For callers that need no syncs in flight.
+    /// Completes the current batch at once and returns the time it would have taken.
     pub fn take_io_time(&self) -> IoTime {
         let mut batch = IoBatch::new(self.clone());
         let time = batch.time();
@@ -186,7 +183,7 @@ impl SimDisk {
         time
     }
 
-    /// Whatever is in flight has ended: all batches that were begun count as finished.
+    /// Completes all batches in flight.
     pub fn finish_all(&self) {
         self.finish_changes(self.life.memory.position());
     }
@@ -200,8 +197,7 @@ impl SimDisk {
         }
     }
 
-    /// Stalls the disk or lets it go on. While it is stalled no batch ends. To be called on the disk
-    /// of the life that runs now.
+    /// Stalls or resumes the disk of the current process. No batch completes during a stall.
     pub fn set_stalled(&self, stalled: bool) {
         let mut drive = lock(&self.life.drive);
         if drive.stalled == stalled {
@@ -226,12 +222,12 @@ impl SimDisk {
         }
     }
 
-    /// Whether nothing that waits for the disk ends.
+    /// Whether the disk is stalled.
     pub fn is_stalled(&self) -> bool {
         lock(&self.life.drive).stalled
     }
 
-    /// What is wrong with the drive now, in a word, if it is as fast as `usual` when it is well.
+    /// A one-word name for the drive's current fault, if any. `usual` is its healthy speed.
     pub fn trouble(&self, usual: DiskSpeed) -> Option<&'static str> {
         let drive = lock(&self.life.drive);
         let troubles = [
@@ -249,12 +245,12 @@ impl SimDisk {
         lock(&self.life.drive).speed = speed;
     }
 
-    /// Lets an operation to come fail.
+    /// Schedules a fault for a future operation.
     pub fn inject(&self, fault: DiskFault) {
         lock(&self.life.drive).faults.push(fault);
     }
 
-    /// Takes back all faults that have not hit yet or last. Damage stays.
+    /// Clears all pending and sticky faults. Corruption stays.
     pub fn heal(&self) {
         lock(&self.life.drive).faults.clear();
     }
@@ -275,14 +271,13 @@ impl SimDisk {
         self.life.memory.used_bytes()
     }
 
-    /// Whether there is a file of this name, asked without an operation.
+    /// Whether the file exists. Does not count as an operation.
     pub fn has(&self, path: &Path) -> bool {
         let files = self.life.memory.files();
         files.iter().any(|(file, _)| file == path)
     }
 
-    /// Damages bytes that are durable, on a disk that is not frozen. None when no file has bytes
-    /// that this can be done to.
+    /// Corrupts durable bytes. Returns `None` if the disk is frozen or no file is suitable.
     pub fn damage(&self, damage: Damage, target: DamageTarget) -> Option<DamageDone> {
         if self.is_frozen() {
             return None;
@@ -294,7 +289,7 @@ impl SimDisk {
         Some(done)
     }
 
-    /// What it did and suffered, over all lives.
+    /// Operation and fault counts across all boots.
     pub fn counters(&self) -> DiskCounters {
         lock(&self.life.drive).counters
     }
@@ -305,7 +300,7 @@ impl SimDisk {
         Self::over(memory, Arc::clone(&life.drive), life.node, trace, clock)
     }
 
-    /// Lets nothing more happen; answers the place of the first change that was not begun yet.
+    /// Freezes the disk and returns the position of the first change that has not started.
     fn freeze(&self) -> u64 {
         let now = self.now();
         let mut view = lock(&self.life.view);
@@ -354,8 +349,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// What every operation on bytes or names begins with: fails on a frozen disk or by a fault,
-    /// and takes time.
+    /// Starts an operation: accounts for its time, and fails if the disk is frozen or a fault hits.
     fn operate(&self, operation: Operation, path: &Path) -> io::Result<()> {
         self.alive()?;
         let hit = {
@@ -380,7 +374,7 @@ impl SimDisk {
         io::Error::from_raw_os_error(fault::EIO)
     }
 
-    /// The bytes of a write, which was begun, go to the drive.
+    /// Adds the transfer time of `bytes` to the current write.
     fn transfer(&self, bytes: usize) {
         let per_kibibyte = lock(&self.life.drive).speed.write_kibibyte;
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
@@ -400,7 +394,7 @@ impl SimDisk {
                 Operation::Sync => timeline.change(position, now, drive.draw(drive.speed.sync)),
             }
         } else if operation == Operation::Sync {
-            // It does not wait, so all that is in flight ends before it.
+            // A sync outside a batch is immediate, so everything in flight completes first.
             timeline.finish(position);
         }
     }

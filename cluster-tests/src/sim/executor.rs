@@ -1,5 +1,4 @@
-//! Background work of a simulated node: jobs are tasks of its runtime, and what they want done
-//! after a step waits for the simulated disk.
+//! Runs a simulated node's background jobs as tasks. Their completions wait for the simulated disk.
 //!
 //! ```text
 //! step -> the disk says how long that took -> that time passes -> completions -> next step
@@ -17,13 +16,13 @@ use super::clock::NodeClock;
 use super::disk::SimDisk;
 use super::rng::SimRng;
 
-/// How long blocking work waits that has to: for a thread of its own.
+/// The simulated wait for a free thread.
 const SLOW_WORK_PAUSE: Duration = Duration::from_millis(1);
 
 /// How much of the blocking work has to wait.
 const SLOW_WORK_PERMILLE: u64 = 200;
 
-/// The executor of one life of a node.
+/// The executor of one node process.
 pub struct SimExecutor {
     runtime: Handle,
     clock: Arc<NodeClock>,
@@ -87,7 +86,7 @@ struct Cell {
 struct State {
     /// Absent during a step, and for ever once the job was stopped.
     job: Option<Box<dyn Job>>,
-    /// What waits for the disk.
+    /// Completions that wait for the disk.
     completions: Vec<Completion>,
     stopped: bool,
 }
@@ -109,7 +108,7 @@ impl Cell {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the job back after a step, unless it was stopped in the meantime; answers whether.
+    /// Stores the job after a step unless it was stopped. Returns true if it was stopped.
     fn put_back(&self, job: Box<dyn Job>, completions: Vec<Completion>) -> bool {
         let mut state = self.lock();
         state.completions = completions;
@@ -137,7 +136,7 @@ impl JobControl for Cell {
         state.stopped = true;
         let job = state.job.take();
         drop(state);
-        // A stop waits for what is in flight; here it has ended at once.
+        // A real stop waits for I/O in flight; here that I/O completes at once.
         self.disk.finish_all();
         self.run_completions();
         drop(job);
@@ -192,10 +191,10 @@ impl Runner {
 async fn until_released(disk: &SimDisk) {
     let (released, wait) = oneshot::channel();
     disk.on_unstall(Box::new(move || {
-        // Whoever waited may be gone.
+        // The waiter may have been dropped.
         let _ = released.send(());
     }));
-    // A disk that is gone releases nobody, and neither does this machine run any more.
+    // The callback is only dropped when the machine no longer runs.
     drop(wait.await);
 }
 

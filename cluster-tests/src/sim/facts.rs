@@ -1,10 +1,8 @@
-//! What a run came to: rare situations by name, counted, so that a table shows which of them the
-//! simulator reaches and which it only seems to test.
+//! Coverage counters for rare situations, which show what the simulator actually reaches.
 //!
-//! A [`Fact`] has a name that stays and a sentence that says what must have happened. Most are
-//! found by the [`Finder`], which looks at each node after every tick and at each entry that was
-//! committed; whoever else knows of one, such as a scenario, may [record](Facts::record) it. Facts
-//! change nothing in a run.
+//! A [`Fact`] has a stable name and a description. The [`Finder`] detects most facts by inspecting
+//! every node after each tick, and every committed entry. Other code, such as a scenario, may
+//! [record](Facts::record) them too. Recording does not affect the run.
 
 mod finder;
 #[cfg(test)]
@@ -15,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use finder::{Finder, Sight};
 
-/// A situation that a run can come to.
+/// A situation that a run can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 #[expect(
@@ -57,7 +55,7 @@ pub enum Fact {
     ForwardedBatchRetriedUnderNextLeader,
 }
 
-/// Each fact with its name and its sentence.
+/// Each fact with its name and description.
 const TABLE: &[(Fact, &str, &str)] = &[
     (
         Fact::LeaderChanged,
@@ -232,7 +230,7 @@ impl Fact {
         self.entry().1
     }
 
-    /// What must have happened.
+    /// Its description.
     pub fn about(self) -> &'static str {
         self.entry().2
     }
@@ -250,12 +248,12 @@ impl Fact {
 pub struct Facts(Arc<Mutex<BTreeMap<Fact, u64>>>);
 
 impl Facts {
-    /// The run came to `fact`.
+    /// Counts one occurrence of `fact`.
     pub fn record(&self, fact: Fact) {
         *self.lock().entry(fact).or_default() += 1;
     }
 
-    /// How often it did.
+    /// The number of occurrences of `fact`.
     pub fn count(&self, fact: Fact) -> u64 {
         self.lock().get(&fact).copied().unwrap_or(0)
     }

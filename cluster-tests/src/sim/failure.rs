@@ -9,7 +9,7 @@ use crate::history::Refused;
 use super::invariants::InvariantViolation;
 use super::workload::Violation;
 
-/// What a run found.
+/// The reason why a run failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
@@ -19,64 +19,64 @@ pub enum Failure {
     /// An invariant is broken.
     #[error("an invariant is broken: {0}")]
     Invariant(#[from] InvariantViolation),
-    /// A majority that was healed did not go on.
+    /// A healed majority made no progress.
     #[error("nodes {core:?} were whole for {deadline:?}, a majority, and nothing was acknowledged")]
     Stuck {
         /// The majority.
         core: Vec<NodeId>,
-        /// How long they had.
+        /// The time limit.
         deadline: Duration,
     },
-    /// A script did not bring about what it is about, so that it proves nothing.
+    /// A scenario did not reach the situation that it tests.
     #[error("the script is void: within {deadline:?} it did not come to this: {situation}")]
     NotStaged {
-        /// What should have come about.
+        /// The expected situation.
         situation: String,
-        /// How long it had.
+        /// The time limit.
         deadline: Duration,
     },
-    /// Something that a script demands does not hold.
+    /// An assertion of a scenario failed.
     #[error("against the script: {0}")]
     Demand(String),
-    /// Nodes did not become equal when all was healed.
+    /// The nodes did not converge after all faults were healed.
     #[error("nodes do not become equal: {0}")]
     Apart(String),
-    /// Members still come or go long after all was healed.
+    /// The membership is still changing long after all faults were healed.
     #[error("the members are not settled: {0}")]
     Unsettled(String),
     /// The last reads were not answered.
     #[error("the last reads of workload {0} were not answered")]
     NoLastReads(&'static str),
-    /// An answer cannot be explained.
+    /// The history checker rejected a reply.
     #[error("{0}")]
     Answer(Box<Refused>),
-    /// A workload found something.
+    /// A workload found a violation.
     #[error(transparent)]
     Workload(#[from] Violation),
-    /// Too many keys have more calls than can be judged one by one.
+    /// Too many keys have too many calls for the per-key check.
     #[error("the run is void: {passed_over} keys were passed over, only {judged} were judged")]
     KeysPassedOver {
-        /// Keys that were judged.
+        /// Keys checked.
         judged: u64,
-        /// Keys that were not.
+        /// Keys skipped.
         passed_over: u64,
     },
     /// Too little was acknowledged for the run to prove anything.
     #[error("the run is void: only {acknowledged} operations were acknowledged")]
     Void {
-        /// How many.
+        /// Operations acknowledged.
         acknowledged: u64,
     },
-    /// Too few kinds of faults struck anybody.
+    /// Too few kinds of faults took effect.
     #[error("the run is void: {missing} more kinds of faults had to strike")]
     FaultsMissed {
-        /// How many.
+        /// The number of further kinds required.
         missing: usize,
     },
     /// Too little was acknowledged while there were faults for them to prove anything.
     #[error("the run is void: only {acknowledged} operations were acknowledged under faults")]
     VoidUnderFaults {
-        /// How many.
+        /// Operations acknowledged during faults.
         acknowledged: u64,
     },
 }

@@ -1,29 +1,27 @@
-//! What must hold between any two events of a cluster, looked at after every tick.
+//! Cluster invariants, checked after every tick.
 //!
-//! The driver calls [`Invariants::check`] with all replicas that it can look into. A replica that
-//! did not change since the last call costs one [`Inspection`] and a comparison. What is known of
-//! a node outlives its process: a new one is measured by what was durable in the old one.
+//! The driver calls [`Invariants::check`] with all running replicas. An unchanged replica costs one
+//! [`Inspection`] and a comparison. A restarted node is checked against its earlier durable state.
 //!
-//! | invariant | witness | why this one |
+//! | invariant | checked on | reason or scope |
 //! |---|---|---|
 //! | one leadership per term and node, never resumed after a restart | core's role and term | only the core acts as a leader; the log may already hold the next vote |
-//! | a leader has all that was committed before its term | its log, at the first sight of the role | what it can replicate |
-//! | nothing is committed by a leader after a majority turned to a newer one without it | log of the newer one at its first sight | the other half of the same: of two leaders only one acts on a majority |
-//! | log matching, immutability | log, up to what log or core call committed | the earliest sign that somebody may act on an entry |
-//! | committed means durable on a majority | durable part of each log; what was seen last of nodes without a process | what a power cut now would leave |
-//! | what was durable is there after a restart: entries, vote, tables | durable marks before, log and tables after | the promise that votes and acknowledgements rest on |
-//! | each start has a higher number than the ones before | the engine's count | numbers of sub-batches begin with it |
-//! | vote, commit, applied, flushed, purged and clock never go back | each from its source | within the life of a process |
-//! | flushed <= durable, but for the install of a snapshot | state and log | a log that ends before the state is thrown away |
-//! | purged <= flushed, snapshot <= flushed <= written <= committed <= last | state and log | the core lags, so its snapshot is only ever compared upwards |
-//! | equal chain hash at an equal applied entry | state, where applied and hash belong together | over all nodes and all lives |
-//! | no id is given to a second node | committed memberships | the old one's word would count as the new one's |
-//! | the replicated clock shows as much time as has passed | the clock of each node, the true time | keys die by it |
+//! | a leader has all entries committed before its term | its log, when first seen leading | it can only replicate these |
+//! | an old leader commits nothing that a newer leader lacks | the newer leader's log, when first seen | only one of two leaders has a majority |
+//! | log matching, immutability | log, up to the commit index of log or core | the earliest point at which an entry may be used |
+//! | committed means durable on a majority | durable part of each log; last observation of nodes that are down | this would survive a power cut |
+//! | durable entries, vote and tables survive a restart | durable marks before, log and tables after | votes and acknowledgements rely on it |
+//! | boot numbers increase | the engine's count | sub-batch ids begin with it |
+//! | vote, commit, applied, flushed, purged and clock never decrease | each from its source | within one process run |
+//! | flushed <= durable, except during a snapshot install | state and log | a log that ends before the state is discarded |
+//! | purged <= flushed, snapshot <= flushed <= written <= committed <= last | state and log | the core lags, so its snapshot is only used as a lower bound |
+//! | equal chain hash at an equal applied entry | state, which updates both together | across all nodes and boots |
+//! | node ids are not reused | committed memberships | the old node's promises would count for the new one |
+//! | the replicated clock tracks elapsed time | each node's clock, the true time | key expiry depends on it |
 //! | the engine is consistent | memtables and tables in memory | after each flush |
 //!
-//! "Durable" is what the engine believes: a mutant that skips a sync makes it wrong, which shows at
-//! the next start after a power cut. A node whose disk was damaged, or lied, on purpose is excused
-//! ([`Invariants::excuse`]): nothing is concluded from what it lost.
+//! "Durable" is as reported by the engine. A mutant that skips a sync is caught at the restart
+//! after a power cut. Nodes with injected data loss are exempt ([`Invariants::excuse`]).
 
 mod chains;
 mod clocks;
@@ -61,13 +59,13 @@ const UNDER_NOBODY: EntryTerm = EntryTerm { term: 0, leader: 0 };
 
 /// A node that has a process.
 pub struct Process<'a> {
-    /// Whose it is.
+    /// The node.
     pub node: NodeId,
-    /// Which of its lives; they count upwards.
+    /// The number of this process run, counted by the simulator.
     pub life: u64,
-    /// By which number it counts its start; none until it serves.
+    /// The boot number counted by the node itself; `None` until it serves.
     pub boot: Option<u64>,
-    /// Its replica; none until there is one. It must be shown before a message reaches it.
+    /// Its replica, once created. It must be checked before it receives any message.
     pub replica: Option<&'a dyn Observed>,
 }
 
@@ -83,7 +81,7 @@ pub struct Invariants {
 }
 
 impl Invariants {
-    /// Of a cluster that was never started. What is committed is noted in `trace`.
+    /// A checker for a new cluster. It writes commits to `trace`.
     pub fn new(trace: Trace) -> Self {
         Self {
             trace,
@@ -101,23 +99,22 @@ impl Invariants {
         &self.committed
     }
 
-    /// What was seen last of a node.
+    /// The latest inspection of a node.
     pub fn last_seen(&self, node: NodeId) -> Option<&Inspection> {
         self.nodes.get(&node)?.seen()
     }
 
-    /// The disk of `node` was damaged, or lied, on purpose: what it holds durably from now on, and
-    /// what it lost, says nothing.
+    /// Exempts `node` from durability checks, because data loss was injected on its disk.
     pub fn excuse(&mut self, node: NodeId) {
         self.nodes.entry(node).or_default().excuse();
     }
 
-    /// `node` begins anew on its own directory, and may leave and come back for that.
+    /// Allows `node`, which restarts from scratch in its directory, to rejoin with the same id.
     pub fn renewed(&mut self, node: NodeId) {
         self.ids.renewed(node);
     }
 
-    /// Looks at all nodes that have a process; every node left out has none.
+    /// Checks all running nodes. Nodes not in `processes` count as down.
     ///
     /// # Errors
     /// The first broken invariant that it finds.
@@ -187,8 +184,7 @@ impl Invariants {
         Ok(())
     }
 
-    /// Keeps what a node shows as committed and nobody showed before; answers whether there was
-    /// something.
+    /// Collects newly committed entries from a node. Returns whether there were any.
     fn gather(
         &mut self,
         now: Monotonic,
@@ -210,7 +206,7 @@ impl Invariants {
             return self.check_gatherable().map(|()| false);
         }
         let count = known - from.get();
-        // What cannot be read now is read from another node, or later.
+        // Unreadable entries are collected later, or from another node.
         let read = replica.entries(from, count, EntrySource::Disk);
         let entries = read.ok().flatten().unwrap_or_default();
         let shown_under = seen.vote.map_or(UNDER_NOBODY, |vote| vote.leader);
@@ -240,7 +236,7 @@ impl Invariants {
         Ok(is_new)
     }
 
-    /// Whether some node may still show the next committed entry.
+    /// Fails if no node can still supply the next committed entry.
     fn check_gatherable(&self) -> Result<(), InvariantViolation> {
         let index = self.committed.end();
         let has = |watched: &Watched| !watched.is_running() || watched.runs().first() <= index;

@@ -1,7 +1,7 @@
 //! The log lines of simulated nodes.
 //!
-//! The usual subscriber makes hash maps, which changes the keys of all later ones and with them the
-//! run that one wants to look at. This one prints lines and changes nothing.
+//! The usual subscriber creates hash maps, which changes the seeds of later maps and so the run.
+//! This subscriber does not affect the run.
 
 use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,7 +42,7 @@ impl Subscriber for Printer {
         *metadata.level() <= self.level
     }
 
-    /// Spans are those of nodes, whose number is their id.
+    /// Only node spans are enabled. The span id is the node id.
     fn new_span(&self, span: &Attributes<'_>) -> Id {
         let mut number = Number(0);
         span.record(&mut number);

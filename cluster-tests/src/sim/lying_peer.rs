@@ -1,7 +1,7 @@
 //! A planted bug outside the product: a peer that acknowledges entries which it does not have.
 //!
-//! It stands between the mesh and the handler of one node. For stretches of time each append that
-//! carries entries is answered with success and never handed over; heartbeats and all else pass.
+//! It sits between the mesh and the handler of one node. In alternating periods it acknowledges
+//! appends with entries without delivering them. All other messages pass.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,10 +13,10 @@ use kelp_node::peer::PeerMesh;
 use kelp_raft::{HandleError, NodeId, PeerBus, PeerClass, PeerHandler, PeerReply, PeerRequest};
 use kelp_seams::{Clock, mutant};
 
-/// Who lies: a voter of every cluster that has peers.
+/// The faulty node: a voter in every cluster that has peers.
 const LIAR: NodeId = NodeId::new(2);
 
-/// Appends in a row that it is honest about, and as many that it lies about.
+/// The number of appends in each correct or faulty period.
 const STRETCH: u64 = 64;
 
 /// Kind of an append and the bytes of its parts, as drawn in `docs/formats/peer.md`, part 2.
@@ -25,7 +25,7 @@ const VOTE_BYTES: usize = 11;
 const LOG_ID_BYTES: usize = 18;
 const SUCCESS: u8 = 0;
 
-/// The mesh of `node`, through which it lies if that is wanted.
+/// Wraps `mesh` if the mutant is enabled and `node` is the faulty node.
 pub(super) fn perhaps(
     mesh: Arc<dyn PeerMesh>,
     node: NodeId,
@@ -100,7 +100,7 @@ fn brings_entries(request: &Bytes) -> bool {
 
 fn entry_count(mut body: Bytes) -> Option<u32> {
     skip(&mut body, VOTE_BYTES)?;
-    // The entry before these, and the last that is committed: each after a flag.
+    // The previous and the committed log id, each after a presence flag.
     for _ in 0..2 {
         if body.try_get_u8().ok()? == 1 {
             skip(&mut body, LOG_ID_BYTES)?;

@@ -1,4 +1,4 @@
-//! One machine in one of its lives: a runtime whose clock only the driver moves.
+//! A simulated machine for one process run: a runtime whose clock only the driver advances.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use kelp_seams::Clock;
 
 use super::clock::{NodeClock, WorldClock};
 
-/// What drift is counted in.
+/// Drift is in parts per million.
 const MILLION: u128 = 1_000_000;
 
 /// A machine that runs. Dropping it kills its process: all of its tasks go at once.
@@ -21,7 +21,7 @@ pub struct Machine {
     start: Instant,
     /// How far its clock is, in millionths of nanoseconds so that a drift is not rounded away.
     local: u128,
-    /// How much faster than the truth its clocks run, in millionths.
+    /// The rate by which its clocks run fast.
     drift_ppm: i32,
 }
 
@@ -29,7 +29,7 @@ impl Machine {
     /// Starts a machine.
     ///
     /// # Panics
-    /// When the system cannot give a runtime.
+    /// When the runtime cannot be created.
     pub fn new(world: &WorldClock, drift_ppm: i32) -> Self {
         let runtime = Builder::new_current_thread()
             .enable_time()
@@ -67,7 +67,7 @@ impl Machine {
         self.runtime.spawn(task);
     }
 
-    /// Runs `look` as if within the machine, whose time then is "now".
+    /// Runs the closure in the machine's runtime context, so that it sees the machine's time.
     pub fn inside<T>(&self, look: impl FnOnce() -> T) -> T {
         let _inside = self.runtime.enter();
         look()
@@ -78,13 +78,12 @@ impl Machine {
         let until = self.pass(distance);
         self.runtime.block_on(async move {
             tokio::time::sleep_until(until).await;
-            // Others that were due at this very moment.
+            // Run the other tasks that are due at the same instant.
             tokio::task::yield_now().await;
         });
     }
 
-    /// Lets `distance` pass at once, as for a machine that was frozen: all timers of that time are
-    /// late.
+    /// Jumps ahead by `distance`, as after a freeze. Timers in that period fire late.
     pub fn leap(&mut self, distance: Duration) {
         let until = self.pass(distance);
         self.runtime.block_on(async move {
@@ -100,7 +99,7 @@ impl Machine {
     }
 }
 
-/// What a clock that drifts makes of `nanos`, in millionths of nanoseconds.
+/// Applies drift to `nanos`. The result is in millionths of a nanosecond.
 fn drifted(nanos: u128, drift_ppm: i32) -> u128 {
     nanos * u128::try_from(1_000_000 + i64::from(drift_ppm)).unwrap_or(0)
 }

@@ -1,31 +1,30 @@
 //! The planted bugs that the simulator has to find, and what each of them breaks.
 //!
-//! How a mutant is woken stands in `storage/seams/src/mutants.rs`. This list and the plants agree
-//! in both directions, which a test proves: a bug that nobody describes is not planted, and one
-//! that is described is there. Each must be found within [`SEEDS_MAX`] seeds; one that is not found
-//! shows what the simulator is blind for, so it is never taken off the list for that.
+//! See `storage/seams/src/mutants.rs` for how to enable a mutant. A test checks that this list
+//! matches the mutants in the source. Each must be found within [`SEEDS_MAX`] seeds. A mutant that
+//! is not found shows a gap in the simulator and must stay on the list.
 
 use super::plan::FaultKind;
 
-/// Within so many seeds each mutant must be found.
+/// Each mutant must be found within this many seeds.
 pub const SEEDS_MAX: u64 = 200;
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutant {
-    /// What `KELP_MUTANT` calls it.
+    /// The value of `KELP_MUTANT` that enables it.
     pub name: &'static str,
     /// The file where it is planted, from the root of the repository.
     pub place: &'static str,
-    /// What the careless programmer did, and what comes of it.
+    /// The bug and its consequence.
     pub bug: &'static str,
     /// The faults under which it shows, any of them; none when traffic alone is enough.
     pub shows_under: &'static [FaultKind],
-    /// What has to notice it.
+    /// The check that must detect it.
     pub finder: &'static str,
 }
 
-/// Those that a script of [`scenario`](super::scenario) shows and chance hardly ever does, with its name.
+/// Mutants that random faults rarely expose, each with the [`scenario`](super::scenario) that does.
 const SCRIPTED: &[(&str, &str)] = &[
     ("accept_torn_tail", "power-cut-and-partition"),
     ("ask_no_seeds", "moved-cluster"),
@@ -47,7 +46,7 @@ const SCRIPTED: &[(&str, &str)] = &[
 ];
 
 impl Mutant {
-    /// The script that shows it, if chance does not.
+    /// The scenario that exposes it, if it needs one.
     pub fn scenario(&self) -> Option<&'static str> {
         let mut scripted = SCRIPTED.iter();
         let found = scripted.find(|(name, _)| *name == self.name);

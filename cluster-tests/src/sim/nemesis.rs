@@ -1,9 +1,8 @@
-//! What breaks things while clients work, each kind of fault at its own pace.
+//! Injects faults while clients run, each kind on its own schedule.
 //!
-//! A fault begins after a pause, is held for a while, and is ended then. Kinds do not know of each
-//! other: what one started another may meet. But some faults are of two parts, as the first one
-//! shows nothing alone: a process that was started may end again at once, and a machine whose disk
-//! failed may lose its power.
+//! A fault starts after a pause, lasts for a while, and is then healed. Kinds are independent and
+//! may overlap. Some faults only expose bugs with a second part: a restarted process may be killed
+//! again at once, and a disk error may be followed by a power cut.
 
 mod clock;
 mod disk;
@@ -23,19 +22,19 @@ use super::plan::{FaultKind, Plan};
 use super::{Host, SimRng};
 use moment::{Moment, PATIENCE};
 
-/// How often the process of a node ends again soon after its start.
+/// Probability that a restarted process is killed again.
 const AGAIN_PERMILLE: u64 = 300;
 
-/// How soon: from the middle of the start on.
+/// Maximum delay of that second kill, which may hit during startup.
 const AGAIN_AFTER: Duration = Duration::from_millis(300);
 
 /// How often a machine loses its power after its disk failed.
 const POWER_AFTER_ERROR_PERMILLE: u64 = 500;
 
-/// How much longer a fault goes on that has hit nobody yet: until somebody uses the disk.
+/// Maximum extension of a disk fault that no operation has hit yet.
 const UNMET_MAX: Duration = Duration::from_secs(15);
 
-/// The longest pause after a fault that would have hit nobody.
+/// Maximum delay before retrying a fault that had no target.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// How a fault ends.
@@ -43,28 +42,28 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 pub(crate) enum Remedy {
     /// Processes are started.
     Start(Vec<NodeId>),
-    /// Processes go on.
+    /// Frozen processes resume.
     Thaw(Vec<NodeId>),
-    /// Ways are mended.
+    /// Cut routes are healed.
     Mend(Vec<(Host, Host)>),
     /// The network is as before.
     Calm(Weather),
-    /// The way from one machine to another is as fast as all others.
+    /// A delayed route returns to normal latency.
     Hasten(Host, Host),
     /// Wall clocks are right again.
     Clocks(Vec<NodeId>),
-    /// Disks let things through again.
+    /// Stalled disks resume.
     Unstall(Vec<NodeId>),
     /// Disks are as fast as before.
     Speed(Vec<NodeId>),
-    /// Disks have room again.
+    /// Disk space limits are removed.
     Room(Vec<NodeId>),
     /// Disks do not fail any more.
     Disks(Vec<NodeId>),
 }
 
 impl Remedy {
-    /// Whom it helps, if that is nodes.
+    /// The nodes that it applies to, if any.
     fn nodes(&mut self) -> Option<&mut Vec<NodeId>> {
         match self {
             Self::Start(nodes)
@@ -87,11 +86,11 @@ pub struct Nemesis {
     usual_weather: Weather,
     next: Monotonic,
     held: Option<(Monotonic, Vec<Remedy>)>,
-    /// What the next fault waits for, and how long.
+    /// The node activity that the next fault waits for, and the deadline.
     awaited: Option<(Moment, Monotonic)>,
-    /// Whom the next fault hits; drawn if nobody is named.
+    /// The targets of the next fault; random if `None`.
     target: Option<Vec<NodeId>>,
-    /// What disks had refused when the fault under way began, if that tells whether it strikes.
+    /// The disk error count when the current fault began, to detect whether it took effect.
     refused: Option<u64>,
     count: u64,
 }
@@ -120,7 +119,7 @@ impl Nemesis {
         self.kind
     }
 
-    /// How many faults have struck, but for the one under way if that waits for its victim.
+    /// The number of faults that took effect. Disk errors are only counted when the fault ends.
     pub fn count(&self) -> u64 {
         self.count
     }
@@ -139,7 +138,7 @@ impl Nemesis {
                 self.hold(cluster, remedies);
             } else {
                 self.next = if self.kind == FaultKind::LateReplies {
-                    // The moment that it waits for lasts a few milliseconds.
+                    // The state that it needs lasts only a few milliseconds.
                     now
                 } else {
                     let pause_max = self.pause_max.min(RETRY_MAX);
@@ -149,18 +148,18 @@ impl Nemesis {
         }
     }
 
-    /// Lets nothing begin before `until`.
+    /// Postpones the next fault to `until` or later.
     pub(crate) fn rest(&mut self, until: Monotonic) {
         self.next = self.next.max(until);
     }
 
-    /// Whether the fault under way is one that waits for its victim, and none has come.
+    /// Whether the current fault is a disk fault that no operation has hit yet.
     fn is_unmet(&self, cluster: &Cluster) -> bool {
         let refused = || disk::refused(cluster, self.kind);
         self.refused.is_some_and(|before| refused() <= Some(before))
     }
 
-    /// Ends the fault that is under way; answers how.
+    /// Heals the current fault and returns the actions taken.
     pub(crate) fn end(&mut self, cluster: &mut Cluster) -> Vec<Remedy> {
         let Some((_, remedies)) = self.held.take() else {
             return Vec::new();
@@ -179,7 +178,7 @@ impl Nemesis {
         remedies
     }
 
-    /// What comes of a fault that has ended.
+    /// Randomly injects the second part of a fault that has ended.
     fn follow_up(&mut self, cluster: &mut Cluster, remedies: &[Remedy]) {
         match remedies {
             [Remedy::Start(nodes)]
@@ -202,7 +201,7 @@ impl Nemesis {
         }
     }
 
-    /// Whether the moment has come for the fault that is due. Names whom it hits then.
+    /// Whether the due fault should start now. Sets its target if the awaited activity is seen.
     fn has_come(&mut self, cluster: &Cluster) -> bool {
         if !self.kind.waits_for_moments() || self.target.is_some() {
             return true;
@@ -222,7 +221,7 @@ impl Nemesis {
         has_come
     }
 
-    /// Does it and answers how it ends, or nothing if it would hit nobody now.
+    /// Injects the fault and returns how to heal it; `None` if it has no target now.
     fn strike(&mut self, cluster: &mut Cluster) -> Option<Vec<Remedy>> {
         let rng = &self.rng;
         let target = self.target.take();
@@ -304,7 +303,7 @@ fn note(cluster: &Cluster, text: std::fmt::Arguments<'_>) {
     cluster.trace().note(cluster.now(), "nemesis", text);
 }
 
-/// These nodes, if one of them has a process that a fault would hit.
+/// Returns `nodes` if any of them is running.
 fn hit(cluster: &Cluster, nodes: Vec<NodeId>) -> Option<Vec<NodeId>> {
     let is_hit = nodes.iter().any(|node| cluster.node(*node).is_up());
     is_hit.then_some(nodes)

@@ -1,12 +1,11 @@
 //! A simulated network: streams, listeners, datagrams and whole peer messages between machines.
 //!
-//! What is sent waits in a queue until world time reaches its arrival; [`Network::advance`] then
-//! hands it over and wakes whoever waits for it. Nothing travels between two machines otherwise, so
-//! machines that are stepped one after the other see the same as machines that run at once.
+//! Packets are queued until their arrival time; [`Network::advance`] then delivers them and wakes
+//! the receivers. Machines share nothing else, so stepping them in turn is equivalent to running
+//! them concurrently.
 //!
-//! Everything is decided by one stream of randomness and happens in the order of its time, and all
-//! that arrives is noted in the trace. Nobody is woken and nothing of others is dropped while the
-//! state is locked.
+//! One random stream makes all decisions, events run in time order, and every delivery is traced.
+//! Wakers and senders are never invoked or dropped while the state is locked.
 
 mod connection;
 mod counters;
@@ -49,15 +48,14 @@ pub struct Network {
 }
 
 impl Network {
-    /// A network in calm weather, at time zero, with no machine on it.
+    /// An empty network without faults, at time zero.
     pub fn new(rng: SimRng, trace: Trace) -> Self {
         Self {
             state: Arc::new(Mutex::new(State::new(rng, trace))),
         }
     }
 
-    /// The door of `host` to the network, plugged in. It works until the host is unplugged; a host
-    /// that comes back needs a new one.
+    /// Connects `host` and returns its transport, which works until the host is unplugged.
     ///
     /// Addresses are those of [`Host::address`], with names like "n1:4801" for them.
     pub fn transport(&self, host: Host) -> Arc<dyn Transport> {
@@ -65,8 +63,7 @@ impl Network {
         HostTransport::new(self.clone(), host, life)
     }
 
-    /// What carries whole messages between `node` and its peers, plugged in. It works until the
-    /// host is unplugged.
+    /// Connects `node` and returns its peer mesh, which works until the host is unplugged.
     pub fn mesh(&self, node: NodeId) -> Arc<dyn PeerMesh> {
         let life = self.with(|state| state.plug(Host::Node(node)));
         Arc::new(NodeMesh::new(self.clone(), node, life))
@@ -77,7 +74,7 @@ impl Network {
         self.with(|state| state.advance(now));
     }
 
-    /// Lets all ways have this weather from now on; what is under way keeps its time of arrival.
+    /// Sets the default network conditions. Packets in flight keep their arrival times.
     pub fn set_weather(&self, weather: Weather) {
         self.with(|state| {
             let note = format_args!("weather {weather:?}");
@@ -86,7 +83,7 @@ impl Network {
         });
     }
 
-    /// Gives the way from one machine to another its own weather, or the common one again.
+    /// Overrides the conditions of one route, or restores the default with `None`.
     pub fn set_weather_between(&self, from: Host, to: Host, weather: Option<Weather>) {
         self.with(|state| {
             let note = format_args!("weather {from}>{to} {weather:?}");
@@ -95,9 +92,8 @@ impl Network {
         });
     }
 
-    /// Lets a way carry no more log entries than so many bytes in a second, or as many as come again.
-    /// What else nodes say to each other travels on connections of its own. Only whole messages are
-    /// slowed down, not streams.
+    /// Limits the append bandwidth of a route, or removes the limit with `None`. Other message
+    /// classes have their own connections and are not affected, nor are streams.
     pub fn set_entry_rate(&self, from: Host, to: Host, bytes_per_second: Option<u64>) {
         self.with(|state| {
             let note = format_args!("entries {from}>{to} {bytes_per_second:?} per second");
@@ -106,22 +102,22 @@ impl Network {
         });
     }
 
-    /// Lets something happen to all datagrams from now on.
+    /// Sets a fault for all further datagrams.
     pub fn set_datagrams(&self, trouble: DatagramTrouble) {
         self.with(|state| state.datagrams = trouble);
     }
 
-    /// Cuts the way from one machine to another; the way back stays. A connection needs both.
+    /// Cuts the route in one direction only. A connection needs both.
     pub fn cut(&self, from: Host, to: Host, cut: Cut) {
         self.with(|state| state.cut(from, to, cut));
     }
 
-    /// Mends the way from one machine to another.
+    /// Heals the route from one machine to another.
     pub fn heal(&self, from: Host, to: Host) {
         self.with(|state| state.heal(from, to));
     }
 
-    /// Mends all ways.
+    /// Heals all routes.
     pub fn heal_all(&self) {
         self.with(|state| {
             for (from, to) in state.ways.cut_ways() {
@@ -130,28 +126,27 @@ impl Network {
         });
     }
 
-    /// The weather of all ways that have none of their own.
+    /// The default network conditions.
     pub fn weather(&self) -> Weather {
         self.with(|state| state.ways.common())
     }
 
-    /// The ways that are cut.
+    /// The routes that are cut.
     pub fn cut_ways(&self) -> Vec<(Host, Host)> {
         self.with(|state| state.ways.cut_ways())
     }
 
-    /// Whether some way is cut.
+    /// Whether any route is cut.
     pub fn is_cut(&self) -> bool {
         self.with(|state| !state.ways.cut_ways().is_empty())
     }
 
-    /// Takes a machine off the network because its process ended. Its doors no longer work. What it
-    /// sent before may still arrive.
+    /// Disconnects a machine whose process has exited. Packets that it sent may still arrive.
     pub fn unplug(&self, host: Host, death: Death) {
         self.with(|state| state.unplug(host, death));
     }
 
-    /// Bytes of whole messages that one node has for another and that are not there yet.
+    /// Bytes of peer requests that are queued or in flight between two nodes.
     pub fn waiting_bytes(&self, from: NodeId, to: NodeId) -> usize {
         self.with(|state| {
             let links = state.links.iter();
@@ -160,12 +155,12 @@ impl Network {
         })
     }
 
-    /// What happened so far.
+    /// The event counts so far.
     pub fn counters(&self) -> NetCounters {
         self.with(|state| state.counters)
     }
 
-    /// Changes the state, and does what follows from that once it is unlocked.
+    /// Runs `act` under the lock, then runs the deferred effects without it.
     fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let result = act(&mut state);

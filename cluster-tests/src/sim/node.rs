@@ -1,4 +1,4 @@
-//! One simulated node through all of its lives: its disk, its process, and how processes ended.
+//! One simulated node across restarts: its disk, its process and its exit status.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,7 +21,7 @@ use super::{Host, SimRng, lying_peer};
 /// The name of the span in which the machine of a node runs.
 pub(super) const SPAN: &str = "sim";
 
-/// What a test may look at inside a running node.
+/// The internals of a running node that tests may inspect.
 #[derive(Clone)]
 pub struct Inside {
     /// The replica.
@@ -35,17 +35,17 @@ pub struct Inside {
 /// How a process ended by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
-    /// What it said.
+    /// The exit message.
     pub reason: String,
-    /// Whether its data is damaged: another start can only say the same.
+    /// Whether its data is damaged, so that a restart would fail too.
     pub damaged: bool,
-    /// Whether the scrub found that.
+    /// Whether the scrub found the damage.
     pub scrubbed: bool,
     /// Whether it was removed from the cluster.
     pub removed: bool,
 }
 
-/// Where a node is in its life.
+/// The state of a node's process.
 #[derive(Clone)]
 pub enum Phase {
     /// Its process was started and does not serve yet.
@@ -72,12 +72,12 @@ pub struct SimNode {
     disk: SimDisk,
     life: Option<Life>,
     lives: u64,
-    /// What the program knows that is installed.
+    /// The feature versions that the installed binary supports.
     features: KnownFeatures,
     frozen: Option<Duration>,
-    /// How far its wall clock is ahead, whatever process looks at it.
+    /// The wall clock offset, which survives restarts.
     skew_millis: i64,
-    /// How often its machine was started after the first time.
+    /// The number of machine reboots.
     machine_starts: u64,
 }
 
@@ -123,17 +123,17 @@ impl SimNode {
         self.frozen.is_some()
     }
 
-    /// Where its process is in its life; none without a process.
+    /// The state of its process, if it has one.
     pub fn phase(&self) -> Option<Phase> {
         self.life.as_ref().map(|life| lock(&life.phase).clone())
     }
 
-    /// How far its wall clock is ahead of the right time; also back.
+    /// The offset of its wall clock, which may be negative.
     pub fn skew_millis(&self) -> i64 {
         self.skew_millis
     }
 
-    /// Sets its wall clock so far ahead of the right time, or back, also for processes to come.
+    /// Sets the offset of its wall clock, for this and later processes.
     pub fn skew(&mut self, millis: i64) {
         self.skew_millis = millis;
         if let Some(life) = &self.life {
@@ -141,7 +141,7 @@ impl SimNode {
         }
     }
 
-    /// What its replicated clock shows; none without a replica.
+    /// A reading of its replicated clock; `None` without a replica.
     pub fn shown_clock(&self) -> Option<ShownClock> {
         Some(ShownClock {
             node: self.id,
@@ -151,7 +151,7 @@ impl SimNode {
         })
     }
 
-    /// The inside of its process; none unless it serves.
+    /// Its internals; `None` unless it serves.
     pub fn inside(&self) -> Option<Inside> {
         let phase = lock(&self.life.as_ref()?.phase);
         match &*phase {
@@ -160,7 +160,7 @@ impl SimNode {
         }
     }
 
-    /// By which number its process counts its start; none before it has, and unless it serves.
+    /// Its boot number; `None` until it serves and has counted this boot.
     pub fn boot(&self) -> Option<u64> {
         let phase = lock(&self.life.as_ref()?.phase);
         match &*phase {
@@ -171,12 +171,12 @@ impl SimNode {
         }
     }
 
-    /// The replica of its process, which is at work before the node serves; none before.
+    /// Its replica, once created. The replica runs before the node serves.
     pub fn replica(&self) -> Option<Raft> {
         lock(&self.life.as_ref()?.replica).clone()
     }
 
-    /// Looks at the node from within its runtime; none unless it serves.
+    /// Inspects the node from within its runtime; `None` unless it serves.
     pub fn look<T>(&self, look: impl FnOnce(&Inside) -> T) -> Option<T> {
         let life = self.life.as_ref()?;
         let phase = lock(&life.phase);
@@ -186,7 +186,7 @@ impl SimNode {
         Some(life.machine.inside(|| look(inside)))
     }
 
-    /// Starts a task on its machine, with the node as it is inside; answers whether it serves.
+    /// Spawns a task with the node's internals. Returns false if the node is not serving.
     pub fn spawn_inside<F>(&self, task: impl FnOnce(Inside) -> F) -> bool
     where
         F: Future<Output = ()> + Send + 'static,
@@ -279,7 +279,7 @@ impl SimNode {
         }
     }
 
-    /// Installs another program, for processes to come.
+    /// Simulates installing another binary, which takes effect at the next start.
     pub fn install(&mut self, known: KnownFeatures) {
         self.features = known;
     }
@@ -300,7 +300,7 @@ impl SimNode {
         }
     }
 
-    /// Freezes its process, or lets it go on: then all of its timers are late.
+    /// Freezes or resumes its process. Timers fire late after a freeze.
     pub fn freeze(&mut self, frozen: bool) {
         if frozen {
             if self.life.is_some() {
@@ -311,7 +311,7 @@ impl SimNode {
         }
     }
 
-    /// Lets `tick` pass for it.
+    /// Runs the node for one tick.
     pub fn advance(&mut self, tick: Duration) {
         let Some(life) = &mut self.life else {
             return;
@@ -325,7 +325,7 @@ impl SimNode {
         tracing::error_span!(SPAN, node = u64::from(id)).in_scope(|| machine.advance(tick));
     }
 
-    /// How its process ended, if it did so by itself since the last call; it is buried then.
+    /// If its process has exited, cleans it up and returns the exit status.
     pub fn take_exit(&mut self, network: &Network) -> Option<Exit> {
         let phase = lock(&self.life.as_ref()?.phase);
         let Phase::Ended(exit) = &*phase else {
@@ -338,7 +338,7 @@ impl SimNode {
     }
 }
 
-/// The life of a process.
+/// The main task of a node process.
 async fn live(
     options: NodeOptions,
     seams: Seams,

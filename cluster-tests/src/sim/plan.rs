@@ -1,4 +1,4 @@
-//! What a seed decides before the run starts: sizes, times, faults and traffic.
+//! The parameters derived from a seed: sizes, timeouts, faults and workloads.
 
 use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
@@ -14,12 +14,10 @@ use super::disk::{AtlasMode, DiskSpeed};
 use super::net::Weather;
 use super::setup::Knobs;
 
-/// How many nodes a cluster has, each number as often as it stands here. A run of seven nodes takes
-/// as long as several of three.
+/// Cluster sizes, repeated by weight. Large clusters are rare because they are slow to simulate.
 const NODES: [u16; 16] = [1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7];
 
-/// How finely a run is looked at. At one millisecond much of the time of a run goes into looking; all
-/// planted bugs are found with this mix.
+/// Tick lengths. At 1 ms the checks take much of the run time. This mix finds all planted bugs.
 const TICKS_MILLIS: [u64; 4] = [1, 2, 2, 4];
 
 /// A kind of fault that a run may have.
@@ -39,9 +37,9 @@ pub enum FaultKind {
     Isolation,
     /// The nodes are cut into two halves.
     Halves,
-    /// Some ways between single nodes are cut, so that not all see the same cluster.
+    /// Random routes are cut, so that nodes see different parts of the cluster.
     Partial,
-    /// A way flaps.
+    /// The link between two nodes flaps.
     Flapping,
     /// Packets are slow, lost, repeated and out of order.
     Storm,
@@ -55,13 +53,13 @@ pub enum FaultKind {
     FullDisk,
     /// Operations of a disk fail.
     DiskError,
-    /// Bytes on a disk change behind everybody's back.
+    /// Bytes on a disk are silently corrupted.
     Damage,
-    /// The leader hands its office over.
+    /// Leadership is transferred.
     Transfer,
     /// Nodes are added and removed.
     Members,
-    /// The leader is replaced, and hears only then what a follower had acknowledged before.
+    /// A follower's acknowledgements reach the leader only after it was replaced.
     LateReplies,
 }
 
@@ -119,13 +117,12 @@ impl FaultKind {
         matches!(self, Self::Kill | Self::PowerCut | Self::Blackout)
     }
 
-    /// Whether it waits for the worst moment, half of the time.
+    /// Whether it may wait for a trigger, such as a write in flight.
     pub const fn waits_for_moments(self) -> bool {
         self.ends_processes() || matches!(self, Self::Isolation)
     }
 
-    /// Whether it can strike a cluster of so many nodes: ways are between two of them, and where
-    /// damage is survived two whole ones must be left.
+    /// Whether it applies to this cluster size: a cut needs two nodes, and damage two intact ones.
     pub const fn suits(self, nodes: u16) -> bool {
         match self {
             Self::Isolation | Self::Halves | Self::Partial | Self::Flapping | Self::Transfer => {
@@ -149,7 +146,7 @@ pub struct Phases {
     pub warm_up: Duration,
     /// With faults.
     pub chaos: Duration,
-    /// A majority is healed, the others stay broken: the majority must go on.
+    /// Only a majority is healed, and it must make progress.
     pub core: Duration,
     /// All is healed and traffic goes on.
     pub calm: Duration,
@@ -188,7 +185,7 @@ impl Plan {
         let workloads = workloads(&rng.fork("workloads"));
         let knobs = knobs(&rng.fork("knobs"));
         let faults = faults(&rng.fork("faults"), knobs.nodes);
-        // Several workloads share them, so that enough is asked in any weather and no run takes long.
+        // Workloads share the clients: enough load under any conditions, but short runs.
         let clients = (6 + pace.index(4)).div_ceil(workloads.len());
         Self {
             seed,
@@ -213,7 +210,7 @@ impl Plan {
     }
 }
 
-/// A subset of all kinds that can strike so many nodes, from three on.
+/// A random subset of the fault kinds that apply to this cluster size.
 fn faults(rng: &SimRng, nodes: u16) -> BTreeSet<FaultKind> {
     let mut kinds = FaultKind::ALL;
     rng.shuffle(&mut kinds);
@@ -221,7 +218,7 @@ fn faults(rng: &SimRng, nodes: u16) -> BTreeSet<FaultKind> {
     let suitable = kinds.into_iter().filter(|kind| kind.suits(nodes));
     let mut drawn: BTreeSet<FaultKind> = suitable.take(count).collect();
     if drawn.contains(&FaultKind::Members) {
-        // How much damage a cluster survives must not change after it was done.
+        // A membership change could turn a damaged minority into a majority.
         drawn.remove(&FaultKind::Damage);
     }
     drawn
@@ -266,10 +263,10 @@ fn knobs(rng: &SimRng) -> Knobs {
             scrub_interval: scrub
                 .chance(667)
                 .then(|| Duration::from_secs(scrub.within(5, 20))),
-            // All that a node has is some hundred kilobytes.
+            // A node holds only a few hundred kilobytes.
             scrub_bytes_per_second: *scrub.pick(&[32 << 10, 256 << 10, 1 << 20]),
         },
-        // Without it disks run full to the last byte, which nodes must bear too.
+        // With 0, disks fill up completely, which nodes must also survive.
         disk_free_min: *rng.fork("disk free").pick(&[0, 64 << 10, 256 << 10]),
         retention: LogRetention {
             kept_bytes: kibibytes(&[0, 1, 4, 16, 256, 4_096]),
@@ -284,7 +281,7 @@ fn knobs(rng: &SimRng) -> Knobs {
     }
 }
 
-/// Single entries show what a batch hides: answers between them, and an end after each.
+/// Small limits expose states that batching hides: replies and crashes between entries.
 fn entries(rng: &SimRng) -> EntryLimits {
     let usual = EntryLimits::default();
     let per_append = [1, 2, 16, usual.per_append_max.get()].map(NonZeroU64::new);

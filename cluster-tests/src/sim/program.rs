@@ -1,4 +1,4 @@
-//! The program `sim`: one seed in this process, or many seeds in processes of their own.
+//! The `sim` binary: runs one seed in this process, or many seeds in child processes.
 //!
 //! ```text
 //! sim --seed N            one run; on failure a folder with trace and history, and how to repeat it

@@ -1,4 +1,4 @@
-//! What a run tells, whether it found something or not.
+//! The result and statistics of a run.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use super::{Failure, Trace};
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// Its numbers.
+    /// Its statistics.
     pub report: Report,
-    /// What it found, if it did.
+    /// Its failure, if any.
     pub failure: Option<Failure>,
 }
 
-/// The numbers of one run.
+/// The statistics of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// The seed.
@@ -25,19 +25,19 @@ pub struct Report {
     pub digest: u64,
     /// Notes in the trace.
     pub notes: u64,
-    /// How long the run took in its own time, in milliseconds.
+    /// Simulated duration, in milliseconds.
     pub virtual_ms: u64,
     /// Nodes of the cluster.
     pub nodes: u16,
     /// Operations that were begun, acknowledged, surely not executed, and of unknown outcome.
     pub operations: [u64; 4],
-    /// Operations that were acknowledged during the time of faults; none where there was no such.
+    /// Operations acknowledged during the fault phase; `None` if there was no such phase.
     pub under_faults: Option<u64>,
     /// How often each kind of fault struck.
     pub faults: BTreeMap<String, u64>,
-    /// What else was counted, by name.
+    /// Other counters, by name.
     pub counters: BTreeMap<String, u64>,
-    /// How often the run came to each rare situation.
+    /// How often the run reached each rare situation.
     pub facts: BTreeMap<String, u64>,
     /// How often each workload ran: once or not at all.
     pub workloads: BTreeMap<String, u64>,
@@ -47,7 +47,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// The report of a run that never came to count anything.
+    /// An empty report, for a run that was aborted.
     pub fn none(seed: u64, trace: &Trace) -> Self {
         Self {
             seed,

@@ -37,7 +37,7 @@ impl SimRng {
         u64::try_from(wide >> 64).expect("the upper half of a product fits 64 bits")
     }
 
-    /// A number from `low` to `high`, both of them possible.
+    /// A number from `low` to `high`, inclusive.
     pub fn within(&self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }
@@ -48,7 +48,7 @@ impl SimRng {
         Duration::from_micros(self.within(micros(low), micros(high)))
     }
 
-    /// Whether something happens that does so `permille` times of a thousand.
+    /// True with a probability of `permille` / 1000.
     pub fn chance(&self, permille: u64) -> bool {
         self.below(1_000) < permille
     }
@@ -61,7 +61,7 @@ impl SimRng {
         &choices[self.index(choices.len())]
     }
 
-    /// A place in a list of `length`.
+    /// A random index below `length`.
     pub fn index(&self, length: usize) -> usize {
         let length = u64::try_from(length).expect("a length fits 64 bits");
         usize::try_from(self.below(length)).expect("it is below a length")

@@ -1,8 +1,7 @@
-//! Scripted runs: each is the history of a bug that some system had, told step by step.
+//! Scripted runs that reproduce known bugs of distributed systems.
 //!
-//! A scenario runs under a seed too, which decides everything that its script leaves open. What it
-//! demands beyond its script is what every run demands: invariants, an explained history, equal
-//! nodes in the end. A script whose situation did not come about fails too, since it proved nothing.
+//! The seed decides everything that the script leaves open. The usual checks also apply:
+//! invariants, history and final convergence. A script fails if it does not reach its situation.
 
 mod asking;
 mod clients;
@@ -37,9 +36,9 @@ use super::{Cut, Failure, Host, Outcome, Trace};
 pub struct Scenario {
     /// Its name, in options and reports.
     pub name: &'static str,
-    /// What happens, and in which system it went wrong.
+    /// The tested behaviour, and the system that had the bug.
     pub about: &'static str,
-    /// Makes a drawn plan into the one that the script needs.
+    /// Adapts the random plan to the script.
     pub(super) prepare: fn(&mut Plan),
     /// The script, from the start of all nodes on.
     pub(super) script: fn(&mut World) -> Result<(), Failure>,
@@ -104,7 +103,7 @@ impl Scenario {
     pub fn plan(&self, seed: u64) -> Plan {
         let mut plan = Plan::of(seed);
         plan.faults.clear();
-        // Some scripts are about single milliseconds.
+        // Some scripts need millisecond precision.
         plan.knobs.tick = Duration::from_millis(1);
         plan.phases = Phases {
             warm_up: Duration::from_secs(3),
@@ -135,7 +134,7 @@ impl Scenario {
     }
 }
 
-/// The leader, waited for.
+/// Waits for a leader.
 pub(super) fn leader(world: &mut World) -> Result<NodeId, Failure> {
     let deadline = Duration::from_secs(10);
     let mut leader = None;
@@ -150,20 +149,20 @@ pub(super) fn leader(world: &mut World) -> Result<NodeId, Failure> {
     Err(Failure::Stuck { core, deadline })
 }
 
-/// The nodes but for one.
+/// All nodes except `but`.
 pub(super) fn others(world: &World, but: NodeId) -> Vec<NodeId> {
     let ids = world.cluster().ids().into_iter();
     ids.filter(|id| *id != but).collect()
 }
 
-/// Cuts the ways between two nodes, in both directions.
+/// Cuts both directions between two nodes.
 fn part(world: &World, one: NodeId, other: NodeId, cut: Cut) {
     let network = world.cluster().network();
     network.cut(Host::Node(one), Host::Node(other), cut);
     network.cut(Host::Node(other), Host::Node(one), cut);
 }
 
-/// Mends the ways between two nodes.
+/// Heals both directions between two nodes.
 fn join(world: &World, one: NodeId, other: NodeId) {
     let network = world.cluster().network();
     network.heal(Host::Node(one), Host::Node(other));
@@ -177,14 +176,14 @@ fn isolate(world: &World, node: NodeId, cut: Cut) {
     }
 }
 
-/// Mends the ways between a node and all other nodes.
+/// Heals the routes between a node and all other nodes.
 fn reconnect(world: &World, node: NodeId) {
     for other in others(world, node) {
         join(world, node, other);
     }
 }
 
-/// Passes until the situation that a script is about has come about.
+/// Runs until a precondition of the scenario holds, or fails with `NotStaged`.
 fn reach(
     world: &mut World,
     deadline: Duration,
@@ -201,7 +200,7 @@ fn reach(
     })
 }
 
-/// Fails the run unless what a script is about has come about by now.
+/// Fails with `NotStaged` unless a precondition of the scenario holds now.
 fn staged(come: bool, situation: &str) -> Result<(), Failure> {
     let situation = situation.to_owned();
     let deadline = Duration::ZERO;
@@ -219,25 +218,24 @@ fn demand(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), Failure
     Err(Failure::Demand(otherwise()))
 }
 
-/// What the replica of a node shows; none while it has none.
+/// Inspects the replica of a node, if it has one.
 fn seen(world: &World, node: NodeId) -> Option<Inspection> {
     let replica = world.cluster().node(node).replica()?;
     Some(replica.inspect()).filter(|seen| seen.reported)
 }
 
-/// Whether a process of the node ended since it found its data damaged, or another one than that of
-/// the others.
+/// Whether the node has exited because its data is corrupt or has diverged.
 fn is_out(world: &World, node: NodeId) -> bool {
     let mut ended = world.cluster().ended().iter();
     ended.any(|ended| ended.node == node && ended.exit.damaged)
 }
 
-/// Whether a node takes itself for the leader.
+/// Whether a node considers itself the leader.
 fn leads(world: &World, node: NodeId) -> bool {
     seen(world, node).is_some_and(|seen| seen.role == Role::Leader)
 }
 
-/// Passes until a node other than `old` leads, as it says itself; answers which.
+/// Runs until a node other than `old` claims leadership, and returns it.
 fn successor(world: &mut World, old: NodeId, deadline: Duration) -> Result<NodeId, Failure> {
     let mut next = None;
     let candidates = others(world, old);

@@ -1,4 +1,4 @@
-//! What all nodes of a simulated cluster agree on, and what each is given.
+//! Configuration of a simulated cluster and its nodes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,17 +22,17 @@ use super::{Host, SimRng};
 /// The data directory of every node.
 const DIRECTORY: &str = "/data";
 
-/// Where clients are listened for.
+/// The port for native clients.
 pub const CLIENT_PORT: u16 = 4800;
 const PEER_PORT: u16 = 4801;
 /// Where peers listen after all of them have moved.
 const MOVED_PEER_PORT: u16 = 4811;
 /// Where nodes serve their metrics.
 pub const HTTP_PORT: u16 = 4802;
-/// Where Redis clients are listened for.
+/// The port for Redis clients.
 pub const RESP_PORT: u16 = 6379;
 
-/// A cluster as its nodes are told about it.
+/// The configuration shared by all nodes.
 pub struct Setup {
     pub(super) cluster: ClusterId,
     pub(super) members: BTreeMap<NodeId, Member>,
@@ -48,15 +48,15 @@ pub struct Setup {
     pub(super) wire: bool,
     /// Whether clients of both protocols have to use TLS and a certificate.
     pub(super) client_tls: bool,
-    /// Whether nodes start where nobody expects them.
+    /// Whether nodes start with `MOVED_PEER_PORT`.
     moved: AtomicBool,
 }
 
 /// Sizes and times that a seed decides.
 #[derive(Clone, Debug)]
 pub struct Knobs {
-    /// How much true time passes between two looks at everything. What machines send arrives at the
-    /// next one at the earliest; within a machine each timer has its own time.
+    /// The simulation step. Packets arrive at the next tick at the earliest; timers within a
+    /// machine fire at their own times.
     pub tick: Duration,
     /// Count of nodes.
     pub nodes: u16,
@@ -68,17 +68,17 @@ pub struct Knobs {
     pub timing: Timing,
     /// Sizes of the engine.
     pub database: DatabaseOptions,
-    /// Below which free bytes of a disk no more data is taken; 0 for never.
+    /// Nodes refuse data below this many free bytes; 0 disables the limit.
     pub disk_free_min: u64,
     /// How much of the log is kept.
     pub retention: LogRetention,
-    /// What the programs know at first.
+    /// The feature versions that the initial binaries support.
     pub features: KnownFeatures,
-    /// How many entries of the log are under way at once.
+    /// Limits on log entries in flight.
     pub entries: EntryLimits,
     /// How fast disks are between faults.
     pub disk_speed: DiskSpeed,
-    /// How much faster than the truth the clocks of nodes may run, in millionths; also slower.
+    /// Maximum clock drift in either direction, in parts per million.
     pub drift_ppm_max: i32,
 }
 
@@ -108,7 +108,7 @@ impl Setup {
         }
     }
 
-    /// Has all nodes that start from now on listen for their peers elsewhere. Each is told of the first one alone.
+    /// Gives nodes a new peer port from their next start on, with only the first node as a seed.
     pub fn move_peers(&self) {
         self.moved.store(true, Ordering::Relaxed);
     }
@@ -123,12 +123,12 @@ impl Setup {
         address(node, port)
     }
 
-    /// The first nodes of the cluster.
+    /// The initial members.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.members.keys().copied()
     }
 
-    /// What the programs know at first.
+    /// The feature versions that the initial binaries support.
     pub fn features(&self) -> KnownFeatures {
         self.features
     }
@@ -152,7 +152,7 @@ impl Setup {
         self.drifts.get(&node).copied().unwrap_or(0)
     }
 
-    /// What the process of `node` is started with.
+    /// The start options of `node`.
     pub(super) fn options(&self, node: NodeId, clock: Arc<NodeClock>) -> NodeOptions {
         let material = certificates::material(node, clock);
         let port = if self.client_tls {
@@ -200,7 +200,7 @@ impl Setup {
     }
 }
 
-/// What a cluster is told of `node`.
+/// The membership record of `node` as a voter.
 fn member(node: NodeId) -> Member {
     Member {
         name: format!("n{node}"),
@@ -212,7 +212,7 @@ fn member(node: NodeId) -> Member {
     }
 }
 
-/// What a running cluster is told of `node`, which it is to let in.
+/// The membership record of `node` as a learner.
 pub fn learner(node: NodeId) -> Member {
     Member {
         voter: false,
@@ -220,7 +220,7 @@ pub fn learner(node: NodeId) -> Member {
     }
 }
 
-/// Where a port of `node` is.
+/// The socket address of `port` on `node`.
 pub fn address(node: NodeId, port: u16) -> SocketAddr {
     SocketAddr::new(Host::Node(node).address(), port)
 }

@@ -1,8 +1,7 @@
 //! Whether nodes that applied the same entries hold the same records, on their disks too.
 //!
-//! The chain hash says that they came to the same results while they applied them. What an engine
-//! makes of its tables later, such as a record that comes back since its tombstone was dropped too
-//! early, shows only in the records themselves.
+//! The chain hash only covers results at apply time. Later engine bugs, such as a tombstone dropped
+//! too early, show only in the stored records.
 
 use bytes::Bytes;
 use kelp_raft::{NodeId, Record, ScanRange, StateError, StateView};
@@ -15,7 +14,7 @@ pub(super) type Held = (u8, Bytes, Record);
 /// Compares all records of all nodes whose disks were not damaged and that serve.
 ///
 /// # Errors
-/// Says where two of them differ first, or who cannot read its own.
+/// The first difference, or a read error.
 pub(super) fn compare(cluster: &Cluster) -> Result<(), String> {
     let mut first: Option<(NodeId, Vec<Held>)> = None;
     for node in cluster.nodes() {

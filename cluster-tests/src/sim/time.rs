@@ -1,11 +1,10 @@
-//! The clock of the process, where it was taken over.
+//! Updates the intercepted OS clock.
 
 use kelp_seams::Clock;
 
 use super::clock::WorldClock;
 
-/// Shows the time of the world to code that asks the system. Without effect in a process whose
-/// clocks were not taken over.
+/// Sets the intercepted OS clock to the simulated time. No effect without interception.
 pub(super) fn show(world: &WorldClock) {
     kelp_sim_shims::set_time(world.monotonic().as_nanos());
 }

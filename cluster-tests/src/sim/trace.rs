@@ -1,7 +1,7 @@
-//! What happened in a simulation, in order: hashed always, written down when somebody asks.
+//! The event trace of a simulation: always hashed, optionally written to a file.
 //!
-//! Two runs are the same when their digests are. Each note tells the time, the part that it comes
-//! from and a text; everything that another run could do differently belongs in a note.
+//! Two runs are equal if their digests are. Each note has a time, a component and a text.
+//! Everything that could differ between runs must be noted.
 
 use std::fmt::{Arguments, Write as _};
 use std::io::Write;
@@ -50,7 +50,7 @@ impl Trace {
     /// Notes what happened at `now` in `part`.
     ///
     /// # Panics
-    /// When the file that notes are written to takes no more.
+    /// When writing to the sink fails.
     pub fn note(&self, now: Monotonic, part: &'static str, note: Arguments<'_>) {
         let mut inner = self.lock();
         let inner = &mut *inner;
@@ -71,10 +71,10 @@ impl Trace {
         }
     }
 
-    /// Writes down what is still on its way to the file.
+    /// Flushes the sink.
     ///
     /// # Errors
-    /// The file takes no more.
+    /// When writing to the sink fails.
     pub fn flush(&self) -> std::io::Result<()> {
         self.lock().sink.as_mut().map_or(Ok(()), Write::flush)
     }

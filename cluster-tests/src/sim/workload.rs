@@ -1,10 +1,9 @@
-//! Workloads: what clients ask of a simulated cluster, and what must be true of the answers.
+//! Client workloads for a simulated cluster, and their checks.
 //!
-//! A [`Workload`] is a set of clients and a check of its own. Its clients run on one machine of the
-//! simulation, each of them a loop of an operation, its answer and a pause. They get everything from
-//! a [`Frame`]: the network, the nodes, randomness, the time, and the history into which each
-//! operation goes. The history as a whole is judged by the checkers; what only a workload knows, such
-//! as that no element may be in a list twice, it judges by itself.
+//! A [`Workload`] is a set of clients and a check. The clients run on one simulated machine, each
+//! in a loop of request, reply and pause. A [`Frame`] gives them the network, nodes, randomness,
+//! time and the history. General checkers verify the history; the workload checks its own rules,
+//! such as that no element appears in a list twice.
 //!
 //! ```text
 //! warm-up, chaos, liveness     stop        all healed          end
@@ -54,11 +53,10 @@ pub use raw::RawClient;
 pub use redis::{RedisClient, RedisError, RespValue};
 pub use tally::{Counts, Tally};
 
-/// The least number of acknowledged operations in a virtual minute that makes a run worth judging.
+/// Minimum acknowledged operations per virtual minute for a conclusive run.
 pub const ACKNOWLEDGED_PER_MINUTE_MIN: u64 = 500;
 
-/// The least number of operations to be acknowledged during `time` with faults: some for each of
-/// them, though a majority may be down for most of it.
+/// Minimum acknowledged operations in a fault phase; low, since a majority may mostly be down.
 pub fn acknowledged_under_faults_min(time: Duration) -> u64 {
     time.as_secs() * 5 / 4
 }
@@ -68,31 +66,29 @@ pub trait Workload: Send + Sync {
     /// Its name, in the options of the simulator and in reports.
     fn name(&self) -> &'static str;
 
-    /// The clients, each to be a task of the clients' machine. They end soon after the frame says
-    /// stop: at the latest when their operation in flight has its answer or has run out of time.
+    /// The client tasks. After the stop signal, each ends when its current operation does.
     fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>>;
 
-    /// Reads what must be there in the end, through each node, and puts it into the history. To be
-    /// run once everything is healed and the clients have ended.
+    /// Records final reads through each node. Run it after faults are healed and clients stopped.
     ///
     /// # Errors
     /// A node did not serve the reads in time.
     fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>>;
 
-    /// Judges what only this workload knows of its answers.
+    /// Checks the workload's own rules against the history.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// The violation found.
     fn check(&self, frame: &Frame) -> Result<(), Violation>;
 }
 
-/// What may not be, in words.
+/// A violation of a workload's rules.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{workload}: {text}")]
 pub struct Violation {
     /// The workload that found it.
     pub workload: &'static str,
-    /// What it found.
+    /// The description.
     pub text: String,
 }
 

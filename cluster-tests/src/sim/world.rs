@@ -1,4 +1,4 @@
-//! One run: a cluster, its clients, what breaks it, and what is checked all the while.
+//! One simulation run: the cluster, its clients, fault injection and checks.
 //!
 //! ```text
 //! warm-up | chaos: faults at random | core: a majority healed, the rest broken; progress demanded
@@ -32,31 +32,29 @@ use super::workload::{self, Frame, FrameParts, Workload};
 use super::{Host, SimRng, Trace, certificates, panics};
 use troubles::Troubles;
 
-/// How much longer a run may go on, healed, to have enough acknowledged.
+/// Maximum extra time after healing to reach the minimum of acknowledged operations.
 const FLOOR_DEADLINE: Duration = Duration::from_mins(1);
 
-/// So many kinds of faults have to strike in a run that has as many.
+/// Minimum number of fault kinds that must take effect, if the run has that many.
 const STRIKING_KINDS_MIN: usize = 3;
 
-/// How much longer faults may go on until that many have struck: a failing disk strikes nobody who
-/// does not use it.
+/// Maximum extra time to reach that number. A disk fault only takes effect when the disk is used.
 const STRIKES_DEADLINE: Duration = Duration::from_mins(1);
 
-/// After so long without an answer under faults these end for a while: a cluster that never has a
-/// majority shows little.
+/// Faults pause after this long without progress: a cluster without a majority tests little.
 const STARVED_AFTER: Duration = Duration::from_secs(10);
 
-/// How long that while is.
+/// The length of that pause.
 const BREATH: Duration = Duration::from_secs(3);
 
-/// A run under way.
+/// A running simulation.
 pub struct World {
     plan: Plan,
     cluster: Cluster,
     invariants: Invariants,
     facts: Facts,
     finder: Finder,
-    /// Ends of processes that were looked at.
+    /// The number of process exits already inspected.
     ends_seen: usize,
     nemeses: Vec<Nemesis>,
     troubles: Troubles,
@@ -64,13 +62,13 @@ pub struct World {
     under_faults: Option<u64>,
     workloads: Vec<Arc<dyn Workload>>,
     frame: Frame,
-    /// What the check of single keys covered, once it was made.
+    /// The coverage of the per-key check, once it has run.
     keys: KeysReport,
     stop: watch::Sender<bool>,
     rng: SimRng,
 }
 
-/// Runs `plan` to its end, or until something is found.
+/// Runs `plan` to its end or to the first failure.
 pub fn run(plan: Plan, trace: &Trace) -> Outcome {
     let mut world = World::new(plan, trace.clone());
     let failure = world.run().err();
@@ -124,17 +122,17 @@ impl World {
         }
     }
 
-    /// The machines.
+    /// The cluster.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// The machines, to do something to them.
+    /// Mutable access to the cluster.
     pub fn cluster_mut(&mut self) -> &mut Cluster {
         &mut self.cluster
     }
 
-    /// What was planned.
+    /// The plan of the run.
     pub fn plan(&self) -> &Plan {
         &self.plan
     }
@@ -162,7 +160,7 @@ impl World {
         counts.failed + counts.unknown
     }
 
-    /// How often the run came to `fact`.
+    /// How often the run reached `fact`.
     pub fn count(&self, fact: Fact) -> u64 {
         self.facts.count(fact)
     }
@@ -211,12 +209,12 @@ impl World {
     /// Heals everything, lets traffic go on for a while, and makes the last checks.
     ///
     /// # Errors
-    /// What was found.
+    /// The first failed check.
     pub fn finish(&mut self) -> Result<(), Failure> {
         self.note("calm");
         self.heal_all();
         self.pass(self.plan.phases.calm)?;
-        // A run of many faults and slow disks may need longer for what it is to be judged by.
+        // With many faults and slow disks, acknowledging enough operations may take longer.
         self.pass_until(FLOOR_DEADLINE, |world| {
             world.cluster.may_halt()
                 || world.acknowledged() >= workload::ACKNOWLEDGED_PER_MINUTE_MIN
@@ -227,7 +225,7 @@ impl World {
         self.check()
     }
 
-    /// Lets one tick pass and looks at everything.
+    /// Runs one tick and all checks.
     fn tick(&mut self) -> Result<(), Failure> {
         self.cluster.tick();
         self.mark_troubles();
@@ -294,20 +292,20 @@ impl World {
         }
     }
 
-    /// Takes note that a node begins anew on its own directory.
+    /// Allows a node that is rebuilt in its own directory to rejoin with the same id.
     pub fn renewed(&mut self, node: NodeId) {
         self.invariants.renewed(node);
     }
 
-    /// Asks all clients to end, once what they are at is done.
+    /// Stops all clients after their current operations.
     pub fn end_clients(&self) {
         self.stop.send_replace(true);
     }
 
-    /// Lets `time` pass without anything happening but what is under way.
+    /// Runs for `time` without injecting new faults.
     ///
     /// # Errors
-    /// What was found.
+    /// A panic or a violated invariant.
     pub fn pass(&mut self, time: Duration) -> Result<(), Failure> {
         let until = self.cluster.now() + time;
         while self.cluster.now() < until {
@@ -343,17 +341,17 @@ impl World {
         Ok(())
     }
 
-    /// How many kinds of faults have yet to strike until the run shows enough.
+    /// How many more fault kinds must take effect for a conclusive run.
     fn kinds_missing(&self) -> usize {
         let struck = self.nemeses.iter().filter(|nemesis| nemesis.count() > 0);
         let wanted = STRIKING_KINDS_MIN.min(self.nemeses.len());
         wanted.saturating_sub(struck.count())
     }
 
-    /// Passes until `done`, and answers whether it came to that within `deadline`.
+    /// Runs until `done` holds. Returns false if `deadline` passes first.
     ///
     /// # Errors
-    /// What was found.
+    /// A panic or a violated invariant.
     pub fn pass_until(
         &mut self,
         deadline: Duration,

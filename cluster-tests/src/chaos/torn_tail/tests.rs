@@ -2,9 +2,9 @@ use std::path::Path;
 
 use super::append;
 
-/// The files that the storage engine promises to read for ever.
+/// Golden files of the storage format.
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../storage/testdata/v1");
-/// Room that was reserved behind the last frame.
+/// Preallocated space after the last frame.
 const RESERVED: usize = 4096;
 
 #[test]
@@ -14,7 +14,7 @@ fn half_a_frame_follows_the_last_whole_one_and_nothing_else_changes() {
     let whole = std::fs::read(Path::new(GOLDEN).join("000002.wal")).unwrap();
     let reserved = [whole.as_slice(), &[0; RESERVED]].concat();
     std::fs::write(&path, &reserved).unwrap();
-    // The newest file, made ahead of its use.
+    // The newest file is preallocated and still empty.
     std::fs::write(directory.path().join("000003.wal"), [0; RESERVED]).unwrap();
 
     append(directory.path()).unwrap();

@@ -1,4 +1,4 @@
-//! Disks that are slow, full, or do not do what they are told.
+//! Alert faults: slow, full and failing disks.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const GIBIBYTE: u64 = 1 << 30;
 pub(super) const CAUSES: &[Cause] = &[
     Cause::new("KelpDiskDoubtful", |watched| {
         let follower = watched.follower()?;
-        // One may hit a table that is being written, which is made anew then.
+        // Repeated, because a fault may hit an unfinished table, which is then just rewritten.
         for _ in 0..12 {
             let disk = watched.world.cluster().node(follower).disk();
             disk.inject(DiskFault::once(DiskFaultKind::Read, "*.sst"));
@@ -106,7 +106,7 @@ fn small(plan: &mut Plan) {
     plan.knobs.retention.flush_bytes = 8 << 10;
 }
 
-/// The disk of a follower takes everything but tables.
+/// Makes all table writes fail on a follower.
 fn no_tables(watched: &mut Watched) -> Result<(), Failure> {
     let follower = watched.follower()?;
     let disk = watched.world.cluster().node(follower).disk();
@@ -115,7 +115,7 @@ fn no_tables(watched: &mut Watched) -> Result<(), Failure> {
 }
 
 impl Watched {
-    /// Leaves so many bytes on the disk of the first node.
+    /// Leaves `free` bytes on the disk of the first node.
     fn leave_free(&self, free: u64) {
         let first = self.world.cluster().ids()[0];
         let disk = self.world.cluster().node(first).disk();

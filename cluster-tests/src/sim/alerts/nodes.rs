@@ -1,4 +1,4 @@
-//! Nodes that are down, cut off, behind, or not who they were.
+//! Alert faults: nodes that are down, partitioned, lagging or wiped.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub(super) const CAUSES: &[Cause] = &[
         watched.pass(Duration::from_mins(1))
     })
     .prepared(scrubbed),
-    // Of three nodes one is down, so that the other two cannot find out who is right.
+    // One of three nodes is down, so the other two cannot decide which replica is correct.
     Cause::new("KelpReplicasDiffer", |watched| {
         let (follower, leader) = (watched.follower()?, watched.leader()?);
         let mut all = watched.world.cluster().ids().into_iter();
@@ -137,12 +137,12 @@ pub(super) const CAUSES: &[Cause] = &[
     }),
 ];
 
-/// Peers have connections, and not only messages.
+/// Enables wire mode, in which peers use connections.
 fn connected(plan: &mut Plan) {
     plan.knobs.wire = true;
 }
 
-/// Everything is looked at again and again.
+/// Makes the scrub run continuously.
 fn scrubbed(plan: &mut Plan) {
     plan.knobs.database.scrub_interval = Some(Duration::from_secs(2));
     plan.knobs.database.scrub_bytes_per_second = 32 << 20;
@@ -159,7 +159,7 @@ impl Watched {
         Ok(crate::sim::scenario::others(&self.world, leader)[0])
     }
 
-    /// Ends so many processes, that of the leader last.
+    /// Kills one follower if `count` is 1, else `count - 1` followers and then the leader.
     fn kill(&mut self, count: usize) -> Result<(), Failure> {
         let leader = self.leader()?;
         let mut nodes = crate::sim::scenario::others(&self.world, leader);

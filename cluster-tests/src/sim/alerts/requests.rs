@@ -1,4 +1,4 @@
-//! Clients that wait, are refused, or do not get in.
+//! Alert faults: slow requests, failed requests and refused connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::sim::plan::Plan;
 use crate::sim::setup::{CLIENT_PORT, address};
 use crate::sim::{DiskSpeed, Failure, Host};
 
-/// More than a node lets in before they have said anything.
+/// More than a node's limit of unauthenticated connections.
 const STRANGERS: usize = 300;
 
 pub(super) const CAUSES: &[Cause] = &[
@@ -49,7 +49,7 @@ fn slow_syncs(watched: &mut Watched) -> Result<(), Failure> {
     watched.pass(LONG)
 }
 
-/// Nobody takes slow nodes for dead.
+/// Raises the Raft timeouts, so that slow nodes cause no election.
 fn patient(plan: &mut Plan) {
     plan.knobs.timing = Timing {
         heartbeat: Duration::from_secs(2),
@@ -59,7 +59,7 @@ fn patient(plan: &mut Plan) {
 }
 
 impl Watched {
-    /// Opens more connections than a node has seats for strangers, and says nothing on them.
+    /// Opens idle connections beyond the limit of unauthenticated connections.
     fn crowd(&self, node: NodeId) {
         let transport = self.world.cluster().network().transport(Host::Client(251));
         for _ in 0..STRANGERS {

@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// A node that has not answered by then is down.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// No client of a workload runs there.
+/// The scraper's host, which no workload uses.
 const HOST: Host = Host::Client(250);
 
 /// Series over time.
@@ -30,14 +30,14 @@ pub struct Sampled {
     pub interval_seconds: u64,
     /// The sample after which the fault began.
     pub fault_after: usize,
-    /// How many there are.
+    /// The number of samples.
     pub count: usize,
     /// Each series by its name and labels; a sample is absent while the node did not answer.
     pub series: BTreeMap<String, Vec<Option<f64>>>,
 }
 
 impl Sampled {
-    /// Series that are sampled so often.
+    /// No samples yet, with the given scrape interval.
     pub fn new(interval: Duration) -> Self {
         Self {
             interval_seconds: interval.as_secs(),
@@ -50,7 +50,7 @@ impl Sampled {
         self.count += 1;
     }
 
-    /// Adds what a node answered to the newest sample; nothing if it is down.
+    /// Adds a node's metrics to the newest sample. `None` means that the node is down.
     pub fn add(&mut self, instance: &str, exposition: Option<&str>) {
         let up = if exposition.is_some() { 1.0 } else { 0.0 };
         self.put(format!("up{{job=\"kelp\",instance=\"{instance}\"}}"), up);
@@ -129,7 +129,7 @@ impl Scraper {
         world.pass(left)
     }
 
-    /// What comes from here on is the fault's doing.
+    /// Marks the start of the fault.
     pub(super) fn mark_fault(&mut self) {
         self.sampled.fault_after = self.sampled.count;
     }

@@ -1,9 +1,8 @@
-//! Which damage a cluster must survive, and which lets it halt.
+//! Tracks disk damage, to decide whether a cluster must recover or may halt.
 //!
-//! A node that finds its bytes damaged leaves the cluster until it is replaced. So a cluster must
-//! recover while fewer nodes are damaged, or gone for other reasons, than a majority needs; with
-//! more it may halt, but it must not lie. The atlas counts nodes, whatever was damaged on them: two
-//! damaged files of one node harm no more than one.
+//! A node that detects corruption stays out until it is replaced. The cluster must recover while a
+//! majority is intact. Otherwise it may halt, but must not return wrong results. Only the number of
+//! damaged nodes counts, not the number of files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,25 +11,25 @@ use kelp_raft::NodeId;
 
 use super::damage::{DamageDone, FileClass};
 
-/// What the atlas keeps to.
+/// The limit on damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AtlasMode {
-    /// A majority of voters is always whole, so that the cluster must recover.
+    /// A majority of voters stays intact, so the cluster must recover.
     Recover,
-    /// Anything may be damaged: the cluster may halt, but must not lie.
+    /// No limit: the cluster may halt, but must not return wrong results.
     HaltNotLie,
 }
 
-/// What is demanded of a cluster.
+/// The behaviour required of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expectation {
     /// Once faults are healed it makes progress and has all that it acknowledged.
     MustRecover,
-    /// It may stop for good. Whatever it answers must be right.
+    /// It may halt permanently, but every reply must be correct.
     MayHalt,
 }
 
-/// The nodes of a cluster and the harm done to them.
+/// The voters of a cluster and their damaged files.
 #[derive(Clone, Debug)]
 pub struct FaultAtlas {
     mode: AtlasMode,
@@ -39,7 +38,7 @@ pub struct FaultAtlas {
 }
 
 impl FaultAtlas {
-    /// A cluster of whole nodes.
+    /// A cluster without damage.
     pub fn new(mode: AtlasMode, voters: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             mode,
@@ -48,8 +47,7 @@ impl FaultAtlas {
         }
     }
 
-    /// The voters are others now. During a change of two voter sets, name those of the smaller
-    /// majority.
+    /// Replaces the voters. During joint consensus, pass the set with the smaller majority.
     pub fn change_voters(&mut self, voters: impl IntoIterator<Item = NodeId>) {
         self.voters = voters.into_iter().collect();
     }
@@ -70,7 +68,7 @@ impl FaultAtlas {
         files.insert(PathBuf::from("IDENTITY"));
     }
 
-    /// Damage was done to `node`.
+    /// Records damage to `node`.
     ///
     /// # Panics
     /// When it was not allowed.
@@ -84,7 +82,7 @@ impl FaultAtlas {
         files.extend(done.missing_at.iter().map(|(path, _)| path.clone()));
     }
 
-    /// A damaged file of `node` is gone without having been read: the node is as whole as before.
+    /// Records that a damaged file of `node` was deleted before it was read.
     pub fn file_gone(&mut self, node: NodeId, path: &Path) {
         if let Some(files) = self.damaged.get_mut(&node) {
             files.remove(path);
@@ -110,7 +108,7 @@ impl FaultAtlas {
         self.damaged.contains_key(&node)
     }
 
-    /// What is demanded of the cluster as it stands.
+    /// The behaviour required of the cluster with its current damage.
     pub fn expect(&self) -> Expectation {
         if self.is_minority(self.harmed()) {
             Expectation::MustRecover

@@ -1,9 +1,9 @@
-//! What a simulated disk did and suffered, for the table of coverage.
+//! Operation and fault counts of a simulated disk, for the coverage table.
 
 use super::damage::Damage;
 use super::fault::DiskFaultKind;
 
-/// Counts over all lives of a node's disk.
+/// Counts across all boots of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounters {
     /// Reads.
@@ -20,7 +20,7 @@ pub struct DiskCounters {
     pub power_cuts: u64,
     /// Power cuts that lost anything.
     pub lossy_power_cuts: u64,
-    /// Names that were lost: files made, renamed or removed in vain.
+    /// File creations, renames and removals that were lost.
     pub lost_names: u64,
     /// Sectors that were lost.
     pub lost_sectors: u64,
@@ -32,13 +32,13 @@ pub struct DiskCounters {
     pub empty_growths: u64,
     /// Reads that failed.
     pub read_errors: u64,
-    /// Writes that failed, but for want of room.
+    /// Failed writes, excluding `ENOSPC`.
     pub write_errors: u64,
-    /// Syncs that failed and left what they were asked for to be synced.
+    /// Failed syncs that left the data dirty.
     pub sync_errors: u64,
-    /// Syncs that failed and lost what they were asked for.
+    /// Failed syncs that lost the dirty data.
     pub lost_syncs: u64,
-    /// Operations that failed for want of room.
+    /// Operations that failed with `ENOSPC`.
     pub no_space_errors: u64,
     /// Stalls.
     pub stalls: u64,
@@ -81,7 +81,7 @@ impl DiskCounters {
         ]
     }
 
-    /// Operations that failed, but for want of room.
+    /// Failed operations, excluding `ENOSPC`.
     pub fn errors(&self) -> u64 {
         self.read_errors + self.write_errors + self.sync_errors + self.lost_syncs
     }

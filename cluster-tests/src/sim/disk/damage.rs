@@ -1,4 +1,4 @@
-//! Damage to bytes that a simulated disk holds durably: silent until somebody reads them.
+//! Silent corruption of durable bytes on a simulated disk.
 
 mod last_entries;
 
@@ -10,10 +10,10 @@ use kelp_storage::MemFs;
 use super::power::SECTOR_BYTES;
 use crate::sim::SimRng;
 
-/// How bytes go bad.
+/// A kind of corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Damage {
-    /// One bit is the other one.
+    /// One bit is flipped.
     BitFlip,
     /// One sector reads as zeros.
     ZeroSector,
@@ -23,7 +23,7 @@ pub enum Damage {
     Misdirected,
 }
 
-/// The files of a database by what is in them.
+/// The type of a database file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FileClass {
     /// The write-ahead log: entries and votes.
@@ -56,16 +56,16 @@ impl FileClass {
     }
 }
 
-/// Which files damage is looked for in.
+/// The files that may be corrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageTarget {
     /// Those of one class.
     Class(FileClass),
-    /// Those of the log but for the two newest ones, of which one is written and the other may be
-    /// made in advance: nothing in them can pass for a torn end.
+    /// Log files where damage cannot look like a torn tail: all but the two newest, which are the
+    /// active one and possibly a preallocated one.
     ClosedLog,
-    /// The last entries that the log has synced, while nothing behind them is being written and no frame on the
-    /// disk proves that they were durable. One bit of them flips, whatever the damage is.
+    /// The last synced entries, if no later write is in flight and no durable frame proves that
+    /// they were synced. The damage is always a bit flip.
     LastEntries,
     /// All of them.
     Any,
@@ -74,7 +74,7 @@ pub enum DamageTarget {
 /// Damage that was done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DamageDone {
-    /// How.
+    /// The kind of corruption.
     pub damage: Damage,
     /// The class of the file.
     pub class: FileClass,
@@ -82,9 +82,9 @@ pub struct DamageDone {
     pub path: PathBuf,
     /// The first byte that may be bad.
     pub offset: u64,
-    /// How many bytes from there may be.
+    /// The length of the affected range.
     pub bytes: u64,
-    /// The file where a misdirected sector is missing, and the place in it; as many bytes.
+    /// The file and offset where a misdirected sector should have been written.
     pub missing_at: Option<(PathBuf, u64)>,
 }
 
@@ -163,17 +163,17 @@ pub(super) fn attempt(
     })
 }
 
-/// How long the log file before `next` is up to the end of its seal; behind that it may have the rest
-/// of a witness, which nobody reads. Each file says it of the one before (docs/formats/wal.md).
+/// The length of the log file before `next` up to the end of its seal, from the header of `next`
+/// (docs/formats/wal.md). The remains of a witness may follow, but are never read.
 fn sealed_bytes(memory: &MemFs, next: &Path) -> Option<usize> {
     let header = memory.durable_bytes(next).ok()?;
     let length = header.get(40..48)?.try_into().ok()?;
     usize::try_from(u64::from_le_bytes(length)).ok()
 }
 
-/// How much of a log file its frames prove to have been durable, by "synced up to" in their headers
-/// (docs/formats/wal.md). What the last sync added is proved by a frame that is not synced: after a power cut nobody
-/// can tell its loss from a write that never ended, so it is not to be damaged by chance.
+/// The length of the prefix that "synced up to" in the frame headers proves durable
+/// (docs/formats/wal.md). The witness of the last sync is not synced itself, so after a power cut
+/// damage there looks like a torn write. Random damage must avoid that part.
 fn witnessed_bytes(bytes: &[u8]) -> usize {
     const MAGIC: &[u8] = b"KFRM";
     const SYNCED_UPTO: std::ops::Range<usize> = 24..32;
@@ -187,7 +187,7 @@ fn witnessed_bytes(bytes: &[u8]) -> usize {
     proofs
         .filter(|offset| *offset <= bytes.len())
         .max()
-        // A file without any frame is none of the log's.
+        // A file without frames is not a log file.
         .unwrap_or(bytes.len())
 }
 
@@ -270,8 +270,7 @@ impl<'a> Victim<'a> {
         pairs.find_map(|((from, _), (to, over))| self.swallow(self, *from, *to, over))
     }
 
-    /// The sector belongs to the same place of another file of the same kind, where only what tells
-    /// the files apart can show it.
+    /// Uses the same offset in another file of the same class, so only file identity reveals it.
     fn misdirect_from_elsewhere(&self) -> Option<Place> {
         let class = FileClass::of(&self.path);
         let files = self.memory.files().into_iter().map(|(path, _)| path);
@@ -285,8 +284,7 @@ impl<'a> Victim<'a> {
         })
     }
 
-    /// Writes the sector at `from` of `source` over the one at `to`, which holds `over`, and gives
-    /// it back what it had before.
+    /// Copies the sector at `from` in `source` to `to`, which holds `over`, and reverts the source.
     fn swallow(&self, source: &Victim<'_>, from: usize, to: usize, over: &[u8]) -> Option<Place> {
         let sector = source.bytes.get(from..from + over.len())?;
         let is_empty = sector.iter().all(|byte| *byte == 0);
@@ -311,7 +309,7 @@ impl<'a> Victim<'a> {
         sectors.filter(|(_, sector)| long(sector.len()) == self.sector_bytes)
     }
 
-    /// Sectors that hold anything, in random order; some of them.
+    /// A random sample of the non-zero sectors.
     fn sectors(&self) -> impl Iterator<Item = (usize, &[u8])> {
         let size = size(self.sector_bytes);
         let count = self.bytes.len().div_ceil(size);

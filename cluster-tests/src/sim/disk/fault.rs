@@ -1,4 +1,4 @@
-//! Errors that a simulated disk answers with.
+//! Injected I/O errors.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ pub(super) const EIO: i32 = 5;
 /// No space left on device.
 pub(super) const ENOSPC: i32 = 28;
 
-/// What a fault hits.
+/// The kind of operation that fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFaultKind {
     /// Reads of a file fail with EIO.
@@ -16,8 +16,7 @@ pub enum DiskFaultKind {
     Write,
     /// Syncs fail with EIO and do nothing; what was written stays to be synced.
     Sync,
-    /// Syncs of a file fail with EIO, and what they should have brought to the disk counts as
-    /// clean from then on: later syncs succeed without it, as on most systems.
+    /// Syncs fail with EIO and mark the data clean, as on most systems: later syncs skip it.
     LostSync,
 }
 
@@ -30,14 +29,14 @@ pub enum Lasts {
     Sticky,
 }
 
-/// An error to come.
+/// A scheduled I/O error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskFault {
-    /// What it hits.
+    /// The kind of operation that fails.
     pub kind: DiskFaultKind,
     /// The name of the file or directory, in which one `*` stands for any text.
     pub files: String,
-    /// How many operations that it would hit pass first.
+    /// The number of matching operations that succeed first.
     pub skip: u64,
     /// How long it lasts.
     pub lasts: Lasts,
@@ -63,7 +62,6 @@ impl DiskFault {
     }
 }
 
-/// What is about to be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
     Read,

@@ -17,7 +17,7 @@ impl Vfs for SimDisk {
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         self.operate(Operation::Write, path)?;
-        // A name needs room too, be it one byte.
+        // A directory entry needs disk space too.
         self.check_room(1, path)?;
         Ok(self.file(path, self.life.memory.create(path)?))
     }
@@ -81,7 +81,7 @@ impl SimDisk {
         Some(capacity.saturating_sub(self.life.memory.used_bytes()))
     }
 
-    /// Fails unless there is room for `bytes` more.
+    /// Fails unless `bytes` are free.
     fn check_room(&self, bytes: u64, path: &Path) -> io::Result<()> {
         match self.room() {
             Some(room) if room < bytes => Err(self.no_space(path)),
@@ -151,7 +151,7 @@ impl VfsFile for SimFile {
 }
 
 impl SimFile {
-    /// The first bytes of `data` that there is room for.
+    /// The prefix of `data` that fits on the disk.
     fn fitting<'a>(&self, data: &'a [u8], offset: u64) -> io::Result<&'a [u8]> {
         let Some(room) = self.disk.room() else {
             return Ok(data);

@@ -1,4 +1,4 @@
-//! A power cut: what it takes, and the account of it.
+//! Decides and counts the data that a power cut loses.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,13 +10,13 @@ use kelp_storage::{Crash, CrashPart};
 use super::counters::DiskCounters;
 use crate::sim::SimRng;
 
-/// The sizes of what drives write as a whole.
+/// Atomic write sizes of drives.
 pub(super) const SECTOR_BYTES: [u64; 2] = [512, 4_096];
 
-/// How many lost names the trace tells.
+/// Maximum number of lost names listed in the trace.
 const NAMES_TOLD: usize = 4;
 
-/// What a power cut does, drawn when it comes, and what it took.
+/// The random parameters of one power cut, and its losses.
 pub(super) struct PowerCut {
     rng: SimRng,
     survivors_permille: u64,
@@ -26,12 +26,12 @@ pub(super) struct PowerCut {
     pub(super) lost: Losses,
 }
 
-/// What reads where a file grew and its content was lost.
+/// The content of a file extension whose data was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fill {
     Zeros,
     Random,
-    /// What a removed file had: its blocks are used again.
+    /// Reused blocks of a deleted file.
     Recycled,
 }
 
@@ -41,7 +41,6 @@ struct LastWrite {
     lost: bool,
 }
 
-/// What a power cut took.
 #[derive(Default)]
 pub(super) struct Losses {
     names: Vec<PathBuf>,

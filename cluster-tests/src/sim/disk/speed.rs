@@ -1,15 +1,14 @@
 //! Simulated time of a disk: how long operations take, and when what was synced counts as durable.
 //!
-//! The disk is one device with one queue: each change starts when the one before it has ended. So
-//! whatever the disk holds at some moment is what a program that did its changes one after the
-//! other could have left there.
+//! The disk has one queue: each change starts when the previous one has completed. So every disk
+//! state is one that a sequential program could have produced.
 
 use std::time::Duration;
 
 use super::SimDisk;
 use super::timeline::{BatchEnd, is_never};
 
-/// How long operations take: a time between the two ends, both of them possible.
+/// Operation latencies, as inclusive ranges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpeed {
     /// A read that the page cache does not serve.
@@ -18,7 +17,7 @@ pub struct DiskSpeed {
     pub read_misses_permille: u64,
     /// A write, a change of a length, or a change of a name.
     pub write: (Duration, Duration),
-    /// What each KiB that is written takes beside that.
+    /// Additional time per KiB written.
     pub write_kibibyte: Duration,
     /// A sync of a file or a directory.
     pub sync: (Duration, Duration),
@@ -43,7 +42,7 @@ impl DiskSpeed {
         sync: (Duration::from_micros(100), Duration::from_millis(2)),
     };
 
-    /// A disk that turns, or a volume behind a network.
+    /// A spinning disk or a network volume.
     pub const SLOW: Self = Self {
         read: (Duration::from_millis(1), Duration::from_millis(12)),
         read_misses_permille: 50,
@@ -64,9 +63,8 @@ pub enum IoTime {
 
 /// The operations of one step of a job, or of one piece of blocking work.
 ///
-/// Until [`finish`](Self::finish) or the end of [`wait`](Self::wait) its syncs are in flight: a power
-/// cut undoes what its simulated time had not come for. Whoever is told that something is durable
-/// must be told after that.
+/// Its syncs are in flight until [`finish`](Self::finish) or the end of [`wait`](Self::wait), and a
+/// power cut may undo them. Report durability only after that.
 ///
 /// ```text
 /// let io = disk.begin();
@@ -86,7 +84,7 @@ impl IoBatch {
         Self { disk, ended: None }
     }
 
-    /// Ends the batch and answers how long it takes from now. Operations after this are none of it.
+    /// Closes the batch to further operations and returns its remaining time.
     pub fn time(&mut self) -> IoTime {
         let now = self.disk.now();
         let disk = &self.disk;
@@ -95,7 +93,7 @@ impl IoBatch {
             return IoTime::Stalled;
         }
         if is_never(ended.done_at) {
-            // It was asked for during a stall that is over.
+            // The batch was submitted during a stall that has since ended.
             return IoTime::Took(Duration::ZERO);
         }
         IoTime::Took(ended.done_at.saturating_duration_since(now))
@@ -139,10 +137,10 @@ impl SimDisk {
         while self.is_stalled() {
             let (sender, receiver) = tokio::sync::oneshot::channel();
             self.on_unstall(Box::new(move || {
-                // Whoever waited may have been dropped meanwhile.
+                // The waiter may have been dropped.
                 let _ = sender.send(());
             }));
-            // A disk that goes away wakes nobody; then the process has ended too.
+            // The callback is only dropped when the process has died.
             if receiver.await.is_err() {
                 std::future::pending::<()>().await;
             }

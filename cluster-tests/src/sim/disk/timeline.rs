@@ -1,8 +1,8 @@
-//! When the changes of one process reach the drive: one after the other.
+//! The times at which the changes of one process reach the drive, in sequence.
 //!
-//! A change starts when the one before it has ended, and the first of a batch not before now. A
-//! power cut at some moment finds all changes but the last one done that started until then, that
-//! one at work, and the rest not even asked for. While the disk is stalled nothing more starts.
+//! A change starts when the previous one has completed, but not before it is submitted. At a power
+//! cut, the last started change is in progress, earlier ones are done, and later ones never
+//! happened. Nothing starts during a stall.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,8 +13,7 @@ const NEVER: Monotonic = Monotonic::from_nanos(u64::MAX);
 
 #[derive(Default)]
 pub(super) struct Timeline {
-    /// Changes whose batch is not finished, oldest first: the place among all changes, and when it
-    /// starts.
+    /// Position and start time of each change in an unfinished batch, oldest first.
     unfinished: VecDeque<(u64, Monotonic)>,
     /// When the last change ends.
     busy_until: Monotonic,
@@ -29,21 +28,20 @@ struct Batch {
     reads_count: u64,
 }
 
-/// What a batch came to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BatchEnd {
-    /// The place after its last change; 0 when it has none.
+    /// The position after its last change; 0 if it has none.
     pub(super) position: u64,
     pub(super) done_at: Monotonic,
     pub(super) is_empty: bool,
 }
 
-/// How far the changes of a process came.
+/// The progress of a process's changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Reached {
-    /// Syncs before this place have ended.
+    /// Syncs before this position have completed.
     pub(super) settled: u64,
-    /// Changes from this place on were never asked for.
+    /// Changes from this position on have not started.
     pub(super) begun: u64,
 }
 
@@ -83,7 +81,7 @@ impl Timeline {
         self.busy_until = start + takes;
     }
 
-    /// The last change takes so much longer.
+    /// Extends the last change by `takes`.
     pub(super) fn lengthen(&mut self, takes: Duration) {
         if self.batch.is_some() {
             self.busy_until = self.busy_until + takes;
@@ -115,7 +113,7 @@ impl Timeline {
         }
     }
 
-    /// What starts after `now` starts never, until the stall ends.
+    /// Postpones changes that would start after `now` until the stall ends.
     pub(super) fn stall(&mut self, now: Monotonic) {
         for (_, start) in &mut self.unfinished {
             if *start > now {
@@ -125,7 +123,7 @@ impl Timeline {
         self.busy_until = NEVER;
     }
 
-    /// All that waited starts now.
+    /// Starts all postponed changes.
     pub(super) fn go_on(&mut self, now: Monotonic) {
         for (_, start) in &mut self.unfinished {
             *start = now.min(*start);
@@ -133,7 +131,6 @@ impl Timeline {
         self.busy_until = now;
     }
 
-    /// How far the changes came until `now`.
     pub(super) fn reached(&self, now: Monotonic) -> Reached {
         let begun = self.unfinished.partition_point(|(_, start)| *start <= now);
         let place = |index: usize| self.unfinished.get(index).map(|(at, _)| *at);

@@ -1,4 +1,4 @@
-//! Finds facts in what nodes show of themselves.
+//! Detects facts by inspecting nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,19 +11,19 @@ use kelp_storage::EntryTerm;
 use super::{Fact, Facts};
 use crate::sim::invariants::{CommittedEntry, CommittedLog};
 
-/// After so many nanoseconds without a byte a transfer is taken for dead.
+/// A snapshot transfer without progress for this long counts as aborted.
 const TRANSFER_PAUSE_NANOS: u64 = 500_000_000;
 
-/// What one node shows at one moment.
+/// One observation of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Sight {
-    /// Who.
+    /// The node.
     pub node: NodeId,
-    /// Which of its lives.
+    /// Its process run.
     pub life: u64,
     /// Its replica.
     pub replica: Inspection,
-    /// What that is busy with.
+    /// The replica's background work.
     pub work: InspectedWork,
     /// Writes that power cuts have torn on its disk so far.
     pub torn_writes: u64,
@@ -53,15 +53,14 @@ impl Sight {
     }
 }
 
-/// What is known of one node.
 #[derive(Debug)]
 struct Known {
     sight: Sight,
     runs: bool,
     /// When it last received bytes of a snapshot that it has not installed yet.
     receiving: Option<u64>,
-    /// Whether it had entries that it did not know committed when those bytes came: from the
-    /// moment that the core has the snapshot it takes all below for committed.
+    /// Whether it had uncommitted entries when those bytes arrived. Recorded early, because the
+    /// core treats everything below a received snapshot as committed.
     received_over_tail: bool,
 }
 
@@ -77,7 +76,7 @@ pub struct Finder {
     two_lead: bool,
     two_ask: bool,
     committed_seen: LogIndex,
-    /// Under whom each sub-batch was committed first.
+    /// The term in which each sub-batch was first committed.
     batches: BTreeMap<SubBatchId, EntryTerm>,
 }
 
@@ -97,7 +96,7 @@ impl Finder {
         }
     }
 
-    /// Looks at all replicas that are at work; `is_cut` says whether the network is not whole.
+    /// Inspects all running replicas. `is_cut` is true if any network link is cut.
     pub fn look(&mut self, now: Monotonic, is_cut: bool, sights: &[Sight]) {
         self.note_deaths(now, sights);
         for sight in sights {
@@ -113,7 +112,7 @@ impl Finder {
         self.all_down = all_down;
     }
 
-    /// Looks at what was committed since the last call.
+    /// Inspects the entries committed since the last call.
     pub fn follow(&mut self, committed: &CommittedLog) {
         while let Some(entry) = committed.get(self.committed_seen) {
             self.committed_seen = self.committed_seen.next();
@@ -123,7 +122,7 @@ impl Finder {
 
     fn note_entry(&mut self, entry: &CommittedEntry) {
         let term = entry.position.term;
-        // The first membership is of no leader.
+        // The initial membership entry has no leader.
         if term.term > 0 && entry.shown_under > term {
             self.facts.record(Fact::TailCommittedByNextLeader);
         }
@@ -237,7 +236,7 @@ impl Finder {
         self.nodes.insert(sight.node, known);
     }
 
-    /// Whether what was received of a snapshot so far came to a node with a tail.
+    /// Whether the node had uncommitted entries when it last received snapshot bytes.
     fn received_over_tail(&self, before: &Sight, sight: &Sight) -> bool {
         if sight.work.snapshot_bytes_received > before.work.snapshot_bytes_received {
             return before.has_tail();
@@ -246,7 +245,7 @@ impl Finder {
         known.is_some_and(|known| known.received_over_tail)
     }
 
-    /// What a new process shows first.
+    /// Detects facts in the first observation of a new process.
     fn note_start(&mut self, before: &Sight, sight: &Sight) {
         let from_blackout = self.from_blackout.remove(&sight.node);
         if sight.last() < before.last() {
@@ -263,7 +262,7 @@ impl Finder {
         }
     }
 
-    /// What changed in the life of a process.
+    /// Detects facts between two observations of the same process.
     fn note_change(&self, is_cut: bool, before: &Sight, sight: &Sight) {
         let mut found = Vec::new();
         let (was, is) = (&before.replica, &sight.replica);

@@ -1,4 +1,4 @@
-//! Facts are found in what fakes show.
+//! Tests of fact detection with fake observations.
 
 use kelp_raft::{ChainHash, InspectedWork, Inspection, LogIndex, NodeId, Role, StampMillis, Term};
 use kelp_seams::Monotonic;
@@ -13,7 +13,7 @@ fn at(index: u64, term: u64) -> LogPosition {
     }
 }
 
-/// A node in its first life with entry 5 of term 1, all of it committed.
+/// A node in its first boot that has committed up to entry 5 of term 1.
 fn sight(node: u16, role: Role) -> Sight {
     let replica = Inspection {
         node: NodeId::new(node),
@@ -45,7 +45,7 @@ fn sight(node: u16, role: Role) -> Sight {
     }
 }
 
-/// The facts that a run comes to which shows `looks`, one every 10 ms.
+/// The facts detected in `looks`, which are 10 ms apart.
 fn facts_of(is_cut: bool, looks: &[&[Sight]]) -> Vec<Fact> {
     let facts = Facts::default();
     let mut finder = Finder::new(facts.clone());

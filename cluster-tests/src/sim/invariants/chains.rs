@@ -1,4 +1,4 @@
-//! The hashes over what was applied: the same at the same entry, on every node and in every life.
+//! Checks that the chain hash at each entry is the same on all nodes and across restarts.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use kelp_raft::{ChainHash, Inspection, LogIndex, NodeId};
 
 use super::InvariantViolation;
 
-/// Who first had which hash at which entry.
+/// The first hash seen at each entry, and the node that had it.
 #[derive(Debug, Default)]
 pub(super) struct Chains(BTreeMap<LogIndex, (NodeId, ChainHash)>);
 

@@ -1,9 +1,8 @@
-//! The replicated clocks of the nodes: each shows as much time as has truly passed, whatever wall clocks
-//! are set to, processes and leaders come and go.
+//! Checks that replicated clocks track true time across clock jumps, restarts and elections.
 //!
-//! A node that leads without having heard the time takes it up as the process before counted it, and that
-//! stands in the log. If the machine was started anew since, only wall clocks are left, which may have
-//! been set by then. So nothing is concluded for a while after such a node has learned the time.
+//! A leader that has not received the time derives it from its previous process's clock record in
+//! the log. After a machine reboot it can only use the wall clock, which may have been changed. So
+//! checks pause for a while after such a node learns the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,26 +12,26 @@ use kelp_seams::{MachineBoot, Monotonic};
 
 use super::{CommittedLog, InvariantViolation};
 
-/// How far a clock may be off: keys live as long as they were given within a second.
+/// Allowed clock error: TTLs are accurate to one second.
 const OFF_MILLIS_MAX: u64 = 1_000;
 
-/// Clocks of machines drift by a hundredth at most, here and there in opposite directions.
+/// Machine clocks drift by at most 1 %, possibly in opposite directions.
 const DRIFT_DIVISOR: u64 = 50;
 
-/// After so long a clock is compared anew, since drift adds up.
+/// The baseline is reset after this time, because drift accumulates.
 const WINDOW: Duration = Duration::from_secs(10);
 
 /// How long nodes may take to follow the clock of a leader.
 const GRACE: Duration = Duration::from_secs(15);
 
-/// What the replicated clock of a process shows.
+/// A reading of the replicated clock of a process.
 #[derive(Clone, Copy, Debug)]
 pub struct ShownClock {
-    /// Whose it is.
+    /// The node.
     pub node: NodeId,
-    /// Which of its lives; they count upwards.
+    /// The number of its process run.
     pub life: u64,
-    /// The start of its machine.
+    /// The boot id of its machine.
     pub machine: Option<MachineBoot>,
     /// The time; `None` while the node does not know it.
     pub clock: Option<StampMillis>,
@@ -45,16 +44,15 @@ struct Compared {
     ahead: i64,
 }
 
-/// What is known of the clocks.
 #[derive(Debug)]
 pub(super) struct Clocks {
-    /// The first committed entry that was not looked at.
+    /// The next committed entry to inspect.
     next: LogIndex,
-    /// The start of each node's machine as of which the log says how it counts.
+    /// The machine boot of each node's latest clock record in the log.
     noted: BTreeMap<NodeId, MachineBoot>,
-    /// The last life of each node that knew the time.
+    /// The last process run of each node that knew the time.
     knew: BTreeMap<NodeId, u64>,
-    /// Wall clocks may have told the time then.
+    /// When the time may last have been derived from a wall clock.
     unsure_at: Option<Monotonic>,
     compared: BTreeMap<NodeId, Compared>,
 }
@@ -72,7 +70,7 @@ impl Default for Clocks {
 }
 
 impl Clocks {
-    /// Looks at what the replicated clocks of the nodes show `now`.
+    /// Checks the clock readings against the true time, `now`.
     pub(super) fn check(
         &mut self,
         committed: &CommittedLog,
@@ -112,7 +110,7 @@ impl Clocks {
         Ok(())
     }
 
-    /// Takes note of how nodes say that they count.
+    /// Reads the newly committed `NoteMachine` commands.
     fn read_notes(&mut self, committed: &CommittedLog) {
         while let Some(entry) = committed.get(self.next) {
             self.next = self.next.next();
@@ -138,7 +136,7 @@ impl Clocks {
 mod tests {
     use super::*;
 
-    /// A clock that is ahead of the true time by what `ahead` says at each second must pass or not.
+    /// Whether a clock with an offset of `ahead(second)` ms passes the check.
     fn passes(ahead: impl Fn(u64) -> i64) -> bool {
         let mut clocks = Clocks::default();
         (0..60).all(|second| {

@@ -1,4 +1,4 @@
-//! The log that the cluster has committed, kept from the first node that showed it.
+//! The committed log. Each entry is copied from the first node that reports it as committed.
 
 use kelp_raft::{InspectedPayload, LogIndex};
 use kelp_storage::{EntryTerm, LogPosition};
@@ -6,11 +6,11 @@ use kelp_storage::{EntryTerm, LogPosition};
 /// An entry that was committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedEntry {
-    /// Where it stands and who proposed it.
+    /// Its index and term.
     pub position: LogPosition,
     /// XXH3-64 of its bytes in the log.
     pub hash: u64,
-    /// What it says.
+    /// Its content.
     pub payload: InspectedPayload,
     /// The vote of the node that first showed it as committed: no older leader committed it.
     pub shown_under: EntryTerm,
@@ -47,7 +47,7 @@ impl CommittedLog {
     /// Adds the next one.
     ///
     /// # Panics
-    /// When another one is next.
+    /// When the entry does not have the next index.
     pub(super) fn push(&mut self, entry: CommittedEntry) {
         assert_eq!(
             entry.position.index,

@@ -1,4 +1,4 @@
-//! Whether a node that left ever comes back under its id, unless it begins anew on its own directory.
+//! Checks that a removed node's id is not reused, except by that node on its own directory.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,12 @@ use kelp_raft::{InspectedPayload, LogIndex, NodeId};
 
 use super::InvariantViolation;
 
-/// Who belongs to the cluster by what is committed, and who did.
+/// Current and former members, according to the committed log.
 #[derive(Debug, Default)]
 pub(super) struct Ids {
     members: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
-    /// Those that begin anew.
+    /// Nodes that may rejoin with the same id.
     renewed: BTreeSet<NodeId>,
 }
 
@@ -21,7 +21,7 @@ impl Ids {
         self.renewed.insert(node);
     }
 
-    /// Looks at the next committed entry.
+    /// Checks the next committed entry.
     pub(super) fn note(
         &mut self,
         index: LogIndex,

@@ -1,4 +1,4 @@
-//! Who led, and what they had when they began.
+//! Checks election safety and leader completeness.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -23,7 +23,7 @@ struct Leader {
 #[derive(Debug, Default)]
 pub(super) struct Leaders(BTreeMap<EntryTerm, Leader>);
 
-/// As whom a node leads, if it does.
+/// The term in which the node leads, if it does.
 pub(super) fn leadership(node: NodeId, now: &Inspection) -> Option<EntryTerm> {
     (now.reported && now.role == Role::Leader).then(|| EntryTerm {
         term: now.term.get(),
@@ -32,7 +32,7 @@ pub(super) fn leadership(node: NodeId, now: &Inspection) -> Option<EntryTerm> {
 }
 
 impl Leaders {
-    /// Looks at a node that may lead; answers whether it is a leader that was not seen before.
+    /// Checks a node that may lead. Returns its term if this leadership is new.
     pub(super) fn note(
         &mut self,
         node: NodeId,

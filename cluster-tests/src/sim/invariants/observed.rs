@@ -1,17 +1,17 @@
-//! What the invariants look at: a replica, or something that plays one in a test.
+//! The interface through which invariants inspect a replica or a fake.
 
 use kelp_raft::{EntrySource, InspectedEntry, InspectedMembership, Inspection, LogIndex, Raft};
 use kelp_storage::LogPosition;
 
-/// A replica that can be looked into. Errors are texts: no reaction depends on them.
+/// An inspectable replica. Errors are strings, because no caller distinguishes them.
 pub trait Observed {
     /// The replica as it is now.
     fn inspect(&self) -> Inspection;
 
-    /// The membership that it acts by.
+    /// Its effective membership.
     fn membership(&self) -> InspectedMembership;
 
-    /// Where the entry `index` stands in its log; none when it is not there, or discarded.
+    /// The position of entry `index`; `None` if it is absent or purged.
     fn position(&self, index: LogIndex) -> Option<LogPosition>;
 
     /// Up to `count` entries of its log from `from` on; `None` when they are not in `source`.
@@ -25,10 +25,10 @@ pub trait Observed {
         source: EntrySource,
     ) -> Result<Option<Vec<InspectedEntry>>, String>;
 
-    /// What its engine finds wrong with itself.
+    /// Runs the engine's consistency check.
     ///
     /// # Errors
-    /// The first thing that it finds.
+    /// The first inconsistency.
     fn self_check(&self) -> Result<(), String>;
 }
 

@@ -1,4 +1,4 @@
-//! Which marks of a replica are never beyond which, and which never go back.
+//! Checks the relative order and the monotonicity of a replica's progress marks.
 
 use std::fmt::Debug;
 
@@ -11,13 +11,13 @@ fn index(position: Option<LogPosition>) -> Option<LogIndex> {
     position.map(|position| position.index)
 }
 
-/// The last entry that somebody on this node may take for committed.
+/// The higher of the commit indexes of the log and the core.
 fn committed(now: &Inspection) -> Option<LogIndex> {
     let core = now.core_committed.filter(|_| now.reported);
     index(now.committed).max(index(core))
 }
 
-/// Checks the order of the marks at one moment.
+/// Checks the order of the marks in one inspection.
 pub(super) fn check_order(node: NodeId, now: &Inspection) -> Result<(), InvariantViolation> {
     let snapshot = now.snapshot.filter(|_| now.reported);
     // An installed snapshot commits by itself, and the state knows of it first.
@@ -49,7 +49,7 @@ pub(super) fn check_order(node: NodeId, now: &Inspection) -> Result<(), Invarian
     Ok(())
 }
 
-/// Checks that nothing went back between two moments of one life.
+/// Checks that no mark decreased between two inspections of one process.
 pub(super) fn check_forward(
     node: NodeId,
     before: &Inspection,

@@ -1,5 +1,4 @@
-//! Who proposed the entries of a log, as runs of equal terms: what stays known of a log when its
-//! process is gone.
+//! The run-length encoded terms of a log, kept after its process has exited.
 
 use kelp_raft::LogIndex;
 use kelp_storage::EntryTerm;
@@ -17,7 +16,7 @@ pub(super) struct TermRuns {
 }
 
 impl TermRuns {
-    /// Who proposed the entry `index`; none outside of the log.
+    /// The term of entry `index`; `None` outside the log.
     pub(super) fn term_at(&self, index: LogIndex) -> Option<EntryTerm> {
         let index = index.get();
         if index < self.first || index >= self.end {
@@ -32,8 +31,8 @@ impl TermRuns {
         LogIndex::new(self.first)
     }
 
-    /// Follows a log that now has the entries `first..end`. Looks at what is new in it, and at as
-    /// much of the old as was replaced: two entries of one index and term follow the same entries.
+    /// Updates the runs to a log with the entries `first..end`. Reads only new and replaced
+    /// entries, because equal index and term imply an equal prefix.
     pub(super) fn follow(&mut self, log: &dyn Observed, first: u64, end: u64) {
         let mut common = self.end.min(end);
         let lowest = first.max(self.first);
@@ -59,7 +58,6 @@ impl TermRuns {
         self.runs.drain(..unused.saturating_sub(1));
     }
 
-    /// Forgets everything.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }

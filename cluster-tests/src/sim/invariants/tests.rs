@@ -13,7 +13,7 @@ type Change = fn(&mut Inspection);
 #[test]
 fn a_group_at_work_passes() {
     let mut stage = Stage::new();
-    // An entry is on its way, then on a majority, then committed, at last known to all.
+    // An entry is appended, replicated to a majority, committed, then known to all.
     stage.append(&[1], FIRST, b"one");
     stage.check().unwrap();
     stage.append(&[2], FIRST, b"one");

@@ -1,4 +1,4 @@
-//! What is wrong: one variant for each invariant, with who, where, what was due and what is there.
+//! Invariant violations, one variant per invariant.
 
 use kelp_raft::{ChainHash, InspectedVote, LogIndex, NodeId};
 use kelp_storage::{EntryTerm, LogPosition};
@@ -18,7 +18,7 @@ pub enum Mark {
     Applied,
     /// The replicated clock.
     Stamp,
-    /// What the tables hold.
+    /// The last flushed entry.
     Flushed,
     /// The discarded part of the log.
     Purged,
@@ -29,13 +29,13 @@ pub enum Mark {
 pub enum Order {
     /// Nothing is discarded that the tables do not hold.
     PurgedFlushed,
-    /// The core takes nothing for its snapshot that the tables do not hold.
+    /// The core's snapshot index is at most the flushed index.
     SnapshotFlushed,
     /// The tables hold nothing that the engine was not given.
     FlushedWritten,
     /// The tables hold nothing that the log could still lose.
     FlushedDurable,
-    /// Nobody is told of what the engine was not given.
+    /// No entry is reported as applied before it is written to the engine.
     AppliedWritten,
     /// Nothing is applied that is not committed.
     WrittenCommitted,
@@ -50,19 +50,19 @@ pub enum InvariantViolation {
     /// A restarted node leads in a term again, though it may have lost what it did in it.
     #[error("node {node} leads as {leader:?} in life {found}, as it did in life {expected}")]
     LedTwice {
-        /// Who.
+        /// The node.
         node: NodeId,
         /// The leadership.
         leader: EntryTerm,
-        /// The life in which it led first.
+        /// The process run in which it led first.
         expected: u64,
-        /// The life in which it leads again.
+        /// The process run in which it leads again.
         found: u64,
     },
     /// A node leads without having recorded a vote for itself.
     #[error("node {node} leads as {leader:?} under the vote {found:?}")]
     LeadsWithoutVote {
-        /// Who.
+        /// The node.
         node: NodeId,
         /// The leadership.
         leader: EntryTerm,
@@ -74,27 +74,27 @@ pub enum InvariantViolation {
     IncompleteLeader {
         /// The leader.
         leader: EntryTerm,
-        /// What was committed.
+        /// The committed entry.
         expected: LogPosition,
-        /// What its log has there.
+        /// The leader's entry at that index.
         found: Option<LogPosition>,
     },
-    /// A node that had left is a member again: what it promised before counts as its word now.
+    /// A removed node id is a member again, so its old promises count for the new node.
     #[error("node {node} left, and is a member again since entry {index}")]
     IdReused {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// The membership with it.
+        /// The membership entry that adds it again.
         index: LogIndex,
     },
     /// An entry was committed by a leader after a majority had turned to a newer one without it.
     #[error("node {node} committed {expected:?} under {leader:?}, which {newer:?} had overtaken")]
     StaleCommit {
-        /// Who shows it as committed.
+        /// The node that reports the commit.
         node: NodeId,
         /// The entry.
         expected: LogPosition,
-        /// Under whom it was committed, at most.
+        /// The newest leader that can have committed it.
         leader: EntryTerm,
         /// The newer leader, whose log lacked it.
         newer: EntryTerm,
@@ -102,11 +102,11 @@ pub enum InvariantViolation {
     /// Two nodes have committed different entries at one index, or one node two of them.
     #[error("node {node} committed {found:?} where {expected:?} is committed (hashes {hashes:x?})")]
     Diverged {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// What is committed.
+        /// The committed entry.
         expected: LogPosition,
-        /// What this node has there.
+        /// This node's entry at that index.
         found: LogPosition,
         /// The hashes of both, if they were compared.
         hashes: Option<(u64, u64)>,
@@ -114,61 +114,61 @@ pub enum InvariantViolation {
     /// A node lacks an entry that it committed itself.
     #[error("node {node} lacks entry {index}, which it committed")]
     CommittedMissing {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// Which.
+        /// The missing entry.
         index: LogIndex,
     },
     /// An entry is committed, but too few nodes have it.
     #[error("{expected:?} is committed (says node {node}), durable are the logs before {ends:?}")]
     NotOnMajority {
-        /// Who showed it, or who was looked at when it was found.
+        /// The node whose inspection triggered the check.
         node: NodeId,
         /// The entry.
         expected: LogPosition,
-        /// Where the committed entries end that each node has durably.
+        /// The end of the durable committed entries on each node.
         ends: Vec<(NodeId, LogIndex)>,
         /// The sets of voters of which a majority must have it.
         voters: Vec<Vec<NodeId>>,
     },
-    /// A mark went back within the life of a process.
+    /// A mark decreased within one process run.
     #[error("{mark:?} of node {node} went back from {expected} to {found}")]
     WentBack {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// What.
+        /// The mark.
         mark: Mark,
-        /// Where it was.
+        /// Its previous value.
         expected: String,
-        /// Where it is.
+        /// Its current value.
         found: String,
     },
     /// A new process begins below what was durable in an earlier one.
     #[error("{mark:?} of node {node} is {found} after a restart, {expected} was durable")]
     Forgotten {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// What.
+        /// The mark.
         mark: Mark,
-        /// What was durable.
+        /// Its durable value before the restart.
         expected: String,
-        /// What there is.
+        /// Its value after the restart.
         found: String,
     },
     /// An entry that the disk had acknowledged is not there after a restart.
     #[error("node {node} has {found:?} after a restart where {expected:?} was durable")]
     LostEntry {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// What was durable.
+        /// The entry that was durable.
         expected: LogPosition,
-        /// What there is.
+        /// The entry at that index after the restart.
         found: Option<LogPosition>,
     },
-    /// A process has the number of an earlier one, or a lower one.
+    /// The boot number did not increase.
     #[error("node {node} counts its start as {found}, an earlier one was {expected}")]
     BootReused {
-        /// Who.
+        /// The node.
         node: NodeId,
         /// The highest number that it had.
         expected: u64,
@@ -178,44 +178,43 @@ pub enum InvariantViolation {
     /// Two marks of a node are the wrong way round.
     #[error("{order:?} does not hold on node {node}: {lower:?} and {upper:?}")]
     OutOfOrder {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// Which two.
+        /// The violated order.
         order: Order,
         /// The mark that must not be beyond the other.
         lower: Option<LogIndex>,
         /// The other.
         upper: Option<LogIndex>,
     },
-    /// Two nodes that applied the same entries did not come to the same state, or one node did not
-    /// twice.
+    /// Applying the same entries gave different states, on two nodes or in two boots.
     #[error(
         "node {node} has the chain hash {found} at entry {index}, node {first} had {expected} there"
     )]
     ChainDiffers {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// After which entry.
+        /// The last applied entry.
         index: LogIndex,
-        /// Who was there first.
+        /// The first node seen at that entry.
         first: NodeId,
         /// The hash of that node.
         expected: ChainHash,
         /// The hash of this one.
         found: ChainHash,
     },
-    /// The engine of a node found something wrong with itself.
+    /// The engine's consistency check failed.
     #[error("the engine of node {node} is inconsistent: {found}")]
     Engine {
-        /// Who.
+        /// The node.
         node: NodeId,
-        /// What it says.
+        /// The error message.
         found: String,
     },
-    /// A replicated clock shows another time than has passed, so keys die early or late.
+    /// A replicated clock deviates from elapsed time, so keys expire early or late.
     #[error("the replicated clock of node {node} is off by {by_millis} ms within seconds")]
     ClockJumped {
-        /// Whose clock it is.
+        /// The node.
         node: NodeId,
         /// By how much it has gained on the true time; negative when it has lost.
         by_millis: i64,

@@ -1,4 +1,4 @@
-//! What is known of one node, through all of its lives.
+//! The observed state of one node across restarts.
 
 use kelp_raft::{EntrySource, InspectedMembership, InspectedVote, Inspection, LogIndex, NodeId};
 use kelp_storage::LogPosition;
@@ -7,12 +7,12 @@ use super::orders;
 use super::runs::TermRuns;
 use super::{CommittedLog, InvariantViolation, Mark, Observed};
 
-/// Whether a node has a replica at work, and what it may hold that nobody has seen.
+/// Whether a node's replica is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Process {
-    /// It is as it was seen.
+    /// Running, in the state last observed.
     Seen,
-    /// There is none. It may have received entries before this index in its last tick.
+    /// Down. In its last tick it may have received entries below `unseen_end`.
     None { unseen_end: u64 },
 }
 
@@ -22,7 +22,7 @@ impl Default for Process {
     }
 }
 
-/// What an earlier process had made durable.
+/// The durable state of an earlier process.
 #[derive(Clone, Copy, Debug, Default)]
 struct Durable {
     vote: Option<InspectedVote>,
@@ -30,7 +30,6 @@ struct Durable {
     flushed: Option<LogIndex>,
 }
 
-/// One node.
 #[derive(Debug, Default)]
 pub(super) struct Watched {
     life: u64,
@@ -39,9 +38,9 @@ pub(super) struct Watched {
     runs: TermRuns,
     membership: InspectedMembership,
     durable: Durable,
-    /// The end of the entries that were compared with what is committed, in this life.
+    /// The end of the entries compared with the committed log in this process run.
     compared_end: u64,
-    /// The highest number of a start, and the life that had it.
+    /// The highest boot number, and the process run that had it.
     boot: Option<(u64, u64)>,
     excused: bool,
 }
@@ -67,7 +66,7 @@ impl Watched {
         self.process == Process::Seen
     }
 
-    /// Whether nothing changed since the last look.
+    /// Whether nothing changed since the last inspection.
     pub(super) fn is_as_seen(&self, life: u64, now: &Inspection) -> bool {
         self.life == life && self.process == Process::Seen && self.seen.as_ref() == Some(now)
     }
@@ -78,13 +77,13 @@ impl Watched {
         self.process = Process::None { unseen_end };
     }
 
-    /// Its disk is not to be judged by.
+    /// Exempts the node from durability checks.
     pub(super) fn excuse(&mut self) {
         self.excused = true;
         self.durable = Durable::default();
     }
 
-    /// Checks the number of its start against those of the lives before.
+    /// Checks that the boot number is higher than all earlier ones.
     pub(super) fn count_boot(
         &mut self,
         node: NodeId,
@@ -113,8 +112,7 @@ impl Watched {
         Some(last.index.get() + 1)
     }
 
-    /// Takes note of how the node is now, and checks it against itself. Answers whether fewer
-    /// entries may be durable on it than before.
+    /// Records and checks an inspection. Returns whether its durable log may have shrunk.
     pub(super) fn look(
         &mut self,
         node: NodeId,
@@ -191,8 +189,8 @@ impl Watched {
             return Ok(());
         };
         let term = self.runs.term_at(expected.index);
-        // In its last tick the former process may have done what nobody saw: what a newer leader
-        // replaced is no loss, unless it was committed.
+        // The last tick of the previous process was not observed. An entry that a newer leader
+        // replaced is not a loss, unless it was committed.
         let last = now.last.map(|last| last.term);
         let is_replaced = term.or(last).is_some_and(|term| term > expected.term);
         if term == Some(expected.term) || is_replaced {
@@ -209,7 +207,7 @@ impl Watched {
         })
     }
 
-    /// The end of the entries in its log that somebody on it may take for committed.
+    /// The end of the entries that its log or core considers committed.
     ///
     /// A mark counts where the log holds the very entry: while a snapshot is installed the core's
     /// mark is ahead, and the log may still hold what a former leader left below it.
@@ -223,7 +221,7 @@ impl Watched {
         held.map(|mark| mark.index.get() + 1).max().unwrap_or(0)
     }
 
-    /// Compares what it has committed with what is committed.
+    /// Compares its committed entries with the cluster's committed log.
     pub(super) fn compare(
         &mut self,
         node: NodeId,

@@ -11,7 +11,7 @@ fn root() -> &'static Path {
         .expect("the crate lies in the repository")
 }
 
-/// The files below `folder` that end in `ending`, but for what builds leave behind.
+/// The files below `folder` that end in `ending`, excluding build output.
 fn files(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
@@ -26,7 +26,7 @@ fn files(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The names of all plants in the source of the crates, with their files.
+/// The names of all mutants in the source, with their files.
 fn plants() -> BTreeMap<String, BTreeSet<String>> {
     let mut paths = Vec::new();
     files(root(), ".rs", &mut paths);
@@ -65,7 +65,7 @@ fn list_names_what_can_be_woken() {
     assert_eq!(listed, kelp_seams::MUTANT_NAMES);
 }
 
-/// A script draws no faults, so a bug that waits for some would never be looked for.
+/// A scenario has no random faults, so a mutant that requires one would never be run.
 #[test]
 fn scripted_bugs_need_no_fault() {
     for (name, scenario) in SCRIPTED {

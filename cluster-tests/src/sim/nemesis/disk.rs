@@ -11,14 +11,13 @@ use crate::sim::disk::{Damage, DiskFault, DiskFaultKind, DiskSpeed, FileClass};
 use crate::sim::net::Death;
 use crate::sim::plan::FaultKind;
 
-/// Room that a full disk has left at most, in bytes.
+/// Upper bounds for the free space left on a full disk.
 const ROOMS_BYTES_MAX: [u64; 3] = [1, 4 << 10, 32 << 10];
 
-/// What a KiB takes on a disk that is slow by its bytes: 250 KiB to 4 MiB per second. As often as not
-/// a slow disk is slow by its syncs alone.
+/// Write time per KiB on a slow disk: 250 KiB/s to 4 MiB/s. With 0, only latency is high.
 const KIBIBYTES_MICROS: [u64; 4] = [0, 0, 250, 4_000];
 
-/// How often a process starts again on a disk on which a read will fail: a start reads all files.
+/// Probability of a restart after injecting a read error, because startup reads all files.
 const START_ON_IT_PERMILLE: u64 = 400;
 
 pub(super) fn stall(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
@@ -72,7 +71,7 @@ pub(super) fn make_room(cluster: &Cluster, nodes: &[NodeId]) {
     }
 }
 
-/// An operation to come fails, or all of a kind do for a while.
+/// Fails one future operation, or all operations of one kind until healed.
 pub(super) fn fail(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let nodes = hit(cluster, vec![one(cluster, rng)])?;
     let kind = *rng.pick(&[
@@ -83,7 +82,7 @@ pub(super) fn fail(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
         DiskFaultKind::Read,
     ]);
     let files = *rng.pick(&["*", "*.wal", "*.wal", "*.sst", "MANIFEST*", "HARDSTATE"]);
-    // What cannot be read twice is damage, which only a minority may have.
+    // A repeated read error counts as damage, which only a minority may have.
     let fault = if kind == DiskFaultKind::Read || rng.chance(700) {
         DiskFault::once(kind, files)
     } else {
@@ -107,13 +106,12 @@ pub(super) fn fail(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     Some(vec![Remedy::Disks(nodes)])
 }
 
-/// What disks have refused so far by faults of a kind that strike only who does something then;
-/// none for all other kinds.
+/// Total failed operations, for fault kinds that only take effect when the disk is used.
 pub(super) fn refused(cluster: &Cluster, kind: FaultKind) -> Option<u64> {
     let counters = cluster.nodes().map(|node| node.disk().counters());
     match kind {
         FaultKind::DiskError => Some(counters.map(|disk| disk.errors()).sum()),
-        // Nodes that keep some room refuse data before their disks do.
+        // With a free space limit, nodes refuse writes before the disk does.
         FaultKind::FullDisk if cluster.setup().disk_free_min > 0 => None,
         FaultKind::FullDisk => Some(counters.map(|disk| disk.no_space_errors).sum()),
         _ => None,

@@ -1,5 +1,4 @@
-//! Nodes that come and go. What was let in is started by the cluster's operator; what was removed ends
-//! by itself.
+//! Membership changes. The cluster starts added nodes; removed nodes exit by themselves.
 
 use std::time::Duration;
 
@@ -17,8 +16,8 @@ const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
 /// How many nodes a cluster may have beyond those that it began with.
 const MORE_MAX: usize = 2;
 
-/// Has the leader add or remove a node. It may refuse for many good reasons; a leader that is to
-/// remove itself hands over first, and that is all that comes of it.
+/// Asks the leader to add or remove a node, which it may refuse. A leader that is asked to remove
+/// itself only transfers leadership.
 pub(super) fn change(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let leader = cluster.leader()?;
     let status = cluster.statuses().remove(&leader)?;

@@ -1,7 +1,6 @@
-//! Moments at which the end of a process hurts most: something is on its way to the disk.
+//! Triggers that time a fault to hit while a disk write is in flight.
 //!
-//! A fault that comes at any time mostly meets a node that waits for nothing. Bugs of what is
-//! written in which order, and of what a start finds, show when it comes in between.
+//! A fault at a random time usually hits an idle node, and misses write order and recovery bugs.
 
 use std::time::Duration;
 
@@ -11,30 +10,29 @@ use crate::sim::SimRng;
 use crate::sim::cluster::Cluster;
 use crate::sim::node::{Phase, SimNode};
 
-/// How long a fault waits for its moment before it comes anyway.
+/// How long a fault waits for its trigger before it starts anyway.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How likely it comes at a tick that is its moment; the others make it come at all points of what
-/// takes more than a tick.
+/// Probability of firing per matching tick, which spreads faults over longer activities.
 const COMES_PERMILLE: u64 = 400;
 
-/// What a node is at.
+/// A node activity that triggers a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Moment {
     /// Its process was started and does not serve yet.
     Starting,
-    /// Its vote is on the way to the disk.
+    /// Its vote is not durable yet.
     Voting,
-    /// Entries are on the way to the disk.
+    /// It has entries that are not durable yet.
     Writing,
-    /// A part of its state is.
+    /// It is flushing a memtable.
     Flushing,
-    /// It leads, and is between two sets of voters.
+    /// It is the leader during a membership change.
     Changing,
 }
 
 impl Moment {
-    /// One of them, or none: then the fault comes at once.
+    /// A random trigger. `None` means that the fault starts at once.
     pub(super) fn draw(rng: &SimRng) -> Option<Self> {
         *rng.pick(&[
             None,
@@ -48,7 +46,7 @@ impl Moment {
         ])
     }
 
-    /// A node that is at it, if the fault is to come now.
+    /// A node with this activity, if the fault should start now.
     pub(super) fn come(self, cluster: &Cluster, rng: &SimRng) -> Option<NodeId> {
         let nodes = cluster.nodes().filter(|node| self.is_of(node));
         let nodes: Vec<NodeId> = nodes.map(SimNode::id).collect();

@@ -20,7 +20,7 @@ pub(super) fn isolate(
     let directions = rng.below(4);
     let mut ways = Vec::new();
     for other in others {
-        // Out of four times it is two both ways, one only in, one only out.
+        // Both directions in half of the cases, else only inbound or only outbound.
         if directions != 0 {
             ways.push((node, other));
         }
@@ -79,15 +79,14 @@ pub(super) fn storm(cluster: &mut Cluster, rng: &SimRng, usual: Weather) -> Vec<
     vec![Remedy::Calm(usual)]
 }
 
-/// Entries of the leader that no majority has acknowledged yet, at least: their replies are to be late.
+/// The fault waits for this many uncommitted entries, so that there are replies to delay.
 const UNACKNOWLEDGED_MIN: u64 = 2;
 
-/// How often, of a thousand looks, the fault begins without them: after some seconds, if clients write
-/// too little.
+/// Probability per check of starting without them, in case clients write too little.
 const ANYWAY_PERMILLE: u64 = 1;
 
-/// Nobody hears the leader any more, and it hears one follower alone: late, when the others have most likely
-/// elected another leader, and before it gives up on the replies.
+/// Isolates the leader except for the replies of one follower. These arrive after the others have
+/// probably elected a new leader, but before the requests time out.
 pub(super) fn delay_replies(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let leader = cluster.leader()?;
     let seen = cluster.node(leader).replica()?.inspect();
@@ -119,7 +118,7 @@ pub(super) fn delay_replies(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remed
     Some(vec![Remedy::Mend(ways), Remedy::Hasten(witness, leader)])
 }
 
-/// Cuts ways, if there are any between running nodes.
+/// Cuts the routes, if any of them connects running nodes.
 fn cut(cluster: &Cluster, rng: &SimRng, ways: &[(NodeId, NodeId)]) -> Option<Vec<Remedy>> {
     let is_up = |node: &NodeId| cluster.node(*node).is_up();
     if !ways.iter().any(|(from, to)| is_up(from) && is_up(to)) {

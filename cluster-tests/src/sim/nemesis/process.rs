@@ -54,7 +54,7 @@ pub(super) fn freeze(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>>
     Some(vec![Remedy::Thaw(nodes)])
 }
 
-/// The supervisor starts it again.
+/// Stops one node gracefully. The supervisor restarts it.
 pub(super) fn restart(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let nodes = hit(cluster, vec![one(cluster, rng)])?;
     for node in nodes {
@@ -63,7 +63,7 @@ pub(super) fn restart(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>
     Some(Vec::new())
 }
 
-/// The leader hands its office to any other node.
+/// Transfers leadership to a random other node.
 pub(super) fn hand_over(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let leader = cluster.leader()?;
     let others = cluster.ids().into_iter().filter(|other| *other != leader);
@@ -73,7 +73,7 @@ pub(super) fn hand_over(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remed
     }
     let to = *rng.pick(&others);
     cluster.node(leader).spawn_inside(|inside| async move {
-        // It may be refused for many good reasons.
+        // The transfer may be refused.
         drop(inside.raft.transfer_leader(to).await);
     });
     Some(Vec::new())

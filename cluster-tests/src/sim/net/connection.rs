@@ -1,8 +1,7 @@
 //! Connections: two flows of ordered bytes between two ends, as TCP gives them.
 //!
-//! Nothing that was sent is lost while a connection lives. A packet that weather takes or that a
-//! cut stops is sent again, later and later, and holds up what is behind it. A connection ends when
-//! both ends have closed it, when one has reset it, or when an end has tried for too long.
+//! A live connection loses no data. A dropped packet is retransmitted with backoff and blocks later
+//! ones. A connection ends when both sides close it, one resets it, or sending times out.
 //!
 //! ```text
 //! write -> [on the way, by time of arrival] -> [arrived, not read yet] -> read
@@ -27,13 +26,13 @@ use super::state::State;
 use super::ways::Passage;
 use crate::sim::Host;
 
-/// Windows of connections: what Linux begins with, a usual one, and one that is full at once.
+/// Window sizes: the initial one of Linux, a typical one, and one that fills at once.
 const WINDOWS: [usize; 3] = [256 * 1024, 64 * 1024, 4 * 1024];
 
 /// The first pause before a packet is sent again; it doubles.
 pub(super) const RETRY_MIN: Duration = Duration::from_millis(200);
 
-/// The longest pause before a packet is sent again, so that a mended way is soon used.
+/// Maximum retransmission delay; short, so that a healed route is soon used.
 pub(super) const RETRY_MAX: Duration = Duration::from_secs(2);
 
 /// An end gives up when nothing that it sent has arrived for this long.
@@ -76,15 +75,15 @@ pub(super) struct Connection {
     window: usize,
 }
 
-/// What one of the two machines knows.
+/// The state of one endpoint.
 struct End {
     host: Host,
     address: SocketAddr,
-    /// Somebody owns it, or it waits to be accepted.
+    /// Owned by a stream, or waiting to be accepted.
     open: bool,
-    /// Its machine lost power: it never sends again what was lost.
+    /// Its machine lost power, so it does not retransmit.
     dark: bool,
-    /// What reads and writes fail with.
+    /// The error that reads and writes return.
     error: Option<io::ErrorKind>,
     reader: Option<Waker>,
     writer: Option<Waker>,
@@ -92,7 +91,7 @@ struct End {
 
 /// Bytes in one direction.
 ///
-/// Invariant: `used` is the bytes on the way, those arrived, and those in `freed`.
+/// Invariant: `used` is the sum of the bytes in flight, in `arrived` and in `freed`.
 #[derive(Default)]
 struct Flow {
     on_way: VecDeque<Segment>,
@@ -101,9 +100,9 @@ struct Flow {
     /// Read, but the writer does not know yet.
     freed: usize,
     freed_announced: bool,
-    /// The writer has said that there will be no more.
+    /// The writer has shut down.
     finished: bool,
-    /// The reader knows that there will be no more.
+    /// The end of the stream has reached the reader.
     ended: bool,
     /// When the last packet arrives; later ones do not pass it.
     last_due: Monotonic,
@@ -222,7 +221,7 @@ impl State {
             flow.arrived.pop_front();
         }
         flow.freed += before - buffer.remaining();
-        // The writer learns of room when there is much of it: until then it has some.
+        // Send a window update only once half of the window has been read.
         if flow.freed >= connection.window / 2 && !flow.freed_announced {
             flow.freed_announced = true;
             let due = self.now + self.ways.delay(&self.rng, from, to);
@@ -231,7 +230,7 @@ impl State {
         Poll::Ready(Ok(()))
     }
 
-    /// Puts bytes on the way, now and then in two pieces.
+    /// Sends bytes, sometimes split into two segments.
     fn send(&mut self, id: ConnectionId, side: Side, mut bytes: Bytes) {
         let Some(connection) = self.connections.get(&id) else {
             return;
@@ -266,7 +265,7 @@ impl State {
         flow.on_way.push_back(Segment { due, bytes });
     }
 
-    /// Hands over what has arrived of a flow.
+    /// Delivers the due segments of a flow.
     pub(super) fn flow_due(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -306,7 +305,7 @@ impl State {
         }
     }
 
-    /// The front of a flow did not get through: it is tried again, for a while.
+    /// Retransmits the first segment of a blocked flow, until the timeout.
     fn stall(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -333,7 +332,7 @@ impl State {
         self.schedule.at(due, Event::Flow(id, side));
     }
 
-    /// The writer learns what was read.
+    /// Delivers a window update to the writer.
     pub(super) fn window_due(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;

@@ -1,4 +1,4 @@
-//! How often each thing happened on a network.
+//! Network event counters.
 
 /// Counts since the network was made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct NetCounters {
     pub broken: u64,
     /// Dials that were refused.
     pub refused: u64,
-    /// Dials that went unanswered for as long as somebody waited.
+    /// Dials that timed out or were cancelled.
     pub unanswered: u64,
     /// Messages that were taken back before a connection was there.
     pub withdrawn: u64,

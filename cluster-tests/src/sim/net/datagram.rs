@@ -1,4 +1,4 @@
-//! Datagrams: each on its own, perhaps late, perhaps twice, perhaps never.
+//! Datagrams, which may be delayed, duplicated or lost.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,22 +20,22 @@ const WAITING_MAX: usize = 512;
 /// The largest payload that UDP carries.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
 
-/// How much later than others a datagram may come that is overtaken.
+/// Maximum extra delay of a reordered packet.
 pub(super) const OVERTAKEN: Duration = Duration::from_millis(200);
 
-/// What happens to all datagrams, and to nothing else.
+/// A fault that affects all datagrams and no other traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DatagramTrouble {
-    /// What the weather does.
+    /// Only the normal network conditions apply.
     #[default]
     None,
     /// None arrives, as behind a firewall that knows only TCP.
     Blocked,
-    /// The last byte of each is another one.
+    /// The last byte of each datagram is corrupted.
     Spoiled,
 }
 
-/// A datagram under way.
+/// A datagram in flight.
 pub(super) struct Datagram {
     from: (Host, SocketAddr),
     to: (Host, SocketAddr),
@@ -43,7 +43,6 @@ pub(super) struct Datagram {
     copy: bool,
 }
 
-/// A socket for datagrams.
 #[derive(Default)]
 pub(super) struct Socket {
     waiting: VecDeque<(Bytes, SocketAddr)>,
@@ -51,7 +50,6 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    /// Whoever waits at it.
     pub(super) fn into_wakers(self) -> Vec<Waker> {
         self.wakers
     }

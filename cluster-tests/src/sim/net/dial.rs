@@ -1,4 +1,4 @@
-//! How streams begin: dials, and the queues of those who listen.
+//! Connection setup: dials and accept queues.
 //!
 //! ```text
 //! dialler             listener
@@ -29,14 +29,13 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Tries, after which the system gives up.
 const TRIES_MAX: u32 = 6;
 
-/// The first port that is given to those who do not ask for one.
+/// The first ephemeral port.
 const FREE_PORT_FIRST: u16 = 32_768;
 
 /// Names a dial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DialId(u64);
 
-/// What happens to a dial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DialStep {
     /// It arrives at the other machine.
@@ -47,7 +46,7 @@ pub(super) enum DialStep {
     Refused,
 }
 
-/// A dial that has not come to an end.
+/// A dial in progress.
 pub(super) struct Dial {
     from: (Host, SocketAddr),
     to: (Host, SocketAddr),
@@ -57,14 +56,14 @@ pub(super) struct Dial {
     waker: Option<Waker>,
 }
 
-/// A port at which somebody listens.
+/// A listening port.
 #[derive(Default)]
 pub(super) struct Port {
     waiting: VecDeque<ConnectionId>,
     wakers: Vec<Waker>,
 }
 
-/// Ports of one machine in its present life, of one kind.
+/// The stream ports or the datagram ports of one process.
 pub(super) struct Ports<T> {
     open: BTreeMap<u16, T>,
     free: u16,
@@ -93,7 +92,7 @@ impl<T: Default> Ports<T> {
         Ok(port)
     }
 
-    /// A port that nobody uses; a while passes before it is given again.
+    /// The next free ephemeral port, in rotation.
     pub(super) fn take_free(&mut self) -> io::Result<u16> {
         for _ in FREE_PORT_FIRST..u16::MAX {
             let port = self.free;
@@ -113,14 +112,12 @@ impl<T: Default> Ports<T> {
         self.open.remove(&port)
     }
 
-    /// Closes all of them.
     pub(super) fn clear(&mut self) -> impl Iterator<Item = T> {
         std::mem::take(&mut self.open).into_values()
     }
 }
 
 impl State {
-    /// Begins to dial.
     pub(super) fn dial(&mut self, from: Host, to: (Host, SocketAddr)) -> io::Result<DialId> {
         let port = self.host(from).listeners.take_free()?;
         let id = DialId(self.next_number());
@@ -161,7 +158,7 @@ impl State {
         Poll::Ready(outcome.map_err(io::Error::from))
     }
 
-    /// Nobody waits for this dial any more.
+    /// Cancels a dial.
     pub(super) fn give_up_dial(&mut self, id: DialId) {
         let Some(dial) = self.dials.remove(&id) else {
             return;
@@ -297,7 +294,7 @@ impl State {
         }
     }
 
-    /// Whoever listened at this port no longer does; what waits there is reset.
+    /// Closes a listener and resets the connections in its backlog.
     pub(super) fn stop_listening(&mut self, host: Host, port: u16) {
         if let Some(port) = self.host(host).listeners.close(port) {
             self.close_port(port);
@@ -313,7 +310,6 @@ impl State {
 }
 
 impl Port {
-    /// Whoever waits at it.
     pub(super) fn into_wakers(self) -> Vec<Waker> {
         self.wakers
     }

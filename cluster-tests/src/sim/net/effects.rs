@@ -1,7 +1,6 @@
-//! What follows from a change of the network but must not happen while it is locked.
+//! Actions that are deferred until the network lock is released.
 //!
-//! A waker, an answer or the end of either may run code of whoever waits, and that code may call
-//! the network again.
+//! Using or dropping a waker or sender may run code that calls the network again.
 
 use std::task::Waker;
 
@@ -9,7 +8,7 @@ use bytes::Bytes;
 use kelp_raft::BusError;
 use tokio::sync::oneshot;
 
-/// What a peer call resolves to.
+/// The result of a peer call.
 pub(super) type Answer = Result<Bytes, BusError>;
 
 /// Collected under the lock, run after it, in the order in which it was collected.
@@ -22,17 +21,15 @@ pub(super) struct Effects {
 }
 
 impl Effects {
-    /// Wakes who waits, if anybody does.
     pub(super) fn wake(&mut self, waker: &mut Option<Waker>) {
         self.wakers.extend(waker.take());
     }
 
-    /// Wakes all of them.
     pub(super) fn wake_all(&mut self, wakers: &mut Vec<Waker>) {
         self.wakers.append(wakers);
     }
 
-    /// Remembers who waits, in place of who waited before.
+    /// Stores `waker` in `slot` and defers dropping the previous one.
     pub(super) fn wait(&mut self, slot: &mut Option<Waker>, waker: &Waker) {
         if slot.as_ref().is_some_and(|known| known.will_wake(waker)) {
             return;
@@ -45,17 +42,16 @@ impl Effects {
         self.answers.push((call, answer));
     }
 
-    /// Drops what nobody is woken by.
+    /// Drops wakers without waking them.
     pub(super) fn retire(&mut self, wakers: impl IntoIterator<Item = Waker>) {
         self.retired.extend(wakers);
     }
 
-    /// Lets peer calls go whose callers are gone.
+    /// Drops peer calls whose callers are gone.
     pub(super) fn abandon(&mut self, calls: impl IntoIterator<Item = oneshot::Sender<Answer>>) {
         self.abandoned.extend(calls);
     }
 
-    /// Runs what was collected.
     pub(super) fn run(self) {
         for waker in self.wakers {
             waker.wake();

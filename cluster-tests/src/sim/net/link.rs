@@ -8,11 +8,10 @@
 //!     +-- time --- Waiting: calls fail at once
 //! ```
 //!
-//! A link behaves like the one of production over TCP: its requests arrive in order and none of
-//! them twice, a lost packet is sent again and holds up the others, and a break fails what was sent
-//! as lost and what was not as unreachable. What a network may do beyond that, and Raft must bear,
-//! comes as ghosts: copies of requests but for sub-batches, and requests of a broken connection after
-//! those of its successor.
+//! Like a production link over TCP, it delivers requests once and in order, and a lost packet
+//! blocks later ones until it is retransmitted. A break fails sent requests as lost and unsent ones
+//! as unreachable. Raft must also tolerate stray requests: duplicates (except of sub-batches), and
+//! requests of a broken connection that arrive after those of its successor.
 
 mod carrying;
 mod dialling;
@@ -55,7 +54,6 @@ impl LinkKey {
     }
 }
 
-/// What a link is doing.
 pub(super) enum Phase {
     /// Nothing; the next call dials.
     Idle,
@@ -71,28 +69,27 @@ pub(super) enum Phase {
 
 /// The dialling side of a link.
 ///
-/// Invariant: there are requests on the way only while it is open, and queued ones only while it
-/// dials.
+/// Invariant: requests are in flight only while it is open, and queued only while it dials.
 pub(super) struct Link {
-    /// Which dial of all this is.
+    /// A unique number of the current dial and its connection.
     life: u64,
     phase: Phase,
     queue: VecDeque<Queued>,
     on_way: VecDeque<OnWay>,
-    /// Of both.
+    /// Bytes of queued and in-flight requests.
     waiting_bytes: usize,
     last_due: Monotonic,
-    /// Until when the peer may not be reached.
+    /// The connection breaks at this time if requests are still blocked.
     stalled_until: Option<Monotonic>,
-    /// Until when nothing of the peer may be heard, although it replies.
+    /// The connection breaks at this time if replies are still blocked.
     silent_until: Option<Monotonic>,
     retry: Duration,
     calls: BTreeMap<u64, oneshot::Sender<Answer>>,
     failures: u32,
     opened: Monotonic,
-    /// The life of the machine that accepted.
+    /// The incarnation of the host that accepted the connection.
     peer_life: u64,
-    /// The newest feature version that the program there knows.
+    /// The highest feature version that the peer supports.
     peer_features: u32,
 }
 
@@ -110,7 +107,6 @@ struct OnWay {
 }
 
 impl Link {
-    /// Bytes of the requests that are queued or on the way.
     pub(super) fn waiting_bytes(&self) -> usize {
         self.waiting_bytes
     }
@@ -134,17 +130,17 @@ impl Link {
         }
     }
 
-    /// Whether something that was sent in this life of the link still gets through.
+    /// Whether the given connection is still the current one, and open.
     pub(super) fn carries(&self, life: u64) -> bool {
         self.life == life && matches!(self.phase, Phase::Open)
     }
 
-    /// Something of the peer got through.
+    /// Records that a reply arrived.
     pub(super) fn hear(&mut self) {
         self.silent_until = None;
     }
 
-    /// Something of the peer did not get through: whether that has been so for too long.
+    /// Records a blocked reply and returns whether the timeout has expired.
     pub(super) fn is_silent_for_too_long(&mut self, now: Monotonic, patience: Duration) -> bool {
         now >= *self.silent_until.get_or_insert(now + patience)
     }
@@ -169,14 +165,13 @@ impl Link {
         queue.into_iter().map(|queued| queued.sender)
     }
 
-    /// Whether nobody waits for anything here.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
         self.calls.is_empty() && self.queue.is_empty() && self.waiting_bytes == 0
     }
 
-    /// Takes away what nobody waits for any more, and brings forward what is behind it. A node does
-    /// not send such requests, and on a slow way only the first one has left.
+    /// Drops cancelled requests and moves later ones forward. A real node does not send such
+    /// requests, and on a slow route only the first one has left.
     fn forget_abandoned(&mut self) {
         let mut before = None;
         let mut free_at = Monotonic::default();
@@ -261,7 +256,7 @@ impl State {
         }
     }
 
-    /// Tells what became of a call whose deadline has passed.
+    /// Removes a call whose deadline has passed and returns its error.
     pub(super) fn expire(&mut self, key: LinkKey, id: u64) -> BusError {
         let Some(link) = self.links.get_mut(&key) else {
             return BusError::Timeout;

@@ -19,7 +19,7 @@ use super::link::LinkKey;
 use super::message::{Inbound, InboundCall};
 use crate::sim::Host;
 
-/// One life of a node on the mesh.
+/// The mesh endpoint of one node process.
 #[derive(Clone)]
 pub(super) struct NodeMesh {
     network: Network,
@@ -130,7 +130,7 @@ struct Pump {
     serial: u64,
     handler: Arc<dyn PeerHandler>,
     sessions: BTreeMap<LinkKey, Session>,
-    /// Requests for which nobody waits.
+    /// Stray requests, whose replies are discarded.
     ghosts: Session,
 }
 

@@ -22,15 +22,14 @@ const REQUESTS_MAX: usize = 4096;
 /// Bytes of the requests that wait at a node; more must wait at their senders.
 const WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Losses, of a thousand, that break the connection; others are made good, late. The same share of
-/// the requests that are overtaken is so by those of the next connection.
+/// Probability that a loss or a reordering breaks the connection instead of causing a delay.
 pub(super) const BREAKS_PERMILLE: u64 = 100;
 
-/// A request apart from the connection on which it was sent.
+/// A stray request, delivered outside its connection.
 pub(super) struct Ghost {
     pub(super) key: LinkKey,
     pub(super) bytes: Bytes,
-    /// A second one, else one whose connection broke.
+    /// True for a duplicate, false for a request whose connection broke.
     pub(super) copy: bool,
 }
 
@@ -41,20 +40,20 @@ pub(super) struct Inbound {
     pub(super) call: InboundCall,
 }
 
-/// Where the reply to a request belongs; nowhere if nobody waits.
+/// The destination of a reply.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InboundCall {
     pub(super) key: LinkKey,
-    /// Life of the link and call.
+    /// Connection number and call id; `None` for a stray request.
     pub(super) place: Option<(u64, u64)>,
 }
 
 /// The receiving side of a node.
 #[derive(Default)]
 pub(super) struct Served {
-    /// Which of the servings of the network this is.
+    /// A unique number of this `serve` call.
     serial: u64,
-    /// The newest feature version that the program of the node knows.
+    /// The highest feature version that the node supports.
     features: u32,
     waiting: VecDeque<Inbound>,
     waiting_bytes: usize,
@@ -72,7 +71,6 @@ impl Served {
         self.waiting.len()
     }
 
-    /// What peers are told when they connect.
     pub(super) fn features(&self) -> u32 {
         self.features
     }
@@ -83,7 +81,7 @@ impl Served {
 }
 
 impl State {
-    /// Lets peers in at this node.
+    /// Starts accepting peer requests at `node`.
     pub(super) fn serve(&mut self, node: NodeId, features: u32) -> u64 {
         let serial = self.next_number();
         let served = Served {
@@ -97,7 +95,7 @@ impl State {
         serial
     }
 
-    /// Lets peers in no longer, unless somebody else took over.
+    /// Stops accepting peer requests, unless a later `serve` call has taken over.
     pub(super) fn stop_serving(&mut self, node: NodeId, serial: u64) {
         let host = self.host(Host::Node(node));
         if let Some(served) = host.served.take_if(|served| served.serial == serial) {
@@ -130,7 +128,7 @@ impl State {
         Poll::Ready(Some(std::mem::take(&mut served.waiting)))
     }
 
-    /// Hands a request to the node that it is for. Its absence was ruled out.
+    /// Queues a request at its destination.
     pub(super) fn arrive(&mut self, inbound: Inbound, what: &str) {
         let LinkKey { from, to, class } = inbound.key;
         let host = self.hosts.entry(Host::Node(to)).or_default();
@@ -147,7 +145,7 @@ impl State {
         self.effects.wake(&mut served.waker);
     }
 
-    /// A request arrives apart from its connection.
+    /// Delivers a stray request.
     pub(super) fn ghost_due(&mut self, ghost: Box<Ghost>) {
         let LinkKey { from, to, .. } = ghost.key;
         match self.ways.passage(Host::Node(from), Host::Node(to)) {
@@ -176,7 +174,7 @@ impl State {
         self.arrive(Inbound { key, bytes, call }, what);
     }
 
-    /// Sends the reply of a node on its way, in whatever order they come.
+    /// Sends a reply. Replies are not ordered.
     pub(super) fn reply(&mut self, call: InboundCall, reply: Option<Bytes>) {
         let InboundCall { key, place } = call;
         let Some((life, call)) = place else {

@@ -1,4 +1,4 @@
-//! What is going to happen, by time.
+//! The event queue of the network.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -11,31 +11,30 @@ use super::dial::{DialId, DialStep};
 use super::link::LinkKey;
 use super::message::Ghost;
 
-/// Something that happens when its time has come.
 pub(super) enum Event {
     /// The front of what this side has sent arrives.
     Flow(ConnectionId, Side),
-    /// This side learns how much room there is again at the other one.
+    /// A window update arrives at this side.
     Window(ConnectionId, Side),
     /// This side learns that the connection is gone.
     Reset(ConnectionId, Side),
-    /// This side gives up on a machine that is dark.
+    /// The keepalive of this side times out, because the peer lost power.
     Keepalive(ConnectionId, Side),
-    /// A dial gets on.
+    /// The next step of a dial.
     Dial(DialId, DialStep),
     /// A datagram arrives.
     Datagram(Box<Datagram>),
     /// The front of the requests of a link arrives.
     Requests(LinkKey, u64),
-    /// A reply arrives: of which link, which life of it, which call.
+    /// A reply arrives.
     Reply(Box<ReplyOnWay>),
-    /// A link in this life gets on.
+    /// The next step of a link's connection with this number.
     Link(LinkKey, u64, LinkStep),
-    /// A request arrives out of its place.
+    /// A stray request arrives.
     Ghost(Box<Ghost>),
 }
 
-/// A reply to a peer call that is under way.
+/// A reply in flight.
 pub(super) struct ReplyOnWay {
     pub(super) key: LinkKey,
     pub(super) life: u64,
@@ -43,7 +42,6 @@ pub(super) struct ReplyOnWay {
     pub(super) bytes: bytes::Bytes,
 }
 
-/// What happens to a link between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LinkStep {
     /// The dial arrives.
@@ -94,7 +92,6 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Lets `event` happen at `due`.
     pub(super) fn at(&mut self, due: Monotonic, event: Event) {
         self.sequence += 1;
         self.heap.push(Entry {
@@ -112,7 +109,6 @@ impl Schedule {
         self.heap.pop().map(|entry| (entry.due, entry.event))
     }
 
-    /// How many events wait.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.heap.len()

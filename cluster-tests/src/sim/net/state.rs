@@ -1,4 +1,4 @@
-//! All that a network knows, and what happens to it as time moves.
+//! The state of the network and its event loop.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,13 +18,12 @@ use super::ways::Ways;
 use super::{Cut, Death};
 use crate::sim::{Host, SimRng, Trace};
 
-/// Packets that a cut keeps of one way; more are lost.
+/// Maximum packets that a late cut holds per route; more are lost.
 const HELD_MAX: usize = 1024;
 
 /// What a cut has kept arrives within this time of the heal.
 const HELD_SPREAD: Duration = Duration::from_millis(100);
 
-/// The state of a network.
 pub(super) struct State {
     pub(super) now: Monotonic,
     pub(super) rng: SimRng,
@@ -42,10 +41,9 @@ pub(super) struct State {
     numbers: u64,
 }
 
-/// What runs on a machine.
 #[derive(Default)]
 pub(super) struct HostState {
-    /// Counts the lives of the machine; what belongs to an earlier one no longer works.
+    /// Incremented at each unplug, which invalidates older handles.
     pub(super) life: u64,
     pub(super) listeners: Ports<Port>,
     pub(super) sockets: Ports<Socket>,
@@ -77,7 +75,7 @@ impl State {
         self.hosts.entry(host).or_default()
     }
 
-    /// Whether this is still the life of `host` in which something was made.
+    /// Whether the given incarnation of `host` is still current.
     pub(super) fn lives(&self, host: Host, life: u64) -> bool {
         self.hosts.get(&host).is_some_and(|host| host.life == life)
     }
@@ -88,13 +86,13 @@ impl State {
         self.numbers
     }
 
-    /// Puts a machine on the network; returns which life of it this is.
+    /// Connects a machine and returns its incarnation.
     pub(super) fn plug(&mut self, host: Host) -> u64 {
         self.ways.lighten(host);
         self.host(host).life
     }
 
-    /// Moves time to `now`, through all that happens until then.
+    /// Runs all events up to `now`.
     pub(super) fn advance(&mut self, now: Monotonic) {
         while let Some((due, event)) = self.schedule.next(now) {
             self.now = self.now.max(due);
@@ -118,7 +116,7 @@ impl State {
         }
     }
 
-    /// Keeps what a late cut has stopped.
+    /// Holds a packet until a late cut is healed.
     pub(super) fn hold(&mut self, from: Host, to: Host, event: Event) {
         let held = self.held.entry((from, to)).or_default();
         if held.len() >= HELD_MAX {
@@ -181,7 +179,7 @@ impl State {
         }
     }
 
-    /// Whether peers of this node would be taken in.
+    /// Whether the node accepts peer connections.
     pub(super) fn is_served(&self, node: NodeId) -> bool {
         let host = self.hosts.get(&Host::Node(node));
         host.is_some_and(|host| host.served.is_some())

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::Network;
 use super::connection::{ConnectionId, Side};
 
-/// An end of a connection; dropping it closes the connection as a process does that is done.
+/// One end of a connection. Dropping it closes the connection normally.
 pub(super) struct SimStream {
     network: Network,
     id: ConnectionId,

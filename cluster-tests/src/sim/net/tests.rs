@@ -41,7 +41,7 @@ pub(super) fn address(host: Host, port: u16) -> SocketAddr {
     SocketAddr::new(host.address(), port)
 }
 
-/// Weather in which everything happens.
+/// Network conditions with every kind of packet fault.
 pub(super) fn storm(permille: u64) -> Weather {
     Weather {
         delay_min: Duration::from_micros(100),

@@ -1,4 +1,4 @@
-//! The door of one machine to the network.
+//! The simulated `Transport` of one machine.
 
 use std::future::poll_fn;
 use std::io;
@@ -18,7 +18,7 @@ use super::state::State;
 use super::stream::SimStream;
 use crate::sim::Host;
 
-/// One life of a machine on the network.
+/// The transport of one process.
 #[derive(Clone)]
 pub(super) struct HostTransport {
     network: Network,
@@ -35,7 +35,7 @@ impl HostTransport {
         })
     }
 
-    /// Does something as this machine, if it is still on the network in this life.
+    /// Runs `act`, or fails if this process has been unplugged.
     fn alive<T>(&self, act: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
         self.network.with(|state| {
             if !state.lives(self.host, self.life) {
@@ -82,7 +82,7 @@ impl HostTransport {
     }
 }
 
-/// Gives a dial up when nobody waits for it any more.
+/// Cancels the dial when dropped.
 struct Dialling {
     network: Network,
     id: DialId,
@@ -173,7 +173,7 @@ impl Listener for SimListener {
         poll_fn(move |context| {
             let accepted = network.with(|state| {
                 if !state.lives(*host, *life) {
-                    // Nothing comes any more, and nobody needs to know.
+                    // The process is dead, so no wakeup is needed.
                     return Poll::Pending;
                 }
                 state.accept(*host, port, context.waker())

@@ -1,4 +1,4 @@
-//! The ways between machines: weather, cuts and darkness.
+//! One-way routes between machines: conditions, cuts and power loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +16,7 @@ const LOOPBACK: Weather = Weather {
 /// Whether a packet gets through now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Passage {
-    /// It does.
+    /// It is delivered.
     Open,
     /// It vanishes.
     Blocked,
@@ -26,13 +26,12 @@ pub(super) enum Passage {
     Reset,
 }
 
-/// All ways from one machine to another.
 #[derive(Default)]
 pub(super) struct Ways {
     common: Weather,
     own: BTreeMap<(Host, Host), Weather>,
     cuts: BTreeMap<(Host, Host), Cut>,
-    /// Bytes of log entries that slow ways carry in a second.
+    /// Append bandwidth limits, in bytes per second.
     rates: BTreeMap<(Host, Host), u64>,
     /// Machines without power.
     dark: BTreeSet<Host>,
@@ -65,7 +64,7 @@ impl Ways {
         };
     }
 
-    /// For how long so many bytes of log entries keep a way busy.
+    /// The transmission time of `bytes` of log entries.
     pub(super) fn busy(&self, from: Host, to: Host, bytes: usize) -> Duration {
         let Some(rate) = self.rates.get(&(from, to)) else {
             return Duration::ZERO;
@@ -74,12 +73,11 @@ impl Ways {
         Duration::from_micros(bytes.saturating_mul(1_000_000) / (*rate).max(1))
     }
 
-    /// Whether there was something to mend.
+    /// Returns whether the route was cut.
     pub(super) fn heal(&mut self, from: Host, to: Host) -> bool {
         self.cuts.remove(&(from, to)).is_some()
     }
 
-    /// The ways that are cut.
     pub(super) fn cut_ways(&self) -> Vec<(Host, Host)> {
         self.cuts.keys().copied().collect()
     }
@@ -92,7 +90,6 @@ impl Ways {
         self.dark.remove(&host);
     }
 
-    /// What happens to a packet that arrives now.
     pub(super) fn passage(&self, from: Host, to: Host) -> Passage {
         if from == to {
             return Passage::Open;
@@ -115,7 +112,6 @@ impl Ways {
         self.own.get(&(from, to)).copied().unwrap_or(self.common)
     }
 
-    /// The time that a packet is on the way.
     pub(super) fn delay(&self, rng: &SimRng, from: Host, to: Host) -> Duration {
         self.weather(from, to).delay(rng)
     }

@@ -1,15 +1,15 @@
-//! What the network does to whatever it carries.
+//! Network conditions and kinds of network faults.
 
 use std::time::Duration;
 
 use crate::sim::SimRng;
 
-/// How well packets travel. The shares are of a thousand packets.
+/// Latency and packet fault rates. Rates are per thousand packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weather {
-    /// The shortest time on the way.
+    /// Minimum latency.
     pub delay_min: Duration,
-    /// The longest time on the way, of packets to which nothing happens.
+    /// Maximum latency of a packet without a fault.
     pub delay_max: Duration,
     /// Packets that are lost. A lost datagram is gone; a stream sends it again, late; some of the
     /// connections between nodes break.
@@ -30,7 +30,7 @@ impl Weather {
         reorder_permille: 0,
     };
 
-    /// The time that a packet is on the way.
+    /// A random latency.
     pub(super) fn delay(&self, rng: &SimRng) -> Duration {
         if self.delay_min >= self.delay_max {
             return self.delay_min;
@@ -45,10 +45,10 @@ impl Default for Weather {
     }
 }
 
-/// How a way from one machine to another is cut.
+/// How a route is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Cut {
-    /// Packets vanish; nobody is told.
+    /// Packets are dropped silently.
     Silent,
     /// Connections between the two break and dials are refused, at once.
     Reset,
@@ -59,8 +59,8 @@ pub enum Cut {
 /// How the process of a machine ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Death {
-    /// The machine lives on and tells its peers that connections are gone.
+    /// Only the process died. The OS closes its connections.
     Process,
-    /// The machine is dark: nobody answers.
+    /// The machine lost power and does not respond.
     Power,
 }

@@ -1,4 +1,4 @@
-//! Runs in processes of their own, as state that is global to a process makes them necessary.
+//! Runs each seed in a child process, because a run uses process-global state.
 
 use std::process::{Command, Stdio};
 
@@ -8,33 +8,29 @@ use serde::{Deserialize, Serialize};
 use super::options::Options;
 use crate::sim::Report;
 
-/// How long a run may take in real time: many times what any takes, so that only one that hangs is
-/// ended. Without optimization a run of seven nodes takes half a minute of an idle core.
+/// Real-time limit that only a hung run reaches. An unoptimised seven-node run takes 30 s.
 const LIMIT_SECONDS: u64 = if cfg!(debug_assertions) { 900 } else { 120 };
 
-/// What `timeout` of the coreutils answers when it ended a program.
+/// The exit code of coreutils `timeout` when the limit is reached.
 const TIMED_OUT: i32 = 124;
 
-/// What a child prints.
+/// The JSON output of a child process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Line {
-    /// The numbers of the run.
     pub(super) report: Report,
-    /// What it found, if it did.
     pub(super) failure: Option<String>,
 }
 
-/// What a failure begins with when a script did not come about, be it by a bug or by chance.
+/// Prefix of the failure message when a scenario did not reach its situation.
 const NOT_STAGED: &str = "the script is void";
 
 impl Line {
-    /// Whether the run says nothing, since its script did not come about.
+    /// Whether the run is inconclusive, because its scenario did not reach its situation.
     pub(super) fn is_not_staged(&self) -> bool {
         self.failure.as_deref().is_some_and(is_not_staged)
     }
 }
 
-/// Whether that is what `failure` says.
 pub(super) fn is_not_staged(failure: &str) -> bool {
     failure.starts_with(NOT_STAGED)
 }
@@ -44,7 +40,7 @@ pub(super) fn run(arguments: &[String]) -> anyhow::Result<Line> {
     run_with(arguments, chosen_mutant())
 }
 
-/// The same with this planted bug awake, or with none.
+/// Like `run`, with the given planted bug enabled.
 pub(super) fn run_with(arguments: &[String], mutant: Option<&str>) -> anyhow::Result<Line> {
     let output = Command::new("timeout")
         .arg(LIMIT_SECONDS.to_string())
@@ -74,7 +70,7 @@ pub(super) fn run_with(arguments: &[String], mutant: Option<&str>) -> anyhow::Re
     Ok(serde_json::from_str(line)?)
 }
 
-/// What to type to repeat a run.
+/// The command line that reproduces a run.
 pub(super) fn repeat_line(seed: u64, options: &Options) -> String {
     let arguments = options.repeat(seed).join(" ");
     if let Some(mutant) = chosen_mutant() {
@@ -83,7 +79,7 @@ pub(super) fn repeat_line(seed: u64, options: &Options) -> String {
     format!("cargo run --release -p kelp-cluster-tests --bin sim -- {arguments}")
 }
 
-/// The commit that is checked out, as well as git knows.
+/// The checked-out commit, or "unknown".
 pub(super) fn commit() -> String {
     let output = Command::new("git")
         .args(["describe", "--always", "--dirty", "--abbrev=12"])

@@ -1,5 +1,4 @@
-//! The folder that a failure leaves: what was found, how to repeat it, and the whole run written
-//! down.
+//! The folder of a failed run: the failure, the command to reproduce it, trace and history.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -15,7 +14,7 @@ const HISTORY: &str = "history.jsonl";
 const TIMELINE: &str = "timeline.html";
 const FAILURE: &str = "failure.txt";
 
-/// Runs the seed again in a process that writes everything down, as another run shows the same.
+/// Creates the folder by rerunning the seed with recording enabled.
 pub(super) fn leave(seed: u64, options: &Options, failure: &str) -> anyhow::Result<()> {
     let folder = options.folder.join(format!("seed-{seed}"));
     std::fs::create_dir_all(&folder)?;
@@ -32,18 +31,16 @@ pub(super) fn leave(seed: u64, options: &Options, failure: &str) -> anyhow::Resu
     Ok(())
 }
 
-/// Where a run that is written down is written to.
+/// The output files of a recorded run.
 pub(super) struct Written<'a> {
     options: &'a Options,
 }
 
 impl<'a> Written<'a> {
-    /// What `options` ask for.
     pub(super) fn new(options: &'a Options) -> Self {
         Self { options }
     }
 
-    /// The trace of the run.
     pub(super) fn trace(&self) -> anyhow::Result<Trace> {
         Ok(match self.path(self.options.trace.as_ref(), TRACE) {
             Some(path) => Trace::written(Box::new(BufWriter::new(File::create(path)?))),
@@ -51,7 +48,7 @@ impl<'a> Written<'a> {
         })
     }
 
-    /// Writes the history of the run, and the page to look at it.
+    /// Writes the history of the run and its HTML timeline.
     pub(super) fn history(&self, history: &str, failure: Option<&Failure>) -> anyhow::Result<()> {
         if let Some(path) = self.path(self.options.history.as_ref(), HISTORY) {
             let mut file = BufWriter::new(File::create(path)?);

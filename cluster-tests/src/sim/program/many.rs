@@ -1,7 +1,7 @@
 //! Many seeds, each in a process of its own.
 //!
-//! A script whose situation does not come about proves nothing. Another seed takes its place then, unless
-//! that happens to as many seeds as were asked for.
+//! A seed whose scenario does not reach its situation is replaced by another, until the number of
+//! such seeds equals the number requested.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -16,7 +16,7 @@ use super::folder;
 use super::options::Options;
 use super::table;
 
-/// Runs the seeds that `options` name; answers whether nothing was found.
+/// Runs the selected seeds. Returns true if all pass.
 pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     let count = match (options.seeds, options.minutes) {
         (None, None) => anyhow::bail!("say --seed, --seeds or --minutes; --help explains them"),
@@ -54,7 +54,7 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     Ok(!pool.failed.into_inner())
 }
 
-/// Runs each of `seeds` in two processes; answers whether they were all equal and found nothing.
+/// Runs each of `seeds` in two processes. Returns true if both runs were always equal.
 pub(super) fn twice(seeds: &[u64], options: &Options) -> anyhow::Result<bool> {
     let mut equal = true;
     for seed in seeds {
@@ -88,7 +88,7 @@ struct Pool<'a> {
     next: AtomicU64,
     /// The first seed that is not run.
     end_seed: AtomicU64,
-    /// Seeds whose script did not come about, and how many may be replaced.
+    /// Seeds whose scenario did not reach its situation. `count` is the limit.
     void: AtomicU64,
     count: u64,
     end: Option<Instant>,

@@ -1,9 +1,8 @@
 //! Planted bugs: how many seeds it takes until each of them is found.
 //!
-//! A seed that draws none of the faults under which a bug shows is passed over. A seed that finds
-//! something is run once more without the bug. If it then finds something too, it says nothing of
-//! the bug, and the tree has one that nobody planted: the hunt goes on and the program fails. Only a
-//! script that does not come about without the bug either is passed over.
+//! Seeds without any of the faults that a bug needs are skipped. A failing seed is rerun without
+//! the mutant. If it still fails, the code has a real bug: the search continues and the command
+//! fails. A scenario that does not reach its situation without the mutant is only skipped.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,13 +15,13 @@ use super::options::Options;
 use crate::sim::mutants::{self, MUTANTS, Mutant, SEEDS_MAX};
 use anyhow::Context as _;
 
-/// What a failure begins with that says nothing about a bug.
+/// Prefix of the failure message of an inconclusive run.
 const VOID: &str = "the run is void";
 
-/// How much of what was found stands in the table.
+/// Maximum length of a failure message in the table.
 const FINDER_CHARACTERS_MAX: usize = 120;
 
-/// What came of one mutant.
+/// The search result for one mutant.
 struct Hunt {
     /// None if no seed found it.
     found: Option<Found>,
@@ -40,7 +39,7 @@ struct Found {
     faults: String,
 }
 
-/// Hunts the mutants that `options` name; answers whether all were found.
+/// Searches for the selected mutants. Returns true if all are found and no other failure is.
 pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     anyhow::ensure!(
         cfg!(kelp_mutants),
@@ -84,7 +83,7 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     Ok(is_whole && hunts.values().all(|hunt| hunt.found.is_some()))
 }
 
-/// Those that are named, "all", or "sample:COUNT:TURN": so many, others each turn.
+/// Selects mutants by name, "all", or "sample:COUNT:TURN", a subset that rotates with TURN.
 fn wanted(options: &Options) -> anyhow::Result<Vec<&'static Mutant>> {
     let mut wanted = Vec::new();
     for name in options.mutants.iter().flatten() {
@@ -153,7 +152,7 @@ fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
     Ok(hunt)
 }
 
-/// What a run with this mutant, or without any, finds, if it finds anything.
+/// The failure of a run, unless it passed or was inconclusive.
 fn failure_of(arguments: &[String], mutant: Option<&str>) -> Option<String> {
     match child::run_with(arguments, mutant) {
         Ok(line) => line.failure.filter(|failure| !failure.starts_with(VOID)),
@@ -195,7 +194,7 @@ fn table(hunts: &BTreeMap<&str, Hunt>) -> String {
     table
 }
 
-/// The start of what was found, in one line that fits a table.
+/// Shortens a failure message to fit a table cell.
 fn finder(failure: &str) -> String {
     let line = failure.lines().next().unwrap_or_default().replace('|', "/");
     line.chars().take(FINDER_CHARACTERS_MAX).collect()

@@ -1,4 +1,4 @@
-//! One seed in this process, which it takes over.
+//! Runs one seed in this process, with OS clocks and randomness intercepted.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,7 +8,7 @@ use super::folder::{self, Written};
 use super::options::Options;
 use crate::sim::{Failure, Outcome, Report, world};
 
-/// Runs `seed` and prints what came of it; answers whether nothing was found.
+/// Runs `seed` and prints the report. Returns true if it passes.
 pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
     let (plan, script) = (options.plan(seed)?, options.script()?);
     let written = Written::new(options);

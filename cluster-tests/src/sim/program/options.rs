@@ -1,4 +1,4 @@
-//! What the program is asked to do.
+//! Command-line options of `sim`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use clap::Parser;
 use crate::sim::plan::{FaultKind, Plan};
 use crate::sim::scenario::{self, Scenario};
 
-/// Simulates Kelp clusters under faults, each run decided by one number, and checks every answer.
+/// Simulates Kelp clusters under faults, deterministically from a seed, and checks every reply.
 ///
-/// A run that finds something leaves a folder and says how to repeat it. Exit code 0: nothing was
-/// found; 1: something was; 2: the program could not do its work.
+/// A failed run writes a folder with details and prints the command to reproduce it. Exit codes: 0
+/// if all runs pass, 1 if a run fails, 2 on a usage or internal error.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "sim")]
 #[expect(
@@ -22,31 +22,31 @@ pub(super) struct Options {
     /// Run this seed alone, in this process.
     #[arg(long, conflicts_with_all = ["seeds", "minutes"])]
     pub(super) seed: Option<u64>,
-    /// Run so many seeds, each in a process of its own.
+    /// Run this many seeds, each in its own process.
     #[arg(long)]
     pub(super) seeds: Option<u64>,
-    /// Run seeds for so many minutes of real time.
+    /// Run seeds for this many minutes of real time.
     #[arg(long)]
     pub(super) minutes: Option<u64>,
-    /// The first seed of many.
+    /// First seed for --seeds, --minutes and --mutants.
     #[arg(long, default_value_t = 1)]
     pub(super) first: u64,
-    /// Processes at the same time.
+    /// Number of parallel processes.
     #[arg(long, default_value_t = 2)]
     pub(super) jobs: usize,
     /// Run each seed in two processes, and fail if they differ in anything.
     #[arg(long)]
     pub(super) twice: bool,
-    /// Go on after a seed that failed.
+    /// Continue after a seed fails.
     #[arg(long)]
     pub(super) keep_going: bool,
     /// Find fewer faults and a shorter time with which the seed still fails in the same way.
     #[arg(long, requires = "seed")]
     pub(super) shrink: bool,
-    /// Write each note of the trace to this file, a line of JSON each.
+    /// Write the event trace to this file, as JSON lines.
     #[arg(long, requires = "seed")]
     pub(super) trace: Option<PathBuf>,
-    /// Write the history of operations to this file, a line of JSON each.
+    /// Write the history of operations to this file, as JSON lines.
     #[arg(long, requires = "seed")]
     pub(super) history: Option<PathBuf>,
     /// Print the log lines of nodes of at least this level: error, warn, info, debug or trace.
@@ -55,7 +55,7 @@ pub(super) struct Options {
     /// Write trace, history and timeline into this folder.
     #[arg(long, requires = "seed")]
     pub(super) into: Option<PathBuf>,
-    /// Where folders of failures are made.
+    /// Parent directory for the folders of failed runs.
     #[arg(long, default_value = "sim-failures")]
     pub(super) folder: PathBuf,
     /// Do not make a folder for a failure.
@@ -64,35 +64,35 @@ pub(super) struct Options {
     /// Print the report of the run as a line of JSON.
     #[arg(long)]
     pub(super) json: bool,
-    /// Write what all runs reached to this file, as a Markdown table.
+    /// Write the coverage of all runs to this file, as a Markdown table.
     #[arg(long)]
     pub(super) table: Option<PathBuf>,
-    /// Print the names of all scripts and end.
+    /// Print the names of all scenarios and exit.
     #[arg(long)]
     pub(super) scenarios: bool,
-    /// Run this script instead of faults at random; "list" names all.
+    /// Run this scenario instead of random faults; "list" describes all scenarios.
     #[arg(long)]
     pub(super) scenario: Option<String>,
-    /// Count the seeds until each of these planted bugs is found: names, "all", or
-    /// "sample:COUNT:TURN". For a program that was built by `scripts/mutants`.
+    /// Count the seeds needed to find each of these planted bugs: names, "all", or
+    /// "sample:COUNT:TURN". Needs a binary built by `scripts/mutants`.
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["seed", "minutes"])]
     pub(super) mutants: Option<Vec<String>>,
-    /// Only these kinds of faults, whatever the seed drew; "none" for none.
+    /// Use these fault kinds instead of the seed's choice; "none" disables faults.
     #[arg(long, value_delimiter = ',')]
     pub(super) faults: Option<Vec<String>>,
-    /// Only these workloads, whatever the seed drew.
+    /// Use these workloads instead of the seed's choice.
     #[arg(long, value_delimiter = ',')]
     pub(super) workloads: Option<Vec<String>>,
-    /// The time with faults, in virtual milliseconds.
+    /// Length of the fault phase, in virtual milliseconds.
     #[arg(long)]
     pub(super) chaos_ms: Option<u64>,
-    /// Count of nodes, whatever the seed drew.
+    /// Use this number of nodes instead of the seed's choice.
     #[arg(long)]
     pub(super) nodes: Option<u16>,
 }
 
 impl Options {
-    /// The plan of `seed`, with what was asked for in place of what it drew.
+    /// The plan of `seed` with the command-line overrides applied.
     pub(super) fn plan(&self, seed: u64) -> anyhow::Result<Plan> {
         let mut plan = match self.script()? {
             Some(scenario) => scenario.plan(seed),
@@ -129,7 +129,7 @@ impl Options {
         Ok(plan)
     }
 
-    /// The script that is to be run, if one is.
+    /// The selected scenario, if any.
     pub(super) fn script(&self) -> anyhow::Result<Option<&'static Scenario>> {
         let Some(name) = &self.scenario else {
             return Ok(None);

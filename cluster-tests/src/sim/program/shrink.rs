@@ -6,7 +6,7 @@ use super::options::Options;
 /// The shortest time with faults that is tried, in milliseconds.
 const CHAOS_MS_MIN: u64 = 250;
 
-/// Shrinks the run of `seed`; answers false, as the run fails, unless it does not.
+/// Shrinks the failing run of `seed`. Returns true only if the seed does not fail.
 pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
     let Some(wanted) = failure_of(seed, options)? else {
         println!("seed {seed} finds nothing");

@@ -1,4 +1,4 @@
-//! What many runs reached, as a table.
+//! The coverage table of many runs.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -38,7 +38,7 @@ pub(super) fn of<'a>(lines: impl Iterator<Item = &'a Line>, elapsed: Duration) -
     text
 }
 
-/// The runs that show least, each with its seed.
+/// Minimum values across runs, each with its seed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Least {
     virtual_ms: Option<(u64, u64)>,

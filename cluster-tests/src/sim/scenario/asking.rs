@@ -1,4 +1,4 @@
-//! Questions that a script asks a replica itself, past clients and ports.
+//! Direct calls from a scenario to a replica, bypassing clients and listeners.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -10,10 +10,10 @@ use crate::sim::Failure;
 use crate::sim::node::Inside;
 use crate::sim::world::World;
 
-/// How long a replica may take to say from where a read may be served.
+/// Timeout of a read index request.
 const READ_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// What a task within a node has answered, once it has.
+/// The future result of a task inside a node.
 pub(super) struct Answer<T>(Arc<Mutex<Option<T>>>);
 
 impl<T> Answer<T> {
@@ -50,23 +50,23 @@ where
 
 struct Question {
     node: NodeId,
-    /// The entries before this were committed when it was asked.
+    /// The end of the committed log when the read started.
     committed: LogIndex,
     answer: Answer<Result<ReadPoint, ReadError>>,
 }
 
-/// Reads under way. Each must see whatever any node had shown as committed when it was asked.
+/// Reads in flight. Each must see everything that was committed before it started.
 #[derive(Default)]
 pub(super) struct Reads {
     open: Vec<Question>,
-    /// How many were told from where to read.
+    /// Reads that got a read index.
     pub(super) served: u64,
     /// How many were refused.
     pub(super) refused: u64,
 }
 
 impl Reads {
-    /// Asks a node from where a read may be served that begins now.
+    /// Requests a read index from a node.
     pub(super) fn ask(&mut self, world: &World, node: NodeId) {
         let answer = ask(world, node, |inside| async move {
             inside.raft.read_index(READ_TIME_MAX).await
@@ -78,7 +78,7 @@ impl Reads {
         });
     }
 
-    /// Judges all answers that are there by now.
+    /// Checks all completed reads.
     pub(super) fn judge(&mut self) -> Result<(), Failure> {
         let mut stale = Ok(());
         self.open.retain(|question| {

@@ -1,4 +1,4 @@
-//! Writes that may not happen twice, and nodes that may not come back.
+//! Retried writes must apply once, and wiped nodes must not rejoin.
 
 use std::time::Duration;
 
@@ -7,9 +7,8 @@ use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Fact, Failure, Weather};
 
-/// Leaders die one after the other while clients add to numbers and append to lists. What was on
-/// its way to a dead leader is handed to the next one. jetcd sent such writes again by itself, and
-/// they happened twice (jetcd 0.8.2).
+/// Kills successive leaders during increments and appends, so that writes in flight are resent to
+/// the next leader. jetcd 0.8.2 retried such writes and applied them twice.
 pub(super) const RETRIED: Scenario = Scenario {
     name: "retries-across-leaders",
     about: "a write that is handed to one leader after the other must happen once (jetcd 0.8.2)",
@@ -29,18 +28,18 @@ pub(super) const WIPED: Scenario = Scenario {
     about: "a node that comes back with an empty disk must be refused (etcd-io/raft#349)",
     prepare: |plan| {
         plan.knobs.nodes = plan.knobs.nodes.clamp(3, 5);
-        // The greetings of peers carry which directory they run on.
+        // The peer handshake carries the id of the data directory.
         plan.knobs.wire = true;
         plan.weather = Weather::CALM;
     },
     script: wiped,
 };
 
-/// Leaders that die at least, and as many as it takes until a write has two leaders.
+/// Bounds on leader kills, which continue until a write has been sent to two leaders.
 const DEATHS_MIN: u64 = 8;
 const DEATHS_MAX: u64 = 40;
 
-/// How long a majority may take to go on without its leader.
+/// Time limit for a majority to make progress without its leader.
 const OUTAGE_MAX: Duration = Duration::from_secs(8);
 
 /// How long all nodes surely take to apply the announcement of a node that started with them.

@@ -1,4 +1,4 @@
-//! Data that leaves its cluster: backups, and the survivor of a lost majority.
+//! Backup, restore, and recovery from a lost majority.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(super) const SURVIVOR: Scenario = Scenario {
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.weather = Weather::CALM;
-        // Keys that die make states of different times differ.
+        // No expiring keys, which would make states at different times differ.
         plan.workloads = ["register", "append"].map(str::to_owned).into();
         // Much of the log must lie beyond what is flushed.
         plan.knobs.database.flush_interval = Duration::from_mins(10);
@@ -47,19 +47,18 @@ pub(super) const SURVIVOR: Scenario = Scenario {
     script: survivor,
 };
 
-/// The one group.
 const GROUP: GroupId = GroupId::new(0);
 
-/// What a cluster may write between its last backup and its end.
+/// Revisions that the old cluster may have used after its last backup.
 const REVISIONS_SINCE: u64 = 1 << 40;
 
 /// How often a backup is asked for.
 const ROUNDS: usize = 12;
 
-/// How long the one that asks waits.
+/// Timeout for pinning the state.
 const PIN_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// How long traffic may take until there is enough to judge.
+/// Time limit for acknowledging enough operations to check.
 const LOAD_MAX: Duration = Duration::from_mins(1);
 
 /// How long nodes may take to apply what they know.
@@ -153,7 +152,7 @@ fn survivor(world: &mut World) -> Result<(), Failure> {
         statuses.len() == 3 && ends.all(|own| own == Some(end))
     })?;
     staged(still, "nodes that have applied all there is")?;
-    // What a follower has applied it need not have on its disk yet.
+    // A follower may apply entries before they are durable on its disk.
     world.pass(APPLY_TIME_MAX / 4)?;
     let last = leader(world)?;
     let node = others(world, last)[0];
@@ -216,7 +215,7 @@ fn open(disk: Arc<dyn Vfs>, directory: &Path) -> Result<Database, String> {
     database.map_err(|error| format!("the database does not open: {error}"))
 }
 
-/// Compares what users have in a state with that of a database, which is closed then.
+/// Compares the user records of `held` and `database`, and closes the database.
 fn same(held: &StateView, database: &Database) -> Result<(), String> {
     let state = StateReader::open(database, GROUP).map_err(|error| error.to_string())?;
     let expected = records(held).map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! Bytes that go bad on disks: found, and never taken for an answer.
+//! Disk corruption must be detected and never served.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use crate::sim::{
     AtlasMode, Damage, DamageTarget, DiskFault, DiskFaultKind, Failure, FileClass, SimRng, Weather,
 };
 
-/// Bits flip on the disks of all nodes, in several files of each, and all processes start again.
-/// The cluster may stop for good. `TigerBeetle` before 0.16.11 crashed or went wrong on damage in
-/// disjoint places, each of which a majority had whole.
+/// Flips bits in several files on every node and restarts all of them. The cluster may halt.
+/// `TigerBeetle` before 0.16.11 failed on disjoint damage that left each block intact on a
+/// majority.
 pub(super) const EVERYWHERE: Scenario = Scenario {
     name: "damage-everywhere",
     about: "with damage on every node a cluster recovers or halts, and never lies \
@@ -28,8 +28,8 @@ pub(super) const EVERYWHERE: Scenario = Scenario {
     script: everywhere,
 };
 
-/// A bit flips in the middle of the log of one node, to which the leader then offers its office. In
-/// NATS 2.12.1 such a node cut its log there, led, and made all others forget what it lacked.
+/// Zeroes a sector in the middle of one node's log, then tries to transfer leadership to that node.
+/// In NATS 2.12.1 such a node truncated its log, became leader, and made the others lose data.
 pub(super) const BAD_LOG: Scenario = Scenario {
     name: "damaged-log-leads",
     about: "a node whose log is damaged must not make others forget (NATS 2.12.1)",
@@ -41,9 +41,8 @@ pub(super) const BAD_LOG: Scenario = Scenario {
     script: bad_log,
 };
 
-/// A sector in the middle of the only log file of a node reads as zeros. What lies behind it proves
-/// that it was durable, so the node must not take it for the torn end of its last write, as it would
-/// after a power cut, and go on without entries that it has acknowledged.
+/// Zeroes a sector in the middle of a node's only log file. Later frames prove that it was durable,
+/// so the node must not treat it as a torn tail and drop acknowledged entries.
 pub(super) const BAD_END: Scenario = Scenario {
     name: "damage-like-a-torn-end",
     about: "a node must tell damage to its newest log file from a write that never ended",
@@ -55,23 +54,21 @@ pub(super) const BAD_END: Scenario = Scenario {
     script: bad_end,
 };
 
-/// All nodes are down, a table of one goes bad, all start. The others serve, that one says what is
-/// wrong with it and stays out.
+/// Corrupts a table while all nodes are down. That node must report it and exit; the others serve.
 pub(super) const COLD_START: Scenario = Scenario {
     name: "cold-start-damaged-table",
     about: "a cold start with a damaged table must do without that node, and say so",
     prepare: |plan| {
         flushes(plan);
         scrubs(plan);
-        // A compaction does not read all of a table, and removes it.
+        // Prevent compaction, which could delete the table without reading the damaged part.
         plan.knobs.database.level_0_compaction_tables = TABLES_MAX;
         plan.knobs.database.level_0_stop_tables = 2 * TABLES_MAX;
     },
     script: cold_start,
 };
 
-/// The disk of a follower does not read its tables any more, or its log. Nobody knows whether they
-/// are whole, so that node leaves, as one with damaged data does.
+/// Reads of a follower's tables or log fail persistently. It must exit, as for corruption.
 pub(super) const UNREADABLE: Scenario = Scenario {
     name: "unreadable-files",
     about: "a node whose disk does not read must notice it and leave, and the others go on",
@@ -82,7 +79,7 @@ pub(super) const UNREADABLE: Scenario = Scenario {
     script: unreadable,
 };
 
-/// How long traffic may take until there is enough to judge, or to damage.
+/// Time limit for writing enough data to check or to damage.
 const LOAD_MAX: Duration = Duration::from_mins(1);
 
 /// Rounds of damage.
@@ -91,7 +88,7 @@ const ROUNDS: usize = 4;
 /// How long each round goes on after its damage.
 const ROUND: Duration = Duration::from_secs(4);
 
-/// How long a majority that is whole may take to go on.
+/// Time limit for a healthy majority to make progress.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 /// How long damage may stay unnoticed: some rounds of the scrub.
@@ -106,7 +103,7 @@ fn flushes(plan: &mut Plan) {
     plan.knobs.retention.flush_bytes = 8 << 10;
 }
 
-/// All files are read all the time, and the log has several.
+/// Enables continuous scrubbing and small log files.
 fn scrubs(plan: &mut Plan) {
     plan.knobs.database.scrub_interval = Some(Duration::from_secs(2));
     plan.knobs.database.scrub_bytes_per_second = 1 << 20;
@@ -159,7 +156,7 @@ fn bad_log(world: &mut World) -> Result<(), Failure> {
         if let Some(first) = first.filter(|first| *first != node) {
             let leader = world.cluster().node(first);
             leader.spawn_inside(|inside| async move {
-                // It may be refused for many good reasons.
+                // The transfer may be refused.
                 drop(inside.raft.transfer_leader(node).await);
             });
         }
@@ -184,7 +181,7 @@ fn bad_end(world: &mut World) -> Result<(), Failure> {
     spoil(world, node, Damage::ZeroSector, target)?;
     world.cluster_mut().start(node);
     notices(world, node)?;
-    // Without the check of the log, the others would tell later that the disk had been further.
+    // Check the reason, because rollback detection by peers would also stop the node.
     let ended = world.cluster().ended().iter();
     let reasons: Vec<_> = ended
         .filter(|ended| ended.node == node && ended.exit.damaged)
@@ -213,7 +210,7 @@ fn cold_start(world: &mut World) -> Result<(), Failure> {
         let table = spoil(world, node, Damage::BitFlip, target)?;
         world.cluster_mut().start_all();
         world.demand_progress(&rest, OUTAGE_MAX)?;
-        // A compaction may have left it, or may still do so.
+        // The table may be obsolete after a compaction, or become so.
         let is_gone = |world: &World| !world.cluster().node(node).disk().has(&table);
         world.pass_until(UNNOTICED_MAX, |world| is_out(world, node) || is_gone(world))?;
         if is_out(world, node) || !is_gone(world) {
@@ -238,7 +235,7 @@ fn unreadable(world: &mut World) -> Result<(), Failure> {
     world.demand_progress(&rest, OUTAGE_MAX)
 }
 
-/// Passes until the log of a node has files that are not written any more.
+/// Runs until the log of a node has closed files.
 fn several_log_files(world: &mut World, node: NodeId) -> Result<(), Failure> {
     reach(world, LOAD_MAX, "a log of several files", |world| {
         let replica = world.cluster().node(node).replica();
@@ -246,7 +243,7 @@ fn several_log_files(world: &mut World, node: NodeId) -> Result<(), Failure> {
     })
 }
 
-/// Demands that a node notices what is wrong with its disk, and leaves.
+/// Asserts that the node detects the damage and exits.
 fn notices(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let found = world.pass_until(UNNOTICED_MAX, |world| is_out(world, node))?;
     demand(found, || {
@@ -254,7 +251,7 @@ fn notices(world: &mut World, node: NodeId) -> Result<(), Failure> {
     })
 }
 
-/// Damages a file of a node that is off; answers which.
+/// Corrupts a file of a stopped node and returns its path.
 fn spoil(
     world: &mut World,
     node: NodeId,

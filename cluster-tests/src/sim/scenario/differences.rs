@@ -1,4 +1,4 @@
-//! A replica that holds something else than the others, and nothing on its disk says so.
+//! Silent divergence of a replica.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,8 @@ use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Failure, Weather};
 
-/// A record appears on one node alone, as after a bug or a bit that flipped in memory. etcd 3.5.0 to 3.5.2 let
-/// replicas differ for months, since nothing compared them unless it was asked to. Then that node begins
-/// anew on its own directory.
+/// Adds a record on one node only, as a bug or a memory bit flip might, and rebuilds that node
+/// after detection. In etcd 3.5.0 to 3.5.2 replicas diverged for months, as comparison was opt-in.
 pub(super) const UNNOTICED: Scenario = Scenario {
     name: "replica-differs",
     about: "a replica that holds something else must leave, and comes back with what the others hold \
@@ -28,16 +27,16 @@ pub(super) const UNNOTICED: Scenario = Scenario {
     script: unnoticed,
 };
 
-/// How long a difference may stay unnoticed: some passes.
+/// Time limit for detecting the divergence: several scrub passes.
 const UNNOTICED_MAX: Duration = Duration::from_secs(20);
 
-/// How long a majority that is whole may take to go on.
+/// Time limit for a healthy majority to make progress.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 /// Time for one change of the members.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Nobody reads it, so that what the node answers is right all the same.
+/// No workload reads this database, so the node's replies stay correct.
 const UNUSED_DATABASE: u8 = 200;
 
 fn unnoticed(world: &mut World) -> Result<(), Failure> {
@@ -71,7 +70,7 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
     renew(world, node)?;
     world.cluster_mut().start(node);
     world.settle()?;
-    // It counts again: with one of the others gone, nothing goes on without it.
+    // Check that it votes again: with another node down, the quorum needs it.
     let gone = rest[0];
     world.cluster_mut().kill(gone, Death::Power);
     let core = others(world, gone);
@@ -87,7 +86,7 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
     })
 }
 
-/// Puts a record into a state that no entry of the log has written.
+/// Writes a record directly into the state, bypassing the log.
 pub(in crate::sim) fn write_ghost(state: &Keyspace) {
     let key = StateKey::Record {
         database: UNUSED_DATABASE,
@@ -103,7 +102,7 @@ pub(in crate::sim) fn write_ghost(state: &Keyspace) {
     drop(state.write(batch));
 }
 
-/// Has the cluster let the node go and take it back as one without data.
+/// Removes the node and adds it again as a learner without data.
 fn take_back(
     world: &mut World,
     node: NodeId,
@@ -125,7 +124,7 @@ fn take_back(
                 boot,
                 member: Member::default(),
             };
-            // It may be refused, and is asked for again then.
+            // A refused change is retried.
             cluster.change_members(leading, change, CHANGE_TIME_MAX);
         }
         is_back(world)
@@ -133,7 +132,7 @@ fn take_back(
     demand(back, || format!("node {node} is not taken back"))
 }
 
-/// What `kelp rebuild` does to the directory of a node that does not run.
+/// Resets the directory of a stopped node, as `kelp rebuild` does.
 fn renew(world: &World, node: NodeId) -> Result<(), Failure> {
     let node = world.cluster().node(node);
     let clock = Arc::new(ManualClock::new()) as Arc<dyn Clock>;

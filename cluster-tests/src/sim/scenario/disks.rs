@@ -1,5 +1,4 @@
-//! Disks that fail, are full or stand still: the cluster goes on without them, or waits for them,
-//! and forgets nothing.
+//! Failing, full and stalled disks. The cluster continues or waits, and loses nothing.
 
 use std::time::Duration;
 
@@ -12,8 +11,8 @@ use crate::sim::plan::Plan;
 use crate::sim::world::World;
 use crate::sim::{DiskFault, DiskFaultKind, Failure, Weather};
 
-/// A sync fails once: on the leader, on a follower, while a vote is saved, while the manifest is
-/// written. Who tries such a sync again is told that all is well, and has lost what it holds.
+/// A sync fails once: on the leader, on a follower, for a vote, and for the manifest. Retrying such
+/// a sync would report success although the data is lost.
 pub(super) const FAILED_SYNC: Scenario = Scenario {
     name: "failed-sync",
     about: "nothing counts as durable after a sync that failed (fsyncgate; PostgreSQL 2018)",
@@ -21,7 +20,7 @@ pub(super) const FAILED_SYNC: Scenario = Scenario {
     script: failed_sync,
 };
 
-/// The disk of one node is full, then those of a majority, then there is room again.
+/// Fills the disk of one node, then those of a majority, then frees space.
 pub(super) const FULL_DISKS: Scenario = Scenario {
     name: "full-disks",
     about: "a full majority must not forget anything, and go on once there is room",
@@ -33,20 +32,20 @@ pub(super) const FULL_DISKS: Scenario = Scenario {
     script: full_disks,
 };
 
-/// The same with nodes that keep some room for themselves. One of them starts without a free byte.
+/// Full disks on nodes that have a reserve. One node starts with no free space.
 pub(super) const KEPT_ROOM: Scenario = Scenario {
     name: "kept-room",
     about: "a store that has filled its disk can neither delete nor start (etcd's and others' runbooks)",
     prepare: |plan| {
         register(plan);
         plan.knobs.disk_free_min = 256 << 10;
-        // The room that a node keeps takes a file of the log, as it does where nobody changed the sizes.
+        // A log file must fit into the reserve, as it does with the default sizes.
         plan.knobs.database.wal_file_bytes = 32 << 10;
     },
     script: kept_room,
 };
 
-/// The disk of the leader stands still for half a minute. The others must not wait for it.
+/// The leader's disk stalls for 30 s. The other nodes must not wait for it.
 pub(super) const STALLED_LEADER: Scenario = Scenario {
     name: "stalled-leader",
     about: "a leader whose disk stands still must not keep the cluster from going on",
@@ -54,8 +53,8 @@ pub(super) const STALLED_LEADER: Scenario = Scenario {
     script: stalled_leader,
 };
 
-/// The disks of all followers stand still for half a second, again and again. openraft confirms its leader
-/// by replies that wait for them; reads must not.
+/// The disks of all followers stall repeatedly for 500 ms. openraft confirms leadership by replies
+/// that wait for the disk, but reads must not wait.
 pub(super) const STALLED_FOLLOWERS: Scenario = Scenario {
     name: "stalled-followers",
     about: "reads must not wait for the disks of followers that stand still for half a second",
@@ -66,30 +65,29 @@ pub(super) const STALLED_FOLLOWERS: Scenario = Scenario {
     script: stalled_followers,
 };
 
-/// How often the disks of followers stand still, how long, and how long they work in between.
+/// The number of stalls, and the length of each stall and of each pause between them.
 const STALLS: usize = 20;
 const STALL: Duration = Duration::from_millis(500);
 
 /// How long a read may take on a healthy network.
 const READ_TIME_MAX: Duration = Duration::from_millis(100);
 
-/// How long a cluster may take to go on after what happens to a minority.
+/// Time limit for progress after a fault on a minority.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
-/// How long a leader whose disk stands still may lead: some election timeouts, and a look at its disk.
+/// Time limit for replacing a stalled leader: a few election timeouts plus a disk check.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);
 
 /// How long a fault may wait for the operation that it hits.
 const STRIKE_MAX: Duration = Duration::from_secs(40);
 
-/// How long followers of a dead leader surely wait before they vote, at least: what the leader has
-/// sent is written by then.
+/// Long enough for followers to write a dead leader's last entries, but too short for an election.
 const LAST_WORDS: Duration = Duration::from_millis(20);
 
 /// The files of the log.
 const LOG: &str = "*.wal";
 
-/// How long disks are full, or stand still.
+/// How long disks stay full or stalled.
 const TROUBLE: Duration = Duration::from_secs(15);
 
 fn whole_majority(plan: &mut Plan) {
@@ -122,7 +120,7 @@ fn failed_sync(world: &mut World) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Lets a sync of a node fail, and demands that the cluster goes on.
+/// Fails one sync on a node and asserts that the cluster makes progress.
 fn fail_sync(
     world: &mut World,
     node: NodeId,
@@ -137,14 +135,14 @@ fn fail_sync(
     reach(world, STRIKE_MAX, &situation, |world| {
         failed_syncs(world, node) > before
     })?;
-    // A manifest is made anew, and what stood in the old one is in the log.
+    // A manifest failure is not fatal: the file is rewritten, and the log still has the data.
     if files == LOG {
         gone(world, node, ends)?;
     }
     back(world, node)
 }
 
-/// Demands that the process ended that was told of a failed sync of its log.
+/// Asserts that the process exits after a failed log sync.
 fn gone(world: &mut World, node: NodeId, ends: usize) -> Result<(), Failure> {
     let ended = world.pass_until(OUTAGE_MAX, |world| ends_of(world, node) > ends)?;
     demand(ended, || {
@@ -185,7 +183,7 @@ fn fail_vote(world: &mut World, kind: DiskFaultKind) -> Result<(), Failure> {
     back(world, voter)
 }
 
-/// Demands that a node serves again, and the cluster all the while.
+/// Asserts that the cluster makes progress and the node serves again.
 fn back(world: &mut World, node: NodeId) -> Result<(), Failure> {
     world.pass(LAST_WORDS)?;
     let all = world.cluster().ids();
@@ -218,9 +216,8 @@ fn full_disks(world: &mut World) -> Result<(), Failure> {
     for node in &all[..majority] {
         full(world, *node)?;
     }
-    // Reads may stop as well: openraft answers a heartbeat once everything before it is written, and
-    // the log of these followers waits for room. A leader without answers falls silent, and votes need
-    // room, too. Nodes that keep some room go on, see below.
+    // Reads may stop too: openraft answers a heartbeat only after earlier writes, which wait for
+    // disk space, and votes need space as well. Nodes with a reserve continue; see below.
     let unacknowledged = world.unacknowledged();
     world.pass(TROUBLE)?;
     demand(world.unacknowledged() > unacknowledged, || {
@@ -258,7 +255,7 @@ fn kept_room(world: &mut World) -> Result<(), Failure> {
     demand(world.acknowledged_of("read") > reads, || {
         format!("nobody has read anything while all disks were full, {TROUBLE:?}")
     })?;
-    // What helps is to be possible: a node with another disk comes, and goes again.
+    // The operator's fix must work: add a node with another disk, then remove it.
     let new = members::grow(world)?;
     let has_left = match new {
         Some(new) => members::dismiss(world, new)?,
@@ -273,7 +270,7 @@ fn kept_room(world: &mut World) -> Result<(), Failure> {
     world.demand_progress(&all, OUTAGE_MAX)
 }
 
-/// Leaves no room on these disks.
+/// Leaves no free space on these disks.
 fn fill(world: &World, nodes: &[NodeId]) {
     for node in nodes {
         let disk = world.cluster().node(*node).disk();
@@ -281,7 +278,7 @@ fn fill(world: &World, nodes: &[NodeId]) {
     }
 }
 
-/// Passes until an operation of a node fails for want of room.
+/// Runs until an operation of the node fails with `ENOSPC`.
 fn full(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let errors = |world: &World| world.cluster().node(node).disk().counters().no_space_errors;
     let situation = format!("no room on the disk of node {node}");

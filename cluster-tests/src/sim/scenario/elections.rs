@@ -1,4 +1,4 @@
-//! Elections and majorities: who may commit, and how soon a cluster has a leader again.
+//! Commit quorums, and recovery time after restarts.
 
 use std::time::Duration;
 
@@ -9,9 +9,8 @@ use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Cut, DiskSpeed, Failure, Host, Weather};
 
-/// Two of five voters have what the others lack, one of those is far behind, one catches up by and
-/// by. openraft before 0.9.25 took such an order of positions for a majority (openraft#1802); what
-/// two had was committed, and gone once the three others went on without them.
+/// Two of five voters are ahead and the others lag by different amounts. openraft before 0.9.25
+/// mistook this for a majority and committed entries that could be lost (openraft#1802).
 pub(super) const FALSE_MAJORITY: Scenario = Scenario {
     name: "false-majority",
     about: "what two of five voters have is not committed, in whatever order they report it \
@@ -34,17 +33,16 @@ pub(super) const RESTART_STORM: Scenario = Scenario {
     script: restart_storm,
 };
 
-/// How long a connected majority may take to go on.
+/// Time limit for a connected majority to make progress.
 const OUTAGE_MAX: Duration = Duration::from_secs(8);
 
-/// How long one order of positions is kept up.
+/// How long the lag lasts in each round.
 const ORDER: Duration = Duration::from_secs(4);
 
 /// How often another two of the voters are ahead.
 const ROUNDS: usize = 3;
 
-/// Moments at which two were ahead of all others, so that a run is worth something: a tenth of a
-/// second of them.
+/// Minimum number of 1 ms ticks in which two voters must be ahead of all others.
 const MOMENTS_MIN: u64 = 100;
 
 fn false_majority(world: &mut World) -> Result<(), Failure> {
@@ -62,7 +60,7 @@ fn false_majority(world: &mut World) -> Result<(), Failure> {
             world.pass(Duration::from_millis(1))?;
             moments += u64::from(two_are_ahead(world, [first, near], slow));
         }
-        // What the two alone have may be lost, and nothing else.
+        // Only entries that no other node has may be lost.
         let two = [first, near];
         for node in two {
             world.cluster_mut().kill(node, Death::Power);
@@ -84,8 +82,7 @@ fn false_majority(world: &mut World) -> Result<(), Failure> {
     )
 }
 
-/// Whether these two have what is not committed, and two others lack, each of those to an extent of
-/// its own.
+/// Whether both of `two` have uncommitted entries and longer logs than both of `slow`.
 fn two_are_ahead(world: &World, two: [NodeId; 2], slow: [NodeId; 2]) -> bool {
     let last = |node| {
         seen(world, node)
@@ -100,7 +97,7 @@ fn two_are_ahead(world: &World, two: [NodeId; 2], slow: [NodeId; 2]) -> bool {
         .all(|last| *last > committed && behind.iter().all(|slow| slow < last))
 }
 
-/// Gives the ways between two nodes a delay of so many milliseconds, or the common weather again.
+/// Sets the latency between two nodes in milliseconds, or restores the default.
 fn delay_between(world: &World, one: NodeId, other: NodeId, delay: Option<u64>) {
     let weather = delay.map(|delay| Weather {
         delay_min: Duration::from_millis(delay),
@@ -113,7 +110,7 @@ fn delay_between(world: &World, one: NodeId, other: NodeId, delay: Option<u64>) 
     network.set_weather_between(other, one, weather);
 }
 
-/// How long the storm lasts, and the pause between two of its gusts.
+/// The duration of the restart storm, and the interval between restarts.
 const STORM: Duration = Duration::from_mins(1);
 const GUST_PAUSE: Duration = Duration::from_secs(3);
 

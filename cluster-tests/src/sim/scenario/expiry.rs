@@ -1,4 +1,4 @@
-//! Time that the cluster agrees on, while its clocks do not.
+//! Key expiry under skewed and jumping wall clocks.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{DiskSpeed, Failure, Weather};
 
-/// The wall clocks of three nodes are ten minutes apart, then one of them or all are set by up to two days,
-/// and each second the leader dies; once all nodes do. A key that lived by wall clocks would die at once,
-/// or hours late; leases of etcd began anew at each change of leader (etcd-io/etcd#13294).
+/// Three wall clocks start ten minutes apart and then jump by up to two days. The leader is killed
+/// every second, and all nodes once. Expiry by wall clock would be immediate or hours late. etcd
+/// restarted its leases at every leader change (etcd-io/etcd#13294).
 pub(super) const CLOCKS_APART: Scenario = Scenario {
     name: "clocks-apart",
     about: "keys live as long as they were given, whoever leads and whatever wall clocks show",
@@ -32,7 +32,7 @@ const APART_MILLIS: i64 = 10 * 60 * 1_000;
 const SECOND_MILLIS: i64 = 1_000;
 const HOUR_MILLIS: i64 = 3_600 * SECOND_MILLIS;
 
-/// What wall clocks are set to be ahead by, one after the other.
+/// Successive wall clock offsets.
 const SET: [i64; 8] = [
     30 * SECOND_MILLIS,
     -180 * SECOND_MILLIS,
@@ -44,7 +44,7 @@ const SET: [i64; 8] = [
     0,
 ];
 
-/// Time for the nodes to write down how they count time.
+/// Time for the nodes to record their machine clocks in the log.
 const PRELUDE: Duration = Duration::from_secs(3);
 
 /// How long leaders go on dying: one each second.
@@ -53,12 +53,11 @@ const STORM: Duration = Duration::from_secs(40);
 /// How long all nodes are down, and how long one is frozen.
 const DOWN: Duration = Duration::from_secs(2);
 
-/// How long a killed leader stays away, and how long nobody dies then.
+/// The downtime of a killed leader, and the pause before the next kill.
 const AWAY: Duration = Duration::from_millis(200);
 const PEACE: Duration = Duration::from_millis(800);
 
-/// How long all keys may take to die in a cluster that nobody uses: the longest life of one, an election,
-/// the look for what is due, and a write.
+/// Time limit for all keys to expire when idle: the longest TTL, an election, a sweep and a write.
 const IDLE_MAX: Duration = Duration::from_secs(8);
 
 fn clocks_apart(world: &mut World) -> Result<(), Failure> {

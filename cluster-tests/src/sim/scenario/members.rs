@@ -1,4 +1,4 @@
-//! Members that come and go.
+//! Membership changes.
 
 use std::time::Duration;
 
@@ -10,9 +10,8 @@ use crate::sim::setup;
 use crate::sim::world::World;
 use crate::sim::{Failure, Weather};
 
-/// The leader loses its power between the two halves of a change of the voters, as one that etcd,
-/// TiKV and openraft leave to the operator: until the change is finished, majorities of both the old
-/// and the new voters are needed.
+/// The leader loses power during joint consensus, where both the old and the new voters need a
+/// majority. etcd, TiKV and openraft leave such a change to the operator.
 pub(super) const HALF_CHANGED: Scenario = Scenario {
     name: "half-changed",
     about: "a change of the voters whose leader is lost half way is finished by the next one",
@@ -28,7 +27,7 @@ pub(super) const REPLACED: Scenario = Scenario {
     script: replaced,
 };
 
-/// All nodes start again where none of the others looks for them. Each knows the new address of one.
+/// All nodes restart with new addresses. Each knows only the new address of the first node.
 pub(super) const MOVED: Scenario = Scenario {
     name: "moved-cluster",
     about: "nodes that all come back with new addresses find each other by one that is right (etcd's runbooks)",
@@ -51,7 +50,7 @@ fn half_changed(world: &mut World) -> Result<(), Failure> {
     for _ in 0..ROUNDS {
         let first = leader(world)?;
         add(world, first);
-        // The new node gets its vote by itself, and that is the change of the voters.
+        // The automatic promotion of the new learner is the voter change.
         let mut leading = None;
         let begun = world.pass_until(CHANGE_TIME_MAX * 3, |world| {
             leading = half_way(world);
@@ -68,7 +67,7 @@ fn half_changed(world: &mut World) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The leader of a change of which some follower has the first half.
+/// The leader, if it and a follower are in joint consensus.
 fn half_way(world: &World) -> Option<NodeId> {
     let statuses = world.cluster().statuses();
     let changing = statuses
@@ -99,7 +98,7 @@ fn replaced(world: &mut World) -> Result<(), Failure> {
     world.demand_progress(&all, CHANGE_TIME_MAX)
 }
 
-/// Lets one more node in, which runs then; none if that takes too long.
+/// Adds a node and waits until it runs; `None` on timeout.
 pub(super) fn grow(world: &mut World) -> Result<Option<NodeId>, Failure> {
     let leading = leader(world)?;
     add(world, leading);
@@ -109,11 +108,11 @@ pub(super) fn grow(world: &mut World) -> Result<Option<NodeId>, Failure> {
     Ok(world.cluster().ids().into_iter().max().filter(|_| here))
 }
 
-/// Has a node removed; whether it has ended in time.
+/// Removes a node. Returns whether it exited in time.
 pub(super) fn dismiss(world: &mut World, gone: NodeId) -> Result<bool, Failure> {
     world.pass_until(CHANGE_TIME_MAX * 3, |world| {
         let cluster = world.cluster();
-        // A leader that is to go hands over, and its successor removes it.
+        // A leader first transfers leadership, and its successor removes it.
         if cluster.now().as_nanos() % 500_000_000 == 0
             && cluster.has(gone)
             && let Some(leading) = cluster.leader()
@@ -143,7 +142,7 @@ fn add(world: &World, leader: NodeId) {
 }
 
 fn ask(world: &World, leader: NodeId, change: MemberChange) {
-    // It may be refused, and is asked for again then.
+    // The change may be refused.
     world
         .cluster()
         .change_members(leader, change, CHANGE_TIME_MAX);
@@ -158,7 +157,7 @@ fn moved(world: &mut World) -> Result<(), Failure> {
     world.cluster().setup().move_peers();
     world.cluster_mut().start_all();
     world.demand_progress(&all, CHANGE_TIME_MAX * 3)?;
-    // Whoever joins next is told where they are.
+    // The membership must have the new addresses, for nodes that join later.
     let are_known = |world: &World| {
         let cluster = world.cluster();
         let statuses = cluster.statuses();

@@ -1,4 +1,4 @@
-//! Disks that lost the end of what they held: found by what others know, and by what is left.
+//! Detection of disks that have lost their newest data.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ pub(super) const ROLLED_BACK: Scenario = Scenario {
     script: rolled_back,
 };
 
-/// A bit flips in the last entries that a log has synced, and the process is killed right then. In every other run that is a
-/// node of three that loses its power: then only the others can know that there was more.
+/// Flips a bit in the last synced entries and kills the only node. With odd seeds, one node of
+/// three loses power instead, so that only its peers can detect the loss.
 pub(super) const LAST_ENTRY: Scenario = Scenario {
     name: "damaged-last-entry",
     about: "damage to the last synced entries must not pass for a write that never ended",
@@ -40,16 +40,16 @@ pub(super) const LAST_ENTRY: Scenario = Scenario {
     script: last_entry,
 };
 
-/// How long traffic may take until there is enough to judge.
+/// Time limit for acknowledging enough operations to check.
 const LOAD_MAX: Duration = Duration::from_mins(1);
 
-/// How long a majority that is whole may take to go on.
+/// Time limit for a healthy majority to make progress.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
-/// How long a node surely takes to tell the others where its disk is.
+/// Enough time for a node to report its disk position to its peers.
 const TOLD: Duration = Duration::from_secs(2);
 
-/// How long two nodes are alone of which one went back.
+/// How long the rolled-back node and the lagging node run without the third.
 const ALONE: Duration = Duration::from_secs(5);
 
 /// How long a start takes at most until it is refused.
@@ -135,7 +135,7 @@ fn last_entry(world: &mut World) -> Result<(), Failure> {
     notices(world, node)
 }
 
-/// Demands that a node finds out that its disk was further, and leaves.
+/// Asserts that the node detects its data loss and exits.
 fn notices(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let found = world.pass_until(NOTICED_MAX, |world| is_out(world, node))?;
     demand(found, || {

@@ -1,4 +1,4 @@
-//! Networks that are cut, or bad, in a way that leaves a majority, which then must go on.
+//! Partitions and slow links that leave a majority, which must make progress.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(5);
 /// The same for nodes of which one has just started, with any timing and disk.
 const START_MAX: Duration = Duration::from_secs(8);
 
-/// How long the majority then must go on.
+/// How long the majority must then keep making progress.
 const WATCHED: Duration = Duration::from_secs(20);
 
 /// Five nodes. One node, the bridge, and two more see each other; the old leader sees the bridge
@@ -33,9 +33,9 @@ pub(super) const PARTIAL: Scenario = Scenario {
     script: partial,
 };
 
-/// Three nodes. One is cut off; the power of another one goes and comes, more than once; then the
-/// third is cut off, and the one without a memory but for its disk must bring all that was
-/// acknowledged to the one that missed it. NATS 2.12.1 lost acknowledged messages here.
+/// Of three nodes, one is isolated while a second loses power repeatedly. Then the third is
+/// isolated, and the second must supply all acknowledged writes from its disk. NATS 2.12.1 lost
+/// acknowledged messages here.
 pub(super) const POWER_CUT: Scenario = Scenario {
     name: "power-cut-and-partition",
     about: "power cuts of one node and a partition of another must not lose anything (NATS 2.12.1)",
@@ -43,8 +43,7 @@ pub(super) const POWER_CUT: Scenario = Scenario {
     script: power_cut,
 };
 
-/// The link between the leader and a follower works and does not, for 100 ms each, for a minute.
-/// A follower that hears nothing for so long must not make the others elect all the time.
+/// A leader-follower link toggles every 100 ms for a minute. Elections must stay rare.
 pub(super) const FLAPPING: Scenario = Scenario {
     name: "flapping-link",
     about: "a link at the leader that flaps each 100 ms must not make terms run away",
@@ -56,8 +55,8 @@ pub(super) const FLAPPING: Scenario = Scenario {
     script: flapping,
 };
 
-/// The disk of a follower takes a third of a second for each sync, for two minutes. What the
-/// leader keeps for its sake, in files and on its way, has a limit all the same.
+/// Each sync of a follower takes a third of a second, for two minutes. The log that the leader
+/// retains for it, and the bytes in flight, must stay bounded.
 pub(super) const SLOW_FOLLOWER: Scenario = Scenario {
     name: "slow-follower",
     about: "a follower that is slow for minutes must not make the leader keep all that it lacks",
@@ -102,10 +101,9 @@ fn partial(world: &mut World) -> Result<(), Failure> {
     Ok(())
 }
 
-/// How often the three nodes take other parts.
 const ROUNDS: usize = 3;
 
-/// How often the power goes in a round.
+/// Power cuts per round.
 const POWER_CUTS: usize = 3;
 
 fn power_cut(world: &mut World) -> Result<(), Failure> {
@@ -144,11 +142,11 @@ fn power_cut(world: &mut World) -> Result<(), Failure> {
     Ok(())
 }
 
-/// How long a link flaps, and how long each half of its beat is.
+/// How long the link flaps, and the length of each up or down period.
 const FLAPPED: Duration = Duration::from_mins(1);
 const BEAT: Duration = Duration::from_millis(100);
 
-/// The time in which one election is not too many.
+/// There must be less than one election per this interval.
 const ELECTION_EVERY: Duration = Duration::from_secs(10);
 
 fn flapping(world: &mut World) -> Result<(), Failure> {
@@ -194,21 +192,20 @@ const KEPT: LogRetention = LogRetention {
     flush_bytes: 16 << 10,
 };
 
-/// What may be kept, what makes a flush due, and the parts of files at both ends. What is written comes on
-/// top until that flush has ended, and until a request to the slow node is given up that reads the log.
+/// The retained log, the flush threshold, and partial files at both ends. Recent writes add to it
+/// until the flush completes and a log-reading request to the slow node times out.
 const LOG_BYTES_MAX: u64 =
     KEPT.kept_bytes + KEPT.held_bytes_max + KEPT.flush_bytes + 3 * LOG_FILE_BYTES;
 
-/// How often the leader is looked at, and in how many looks both have surely come to pass.
+/// The check interval, and the number of checks that covers such a flush and timeout.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const DISCARD_LOOKS: usize = 50;
 
-/// So much must be written meanwhile, which takes longer where clients write little.
+/// Minimum bytes to write during the test, which runs longer under light load.
 const MUCH: u64 = 2 * LOG_BYTES_MAX;
 const SLOW_MAX: Duration = Duration::from_mins(8);
 
-/// Bytes that may be on their way to the follower: a request of entries, one before it that was given up and
-/// lies in the network still, and what else nodes say to each other.
+/// Limit on bytes in flight to the follower: one append, one abandoned append, and other messages.
 const WAITING_BYTES_MAX: usize = 128 << 10;
 
 /// A disk that is nearly dead.
@@ -240,14 +237,14 @@ fn slow_link(world: &mut World) -> Result<(), Failure> {
     limit(world, slow, Some(rate));
     watch_kept(world, slow)?;
     limit(world, slow, None);
-    // What is on its way would still take its time.
+    // Reset the link, because requests in flight would still be slow.
     isolate(world, slow, Cut::Reset);
     world.pass(LOOK_EVERY)?;
     reconnect(world, slow);
     catch_up(world, slow)
 }
 
-/// Lets each other node send a node so many bytes of entries in a second.
+/// Limits the append bandwidth from each other node to `node`.
 fn limit(world: &World, node: NodeId, bytes_per_second: Option<u64>) {
     let network = world.cluster().network();
     for other in others(world, node) {
@@ -256,7 +253,7 @@ fn limit(world: &World, node: NodeId, bytes_per_second: Option<u64>) {
     }
 }
 
-/// Demands for two minutes, and until much was written, that leaders keep little for a slow node.
+/// Checks log retention for a slow node, for at least two minutes and `MUCH` bytes.
 fn watch_kept(world: &mut World, slow: NodeId) -> Result<(), Failure> {
     let written = written_bytes(world);
     let begun = world.cluster().now();
@@ -280,7 +277,7 @@ fn watch_kept(world: &mut World, slow: NodeId) -> Result<(), Failure> {
     )
 }
 
-/// Demands that a node which is slow no longer has all soon.
+/// Asserts that a node catches up once it is fast again.
 fn catch_up(world: &mut World, slow: NodeId) -> Result<(), Failure> {
     let end = world.committed().end();
     let back = world.pass_until(START_MAX, |world| {
@@ -307,7 +304,7 @@ fn written_bytes(world: &World) -> u64 {
     u64::try_from(payloads.sum::<usize>()).unwrap_or(u64::MAX)
 }
 
-/// Demands that whoever leads keeps no more for the slow node than it may, and what was written just now.
+/// Asserts the limits on the leader's log size, plus `written`, and on its bytes in flight.
 fn check_kept(world: &World, slow: NodeId, written: u64) -> Result<(), Failure> {
     let mut leaders = others(world, slow).into_iter();
     let Some(leader) = leaders.find(|node| leads(world, *node)) else {

@@ -1,4 +1,4 @@
-//! Power that fails: what was acknowledged is there afterwards, whoever was on duty.
+//! Acknowledged writes must survive power loss.
 
 use std::time::Duration;
 
@@ -16,8 +16,7 @@ pub(super) const BLACKOUTS: Scenario = Scenario {
     script: black_out,
 };
 
-/// The only node of a cluster loses its power in the middle of writes. etcd of that size told
-/// clients of a write before it was synced (etcd#14370).
+/// A single-node cluster loses power under load. etcd acknowledged unsynced writes (etcd#14370).
 pub(super) const ALONE: Scenario = Scenario {
     name: "power-cut-of-one",
     about: "the only node must have synced what it acknowledged (etcd#14370)",
@@ -25,7 +24,7 @@ pub(super) const ALONE: Scenario = Scenario {
     script: black_out,
 };
 
-/// Cuts of a run at least, and as many as it takes until one takes what was not synced.
+/// Bounds on power cuts, which continue until one loses unsynced data.
 const CUTS_MIN: u64 = 10;
 const CUTS_MAX: u64 = 40;
 
@@ -70,7 +69,7 @@ fn black_out(world: &mut World) -> Result<(), Failure> {
     })
 }
 
-/// Power cuts so far that took anything.
+/// The number of power cuts that lost unsynced data.
 fn lossy_cuts(world: &World) -> u64 {
     let nodes = world.cluster().nodes();
     nodes

@@ -1,7 +1,7 @@
 //! Reads around a change of leaders: none may miss what was committed before it was asked.
 //!
-//! Clients read all the while, and the history judges what they are told. Besides, the scripts ask
-//! replicas themselves, at the very moment at which a stale answer would be possible.
+//! The history checker covers client reads. The scripts also query replicas directly, exactly when
+//! a stale reply would be possible.
 
 use std::time::Duration;
 
@@ -25,12 +25,11 @@ const FROZEN: Duration = Duration::from_secs(10);
 /// Time for messages to arrive and to be written down.
 const ON_THEIR_WAY: Duration = Duration::from_millis(10);
 
-/// How often a script tells its story in one run.
+/// Repetitions per run.
 const ROUNDS: usize = 3;
 
-/// The process of the leader stands still for ten seconds, while others take its office and go on.
-/// Then it answers what was asked of it meanwhile and since. etcd did so from its own state, as
-/// answers of an earlier round arrived just then (etcd#20418).
+/// The leader is frozen for 10 s and replaced, then resumes with pending and new reads. etcd served
+/// them from stale state, confirmed by replies of an earlier round (etcd#20418).
 pub(super) const FROZEN_LEADER: Scenario = Scenario {
     name: "frozen-leader-reads",
     about: "a leader that was frozen for 10 s must not read from its old state (etcd#20418)",
@@ -38,7 +37,7 @@ pub(super) const FROZEN_LEADER: Scenario = Scenario {
     script: frozen_leader,
 };
 
-/// The weather of [`LATE_ANSWERS`]: three packets of ten come twice, some overtake others.
+/// Network conditions of [`LATE_ANSWERS`]: 30 % duplicates and some reordering.
 const TWICE: Weather = Weather {
     delay_min: Duration::from_micros(200),
     delay_max: Duration::from_millis(4),
@@ -60,16 +59,15 @@ pub(super) const LATE_ANSWERS: Scenario = Scenario {
     script: late_answers,
 };
 
-/// A follower has accepted entries, and its replies reach the leader when others have elected another one.
-/// openraft takes such a reply for that to a later request which ends at the same entry, so it must not
-/// confirm a read.
+/// A follower's append replies reach the leader after it was replaced. openraft mistakes them for
+/// replies to later requests that end at the same entry, so they must not confirm a read.
 pub(super) const LATE_REPLIES: Scenario = Scenario {
     name: "late-replies",
     about: "late replies to appends must not confirm the reads of a replaced leader",
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.knobs.wire = false;
-        // Most elections end long before a leader gives up on a reply, which takes twice the longest one.
+        // The reply timeout is twice `election_max`, so most elections end well before it.
         plan.knobs.timing = Timing {
             heartbeat: Duration::from_millis(25),
             election_min: Duration::from_millis(60),
@@ -92,8 +90,8 @@ pub(super) const BEFORE_FIRST_ENTRY: Scenario = Scenario {
     script: before_first_entry,
 };
 
-/// A leader hands its office over and is asked to read all the while. openraft served reads by a
-/// lease that the hand-over had ended (openraft#1749).
+/// Reads at the leader during a leadership transfer. openraft served them under a lease that the
+/// transfer had invalidated (openraft#1749).
 pub(super) const TRANSFER: Scenario = Scenario {
     name: "transfer-then-read",
     about: "a leader that hands its office over must not serve stale reads (openraft#1749)",
@@ -104,7 +102,7 @@ pub(super) const TRANSFER: Scenario = Scenario {
 fn frozen_leader(world: &mut World) -> Result<(), Failure> {
     let old = leader(world)?;
     let mut reads = Reads::default();
-    // One read that is under way, and one that has not begun.
+    // One read in flight, and one that has not started.
     reads.ask(world, old);
     world.pass(Duration::from_millis(1))?;
     reads.ask(world, old);
@@ -135,7 +133,7 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
     for _ in 0..ROUNDS {
         let old = leader(world)?;
         let mut reads = Reads::default();
-        // What followers answer is kept, and comes when others lead.
+        // Hold the followers' replies until another node leads.
         for other in others(world, old) {
             let network = world.cluster().network();
             network.cut(Host::Node(other), Host::Node(old), Cut::Late);
@@ -155,7 +153,7 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
             reads.judge()?;
         }
         demand(reads.served > 0, || "no read is served".to_owned())?;
-        // What nobody answers any more is of no interest in the next round.
+        // Drop unanswered reads before the next round.
         reads.forget();
     }
     let counters = world.cluster().network().counters();
@@ -261,7 +259,7 @@ fn heal_clients(world: &World, to: &[NodeId]) {
     }
 }
 
-/// Asks a node in each millisecond of `time`.
+/// Starts a read at `node` every millisecond for `time`.
 fn read_for(
     world: &mut World,
     reads: &mut Reads,

@@ -8,9 +8,8 @@ use super::{Scenario, leader, staged};
 use crate::sim::world::World;
 use crate::sim::{DiskSpeed, Failure, Weather};
 
-/// Clients write long values through all nodes, more than the disks take. What waits for the leader
-/// must not grow until each answer comes too late: then everything is sent again and again, and
-/// nothing is acknowledged any more, also when clients write less.
+/// Clients write large values through all nodes, faster than the disks allow. The leader's backlog
+/// must stay bounded, or every reply times out and retries block progress even after load drops.
 pub(super) const SLOW_COMMITS: Scenario = Scenario {
     name: "slow-commits",
     about: "a cluster that commits slowly must acknowledge writes through all its nodes",
@@ -40,10 +39,10 @@ pub(super) const SLOW_COMMITS: Scenario = Scenario {
     script: slow_commits,
 };
 
-/// What a KiB takes on the disks: they write 200 KiB per second, a fraction of what clients send.
+/// Write time per KiB: 200 KiB/s, a fraction of the client load.
 const KIBIBYTE: Duration = Duration::from_millis(5);
 
-/// Time for clients to write more than is committed, and for the nodes to learn how little that is.
+/// Time for the overload to build up and for nodes to measure the commit rate.
 const FLOOD: Duration = Duration::from_secs(15);
 
 /// How long the cluster is watched then.

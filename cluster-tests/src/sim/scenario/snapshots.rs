@@ -1,4 +1,4 @@
-//! Followers whose next entry is discarded: what a snapshot must replace, bring and leave alone.
+//! Snapshot transfer to followers whose next entry has been purged.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const ELECTION_MAX: Duration = Duration::from_secs(8);
 /// How long traffic may take to write so much that the log is flushed and discarded.
 const DISCARD_MAX: Duration = Duration::from_secs(40);
 
-/// How often a script tries to bring about what depends on the moment.
+/// Maximum attempts to reach a timing-dependent situation.
 const ROUNDS_MAX: usize = 8;
 
 /// Snapshots that follow each other.
@@ -31,17 +31,16 @@ const SNAPSHOTS: u64 = 3;
 /// Entries of a leader that is cut off.
 const TAIL_ENTRIES: usize = 5;
 
-/// Moments after the first bytes of a snapshot at which the power goes, a millisecond apart.
+/// The number of power cuts during transfers, each 1 ms later in its transfer.
 const MOMENTS: u64 = 12;
 
-/// A moment of a snapshot at which the power goes.
+/// The point in a snapshot transfer at which power is cut.
 #[derive(Clone, Copy)]
 enum Moment {
-    /// So many milliseconds after its first bytes.
+    /// This many milliseconds after the first bytes.
     Receiving(u64),
-    /// The replica has all of it and is about to take it for its state.
+    /// Fully received, but not installed.
     Complete,
-    /// It is the state.
     Installed,
 }
 
@@ -52,16 +51,15 @@ const START_MAX: Duration = Duration::from_secs(5);
 /// attempts, and what a slow disk takes for a snapshot.
 const CATCH_UP_MAX: Duration = Duration::from_secs(15);
 
-/// A way on which a snapshot takes a part of a second, and heartbeats still come in time.
+/// Latency that stretches a snapshot transfer, but lets heartbeats arrive in time.
 const SLOW_WAY: Weather = Weather {
     delay_min: Duration::from_millis(25),
     delay_max: Duration::from_millis(30),
     ..Weather::CALM
 };
 
-/// A leader is cut off with entries that nobody else has. The others go on and discard the log up
-/// to beyond its end. What it gets is a snapshot, and its own entries must be gone with it: in
-/// hashicorp/raft they stayed behind the snapshot (hashicorp/raft#697).
+/// An isolated leader has unreplicated entries, and the others purge their logs past its end. The
+/// snapshot that it then receives must remove those entries (hashicorp/raft#697).
 pub(super) const DIVERGENT_TAIL: Scenario = Scenario {
     name: "snapshot-over-divergent-tail",
     about: "a snapshot must take the place of entries that nobody else has (hashicorp/raft#697)",
@@ -90,8 +88,8 @@ pub(super) const EMPTY_LOG: Scenario = Scenario {
     script: empty_log,
 };
 
-/// A follower gets its state by a snapshot, becomes leader and is sent a batch of before that once
-/// more. It must know the batch, and who the members are, by the snapshot alone.
+/// A follower installs a snapshot, becomes leader and receives an old batch again. The snapshot
+/// must carry the deduplication state and the membership.
 pub(super) const CARRIES: Scenario = Scenario {
     name: "snapshot-carries-all",
     about: "a snapshot must carry what keeps batches from being executed twice, and the members",
@@ -99,7 +97,7 @@ pub(super) const CARRIES: Scenario = Scenario {
     script: carries,
 };
 
-/// The leader hands its office over while a follower is receiving a snapshot of it.
+/// Leadership is transferred while a follower is receiving a snapshot.
 pub(super) const NEW_LEADER: Scenario = Scenario {
     name: "new-leader-during-snapshot",
     about: "a snapshot that a change of leaders interrupts must be sent by the next one",
@@ -111,8 +109,8 @@ pub(super) const NEW_LEADER: Scenario = Scenario {
     script: new_leader,
 };
 
-/// A follower loses its power at ever later moments of a snapshot: between its bytes, its files,
-/// its switch to the new state and the end of its old log. It must come back from each.
+/// A follower loses power at successive points of a snapshot: within and between files, and around
+/// the switch to the new state. It must recover from each.
 pub(super) const INTERRUPTED: Scenario = Scenario {
     name: "snapshot-interrupted",
     about: "a node that loses its power anywhere in the install of a snapshot must come back",
@@ -149,7 +147,7 @@ fn installed(world: &World, node: NodeId) -> u64 {
     replica.map_or(0, |replica| replica.inspect_work().snapshots_installed)
 }
 
-/// Passes until some other node leads whose log no longer has what follows the log of `node`.
+/// Runs until another node leads and has purged the next entry that `node` needs.
 fn outgrow(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let rest = others(world, node);
     reach(
@@ -167,7 +165,7 @@ fn outgrow(world: &mut World, node: NodeId) -> Result<(), Failure> {
     )
 }
 
-/// Demands that a node applies all that is committed now.
+/// Asserts that a node applies all entries committed so far.
 fn catch_up(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let end = world.committed().end();
     let done = world.pass_until(CATCH_UP_MAX, |world| {
@@ -247,7 +245,7 @@ fn in_a_row(world: &mut World) -> Result<(), Failure> {
     catch_up(world, node)
 }
 
-/// Gives all ways to a node this weather.
+/// Sets the conditions of all routes to a node.
 fn slow_down(world: &World, node: NodeId, weather: Option<Weather>) {
     for other in others(world, node) {
         let (from, to) = (Host::Node(other), Host::Node(node));
@@ -321,7 +319,7 @@ fn members_of(world: &World, node: NodeId) -> InspectedMembership {
     })
 }
 
-/// The newest entry of clients that a snapshot through this one covers.
+/// The newest client entry at or below `through`.
 fn newest_entry(world: &World, through: Option<LogIndex>) -> Result<Bytes, Failure> {
     let covered =
         |entry: &&crate::sim::invariants::CommittedEntry| Some(entry.position.index) <= through;
@@ -336,7 +334,7 @@ fn newest_entry(world: &World, through: Option<LogIndex>) -> Result<Bytes, Failu
     })
 }
 
-/// Hands the office over to a node, as often as it takes.
+/// Transfers leadership to `node`, with retries.
 fn make_leader(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let until = world.cluster().now() + DISCARD_MAX;
     while world.cluster().now() < until && !leads(world, node) {
@@ -349,7 +347,7 @@ fn make_leader(world: &mut World, node: NodeId) -> Result<(), Failure> {
     staged(leads(world, node), "a leader by a snapshot")
 }
 
-/// Proposes an entry once more, until it is taken; nothing of it may be executed again.
+/// Proposes an old entry again and asserts that none of it is executed twice.
 fn judge_again(world: &mut World, node: NodeId, entry: &Bytes) -> Result<(), Failure> {
     let until = world.cluster().now() + ELECTION_MAX;
     while world.cluster().now() < until {
@@ -415,7 +413,7 @@ fn interrupted(world: &mut World) -> Result<(), Failure> {
     for moment in receiving.chain([Moment::Complete, Moment::Installed]) {
         isolate(world, node, Cut::Reset);
         outgrow(world, node)?;
-        // Half of them last long enough for the power to go between two files.
+        // Slow down half of the transfers, so that a power cut can fall between two files.
         let slow = matches!(moment, Moment::Receiving(millis) if millis.is_multiple_of(2));
         slow_down(world, node, slow.then_some(SLOW_WAY));
         await_moment(world, node, moment)?;
@@ -435,12 +433,12 @@ fn interrupted(world: &mut World) -> Result<(), Failure> {
     catch_up(world, node)
 }
 
-/// Lets a snapshot come to a node that was cut off, up to this moment of it.
+/// Reconnects the node and runs until its snapshot transfer reaches the given point.
 fn await_moment(world: &mut World, node: NodeId, moment: Moment) -> Result<(), Failure> {
     let (bytes, count) = (received(world, node), installed(world, node));
     let end = end_of_log(world, node);
     if matches!(moment, Moment::Complete) {
-        // The switch takes some ticks.
+        // Make the install span several ticks.
         let disk = world.cluster().node(node).disk();
         disk.set_speed(DiskSpeed::SLOW);
     }
@@ -453,7 +451,7 @@ fn await_moment(world: &mut World, node: NodeId, moment: Moment) -> Result<(), F
             world.pass(Duration::from_millis(millis))
         }
         Moment::Complete => {
-            // Nothing else can bring it so far.
+            // Only the snapshot can advance the commit index this far.
             reach(world, CATCH_UP_MAX, "a snapshot that is there", |world| {
                 let committed = seen(world, node).and_then(|seen| seen.core_committed);
                 committed.is_some_and(|last| last.index >= end) && installed(world, node) == count

@@ -1,4 +1,4 @@
-//! Programs of different versions in one cluster.
+//! Mixed-version clusters.
 
 use std::time::Duration;
 
@@ -11,25 +11,24 @@ use crate::sim::net::Death;
 use crate::sim::world::World;
 use crate::sim::{Failure, Weather};
 
-/// Nodes get a newer program one after the other, and one of them the old one back. A version that is used
-/// before all know it makes replicas differ, as a new command of Redis Cluster or a new record of etcd
-/// does to older nodes.
+/// A rolling upgrade, then a downgrade of one node. Using a feature before all nodes support it
+/// makes replicas diverge, as a new command does in Redis Cluster or a new record in etcd.
 pub(super) const ROLLING: Scenario = Scenario {
     name: "rolling-upgrade",
     about: "what a new version brings is used once all nodes have it, and an older program is refused then",
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.knobs.features = OLD;
-        // A connection that breaks then was closed by a node.
+        // Without network faults, only a node can break a connection.
         plan.weather = Weather::CALM;
     },
     script: rolling,
 };
 
-/// Long enough for the others to do what they should not.
+/// Long enough for the other nodes to raise the feature version by mistake.
 const AWAY: Duration = Duration::from_secs(3);
 
-/// How long a majority that is whole may take to go on.
+/// Time limit for a healthy majority to make progress.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 fn rolling(world: &mut World) -> Result<(), Failure> {
@@ -65,8 +64,7 @@ fn rolling(world: &mut World) -> Result<(), Failure> {
     world.settle()
 }
 
-/// Reads through each node, while their programs differ. None may send another one what that does not
-/// know, which would close the connection.
+/// Reads through each node and asserts that no unsupported message closes a connection.
 fn read_from_all(world: &mut World) -> Result<(), Failure> {
     world.settle()?;
     let broken = |world: &World| world.cluster().network().counters().broken;
@@ -86,7 +84,7 @@ fn read_from_all(world: &mut World) -> Result<(), Failure> {
     })
 }
 
-/// Starts the node again, with another program.
+/// Restarts the node with another binary version.
 fn install(world: &mut World, node: NodeId, known: KnownFeatures) {
     world.cluster_mut().kill(node, Death::Process);
     world.cluster_mut().node_mut(node).install(known);

@@ -1,4 +1,4 @@
-//! Money that only moves: whoever looks at all accounts at once counts the same.
+//! Bank transfers: every atomic read of all accounts must see the same total.
 //!
 //! A transfer reads all accounts, and changes two of them if those are still as they were.
 
@@ -95,7 +95,7 @@ fn balances(outcome: &Outcome) -> Option<Vec<Option<Bytes>>> {
     }
 }
 
-/// Moves money from one account to the next, and looks at a third.
+/// Moves money from one account to the next, and reads a third.
 fn transfer(process: &Process, keys: &[Bytes], balances: &[Option<Bytes>]) -> Operation {
     let from = process.rng().index(ACCOUNTS);
     let amount = i64::try_from(1 + process.rng().below(100)).unwrap_or(1);
@@ -124,7 +124,7 @@ fn transfer(process: &Process, keys: &[Bytes], balances: &[Option<Bytes>]) -> Op
     }
 }
 
-/// What an account holds; a value that is no number breaks the sum.
+/// Parses a balance. An invalid value breaks the sum.
 fn amount_of(value: &Bytes) -> i64 {
     let text = std::str::from_utf8(value).ok();
     text.and_then(|text| text.parse().ok())

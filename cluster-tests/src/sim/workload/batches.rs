@@ -1,4 +1,4 @@
-//! Several keys written at once, and several read at once: nobody sees half of a batch.
+//! Multi-key writes and reads: no read may see a partial batch.
 //!
 //! Every write sets all keys of a group to one value, or deletes all of them. So every read of the
 //! whole group, by a command for several keys or by a scan, finds one value, or nothing.

@@ -1,7 +1,6 @@
 //! Lists to which transactions append, while they read another list.
 //!
-//! The checkers of the history hold each transaction against the log: all it read and wrote must be of one
-//! moment.
+//! The history checkers verify against the log that each transaction is atomic.
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -76,7 +75,7 @@ async fn client(mut process: Process, keys: KeyRing) {
     }
 }
 
-/// Adds an element to the list if it is as it was.
+/// Appends an element if the list is unchanged.
 fn append(process: &mut Process, list: &Bytes, value: Option<&Bytes>, other: &Bytes) -> Operation {
     let before = value.filter(|value| value.len() < LIST_BYTES_MAX);
     let after = [

@@ -76,7 +76,7 @@ async fn run(mut process: Process, keys: KeyRing) {
 #[derive(Default)]
 struct Counted<'a> {
     additions: Vec<(&'a Call, i64)>,
-    /// What was read, and what additions said that they left.
+    /// Values returned by reads and increments.
     numbers: Vec<(&'a Call, i64)>,
 }
 

@@ -1,5 +1,4 @@
-//! The clients of a workload, as different from each other as the clients of a service are: some
-//! know one node, some know all; some share a connection; some are in a hurry.
+//! Creates clients that vary in known nodes, connection sharing and timeouts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +15,7 @@ use super::raw::RawClient;
 use super::redis::RedisClient;
 use crate::sim::Host;
 
-/// One in so many clients shares its connection with the one before, so that several requests are
-/// under way on it.
+/// Probability that a client shares the previous client's connection, for concurrent requests.
 const SHARED_PERMILLE: u64 = 350;
 
 /// How long a client waits for a connection before it tries another node.
@@ -26,19 +24,19 @@ const CONNECT_TIME_MAX: Duration = Duration::from_millis(300);
 /// How many of the Rust clients write through sessions, and so may send a write again.
 const IN_SESSION_PERMILLE: u64 = 600;
 
-/// Most clients begin their bursts together; the others whenever they like.
+/// Probability that a client synchronises its bursts with other clients.
 const IN_STEP_PERMILLE: u64 = 750;
 
 /// Shortest and longest time from one common burst to the next.
 const BEAT: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(2)];
 
-/// Hands out clients, each different from the one before.
+/// Creates the clients of a workload.
 pub struct Crew {
     frame: Frame,
     host: Host,
     /// Clients so far.
     count: usize,
-    /// The place of the node that the first client knows.
+    /// The index of the node that the first client uses.
     first: usize,
     beat: Duration,
     last: Option<(Option<NodeId>, Client)>,
@@ -59,8 +57,7 @@ impl Crew {
         }
     }
 
-    /// All clients of a workload: every third is one of `third`, the others are `usual` ones, and each
-    /// does what `run` makes of it.
+    /// Creates every third client with `third` and the rest with `usual`, and passes each to `run`.
     pub fn all<F>(
         mut self,
         third: fn(&mut Self) -> Process,
@@ -88,7 +85,7 @@ impl Crew {
         self.process(&frame, node, Door::Kelp(client))
     }
 
-    /// The next Redis client; one of the binary protocol where nobody listens for those.
+    /// The next Redis client, or a native client if there is no Redis port.
     pub fn redis(&mut self) -> Process {
         if !self.frame.has_redis() {
             return self.kelp();
@@ -104,7 +101,7 @@ impl Crew {
         self.process(&frame, reach, Door::Redis(client))
     }
 
-    /// The next bad client, which knows all nodes.
+    /// The next misbehaving client, which knows all nodes.
     pub fn raw(&mut self) -> Process {
         let (frame, _) = self.next();
         let endpoints = frame
@@ -116,7 +113,7 @@ impl Crew {
         self.process(&frame, None, Door::Raw(client))
     }
 
-    /// Either of the good ones.
+    /// A native or a Redis client, at random.
     pub fn any(&mut self) -> Process {
         if self.frame.rng().chance(500) {
             self.kelp()
@@ -145,7 +142,7 @@ impl Crew {
         let knows_one = self.count.is_multiple_of(2) && !frame.nodes_leave();
         let reach = knows_one.then_some(node);
         self.count += 1;
-        // A machine of its own for some, so that the network may part them.
+        // Some clients get their own host, so that a partition can separate them.
         if frame.rng().chance(500) {
             self.host = frame.next_host();
             self.last = None;

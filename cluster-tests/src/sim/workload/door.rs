@@ -1,8 +1,7 @@
-//! The ways to a cluster: the Rust client over the binary protocol, and a Redis client.
+//! A common interface to the Rust, Redis and raw clients.
 //!
-//! Each takes an [`Operation`] and gives an [`Outcome`], so that a workload need not know which one
-//! it uses. Here it is decided what is surely not executed and what may be: by the errors' own word
-//! (`executed()`), never by their kind.
+//! Each turns an [`Operation`] into an [`Outcome`]. Whether a failed write may have been executed
+//! is decided by the error's `executed()`, never by its kind.
 
 mod kelp;
 mod redis;
@@ -15,31 +14,31 @@ use super::raw::RawClient;
 use super::redis::RedisClient;
 use crate::history::{Operation, Outcome};
 
-/// A reply that breaks the protocol: a fault of the node, whatever it was asked.
+/// A reply that violates the protocol, which is always a bug in the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Senseless(pub String);
 
-/// What became of an operation that ended with an error.
+/// The outcome of an operation that returned an error.
 fn after(is_write: bool, executed: Executed, reason: String) -> Outcome {
     match executed {
-        // Executed, but nobody knows with which result: as open as not knowing at all.
+        // An executed write without a known result counts as unknown.
         Executed::Unknown | Executed::Yes if is_write => Outcome::Info(reason),
         _ => Outcome::Fail(reason),
     }
 }
 
-/// A way to the cluster.
+/// A client of any of the supported kinds.
 pub enum Door {
     /// The Rust client.
     Kelp(Client),
     /// A Redis client.
     Redis(RedisClient),
-    /// A bad client.
+    /// A misbehaving client.
     Raw(RawClient),
 }
 
 impl Door {
-    /// Whether this can be asked here.
+    /// Whether this client supports `operation`.
     pub fn can(&self, operation: &Operation) -> bool {
         match self {
             Self::Kelp(_) => !matches!(operation, Operation::Append { .. }),
@@ -55,10 +54,10 @@ impl Door {
         }
     }
 
-    /// Asks, and waits for the answer at most `patience` long.
+    /// Executes `operation` with a timeout.
     ///
     /// # Errors
-    /// The reply makes no sense.
+    /// The reply violates the protocol.
     pub async fn ask(
         &mut self,
         operation: &Operation,

@@ -1,4 +1,4 @@
-//! The last reads of a run: what is there in the end, through each node.
+//! The final reads of a run, through each node.
 
 use std::time::Duration;
 
@@ -12,8 +12,7 @@ use super::crew::Crew;
 use super::frame::Frame;
 use crate::history::{Operation, Outcome};
 
-/// Time for all last reads of a workload. The cluster is whole by then, but may still be about to
-/// elect or to catch up.
+/// Time limit for all final reads. The cluster is healed, but may still be electing or catching up.
 const TIME_MAX: Duration = Duration::from_secs(30);
 
 /// How long one read waits for its answer.
@@ -32,7 +31,7 @@ pub(super) fn read_all(
     ask_all_nodes(workload, frame, keys.into_iter().map(read).collect())
 }
 
-/// Asks each node all of `operations`, which change nothing, until it has answered.
+/// Runs the read-only `operations` on each node, with retries.
 pub(super) fn ask_all_nodes(
     workload: &'static str,
     frame: &Frame,

@@ -1,4 +1,4 @@
-//! What the clients of a workload get: the network, the nodes, randomness, time, and the history.
+//! The environment of workload clients: network, nodes, randomness, time and history.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,22 +16,20 @@ use super::tls_transport::TlsTransport;
 use crate::history::{Call, CallId, History, Operation, Outcome, ProcessId};
 use crate::sim::{Host, SimRng};
 
-/// Where nodes listen for clients.
 const CLIENT_PORT: u16 = 4_800;
 
-/// Where nodes listen for Redis clients.
 const REDIS_PORT: u16 = 6_379;
 
 /// The transport of a host.
 pub type Transports = Arc<dyn Fn(Host) -> Arc<dyn Transport> + Send + Sync>;
 
-/// What a frame is made of.
+/// The inputs of a `Frame`.
 pub struct FrameParts {
     /// The network, as each host sees it.
     pub transports: Transports,
     /// The nodes, in order; at least one.
     pub nodes: Vec<NodeId>,
-    /// How many clients a workload is to have, about.
+    /// The approximate number of clients per workload.
     pub clients: u8,
     /// Whether the nodes have a port for Redis clients.
     pub has_redis: bool,
@@ -43,11 +41,11 @@ pub struct FrameParts {
     pub rng: SimRng,
     /// The time of the world.
     pub clock: Arc<dyn Clock>,
-    /// True once the clients are to end.
+    /// True once the clients must stop.
     pub stop: watch::Receiver<bool>,
 }
 
-/// See the module. Clones are the same frame.
+/// The environment of workload clients. Clones share it.
 #[derive(Clone)]
 pub struct Frame {
     shared: Arc<Shared>,
@@ -65,7 +63,7 @@ struct Shared {
     stop: watch::Receiver<bool>,
     tally: Tally,
     history: History,
-    /// Replies that make no sense, in words.
+    /// Descriptions of invalid replies.
     senseless: Mutex<Vec<String>>,
     hosts: AtomicU8,
     /// Nodes that are gone for good.
@@ -75,7 +73,7 @@ struct Shared {
 }
 
 impl Frame {
-    /// A frame of these parts.
+    /// Creates an environment with an empty history.
     pub fn new(parts: FrameParts) -> Self {
         let shared = Shared {
             transports: parts.transports,
@@ -100,7 +98,7 @@ impl Frame {
         }
     }
 
-    /// The same frame for a part with randomness of its own.
+    /// A clone with its own random stream.
     #[must_use]
     pub fn fork(&self, label: &str) -> Self {
         Self {
@@ -109,7 +107,7 @@ impl Frame {
         }
     }
 
-    /// The randomness of whoever has this frame.
+    /// Its random stream.
     pub fn rng(&self) -> &SimRng {
         &self.rng
     }
@@ -127,13 +125,13 @@ impl Frame {
         nodes.filter(|node| !gone.contains(node)).copied().collect()
     }
 
-    /// A node is gone for good, as one with damaged data.
+    /// Excludes a permanently lost node from the final reads.
     pub fn give_up(&self, node: NodeId) {
         let gone = self.shared.gone.lock();
         gone.unwrap_or_else(PoisonError::into_inner).insert(node);
     }
 
-    /// How many clients a workload is to have, about.
+    /// The approximate number of clients per workload.
     pub fn clients(&self) -> u8 {
         self.shared.clients
     }
@@ -163,10 +161,10 @@ impl Frame {
         &self.shared.history
     }
 
-    /// Lets a workload judge all calls.
+    /// Runs a workload's check on all calls.
     ///
     /// # Errors
-    /// What it found; or that a node gave replies that make no sense.
+    /// The first invalid reply, or else the violation that the check found.
     pub(super) fn judge(
         &self,
         workload: &'static str,
@@ -181,18 +179,18 @@ impl Frame {
         judged.map_err(|text| Violation { workload, text })
     }
 
-    /// Takes note of a reply that makes no sense.
+    /// Records an invalid reply, which fails the run.
     pub(super) fn accuse(&self, text: String) {
         let senseless = self.shared.senseless.lock();
         senseless.unwrap_or_else(PoisonError::into_inner).push(text);
     }
 
-    /// Now, in the time of the world.
+    /// The current simulated time.
     pub fn now(&self) -> Monotonic {
         self.shared.clock.monotonic()
     }
 
-    /// Resolves once the clients are to end.
+    /// The stop signal for clients.
     pub fn stopped(&self) -> watch::Receiver<bool> {
         self.shared.stop.clone()
     }
@@ -218,7 +216,7 @@ impl Frame {
         self.shared.deltas.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Takes note that a process begins a call.
+    /// Records the start of a call.
     pub(super) fn invoke(
         &self,
         process: ProcessId,
@@ -230,7 +228,7 @@ impl Frame {
         history.invoke(self.now(), process, node, operation.clone())
     }
 
-    /// Takes note of the answer.
+    /// Records the outcome of a call.
     pub(super) fn returned(
         &self,
         call: CallId,

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use crate::history::Outcome;
 use crate::sim::SimRng;
 
-/// Operations after which a key is retired: a key of 500 is judged in milliseconds.
+/// Operations after which a key is retired: a key of 500 is checked in milliseconds.
 const OPERATIONS_MAX: u32 = 400;
 
-/// Operations of unknown outcome after which a key is retired: each doubles what may have happened.
-/// A few more may be under way by then.
+/// Unknown outcomes after which a key is retired, because each doubles the possible histories. A
+/// few more operations may be in flight by then.
 const UNKNOWNS_MAX: u32 = 5;
 
 /// Keys in use at the same time, and those that were. Clones share them.
@@ -29,7 +29,7 @@ struct Inner {
     prefix: String,
     used: Vec<Used>,
     next: u32,
-    /// The most operations of a key that are under way or of unknown outcome.
+    /// Maximum operations per key that are in flight or have an unknown outcome.
     open_max: u32,
 }
 
@@ -59,16 +59,15 @@ impl KeyRing {
         }
     }
 
-    /// The same keys, each with so many operations at most that are under way or of unknown
-    /// outcome. Where each order of writes gives another value, as on lists, the time that a check
-    /// takes grows with the number of their orders.
+    /// Limits the operations per key that are in flight or have an unknown outcome. For lists,
+    /// checking time grows with the number of their permutations.
     #[must_use]
     pub fn open_at_most(self, open_max: u32) -> Self {
         self.lock().open_max = open_max;
         self
     }
 
-    /// A key for one operation; its end must be told.
+    /// Picks a key for one operation. The caller must call `ended` afterwards.
     pub fn pick(&self, rng: &SimRng) -> Bytes {
         let mut inner = self.lock();
         let place = rng.index(inner.used.len());
@@ -83,7 +82,7 @@ impl KeyRing {
         used.key.clone()
     }
 
-    /// A key that nobody else has.
+    /// A new key outside the rotation.
     pub fn fresh(&self) -> Bytes {
         self.lock().fresh().key
     }

@@ -1,7 +1,6 @@
-//! Keys that live for moments only, and some that are given more time.
+//! Keys with short TTLs, some of which are changed or removed.
 //!
-//! The checkers of the history know when each of them died, from the times in the log; that those times
-//! are right is an invariant.
+//! The history checkers derive expiry from the log's timestamps, which an invariant checks.
 
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ const NAME: &str = "leases";
 /// Keys at a time.
 const KEYS: usize = 4;
 
-/// The shortest and longest time that a key is given.
+/// The range of TTLs.
 pub(crate) const LIFETIME: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(3)];
 
 pub(super) struct Leases {

@@ -1,9 +1,8 @@
-//! Lists to which clients append: the order of all appends, and that each is executed once, can be
-//! read in the value.
+//! Checks append-only lists, whose value shows the order of appends and any duplicates.
 //!
-//! An append is told the length that it left, so that its element has a known place. Every read is
-//! a beginning of the longest one. An element whose append was answered before a read began is in
-//! that read; one that surely failed is in none; none is there twice.
+//! An append returns the new length, which fixes its position. Every read must be a prefix of the
+//! longest one and contain all appends acknowledged before it began. No read may contain a failed
+//! or a duplicate append.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +13,7 @@ use crate::history::{Call, Operation, Seen};
 /// Ends each element.
 pub(super) const SEPARATOR: u8 = b';';
 
-/// Appends of a list that may be under way or of unknown outcome: as many orders as a checker can
-/// try that knows nothing of lists.
+/// Maximum in-flight or unknown appends per list, so that a generic checker can try all orders.
 pub(super) const OPEN_MAX: u32 = 6;
 
 /// The calls on one list.
@@ -25,10 +23,10 @@ struct List<'a> {
     reads: Vec<(&'a Call, &'a [u8])>,
 }
 
-/// Judges all lists whose keys begin with `prefix`.
+/// Checks all lists whose keys begin with `prefix`.
 ///
 /// # Errors
-/// What is wrong, in words.
+/// A description of the violation.
 pub(super) fn judge(calls: &[Call], prefix: &str) -> Result<(), String> {
     let mut lists: BTreeMap<&Bytes, List<'_>> = BTreeMap::new();
     for call in calls {
@@ -92,7 +90,7 @@ fn judge_list(list: &List<'_>) -> Result<(), String> {
     }
 }
 
-/// An element that no read has seen: its append may not have been answered before any read began.
+/// Checks that an append that no read saw was not acknowledged before a read began.
 fn must_be_absent(list: &List<'_>, call: &Call) -> Result<(), String> {
     if call.has_failed() {
         return Ok(());

@@ -1,7 +1,7 @@
 //! A copy that is built by watching, while others write.
 //!
-//! The copy begins with a scan and then lives from the changes alone. Where changes are not kept any more
-//! it is told so, and begins anew. In the end it must equal what the cluster holds.
+//! The copy starts from a scan and then applies watched changes. On `RevisionGone` it scans again.
+//! At the end it must equal the cluster's data.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,7 +28,7 @@ const PREFIX: &str = "mirror/";
 /// Keys at a time.
 const KEYS: usize = 6;
 
-/// The longest life of a key that has a deadline.
+/// The longest TTL.
 const LIFETIME_MILLIS_MAX: u64 = 3_000;
 
 /// Pause after an error: there may be no leader.
@@ -42,7 +42,7 @@ pub(super) struct Mirror {
     copy: Arc<Mutex<Copy>>,
 }
 
-/// What somebody knows who only listens.
+/// The watcher's copy of the data.
 #[derive(Default)]
 struct Copy {
     records: BTreeMap<Bytes, Bytes>,
@@ -229,8 +229,8 @@ async fn scan(client: &Client) -> Result<(BTreeMap<Bytes, Bytes>, Revision), Cli
     Ok((records, scan.revision().unwrap_or_default()))
 }
 
-/// Brings the copy up to what a scan shows, and compares them. Keys that are dead and not swept yet are in
-/// the copy still, for a moment.
+/// Updates the copy to the revision of a scan and compares them. Expired keys stay in the copy
+/// until they are swept.
 async fn compare(client: &Client, copy: &Mutex<Copy>) -> Result<(), String> {
     let (records, revision) = scan(client).await.map_err(|error| error.to_string())?;
     while lock(copy).revision.is_none_or(|known| known < revision) {

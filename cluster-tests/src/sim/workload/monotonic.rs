@@ -1,4 +1,4 @@
-//! What was seen once is seen from then on, whichever node is asked.
+//! Reads must be monotonic across nodes.
 //!
 //! A writer counts up along a chain of keys: it raises the first key to a number, then the second,
 //! and so on. A reader goes through the chain from its end to its beginning, each key at another
@@ -88,7 +88,7 @@ async fn writer(mut process: Process, chain: Arc<AtomicU32>) {
             };
             match process.ask(write).await {
                 Outcome::Ok(_) => {}
-                // Begins anew, with a number that was never tried.
+                // Start the chain again with a new number.
                 Outcome::Fail(_) => break,
                 // A write that may still happen would make the chain go back.
                 Outcome::Info(_) => {
@@ -104,7 +104,7 @@ async fn writer(mut process: Process, chain: Arc<AtomicU32>) {
     }
 }
 
-/// Reads through several nodes in turn: each of `eyes` knows another one.
+/// Reads through random nodes. `eyes` has one client per node.
 async fn reader(mut eyes: Vec<Process>, chain: Arc<AtomicU32>) {
     let Some(first) = eyes.first() else {
         return;

@@ -1,9 +1,8 @@
-//! One connection, many requests at once: what a client may rely on that does not wait for answers.
+//! Ordering guarantees for pipelined requests on one connection.
 //!
-//! Each connection has two keys of its own, which it writes and reads without waiting. Its writes
-//! happen in the order in which they were sent; a read sees every earlier write to its key, and no
-//! later one. This is how reads are served from the state right after a write that is still on its
-//! way, also when that write is to the other key.
+//! Each connection writes and reads two keys of its own without waiting for replies. Writes apply
+//! in send order, and a read sees every earlier write to its key and no later one. This tests reads
+//! that wait for a write in flight, including a write to the other key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,13 +26,13 @@ use crate::history::{CallId, Operation, Outcome, ProcessId, Reply as Answer, See
 
 const NAME: &str = "pipeline";
 
-/// Requests on their way on one connection at most.
+/// Maximum requests in flight per connection.
 const DEPTH_MAX: u64 = 6;
 
-/// Time for an answer.
+/// The client-side timeout.
 const PATIENCE: Duration = Duration::from_millis(700);
 
-/// What the node is told of it: its word on what happened still arrives in time.
+/// The deadline sent to the node; shorter, so that its reply arrives before the timeout.
 const DEADLINE: Duration = Duration::from_millis(630);
 
 /// Bursts on one connection; then another connection takes a fresh key.
@@ -80,7 +79,7 @@ impl Workload for Pipeline {
     }
 
     fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        // What is wrong is noted where it is seen.
+        // The clients record violations as they see them.
         frame.judge(NAME, |_| Ok(()))
     }
 }
@@ -92,7 +91,7 @@ struct Pipe {
     transport: Arc<dyn Transport>,
 }
 
-/// A request on its way.
+/// A request in flight.
 struct Sent {
     call: CallId,
     operation: Operation,
@@ -184,8 +183,7 @@ impl Pipe {
         None
     }
 
-    /// Takes all replies, in order, and holds them against each other. False when the connection
-    /// is of no more use: it, or an order to rely on, has ended.
+    /// Awaits and checks all replies in order. Returns false if a call failed on the connection.
     async fn settle(&self, sent: Vec<Sent>, own: &mut [OwnKey]) -> bool {
         let mut is_whole = true;
         for Sent {
@@ -231,7 +229,7 @@ fn outcome(operation: &Operation, result: Result<Reply, CallError>) -> Outcome {
     }
 }
 
-/// A key that one connection alone writes, and what it may hold at the place of its next request.
+/// A key that only one connection writes, and its possible values at the next request.
 struct OwnKey {
     key: Bytes,
     /// In the order of the writes; the first is the last one that is certain.

@@ -1,5 +1,4 @@
-//! A client process: asks one thing at a time, and puts each question and each answer into the
-//! history.
+//! A client that runs one operation at a time and records it in the history.
 
 use std::time::Duration;
 
@@ -13,17 +12,16 @@ use super::{lists, range};
 use crate::history::{Operation, Outcome, Page, ProcessId, Record, Seen};
 use crate::sim::SimRng;
 
-/// Most operations in a row: clients come in bursts, in which they meet each other.
+/// Maximum operations per burst. Bursts make clients contend.
 const BURST_MAX: u64 = 16;
 
 /// Longest pause between two operations of a burst.
 const PAUSE_MAX: Duration = Duration::from_millis(15);
 
-/// Shortest and longest rest between two bursts of those that keep no beat; makes a few operations
-/// in a second on average.
+/// Range of the pause between unsynchronised bursts; gives a few operations per second.
 const REST: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
 
-/// How much later than the beat a burst begins at most.
+/// Maximum jitter of a synchronised burst.
 const LATE_MAX: Duration = Duration::from_millis(30);
 
 /// Shortest and longest time that a process waits for an answer.
@@ -35,8 +33,7 @@ const LONG_VALUE_PERMILLE: u64 = 60;
 /// Bytes of a long value at most.
 const LONG_VALUE_BYTES_MAX: u64 = 900;
 
-/// See the module. After an operation of unknown outcome it goes on under another number: the old
-/// one is still at that operation, as far as anybody can tell.
+/// A sequential client. It takes a new id after an unknown outcome, as that call may still run.
 pub struct Process {
     frame: Frame,
     number: ProcessId,
@@ -51,8 +48,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// A process at `door`, which leads to `node` only, if one is named. Its temper is drawn from the
-    /// frame's randomness.
+    /// Creates a process with a random timeout. `node` is the only node that `door` uses, if set.
     pub fn new(frame: &Frame, node: Option<NodeId>, door: Door) -> Self {
         let rng = frame.rng();
         let [low, high] = PATIENCE;
@@ -69,7 +65,7 @@ impl Process {
         }
     }
 
-    /// The same process, waiting so long for answers.
+    /// Sets the request timeout.
     #[must_use]
     pub fn patient(mut self, patience: Duration) -> Self {
         self.patience = patience;
@@ -88,12 +84,12 @@ impl Process {
         self.frame.rng()
     }
 
-    /// Whether it may ask this.
+    /// Whether its client supports `operation`.
     pub fn can(&self, operation: &Operation) -> bool {
         self.door.can(operation)
     }
 
-    /// Waits between two operations; false once it is to end.
+    /// Waits between two operations. Returns false once it must stop.
     pub async fn pause(&mut self) -> bool {
         let pause = if let Some(left) = self.burst_left.checked_sub(1) {
             self.burst_left = left;
@@ -134,7 +130,7 @@ impl Process {
         value.into()
     }
 
-    /// Something to append that is in no other append of the run.
+    /// A list element that is unique in the run.
     pub fn element(&mut self) -> Bytes {
         self.values += 1;
         let mut element = format!("{}.{}", self.number.get(), self.values).into_bytes();
@@ -142,12 +138,12 @@ impl Process {
         element.into()
     }
 
-    /// Something to add that no other addition of the run adds.
+    /// An increment that is unique in the run.
     pub fn delta(&self) -> i64 {
         self.frame.next_delta()
     }
 
-    /// Asks and waits for the answer.
+    /// Executes `operation` and records it in the history.
     pub async fn ask(&mut self, operation: Operation) -> Outcome {
         let call = self.frame.invoke(self.number, self.node, &operation);
         let answer = self.door.ask(&operation, self.patience).await;
@@ -158,14 +154,14 @@ impl Process {
         self.frame.returned(call, self.node, &operation, &outcome);
         match outcome {
             Outcome::Ok(_) => {}
-            // Whoever refuses will do so again at once.
+            // End the burst, because an immediate retry would be refused too.
             Outcome::Fail(_) => self.burst_left = 0,
             Outcome::Info(_) => self.number = self.frame.next_process(),
         }
         outcome
     }
 
-    /// Asks about one key after the other until the run ends.
+    /// Runs generated operations on `keys` until the run ends.
     pub async fn ask_about(mut self, keys: KeyRing, question: fn(&mut Self, Bytes) -> Operation) {
         while self.pause().await {
             let key = keys.pick(self.rng());
@@ -193,7 +189,7 @@ impl Process {
     }
 }
 
-/// What is left of a range behind this record.
+/// The rest of the range after `last`.
 fn rest(page: Page, last: &Record) -> Page {
     if page.reverse {
         let end = Some(last.key.clone());

@@ -21,14 +21,14 @@ pub(super) fn prefixed(prefix: &str) -> Page {
     }
 }
 
-/// What a page shows: these records, and no other from `first` up to `end`.
+/// The range that a page covers, from `first` up to `end`, and all records in it.
 pub(super) struct Shown<'a> {
     pub(super) first: Bytes,
     pub(super) end: Option<Bytes>,
     pub(super) records: &'a [Record],
 }
 
-/// What an answered scan shows.
+/// The range and records of a successful scan.
 pub(super) fn shown(call: &Call) -> Option<Shown<'_>> {
     let Operation::Scan(page) = &call.operation else {
         return None;

@@ -1,8 +1,7 @@
-//! A bad client of the binary protocol: it speaks it directly and does what careless libraries do.
+//! A misbehaving client that speaks the binary protocol directly.
 //!
-//! It sends a write under a number of its session, loses patience, and sends the same write under
-//! the same number to another node: however many of them arrive, the write happens at most once. Or
-//! it goes away in the middle of a write, which then never happens.
+//! After a timeout it resends a write to another node with the same session sequence number, and
+//! the write must apply at most once. Or it disconnects mid-frame, and the write must not apply.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::history::{Outcome, Reply as Answer, Seen};
 use crate::sim::SimRng;
 
-/// One in so many writes is broken off.
+/// Probability that a write is cut off mid-frame.
 const TORN_PERMILLE: u64 = 250;
 
 /// How long it waits for a session.
@@ -28,7 +27,7 @@ const OPEN_TIME_MAX: Duration = Duration::from_secs(1);
 /// Nodes that one write is sent to, at most.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// See the module.
+/// A client that resends and truncates writes.
 pub struct RawClient {
     transport: Arc<dyn Transport>,
     endpoints: Vec<String>,
@@ -53,7 +52,7 @@ impl RawClient {
         }
     }
 
-    /// Sends a write, well or badly.
+    /// Sends a write, either truncated or with retries.
     pub async fn put(&mut self, key: &Bytes, value: &Bytes, patience: Duration) -> Outcome {
         if self.rng.chance(TORN_PERMILLE) {
             let deadline = Instant::now() + patience;
@@ -174,7 +173,7 @@ impl RawClient {
         called.map_err(|error| (error.executed(), error.to_string()))
     }
 
-    /// Says hello, sends a part of a write, and leaves.
+    /// Sends the handshake and part of a write, then disconnects.
     async fn send_torn(&mut self, key: &Bytes, value: &Bytes) -> std::io::Result<()> {
         let mut frames = BytesMut::new();
         let hello = Request::Hello(Hello::default());

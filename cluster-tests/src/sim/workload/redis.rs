@@ -1,9 +1,7 @@
-//! A client of the Redis port, as plain as such clients are: one connection, one command at a time,
-//! no second attempt.
+//! A minimal Redis client: one connection, one command at a time, no retries.
 //!
-//! It knows one thing that client libraries of Redis do not tell: whether a command without a reply
-//! may have been executed. A command whose last byte never went to the network surely was not; of
-//! all others only the node's words say more (docs/operations/redis.md).
+//! Unlike Redis libraries, it reports whether a failed command may have been executed. A partly
+//! sent command was not; otherwise only the node's error decides (docs/operations/redis.md).
 
 mod value;
 
@@ -17,18 +15,17 @@ use tokio::time::{Instant, timeout_at};
 
 pub use value::RespValue;
 
-/// A connection that does not come about in so long is given up, as by most client libraries.
 const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// Why a command has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RedisError {
-    /// No connection came about.
+    /// Connecting failed.
     #[error("no connection to {endpoint}: {reason}")]
     Unreached {
         /// The node that was dialled.
         endpoint: String,
-        /// What the network said.
+        /// The network error.
         reason: String,
     },
     /// The connection ended, or the reply did not come in time.
@@ -36,7 +33,7 @@ pub enum RedisError {
     Lost {
         /// The node that was asked.
         endpoint: String,
-        /// What happened.
+        /// The cause.
         reason: String,
         /// Whether the command may have been executed.
         executed: Executed,
@@ -46,7 +43,7 @@ pub enum RedisError {
     Refused {
         /// The node that was asked.
         endpoint: String,
-        /// Its words.
+        /// The error text.
         text: String,
     },
 }
@@ -103,7 +100,7 @@ impl RedisClient {
     /// endpoint, if there is one, by a new connection.
     ///
     /// # Errors
-    /// See [`RedisError`]; whether the command was executed is to be asked of it.
+    /// See [`RedisError`], which also reports whether the command may have been executed.
     pub async fn call(
         &mut self,
         arguments: &[&[u8]],
@@ -130,8 +127,7 @@ impl RedisClient {
         deadline: Instant,
     ) -> Result<RespValue, RedisError> {
         let endpoint = self.endpoints[self.place].clone();
-        // Taken for the time of the command: whatever ends this call early also ends the
-        // connection, so that no later command takes the reply of this one for its own.
+        // An early return drops the connection, so that no later command gets this reply.
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => dial(self.transport.as_ref(), &endpoint, deadline).await?,
@@ -191,7 +187,7 @@ impl Connection {
     }
 
     async fn reply(&mut self) -> std::io::Result<RespValue> {
-        // What stays behind in a buffer of the stream is as good as sent: it may go out later.
+        // Buffered bytes count as sent, because they may go out later.
         self.stream.flush().await?;
         loop {
             if let Some(reply) = RespValue::take(&mut self.incoming)? {

@@ -1,7 +1,7 @@
-//! Few keys, each read and written by all clients: what linearizability is about. One client more
-//! stays with its node, also while that is cut off, and asks it for answers that may be a little old.
+//! Linearizability of a few keys that all clients read and write. One extra client sends stale
+//! reads to a single node, even while that node is partitioned.
 //!
-//! Judged by the checkers of the history alone.
+//! Only the general history checkers apply.
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -17,10 +17,10 @@ use crate::history::{Condition, Operation};
 
 const NAME: &str = "register";
 
-/// Keys at a time: every client meets the others on each of them.
+/// Keys in use at a time; few, so that clients contend.
 const KEYS: usize = 4;
 
-/// How old the answers to some reads may be.
+/// Maximum ages for stale reads.
 const STALE_MILLIS: [u64; 4] = [0, 20, 300, 3_000];
 
 pub(super) struct Register {
@@ -88,7 +88,7 @@ fn question(process: &mut Process, key: Bytes) -> Operation {
     }
 }
 
-/// A read whose answer may be old, if this client can ask for one.
+/// A stale read if the client supports it, else a normal read.
 fn glance(process: &mut Process, key: Bytes) -> Operation {
     let stale = Operation::StaleRead {
         key: key.clone(),

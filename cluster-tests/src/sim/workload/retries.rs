@@ -1,8 +1,7 @@
-//! Clients without patience, which try again at another node, and clients that do it badly.
+//! Clients with short timeouts that retry on other nodes, and misbehaving clients.
 //!
-//! Most of what they send is still on its way when they send the next, so that nodes forward, repeat
-//! and forget in every order. Lists show what was executed twice ([`lists`]); the keys are judged by
-//! the checkers of the history.
+//! Most requests are still in flight when the next is sent, so forwarding, retries and drops
+//! interleave. [`lists`] detects duplicate execution; the history checkers cover the other keys.
 
 use std::time::Duration;
 
@@ -23,13 +22,13 @@ const LISTS: &str = "retries/list/";
 /// Keys and lists at a time.
 const KEYS: usize = 2;
 
-/// How long these clients wait: about as long as a write takes while all is well.
+/// Range of timeouts: about the latency of a write in a healthy cluster.
 const PATIENCE: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(200)];
 
 /// How often something is tried, each time at another node.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// What good clients can ask.
+/// A probe that every client but the raw one supports.
 const READ: Operation = Operation::Read { key: Bytes::new() };
 
 pub(super) struct Retries {
@@ -112,7 +111,7 @@ fn write(process: &mut Process, key: &Bytes) -> Operation {
     }
 }
 
-/// Asks for something until it is answered, or often enough.
+/// Tries operations until one succeeds, at most `ATTEMPTS_MAX` times.
 async fn insist(
     process: &mut Process,
     keys: &KeyRing,
@@ -125,7 +124,7 @@ async fn insist(
         keys.ended(&key, &outcome);
         match outcome {
             Outcome::Ok(_) => return,
-            // A bad client takes the first refusal for an answer.
+            // The raw client does not retry after a refusal.
             Outcome::Fail(_) if !process.can(&READ) => return,
             Outcome::Fail(_) | Outcome::Info(_) => {}
         }

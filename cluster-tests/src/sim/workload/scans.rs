@@ -1,7 +1,6 @@
 //! Scans in both directions while their keys come and go, through every node.
 //!
-//! Each page is a read of all keys of its range at one time. What only this workload looks at: that
-//! records are in order, and within the range that was asked for.
+//! Each page is an atomic read of its range. This workload also checks record order and bounds.
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -17,14 +16,14 @@ use crate::history::{Call, Operation, Page, Seen};
 const NAME: &str = "scans";
 const PREFIX: &str = "scans/";
 
-/// Keys of a shelf: enough that most scans see some come and go.
+/// Keys per group: enough that most scans see concurrent puts and deletes.
 const SHELF_KEYS: u64 = 12;
 
-/// A page that holds a whole shelf and more.
+/// A page size larger than a group.
 const SHELF_RECORDS_MAX: u32 = 16;
 
 pub(super) struct Scans {
-    /// Shelves, one at a time: all keys of a shelf are counted as one.
+    /// Key group prefixes. One is in use at a time, and its keys are retired together.
     shelves: KeyRing,
 }
 
@@ -94,7 +93,7 @@ fn key(shelf: &[u8], number: u64) -> Bytes {
     format!("{}/{number:02}", String::from_utf8_lossy(shelf)).into()
 }
 
-/// The whole shelf or a part of it, in pages of any size.
+/// A scan of all or part of a group, with a random page size.
 fn page(process: &Process, shelf: &[u8], first: u64) -> Page {
     let rng = process.rng();
     let mut page = whole(shelf);

@@ -1,7 +1,7 @@
 //! Sets that only grow: each element is a key of its own, and a set is read by scanning its range.
 //!
-//! What was added before a page of a scan was asked for is on it, what was seen before stays seen,
-//! and what was never added, or surely not, is nowhere.
+//! A page must contain every element in its range that was acknowledged or seen before it was
+//! requested, and none whose write failed or was never sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -101,7 +101,6 @@ async fn reader(mut process: Process, added: Arc<AtomicU32>) {
     }
 }
 
-/// What is known of an element.
 #[derive(Default)]
 struct Element {
     /// The earliest event after which it is there: the end of its addition, or of a scan.

@@ -1,4 +1,4 @@
-//! What became of the operations of a run so far, in numbers.
+//! Counts of a run's operations by outcome.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ pub struct Tally {
     inner: Arc<Mutex<Counts>>,
 }
 
-/// Numbers of operations by outcome, at one moment.
+/// A snapshot of the counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Begun.
@@ -20,7 +20,7 @@ pub struct Counts {
     pub acknowledged: u64,
     /// Surely not executed.
     pub failed: u64,
-    /// Executed or not, or still to be.
+    /// With an unknown outcome.
     pub unknown: u64,
     /// Of the acknowledged, those of clients that know one node only.
     pub by_node: BTreeMap<NodeId, u64>,

@@ -1,4 +1,4 @@
-//! The workloads on one node that nothing happens to.
+//! Runs the workloads against a single node without faults.
 
 mod findings;
 mod local;
@@ -14,7 +14,7 @@ use super::{Frame, FrameParts, Workload, all, named};
 use crate::sim::SimRng;
 use local::{LocalNetwork, VirtualClock};
 
-/// Runs one workload for so long, with its last reads and its check.
+/// Runs one workload for `time`, then its final reads and its check.
 async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Frame {
     let clock = Arc::new(VirtualClock::new());
     let network = LocalNetwork::default();

@@ -1,4 +1,4 @@
-//! TLS below clients that know nothing of it, as a library or a tunnel gives it to them.
+//! Transparent TLS for clients that have no TLS support of their own.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use kelp_client::{BoxStream, Datagrams, Listener, Tls, Transport};
 use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
-/// A transport whose outgoing streams are TLS. Whoever waits for one waits for the handshake too.
+/// A transport whose `connect` includes a TLS handshake.
 pub(super) struct TlsTransport {
     inner: Arc<dyn Transport>,
     connector: TlsConnector,
@@ -18,7 +18,7 @@ pub(super) struct TlsTransport {
 }
 
 impl TlsTransport {
-    /// Lays `tls`, which has a name for all nodes, over the streams of `inner`.
+    /// Wraps `inner`. `tls` must have a server name that is valid for all nodes.
     pub(super) fn new(inner: Arc<dyn Transport>, tls: &Tls) -> Self {
         let name = tls.server_name.clone();
         Self {

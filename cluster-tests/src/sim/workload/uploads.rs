@@ -1,7 +1,7 @@
 //! Long values, written faster than a slow cluster commits them, through each node in turn.
 //!
-//! Judged by the checkers of the history, and by runs that demand progress: hence no reads, which need
-//! no disk.
+//! Checked by the history checkers and by progress assertions. It has no reads, because they would
+//! count as progress without using the disk.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How a run ends: everything is healed, all nodes become equal, and what clients saw is judged.
+//! The end of a run: heal all faults, wait for convergence, and check the history.
 
 use std::time::Duration;
 
@@ -6,25 +6,24 @@ use super::{World, logged};
 use crate::history::{KeyLimits, check_keys, check_log_order};
 use crate::sim::{Failure, states, workload};
 
-/// How long a cluster that is whole may take until all nodes are equal.
+/// Time limit for a healed cluster to converge.
 const CONVERGE_DEADLINE: Duration = Duration::from_mins(1);
 
-/// How long the members of a cluster that is whole may take until none of them comes or goes.
+/// Time limit for a healed cluster to finish its membership changes.
 const SETTLE_DEADLINE: Duration = Duration::from_mins(1);
 
-/// Of so many keys that are judged by themselves one may have more calls than can be judged. It is
-/// none in usual runs; a workload that makes it many needs more keys.
+/// One key may be skipped for having too many calls per this many checked keys. Usually none is; a
+/// workload that exceeds this needs more keys.
 const JUDGED_PER_PASSED_OVER: u64 = 10;
 
 /// How long a last read may take: there are as many as a run has keys.
 const READ_DEADLINE: Duration = Duration::from_mins(1);
 
 impl World {
-    /// Heals everything and waits until all members are here and vote, and whoever was removed has
-    /// ended.
+    /// Heals all faults and waits until all members run and vote, and removed nodes have exited.
     ///
     /// # Errors
-    /// [`Failure::Unsettled`], or what else was found.
+    /// [`Failure::Unsettled`], a panic or a violated invariant.
     pub fn settle(&mut self) -> Result<(), Failure> {
         self.note("settle");
         self.heal_all();
@@ -38,7 +37,7 @@ impl World {
         Err(Failure::Unsettled(format!("{statuses:#?}")))
     }
 
-    /// Waits until all nodes have applied the same, and compares what that gave.
+    /// Waits until all nodes have applied the same entries, and compares their records.
     pub(super) fn converge(&mut self) -> Result<(), Failure> {
         self.note("converge");
         let equal = self.pass_until(CONVERGE_DEADLINE, |world| {
@@ -86,7 +85,7 @@ impl World {
             });
             let mut outcome = None;
             let mut answered = None;
-            // Each answer gives the next read its time.
+            // Keep waiting while reads make progress.
             while outcome.is_none() && answered != Some(self.acknowledged()) {
                 answered = Some(self.acknowledged());
                 self.pass_until(READ_DEADLINE, |_| {
@@ -96,7 +95,7 @@ impl World {
             }
             match outcome {
                 Some(Ok(())) => {}
-                // What a halted cluster did answer is in the history, which is judged as ever.
+                // The replies of a halted cluster are still checked as part of the history.
                 _ if self.cluster.may_halt() => self.note("halted without all last reads"),
                 Some(Err(violation)) => return Err(violation.into()),
                 None => return Err(Failure::NoLastReads(workload.name())),

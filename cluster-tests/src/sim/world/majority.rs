@@ -1,4 +1,4 @@
-//! A majority that is whole while the rest is broken: it must go on, all the while.
+//! Liveness: a healthy majority must keep making progress while the other nodes stay faulty.
 
 use std::time::Duration;
 
@@ -8,16 +8,14 @@ use super::World;
 use crate::sim::net::{Cut, Death};
 use crate::sim::{Failure, Host};
 
-/// How long a majority that is whole may take until it acknowledges something: some elections,
-/// with the longest timing that is drawn.
+/// Time limit for a healthy majority to make progress: a few elections at the slowest timing.
 const PROGRESS_DEADLINE: Duration = Duration::from_secs(8);
 
-/// How long clients wait for an answer at most, and a little more: what is acknowledged after that
-/// was asked since.
+/// Slightly above the usual maximum client timeout, so later replies belong to new requests.
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(1_100);
 
 impl World {
-    /// Heals a majority, keeps the others broken, and demands that the majority goes on.
+    /// Heals a majority, breaks the other nodes, and asserts progress.
     pub(super) fn heal_core(&mut self) -> Result<(), Failure> {
         self.end_faults();
         let mut nodes = self.cluster.ids();
@@ -45,11 +43,10 @@ impl World {
         Ok(())
     }
 
-    /// Demands that something new is acknowledged within `deadline`, as `core` is a majority that
-    /// is whole.
+    /// Asserts that a new operation is acknowledged within `deadline`. `core` is the majority.
     ///
     /// # Errors
-    /// [`Failure::Stuck`], or what else was found.
+    /// [`Failure::Stuck`], a panic or a violated invariant.
     pub fn demand_progress(&mut self, core: &[NodeId], deadline: Duration) -> Result<(), Failure> {
         let before = self.acknowledged();
         if self.pass_until(deadline, |world| world.acknowledged() > before)? {

@@ -1,4 +1,4 @@
-//! What a run has to tell in numbers.
+//! Collects the statistics of a run.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::sim::node::SimNode;
 use crate::sim::report::Report;
 
 impl World {
-    /// The numbers of the run so far.
+    /// The statistics of the run so far.
     pub fn report(&self) -> Report {
         let trace = self.cluster.trace();
         let counts = self.frame.tally().counts();

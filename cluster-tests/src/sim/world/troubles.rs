@@ -1,5 +1,4 @@
-//! What is wrong with machines and ways, looked at after each tick, so that a history has marks for
-//! all of it, whoever broke it.
+//! Detects active faults after each tick and marks them in the history, whatever injected them.
 
 #[cfg(test)]
 mod tests;
@@ -14,29 +13,29 @@ use crate::sim::cluster::Cluster;
 use crate::sim::node::SimNode;
 use crate::sim::{Fact, Host, Weather};
 
-/// So many ways are named in a mark; of more their number is told.
+/// A mark lists up to this many routes, and only their count beyond that.
 const NAMED_WAYS_MAX: usize = 8;
 
-/// Something that is wrong and lasts.
+/// An active fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Trouble {
     /// A node has no process.
     Down(NodeId),
-    /// Its process stands still.
+    /// Its process is frozen.
     Frozen(NodeId),
     /// Its disk does not hold what was written.
     Damaged(NodeId),
     /// Its wall clock is wrong.
     Clock(NodeId),
-    /// Its disk is in trouble, of the kind that is told.
+    /// Its disk has the named fault.
     Disk(NodeId, &'static str),
     /// The network is worse than usual.
     Storm,
-    /// These ways are cut.
+    /// These routes are cut.
     Cut(Vec<(Host, Host)>),
 }
 
-/// What was wrong when it was looked at last.
+/// The active faults at the previous tick.
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
     all: Vec<Trouble>,
@@ -47,7 +46,7 @@ pub(super) struct Troubles {
 }
 
 impl World {
-    /// Marks in the history what is wrong since the last call, and what no more is.
+    /// Marks the faults that began or ended since the last call.
     pub(super) fn mark_troubles(&mut self) {
         let history = self.frame.history();
         let now = self.cluster.now();
@@ -56,7 +55,7 @@ impl World {
         let before = std::mem::replace(&mut self.troubles.lives, lives);
         let was_down = |trouble: &Trouble| matches!(trouble, Trouble::Down(_));
         if before > 0 && lives > before && !self.troubles.all.iter().any(was_down) {
-            // Between two looks nobody was down.
+            // A process was restarted within one tick.
             history.nemesis(now, "a process ends and starts", Mark::Done);
         }
         if all == self.troubles.all {
@@ -72,7 +71,7 @@ impl World {
         self.find_leader_cut_off();
     }
 
-    /// Finds a leader that was cut off since the last call, and what it was at.
+    /// Records a fact if the leader has just been cut off during a flush.
     fn find_leader_cut_off(&mut self) {
         let cut = self.troubles.all.iter().find_map(|trouble| match trouble {
             Trouble::Cut(ways) => Some(ways),

@@ -11,7 +11,7 @@ use crate::sim::SimRng;
 const MAGIC: &[u8] = b"KFRM";
 const FRAME_HEADER_BYTES: usize = 40;
 const RECORD_HEADER_BYTES: usize = 8;
-/// Kind of a record that brings an entry.
+/// The record kind of a log entry.
 const APPEND: u8 = 1;
 
 /// Flips a bit of the last entries, if the log is in the state that [`LastEntries`](super::DamageTarget::LastEntries)
@@ -28,7 +28,7 @@ pub(super) fn flip(memory: &MemFs, rng: &SimRng, paths: &[PathBuf]) -> Option<Da
     if !is_last || witnessed_bytes(&durable) > frame.start || !has_entry(&durable[frame.clone()]) {
         return None;
     }
-    // What is not zero is covered by a check.
+    // Every non-zero byte is covered by a check.
     let places: Vec<usize> = frame.filter(|place| durable[*place] != 0).collect();
     let offset = *rng.pick(&places);
     let flipped = durable[offset] ^ (1 << rng.below(8));

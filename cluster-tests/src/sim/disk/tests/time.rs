@@ -144,7 +144,7 @@ fn a_power_cut_during_a_stall_finds_one_change_at_work_and_none_after_it() {
         file.write_at(b"new", 0).unwrap();
         file.sync_data().unwrap();
         stage.advance(60_000);
-        // The stall outlives the process, and so does what it lets happen.
+        // The stall also affects the next process.
         let killed = stage.disk.killed();
         let (one, two) = (Stage::at("one"), Stage::at("two"));
         let _io = killed.begin();

@@ -1,4 +1,4 @@
-//! Runs against the log that they follow, however that changes between two looks.
+//! Compares the runs with a log that changes randomly between updates.
 
 use kelp_raft::{EntrySource, InspectedEntry, InspectedMembership, Inspection};
 use kelp_storage::LogPosition;
@@ -6,7 +6,7 @@ use kelp_storage::LogPosition;
 use super::*;
 use crate::sim::SimRng;
 
-/// A log of which only places are known.
+/// A log with positions but no payloads.
 #[derive(Default)]
 struct Places {
     first: u64,

@@ -1,4 +1,4 @@
-//! A group of fakes: each says of itself what a test wants it to.
+//! A Raft group of fake replicas.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ pub(super) fn vote(leader: EntryTerm) -> InspectedVote {
     }
 }
 
-/// A replica that is whatever it is told to be.
+/// A replica whose state the test sets.
 pub(super) struct Fake {
     pub(super) life: u64,
     pub(super) boot: u64,
@@ -54,7 +54,7 @@ pub(super) struct Fake {
     /// Entries from index 0 on; those up to `now.purged` are not shown.
     pub(super) log: Vec<(EntryTerm, Bytes)>,
     pub(super) fault: Option<String>,
-    /// How often its log was looked into.
+    /// The number of reads of its log.
     pub(super) looks: Cell<u64>,
 }
 
@@ -206,14 +206,14 @@ fn membership(count: u16) -> InspectedMembership {
     }
 }
 
-/// Three fakes and the invariants that look at them.
+/// Three fakes and their invariant checker.
 pub(super) struct Stage {
     pub(super) invariants: Invariants,
     pub(super) fakes: BTreeMap<u16, Fake>,
     now: u64,
 }
 
-/// The first leader of each stage.
+/// The initial leader.
 pub(super) const FIRST: EntryTerm = EntryTerm { term: 1, leader: 1 };
 
 impl Stage {

@@ -9,8 +9,7 @@ use super::super::ways::Passage;
 use super::{Connection, ConnectionId, RETRY_MAX, Side};
 use crate::sim::Host;
 
-/// An end that only listens gives up this long after the other machine went dark: a minute idle and
-/// three probes.
+/// Keepalive timeout after the peer lost power: one idle minute and three probes.
 const KEEPALIVE: Duration = Duration::from_secs(90);
 
 /// Kills, of a thousand, after which the peer sees a reset although nothing was left unread.
@@ -31,8 +30,7 @@ impl State {
         }
     }
 
-    /// The owner of this side lets go of it. What was sent still arrives, unless there is something
-    /// that was not read: then the other side is reset.
+    /// Closes this side. Sent data still arrives, unless unread data causes a reset.
     pub(in crate::sim::net) fn close(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -48,7 +46,7 @@ impl State {
         }
     }
 
-    /// The owner of this side lets go of it and the other side is reset.
+    /// Closes this side and resets the other.
     pub(in crate::sim::net) fn abort(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -63,7 +61,7 @@ impl State {
         self.let_go(id, side);
     }
 
-    /// The machines in `host`'s place let go of all their ends: its process is gone.
+    /// Closes all connections of `host`, whose process has exited.
     pub(in crate::sim::net) fn close_all(&mut self, host: Host, dark: bool) {
         let of_host = |(id, connection): (&ConnectionId, &Connection)| {
             let sides = [Side::Dialler, Side::Acceptor];
@@ -113,7 +111,7 @@ impl State {
             return;
         };
         let (to, from) = connection.hosts(side);
-        // While the way is cut it learns nothing; it asks again by what it sends.
+        // The reset cannot cross a cut route, so retry later.
         if matches!(
             self.ways.passage(from, to),
             Passage::Blocked | Passage::Late
@@ -125,12 +123,12 @@ impl State {
         self.fail(id, side, io::ErrorKind::ConnectionReset);
     }
 
-    /// This side gives up if the other machine is still away.
+    /// Fails this side with a keepalive timeout.
     pub(in crate::sim::net) fn keepalive_due(&mut self, id: ConnectionId, side: Side) {
         self.fail(id, side, io::ErrorKind::TimedOut);
     }
 
-    /// Lets all connections between two machines break.
+    /// Resets all connections between two machines.
     pub(in crate::sim::net) fn break_between(&mut self, first: Host, second: Host) {
         let between = |connection: &Connection| {
             let hosts = connection.hosts(Side::Dialler);
@@ -156,7 +154,7 @@ impl State {
         }
     }
 
-    /// Lets reads and writes of this side fail from here on, reads after what has arrived.
+    /// Fails further reads and writes on this side. Data that has arrived can still be read.
     pub(super) fn fail(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;

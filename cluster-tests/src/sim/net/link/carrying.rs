@@ -1,4 +1,4 @@
-//! The requests of an open link, under way in order.
+//! In-order delivery of requests on an open link.
 
 use std::time::Duration;
 
@@ -13,20 +13,20 @@ use super::super::state::State;
 use super::super::ways::Passage;
 use super::{LinkKey, OnWay, SILENCE};
 
-/// The same under a late cut, short enough for messages to come after those of a new connection.
+/// Silence timeout under a late cut; short, so that a new connection overtakes held messages.
 const SILENCE_LATE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 /// How long a packet that came out of order holds up its connection.
 const OUT_OF_ORDER: Duration = Duration::from_millis(20);
 
-/// Whether requests of a class must bear to come twice. A sub-batch need not: once it is refused
-/// its number is given to another one, as nothing but its sender sends it again.
+/// Whether requests of a class must tolerate duplicates. Sub-batches need not: only the sender
+/// resends them, so it reuses the number of a refused one.
 fn bears_copies(class: PeerClass) -> bool {
     class != PeerClass::Forward
 }
 
 impl State {
-    /// Puts a request on the way, if the connection still carries anything.
+    /// Sends a request, or loses it if the connection is broken.
     pub(super) fn send_request(&mut self, key: LinkKey, id: u64, request: Bytes) {
         self.counters.sent += 1;
         let (from, to) = key.hosts();
@@ -65,7 +65,7 @@ impl State {
         if !busy.is_zero() {
             link.forget_abandoned();
         }
-        // What an earlier connection had under way holds up nothing.
+        // Requests of an earlier connection do not delay this one.
         let free_at = if link.on_way.is_empty() {
             self.now
         } else {
@@ -86,7 +86,7 @@ impl State {
         }
     }
 
-    /// Hands over the requests of a link that have arrived.
+    /// Delivers the due requests of a link.
     pub(in crate::sim::net) fn requests_due(&mut self, key: LinkKey, life: u64) {
         let (from, to) = key.hosts();
         let Some(link) = self.links.get_mut(&key).filter(|link| link.carries(life)) else {
@@ -157,7 +157,7 @@ impl State {
             .at(self.now + pause, Event::Requests(key, life));
     }
 
-    /// How long a connection bears that nothing gets through.
+    /// A random timeout for a blocked connection.
     pub(in crate::sim::net) fn patience(&self, passage: Passage) -> Duration {
         let (shortest, longest) = match passage {
             Passage::Late => SILENCE_LATE,

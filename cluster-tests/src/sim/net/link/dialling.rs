@@ -1,4 +1,4 @@
-//! How links begin, and when they are tried again.
+//! Link setup and reconnect backoff.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ impl State {
         self.schedule.at(self.now + DIAL, timeout);
     }
 
-    /// A link gets on, unless it has moved on already.
+    /// Handles a link event, unless it is stale.
     pub(in crate::sim::net) fn link_due(&mut self, key: LinkKey, life: u64, step: LinkStep) {
         let Some(link) = self.links.get(&key).filter(|link| link.life == life) else {
             return;

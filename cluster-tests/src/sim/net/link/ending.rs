@@ -1,4 +1,4 @@
-//! How links end, and what of their requests outlives them.
+//! Link teardown, and requests that arrive after it.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const UNNOTICED_MAX: Duration = Duration::from_secs(1);
 /// How much later a request may come whose connection is gone.
 const GHOST_MAX: Duration = Duration::from_secs(3);
 
-/// Requests, of a thousand, that outlive the connection on which they were under way.
+/// Probability that a request in flight is still delivered after its connection broke.
 const GHOSTS_PERMILLE: u64 = 500;
 
 /// Breaks, of a thousand, that the end that sends notices after a round trip.
@@ -40,7 +40,7 @@ impl State {
         self.haunt(key, sent.request, OVERTAKEN);
     }
 
-    /// Lets a request arrive some time, apart from its connection.
+    /// Schedules a stray request with a random extra delay of up to `within`.
     pub(super) fn haunt(&mut self, key: LinkKey, bytes: Bytes, within: Duration) {
         let (from, to) = key.hosts();
         let delay = self.ways.delay(&self.rng, from, to);
@@ -50,7 +50,7 @@ impl State {
         self.schedule.at(due, Event::Ghost(Box::new(ghost)));
     }
 
-    /// From here on nothing gets through on a connection, which its owner finds out later.
+    /// Breaks a connection. The dialling side notices later.
     pub(in crate::sim::net) fn lose_connection(&mut self, key: LinkKey, life: u64) {
         let (from, to) = key.hosts();
         let soon = 2 * self.ways.delay(&self.rng, from, to);
@@ -72,7 +72,7 @@ impl State {
         self.scatter(key, GHOSTS_PERMILLE);
     }
 
-    /// What is on the way of a connection that is gone is lost, or outlives it.
+    /// Loses each in-flight request of a broken connection, or delivers it as a stray request.
     pub(super) fn scatter(&mut self, key: LinkKey, ghosts_permille: u64) {
         let Some(link) = self.links.get_mut(&key) else {
             return;
@@ -157,7 +157,7 @@ impl State {
         }
     }
 
-    /// Lets all links between two machines break.
+    /// Breaks all links between two machines.
     pub(in crate::sim::net) fn break_links_between(&mut self, first: Host, second: Host) {
         let between = |(key, link): (&LinkKey, &Link)| {
             let hosts = key.hosts();

@@ -1,4 +1,4 @@
-//! What the network keeps, and whom it calls when.
+//! Tests of queue bounds and reentrancy.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ use super::mesh::{DEADLINE, bus, serve};
 use super::{World, address, node};
 use crate::sim::Network;
 
-/// Asks the network something when it is woken and when it is dropped.
+/// Calls into the network when it is woken or dropped.
 struct Caller {
     network: Network,
     calls: Arc<AtomicUsize>,
@@ -85,7 +85,7 @@ fn whoever_is_woken_or_dropped_may_call_the_network() {
     near.write_all(b"x").now_or_never().unwrap().unwrap();
     world.network.advance(world.now + Duration::from_millis(20));
     drop((near, far, listener));
-    // Two of each of three that waited, each dropped, and one of each woken at least.
+    // Three waiters, each with two drops and at least one wake.
     assert!(calls.load(Ordering::Relaxed) >= 9);
 }
 

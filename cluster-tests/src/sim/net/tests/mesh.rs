@@ -58,7 +58,7 @@ pub(super) fn number(number: u32) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-/// Calls node 2 with the numbers from 0, each a while after the other; what became of each.
+/// Calls node 2 at intervals with the numbers from 0, and returns the results.
 fn call_in_turn(
     world: &mut World,
     count: u32,
@@ -142,7 +142,7 @@ fn storms_bring_copies_and_late_requests_and_no_reply_to_a_wrong_call() {
     assert!(copies > 5 && overtaken > 5 && failed > 5);
 }
 
-/// Answers nothing; counts what runs.
+/// Never replies, and counts the running requests.
 struct Silent {
     running: Arc<AtomicUsize>,
 }
@@ -253,7 +253,7 @@ fn calls_to_a_killed_process_are_lost_then_unreachable() {
     let bus = bus(&world, 1);
     let class = PeerClass::Control;
     let slow = world.spawn(node(1), async move {
-        // Answered after six milliseconds, when nobody is there any more.
+        // The reply is due after 6 ms, when the process is already dead.
         let reply = bus.call(NodeId::new(2), class, number(6), DEADLINE).await;
         (
             reply,

@@ -6,8 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::{World, address, node, storm};
 use crate::sim::{Cut, Death, SimRng};
 
-/// Three nodes talk in all ways while ways are cut and one of them dies; the digest of the trace
-/// and how much happened.
+/// Runs mixed traffic with cuts and a kill. Returns the trace digest and an event count.
 fn run(seed: u64) -> (u64, u64) {
     let mut world = World::new(seed);
     let rng = SimRng::new(seed).fork("plan");

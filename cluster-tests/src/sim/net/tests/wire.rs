@@ -91,7 +91,7 @@ fn peers_shake_hands_and_call_in_simulated_time() {
         assert_eq!(call(&mut world, &dialler.links, 6, class), Ok(6));
     }
     assert_eq!(*server.seen.lock().unwrap(), [6, 6, 6]);
-    // A round trip of the weather, not of a computer.
+    // Only simulated latency counts, not CPU time.
     assert!(world.now.as_nanos() < 100_000_000, "{:?}", world.now);
 }
 

@@ -1,4 +1,4 @@
-//! Asking over the Rust client.
+//! Executes operations with the Rust client.
 
 use std::time::Duration;
 

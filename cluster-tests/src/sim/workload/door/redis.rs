@@ -1,4 +1,4 @@
-//! Asking over a Redis client.
+//! Executes operations with a Redis client.
 
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ fn command(operation: &Operation) -> Option<Vec<Bytes>> {
             Some(pairs) => named("MSET", pairs),
             None => named("DEL", deletes(changes)?),
         },
-        // A scan of Redis promises little of what it returns.
+        // Redis `SCAN` gives too few guarantees to check.
         Operation::Scan(_)
         | Operation::CompareAndSwap { value: None, .. }
         | Operation::StaleRead { .. }
@@ -77,7 +77,7 @@ fn command(operation: &Operation) -> Option<Vec<Bytes>> {
     })
 }
 
-/// Keys and values of changes that are puts, all of them.
+/// The keys and values, if all changes are puts.
 fn puts(changes: &[Change]) -> Option<Vec<Bytes>> {
     let mut pairs = Vec::new();
     for change in changes {
@@ -89,7 +89,7 @@ fn puts(changes: &[Change]) -> Option<Vec<Bytes>> {
     Some(pairs)
 }
 
-/// Keys of changes that are deletes, all of them.
+/// The keys, if all changes are deletes.
 fn deletes(changes: &[Change]) -> Option<Vec<Bytes>> {
     let key = |change: &Change| match change {
         Change::Delete { key } => Some(key.clone()),
@@ -98,7 +98,7 @@ fn deletes(changes: &[Change]) -> Option<Vec<Bytes>> {
     changes.iter().map(key).collect()
 }
 
-/// What a reply means, if it fits what was asked.
+/// Converts a reply; `None` if it does not match the operation.
 fn seen(operation: &Operation, reply: &RespValue) -> Option<Seen> {
     let seen = match (operation, reply) {
         (Operation::CompareAndSwap { .. }, RespValue::Null) => Seen::Applied(false),

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 /// Deepest nesting of arrays: no reply of the port has an array within an array within an array.
 const DEPTH_MAX: u32 = 3;
 
-/// What a node answered.
+/// A RESP2 reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RespValue {
     /// A short text, such as `OK`.
@@ -18,7 +18,7 @@ pub enum RespValue {
     Integer(i64),
     /// Bytes.
     Bulk(Bytes),
-    /// Nothing, where a value could be.
+    /// A null bulk string or array.
     Null,
     /// Values in order.
     Array(Vec<RespValue>),

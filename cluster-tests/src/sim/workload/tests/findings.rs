@@ -1,4 +1,4 @@
-//! Each workload finds what it is there to find, in calls that were made up.
+//! Each workload detects its anomalies in synthetic histories.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ fn text(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-/// What a workload says to these calls, one after the other.
+/// Runs a workload's check on these sequential calls.
 fn check(workload: &str, calls: Vec<(Operation, Outcome)>) -> Result<(), String> {
     let frame = frame();
     let now = Monotonic::default();

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 
 use crate::sim::{Host, SimRng};
 
-/// Bytes under way on a connection, each way.
+/// The buffer size of a connection, per direction.
 const STREAM_BYTES: usize = 64 << 10;
 
 /// A clock that follows tokio's.
