@@ -109,7 +109,7 @@ impl ReplayedKeyspace {
         let count = u64::try_from(operations.len()).expect("a length fits 64 bits");
         let first = place.first;
         let last = SequenceNumber::from_encoded(first.get() + count - 1)
-            .ok_or("an operation has a number that none can have")?;
+            .ok_or("an operation has an invalid sequence number")?;
         if last <= self.sources.version().last_sequence() {
             return Ok(());
         }
@@ -117,7 +117,7 @@ impl ReplayedKeyspace {
         if first != published.advanced_by(1) {
             let name = &self.name;
             return Err(format!(
-                "operation {first} of keyspace {name} stands where the one after {published} belongs"
+                "operation {first} of keyspace {name} is out of sequence after {published}"
             ));
         }
         let bytes = Memtable::bytes_of_operations(&operations);

@@ -261,7 +261,7 @@ impl Catalog {
             return;
         }
         if let Err(error) = self.append(&mut self.lock(), Edit::new()) {
-            tracing::warn!(%error, "cannot write down the time by which values have expired");
+            tracing::warn!(%error, "cannot persist the expiry time");
         }
     }
 

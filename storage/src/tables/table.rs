@@ -107,7 +107,7 @@ impl Table {
             && found.tombstone_count == meta.tombstones;
         if !same {
             let path = directory.join(meta.number.sstable_name());
-            let fault = "the table holds something else than the manifest says";
+            let fault = "the table does not match the manifest";
             return Err(Corruption::new(path, 0, fault).into());
         }
         Ok(Self {

@@ -79,7 +79,7 @@ impl Ingest {
         self.check()?;
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let number = FileNumber::from_sstable_name(&name)
-            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no name of a table"))?;
+            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "invalid table name"))?;
         let directory = path.parent().unwrap_or(Path::new(""));
         let cache = Arc::new(BlockCache::new(0));
         let vfs = &**self.parts.catalog.vfs();

@@ -137,7 +137,7 @@ impl ScrubJob {
             self.parts.damage.report(&damage);
             return;
         }
-        tracing::warn!(%damage, "a file does not hold, a second look decides");
+        tracing::warn!(%damage, "a file failed its check, reading it again");
         self.parts.damage.count_reread();
         self.again = true;
         check.restart();

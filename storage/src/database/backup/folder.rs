@@ -246,7 +246,7 @@ impl Drop for CopyingFile {
             && let Err(error) = self.folder.vfs.remove(&self.part)
         {
             let part = self.part.display();
-            tracing::warn!(%part, %error, "what there is of a file stays until the next backup");
+            tracing::warn!(%part, %error, "a partial file stays until the next backup");
         }
     }
 }

@@ -29,7 +29,7 @@ pub struct KeyspaceOptions {
     pub is_logged: bool,
     /// The compaction strategy.
     pub compaction: CompactionStyle,
-    /// The length of data blocks before compression, in bytes; 1 to 256 KiB. Smaller ones favour single lookups,
+    /// The length of data blocks before compression, from 1 byte to 256 KiB. Smaller ones favour single lookups,
     /// larger ones scans and compression. Default 4 KiB.
     pub block_bytes: u32,
     /// Whether blocks are compressed with LZ4 where that helps. Default true.

@@ -74,7 +74,7 @@ impl State {
             Record::LastSequence(id, last) => {
                 let keyspace = self.keyspace(id)?;
                 if last < keyspace.last_sequence {
-                    return Err(ReplayFault("a keyspace goes back in time"));
+                    return Err(ReplayFault("a sequence number decreases"));
                 }
                 keyspace.last_sequence = last;
             }

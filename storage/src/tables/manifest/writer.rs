@@ -230,7 +230,7 @@ impl ManifestWriter {
         file.write_at(bytes, 0)?;
         // Preallocation is optional, but the length is part of the format.
         if let Err(error) = file.allocate(file_bytes) {
-            tracing::warn!(%error, "cannot reserve room for a manifest");
+            tracing::warn!(%error, "cannot preallocate a manifest");
             file.set_len(file_bytes)?;
         }
         file.sync_all()?;

@@ -35,7 +35,7 @@ const RESTART_COUNT_BITS: u32 = 28;
 const FLAG_WIDE: u32 = 1 << RESTART_COUNT_BITS;
 const FLAG_HASHED: u32 = 2 << RESTART_COUNT_BITS;
 
-const SHARES_TOO_MUCH: BlockFault = BlockFault("an entry shares more than there is");
+const SHARES_TOO_MUCH: BlockFault = BlockFault("a shared key prefix is too long");
 
 /// Why a block is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

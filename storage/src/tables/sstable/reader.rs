@@ -335,7 +335,7 @@ impl SstableReader {
 
     /// Decodes and bounds-checks the handle `value` from the index block at `offset`.
     pub(super) fn handle(&self, value: &[u8], offset: u64) -> Result<Handle, SstableError> {
-        let fault = BlockFault("the index leads out of the table");
+        let fault = BlockFault("an index entry is out of bounds");
         Handle::decode(value)
             .filter(|handle| handle.end().is_some_and(|end| end <= self.index_offset))
             .ok_or_else(|| self.corrupt(offset, fault))

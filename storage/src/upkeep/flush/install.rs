@@ -63,7 +63,7 @@ impl Install {
                 if let Err(doubt) = parts.catalog.settle()
                     && keyspace.is_logged()
                 {
-                    tracing::error!(%doubt, "an install may have happened or not, the database is poisoned");
+                    tracing::error!(%doubt, "an install has an unknown outcome, the database is poisoned");
                     let doubt = io::Error::other(doubt);
                     completions.extend(end_writing(&parts.wal, Vec::new(), doubt));
                 }
