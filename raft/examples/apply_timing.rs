@@ -1,5 +1,4 @@
-//! What one command costs on its way from the socket's bytes to the memtable, without disk and
-//! network: building the entry, applying it, writing the batch.
+//! Times building, applying and writing entries, per command, without disk or network.
 //!
 //! `cargo run --release -p kelp-raft --example apply_timing`
 
@@ -23,11 +22,10 @@ const KEY_COUNT: u64 = 1_000_000;
 struct Load {
     commands_per_entry: u32,
     value_bytes: usize,
-    /// Every how many commands one is a delete, which reads; 0 for none.
+    /// Every nth command is a delete, which needs a read; 0 for none.
     delete_every: u32,
     entry_count: u32,
-    /// Whether the changes are written a second time, in their order, as a history on the disk would be
-    /// (docs/adr/0011).
+    /// Also write the changes in revision order, as an on-disk history would (docs/adr/0011).
     with_history: bool,
 }
 
@@ -52,7 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Applies the load to an empty state and prints what each part took per command.
+/// Applies the load to an empty state and prints each phase's time per command.
 #[expect(
     clippy::print_stdout,
     reason = "the numbers are the product of this program"

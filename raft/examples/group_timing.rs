@@ -1,5 +1,4 @@
-//! What one entry costs on its way through three replicas in one process: log, fsync, replication,
-//! apply; everything but sockets and TLS.
+//! Times entries on three in-process replicas: log, fsync, replication, apply; no sockets or TLS.
 //!
 //! `cargo run --release -p kelp-raft --example group_timing -- DIRECTORY`
 

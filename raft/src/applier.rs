@@ -1,16 +1,13 @@
 //! The job that applies committed entries to the state.
 //!
-//! openraft's state machine worker pushes a [`Chunk`] and awaits its ticket. One step takes one
-//! chunk: all of it becomes visible at once, then readers are woken, the observer is told, the
-//! proposers get their outcomes and the ticket is handed back, in this order. While the engine has
-//! no room, because it flushes more slowly than is written, chunks wait.
+//! openraft's state machine worker submits a [`Chunk`] and awaits its ticket. Each step applies one
+//! chunk, then, in this order, wakes readers, notifies the observer, sends the outcomes to the
+//! proposers and completes the ticket. Chunks wait during a write stall.
 //!
-//! A snapshot comes the same way, in order with the entries: the engine puts it in the place of
-//! the state, and what the job knows of the state is read anew.
+//! Snapshots use the same queue: the engine replaces the state, and the job reloads from it.
 //!
-//! An error ends it for good: the chunk's ticket carries the error to openraft, which stops the
-//! replica, and nothing more is applied. What is in memory by then is not used again; a restart
-//! rebuilds it from the log.
+//! An error is fatal: the ticket carries it to openraft, which stops the replica. The in-memory
+//! state is not used again; a restart rebuilds it from the log.
 
 mod chunk;
 mod job;
@@ -35,29 +32,29 @@ use crate::state::StateError;
 pub(crate) use chunk::Chunk;
 use job::ApplierJob;
 
-/// How far the state is, for those who wait for it.
+/// Apply progress, published to waiters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Progress {
     /// The last entry that readers see.
     pub(crate) applied: Option<LogIndex>,
-    /// The replicated clock, and Unix time beside it.
+    /// The replicated clock and its relation to Unix time.
     pub(crate) time: ReplicatedTime,
-    /// The feature version that the group works with.
+    /// The group's feature version.
     pub(crate) features: u32,
     /// The hash over everything up to `applied`.
     pub(crate) chain: ChainHash,
 }
 
-/// Whether the observer hears of a chunk.
+/// Decides whether the observer is notified of a chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
     /// New entries.
     Running,
-    /// Entries of an earlier run, whose waiters are long gone.
+    /// Entries replayed from an earlier boot, which have no waiters.
     Recovery,
 }
 
-/// Tells that work is done.
+/// Reports the completion of a task.
 type Ticket = oneshot::Sender<Result<(), io::Error>>;
 
 struct Work {
@@ -70,13 +67,13 @@ enum Task {
     Install(StagedVersion),
 }
 
-/// What waits for the job.
+/// The job's pending input.
 #[derive(Default)]
 struct Inbox {
     waiting: VecDeque<Work>,
-    /// The engine's answer to the installation that runs.
+    /// The engine's result for the running snapshot installation.
     installed: Option<Result<(), StorageError>>,
-    /// The job is gone: nothing would take what is put here.
+    /// The job has stopped; new work is dropped.
     closed: bool,
 }
 
@@ -84,7 +81,7 @@ struct Inbox {
 #[derive(Default)]
 struct Mailbox {
     inbox: Mutex<Inbox>,
-    /// Whether the engine was asked to tell when it has room.
+    /// Whether a callback for the end of the write stall is registered.
     waits_for_room: AtomicBool,
     job: OnceLock<JobHandle>,
 }
@@ -106,17 +103,17 @@ impl Mailbox {
 /// How much was applied, and how much of it is not flushed.
 #[derive(Debug)]
 pub(crate) struct Unflushed {
-    /// Bytes of entries, about.
+    /// Approximate size of the unflushed entries.
     bytes: AtomicU64,
     bytes_max: u64,
-    /// The index after the last entry that the engine was given; 0 before the first.
+    /// The index after the last entry written to the engine; 0 if none.
     written_end: AtomicU64,
-    /// The index after the last entry in the tables, as far as anybody looked; 0 before the first.
+    /// The index after the last entry known to be in the tables; 0 if none.
     flushed_end: AtomicU64,
 }
 
 impl Unflushed {
-    /// Counts up to `bytes_max`, where a flush is due.
+    /// A flush is due every `bytes_max` bytes.
     pub(crate) fn new(bytes_max: u64) -> Self {
         Self {
             bytes: AtomicU64::new(0),
@@ -126,7 +123,7 @@ impl Unflushed {
         }
     }
 
-    /// Adds what was applied; true when a flush is to be asked for, and then it counts anew.
+    /// Counts applied bytes. If a flush is due, resets the count and returns true.
     fn applied(&self, bytes: usize) -> bool {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -137,19 +134,19 @@ impl Unflushed {
         due
     }
 
-    /// Takes note of how many bytes a flush left.
+    /// Records how many bytes are still unflushed after a flush.
     pub(crate) fn left(&self, left: u64) {
         self.bytes.store(left, Ordering::Relaxed);
     }
 
-    /// Takes note that the engine holds everything up to `through`.
+    /// Records that the engine holds everything up to `through`.
     pub(crate) fn written(&self, through: Option<LogIndex>) {
         self.written_end
             .fetch_max(end_of(through), Ordering::Relaxed);
     }
 
-    /// Takes note that the tables hold everything up to `through`, and the engine with them: a
-    /// state that is being installed may be seen in the tables before its job can say so.
+    /// Records that the tables hold everything up to `through`. Also marks it written, because an
+    /// installed snapshot may appear in the tables before the job reports it.
     pub(crate) fn flushed(&self, through: Option<LogIndex>) {
         self.written(through);
         self.flushed_end
@@ -180,7 +177,7 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// Spawns the job that goes on where the state of `keyspace` ends.
+    /// Spawns the job, which resumes after the last entry applied to `keyspace`.
     pub(crate) fn spawn(
         executor: &dyn Executor,
         keyspace: Keyspace,
@@ -222,13 +219,12 @@ impl Applier {
         })
     }
 
-    /// Applies `chunk` and returns when it is visible and everybody was told.
+    /// Applies `chunk`. Returns once it is visible and all waiters are notified.
     pub(crate) async fn apply(&self, chunk: Chunk, occasion: Occasion) -> Result<(), io::Error> {
         self.run(Task::Apply(chunk, occasion)).await
     }
 
-    /// Puts the staged state in the place of the state, and returns when that is durable, visible
-    /// and everybody was told.
+    /// Replaces the state. Returns once that is durable and visible and waiters are notified.
     pub(crate) async fn install(&self, staged: StagedVersion) -> Result<(), io::Error> {
         self.run(Task::Install(staged)).await
     }
@@ -240,7 +236,7 @@ impl Applier {
             .unwrap_or_else(|_| Err(io::Error::other("the applier is stopped")))
     }
 
-    /// Work that comes too late is dropped, and its ticket with it.
+    /// Queues work. After `stop`, drops it together with its ticket.
     fn submit(&self, work: Work) {
         let mut inbox = self.mailbox.lock();
         if inbox.closed {
@@ -255,13 +251,12 @@ impl Applier {
         self.progress.clone()
     }
 
-    /// What other replicas are compared with.
+    /// The hashes used to compare replicas.
     pub(crate) fn integrity(&self) -> &Integrity {
         &self.integrity
     }
 
-    /// Ends the job; chunks that wait or come later fail. Waits for the step that runs, and so for the
-    /// disk.
+    /// Stops the job; queued and later chunks fail. Blocks on the running step, and so on the disk.
     pub(crate) fn stop(&self) {
         if let Some(job) = self.mailbox.job.get() {
             job.stop();

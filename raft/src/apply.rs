@@ -1,19 +1,17 @@
-//! Executes the log: one entry in, operations on the `state` keyspace and answers out.
+//! Executes log entries, producing writes to the `state` keyspace and replies.
 //!
-//! The result is a pure function of the state and the entry. There is no clock here, no randomness,
-//! no local configuration and no order that depends on a hash map, so every replica that applies
-//! the same entries holds the same bytes and gives the same answers; the chain hash proves it. What
-//! an entry changes, data, applied position, clock, membership, results and hash, stands in one
-//! batch, so that it becomes visible and durable as one.
+//! The result is a pure function of the state and the entry: no clock, randomness, local
+//! configuration or hash map order. Replicas that apply the same entries hold the same bytes and
+//! give the same replies, which the chain hash verifies. All effects of an entry (data, applied
+//! position, clock, membership, results, hash) go into one atomic batch.
 //!
 //! ```text
 //! applied record -> for each sub-batch: admit (deduplicate) -> execute -> store the replies
 //!                -> chain hash over payload and answers
 //! ```
 //!
-//! A command that cannot be executed is answered with a refusal, on every replica alike. An error
-//! from here means that this replica cannot go on: its disk failed, its state is corrupt or the log
-//! is written by a newer version.
+//! A command that cannot be executed gets the same refusal on every replica. An error is fatal to
+//! this replica: its disk failed, its state is corrupt or a newer version wrote the log.
 
 mod chain;
 mod deduplicate;
@@ -45,8 +43,7 @@ use deduplicate::Admission;
 use execute::Execution;
 use sessions::Sessions;
 
-/// Why a replica cannot go on applying. Nothing of the batch may be written, and the node must
-/// stop.
+/// A fatal apply error. The batch must not be written, and the node must stop.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ApplyError {
@@ -56,50 +53,50 @@ pub enum ApplyError {
     /// The entry is corrupt, or of a newer version.
     #[error("entry {index} cannot be read")]
     Payload {
-        /// Where it stands.
+        /// The entry's index.
         index: LogIndex,
-        /// What is wrong with it.
+        /// The decoding error.
         source: DecodeError,
     },
     /// The entry is not the next one.
     #[error("entry {found} was to be applied where {expected} is due")]
     OutOfOrder {
-        /// The entry that is due.
+        /// The expected index.
         expected: LogIndex,
-        /// The entry that was given.
+        /// The actual index.
         found: LogIndex,
     },
     /// Revisions have only 48 bits for the position in the log.
     #[error("entry {index} has no revisions left")]
     RevisionsExhausted {
-        /// Where it stands.
+        /// The entry's index.
         index: LogIndex,
     },
 }
 
-/// What one entry did.
+/// The result of applying one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedEntry {
-    /// The answers, to be given once the batch is visible.
+    /// The replies, to be sent once the batch is visible.
     pub outcome: EntryOutcome,
     /// The entry's sub-batches in order, as many as there are outcomes.
     pub sub_batches: Vec<AppliedSubBatch>,
-    /// What became of users' keys, in order.
+    /// The changes to user keys, in order.
     pub changes: Vec<Change>,
-    /// The hash over everything up to it.
+    /// The chain hash after this entry.
     pub chain: ChainHash,
-    /// The operations in the batch up to and including its own.
+    /// The length of the batch after this entry.
     pub operation_count: usize,
-    /// What every replica is to hash as of this entry.
+    /// The range that every replica must hash as of this entry.
     pub hash_range: Option<HashRange>,
 }
 
 /// A range of the state that is to be hashed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HashRange {
-    /// The most bytes, but for the last record.
+    /// The byte limit, which the last record may exceed.
     pub bytes_max: u32,
-    /// The engine's key where it begins; empty: at the first.
+    /// The engine key to start at; empty: the first key.
     pub from: Bytes,
 }
 
@@ -113,12 +110,12 @@ impl AppliedEntry {
 /// Where the effects of one sub-batch end within the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AppliedSubBatch {
-    /// Its name.
+    /// The sub-batch id.
     pub id: SubBatchId,
     /// The operations in the batch up to and including its own: the state right after it is the one
     /// at sequence number `first + operation_count - 1`. Never 0.
     pub operation_count: usize,
-    /// No revision of its own changes, or of those before it, is above this one; all later ones are.
+    /// Changes up to and including this sub-batch have at most this revision; later ones exceed it.
     pub last_revision: Revision,
 }
 
@@ -130,7 +127,7 @@ impl AppliedSubBatch {
     }
 }
 
-/// The state after so many operations of a batch.
+/// The state after the first `operation_count` operations of a batch.
 fn view_after(operation_count: usize, written: &Written) -> ReadView {
     let last = u64::try_from(operation_count).expect("a batch is bounded") - 1;
     written.view_at(written.first.advanced_by(last))
@@ -138,9 +135,8 @@ fn view_after(operation_count: usize, written: &Written) -> ReadView {
 
 /// Applies entries one after the other.
 ///
-/// It keeps the few records that every entry needs. Invariant: they are what a reader of the state
-/// finds once all batches are written, so an applier that is loaded anew goes on exactly as the old
-/// one would.
+/// Caches the few records that every entry needs. Invariant: the cache equals the state once all
+/// batches are written, so a reloaded applier behaves identically.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntryApplier {
     applied: Option<AppliedRecord>,
@@ -148,14 +144,14 @@ pub struct EntryApplier {
     limits: Limits,
     features: u32,
     revision_base: Revision,
-    /// The highest id that a node has or had.
+    /// The highest node id ever assigned.
     newest_node: NodeId,
     nodes: BTreeMap<NodeId, NodeProgress>,
     sessions: Sessions,
 }
 
 impl EntryApplier {
-    /// Takes up where the state of `view` ends.
+    /// Resumes from the state in `view`.
     pub fn load(view: &ReadView) -> Result<Self, StateError> {
         let state = StateView::new(view.clone());
         Ok(Self {
@@ -186,7 +182,7 @@ impl EntryApplier {
         self.time().clock
     }
 
-    /// The same, and Unix time beside it.
+    /// The replicated clock and its relation to Unix time.
     pub fn time(&self) -> ReplicatedTime {
         self.applied
             .map_or(ReplicatedTime::default(), |record| record.time)
@@ -197,7 +193,7 @@ impl EntryApplier {
         self.chain
     }
 
-    /// The feature version that the group works with.
+    /// The group's feature version.
     pub fn features(&self) -> u32 {
         self.features
     }
@@ -207,15 +203,13 @@ impl EntryApplier {
         self.nodes.get(&node).copied()
     }
 
-    /// Appends to `batch` what the entry at `position` with this `payload` changes, and tells its
-    /// answers.
+    /// Appends the writes of the entry at `position` to `batch`, and returns its replies.
     ///
-    /// `view` is the state before the first operation of `batch`; the batch may already hold the
-    /// entries in between. The payload is what the log holds: an entry, a membership or a blank,
-    /// told apart by the first byte.
+    /// `view` is the state before `batch`, which may already hold earlier entries. `payload` is a
+    /// log payload: an entry, a membership or a blank, identified by its first byte.
     ///
     /// # Errors
-    /// The applier and the batch are then useless: stop.
+    /// After an error the applier and the batch are invalid; the caller must stop.
     pub fn apply(
         &mut self,
         position: LogPosition,
@@ -256,7 +250,7 @@ impl EntryApplier {
                 arena: BytesMut::with_capacity(arena_bytes(payload, &entry)),
                 applied,
                 limits: self.limits,
-                // Given back below; after an error nobody asks for it.
+                // Restored below; not needed after an error.
                 sessions: std::mem::take(&mut self.sessions),
                 next_revision: first_revision,
                 revision: first_revision,
@@ -306,7 +300,7 @@ impl EntryApplier {
         })
     }
 
-    /// Keeps the members, and which id was given last: no node gets one that another has had.
+    /// Stores the membership and the highest node id, so that ids are never reused.
     fn apply_membership(
         &mut self,
         position: LogPosition,
@@ -331,7 +325,7 @@ impl EntryApplier {
         Ok(())
     }
 
-    /// Executes a sub-batch if it is the next of its node; otherwise tells why not.
+    /// Executes a sub-batch if it is its node's next; otherwise returns the reason for skipping it.
     fn apply_sub_batch(
         &mut self,
         sub_batch: &SubBatch,
@@ -345,8 +339,7 @@ impl EntryApplier {
                 let outcome = SubBatchOutcome::Executed(execution.run(sub_batch)?);
                 let encoded = execution.encode(&outcome);
                 hasher.update(&encoded);
-                // Behind the kind of the outcome stands the list of replies, which is what the
-                // state keeps.
+                // Skip the outcome's kind byte: the state stores only the reply list.
                 let replies = encoded.slice(1..);
                 let next = deduplicate::advance(progress.as_ref(), id, sub_batch.floor);
                 deduplicate::record(progress.as_ref(), id, &next, replies, execution.batch);
@@ -426,7 +419,7 @@ fn read_payload(payload: &Bytes) -> Result<Option<Entry>, DecodeError> {
     }
 }
 
-/// What keys and values of an entry take once they are records, so that they share one allocation.
+/// Estimates the size of an entry's records, so that they can share one allocation.
 fn arena_bytes(payload: &Bytes, entry: &Entry) -> usize {
     /// Prefix of the key, head of the record, and one reply, less the command's own head.
     const COMMAND_OVERHEAD_BYTES: usize = 2 + RECORD_HEAD_BYTES + 2;

@@ -1,20 +1,19 @@
-//! How many entries may wait to be applied.
+//! Limits the number of unapplied entries.
 //!
-//! openraft's core waits while the queue to its state machine is full, and reads none of its own
-//! notifications meanwhile. Ticks go on arriving there, fifty a second with the usual timing. Once
-//! that queue is full too, the state machine cannot report what it has applied, so it takes no
-//! further command, and both wait for ever:
+//! openraft's core blocks while the queue to its state machine is full, and then does not read its
+//! notification queue, where ticks keep arriving (50 per second by default). Once that queue is
+//! full too, the state machine blocks on reporting its progress, and the two deadlock:
 //!
 //! ```text
 //! core --- commands (full) ---> state machine
 //!   ^------ notifications (full) -----'
 //! ```
 //!
-//! An engine that has no disk space applies nothing for hours. So a follower takes no more entries
-//! while [`UNAPPLIED_MAX`] of them wait, and both queues of the core have room for all of these. It
-//! still answers heartbeats and votes. A leader proposes no more before its entries are applied.
+//! An engine without disk space may apply nothing for hours. So a follower refuses new entries
+//! while [`UNAPPLIED_MAX`] are waiting, and both queues have capacity for that many. It still
+//! answers heartbeats and votes. A leader stops proposing until its entries are applied.
 //!
-//! Entries that take the place of others are let in: some of those that wait may never be committed.
+//! Entries that overwrite others are accepted, because some waiting entries may never commit.
 
 use kelp_storage::Log;
 use tokio::sync::watch;
@@ -22,8 +21,8 @@ use tokio::sync::watch;
 use crate::applier::Progress;
 use crate::model::LogIndex;
 
-/// Entries in the log that may wait to be applied: a minute at two thousand per second. Each may be
-/// a command in the queue of the state machine, of some hundred bytes.
+/// The most unapplied entries: a minute at 2,000 per second. Each may take a few hundred bytes in
+/// the state machine's queue.
 pub(crate) const UNAPPLIED_MAX: u64 = 1 << 17;
 
 /// Compares the end of the log with what is applied.
@@ -34,7 +33,7 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
-    /// Whether the entries after `previous` may not get into the log for now.
+    /// Whether entries after `previous` must be refused for now.
     pub(crate) fn is_full_after(&self, previous: Option<LogIndex>) -> bool {
         let end_after = |last: Option<LogIndex>| last.map_or(0, |last| last.next().get());
         let last = self.log.last().or_else(|| self.log.purged());

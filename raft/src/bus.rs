@@ -1,9 +1,8 @@
-//! The seam between Raft and the peer links: who carries bytes from one node to another.
+//! The seam between Raft and the peer transport.
 //!
-//! `kelp-raft` calls [`PeerBus`] to reach a peer and hands a [`PeerHandler`] to whoever accepts
-//! peer connections. Neither side knows sockets, TLS or addresses; the node implements the bus
-//! over mTLS and the simulator over a lossy queue. What the bytes mean is in
-//! `docs/formats/peer.md`, part 2.
+//! `kelp-raft` sends through a [`PeerBus`] and gives a [`PeerHandler`] to the peer listener.
+//! Neither trait involves sockets, TLS or addresses; the node implements the bus over mTLS and the
+//! simulator over a lossy queue. The messages are specified in `docs/formats/peer.md`, part 2.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -24,7 +23,7 @@ pub enum PeerClass {
     Control,
     /// Log entries.
     Append,
-    /// Sub-batches on their way to the leader's proposer.
+    /// Sub-batches forwarded to the leader's proposer.
     Forward,
     /// Snapshot files.
     Snapshot,
@@ -34,7 +33,7 @@ pub enum PeerClass {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BusError {
-    /// The request was surely not delivered.
+    /// The request was definitely not delivered.
     #[error("peer is unreachable: {0}")]
     Unreachable(String),
     /// The connection broke; the request may have been delivered.
@@ -43,13 +42,12 @@ pub enum BusError {
     /// The deadline passed; the request may have been delivered.
     #[error("peer did not reply in time")]
     Timeout,
-    /// The peer runs a program that does not know the request, which was surely not delivered.
+    /// The peer's binary does not support the request, which was definitely not delivered.
     #[error("peer runs a program that does not know the request")]
     Outdated,
 }
 
-/// Whether a request that waits may still leave, decided once: by who sends it or by who withdraws
-/// it. Clones are about the same request.
+/// Decides once whether a queued request is sent or withdrawn. Clones share the decision.
 #[derive(Clone, Debug, Default)]
 pub struct SendPermit {
     state: Arc<AtomicU8>,
@@ -61,7 +59,7 @@ impl SendPermit {
     const SENT: u8 = 1;
     const WITHDRAWN: u8 = 2;
 
-    /// For a request that programs before this feature version do not know.
+    /// A permit for a request that needs at least this feature version on the peer.
     pub fn for_features(features_min: u32) -> Self {
         Self {
             features_min,
@@ -69,11 +67,10 @@ impl SendPermit {
         }
     }
 
-    /// [`SendPermit::claim`] for a connection whose other end has named `features` in its greeting; 0
-    /// if it named none.
+    /// [`SendPermit::claim`] for a peer that announced `features` in its handshake (0 if none).
     ///
     /// # Errors
-    /// The request must not leave; this is what its caller gets.
+    /// The request must not be sent; return this error to its caller.
     pub fn claim_on(&self, features: u32) -> Result<(), BusError> {
         if features < self.features_min {
             return Err(BusError::Outdated);
@@ -85,17 +82,17 @@ impl SendPermit {
         Ok(())
     }
 
-    /// Asked right before the request leaves: true if it may, and then it counts as sent.
+    /// Call right before sending. If true, the request may be sent and counts as sent.
     pub fn claim(&self) -> bool {
         self.decide(Self::SENT)
     }
 
-    /// True if the request has not left and now never will.
+    /// Withdraws the request. True if it has not been sent and now never will be.
     pub fn withdraw(&self) -> bool {
         self.decide(Self::WITHDRAWN)
     }
 
-    /// Whether both are about the same request.
+    /// Whether both permits belong to the same request.
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.state, &other.state)
     }
@@ -111,8 +108,8 @@ impl SendPermit {
 
 /// Carries requests to peers and brings their replies back.
 pub trait PeerBus: Send + Sync + 'static {
-    /// Sends `request` to `peer` and resolves to the reply. It is delivered once at most: who was
-    /// refused may rely on it that no copy comes later.
+    /// Sends `request` to `peer` and resolves to the reply. Delivery is at most once: after a
+    /// refusal, no duplicate arrives later.
     ///
     /// The request is enqueued on the connection of `class` before this function returns, so
     /// calls of one `(peer, class)` are delivered in the order they were made. Replies are matched
@@ -126,12 +123,11 @@ pub trait PeerBus: Send + Sync + 'static {
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Bytes, BusError>>;
 
-    /// Like [`PeerBus::call`], for a request that may be withdrawn while it waits for a connection, or
-    /// that older programs do not know. One that was withdrawn is surely not delivered, and neither is
-    /// one to a peer that is not known to understand it.
+    /// Like [`PeerBus::call`], for a request that can be withdrawn while it waits for a connection,
+    /// or that older binaries do not support. The request is definitely not delivered if it was
+    /// withdrawn or the peer is not known to support it.
     ///
-    /// A bus that has no queue of its own and does not know which programs its peers run need not
-    /// implement this.
+    /// A bus without a queue or knowledge of peer versions need not implement this.
     fn call_permitted(
         &self,
         peer: NodeId,
@@ -151,7 +147,7 @@ pub trait PeerBus: Send + Sync + 'static {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandleError {
-    /// The request breaks the format or names something that its sender may not speak for.
+    /// The request is malformed, or claims an identity that is not its sender's.
     #[error("peer request refused: {0}")]
     Malformed(String),
     /// This node no longer takes part in the group.
@@ -161,7 +157,7 @@ pub enum HandleError {
 
 /// Answers the requests of peers.
 pub trait PeerHandler: Send + Sync + 'static {
-    /// Takes one request and resolves to its reply.
+    /// Handles one request and resolves to its reply.
     ///
     /// The caller invokes this in the order of arrival for each `(from, class)` and also makes
     /// the first poll of the returned futures in that order; completion may be in any order.
@@ -177,8 +173,8 @@ pub trait PeerHandler: Send + Sync + 'static {
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, HandleError>>;
 
-    /// The newest feature version that this program knows. Peers are told when they connect, since an
-    /// unknown request closes the connection.
+    /// The newest feature version that this binary supports. It is announced in the handshake,
+    /// because an unknown request closes the connection.
     fn features(&self) -> u32 {
         0
     }

@@ -1,13 +1,13 @@
-//! The newest changes to users' keys, in order, for those who watch them.
+//! Recent changes to user keys, in order, for watchers.
 //!
-//! Every replica applies the same log, so each can tell what changed, and a watcher may ask another node
-//! each time: what it needs is the revision up to which it has seen everything. The changes are kept in
-//! memory, up to a number of bytes; they share the memory of the entries that brought them. After a
-//! start they reach back as far as entries are applied anew. Why not on the disk: docs/adr/0011.
+//! Every replica applies the same log, so a watcher can resume on any node from the last revision
+//! it has seen. Changes are kept in memory up to a byte limit, sharing the buffers of their
+//! entries. After a restart they cover only the replayed entries. docs/adr/0011 explains why they
+//! are not stored on disk.
 //!
 //! ```text
 //! gone  | kept: trimmed < revision <= through | to come
-//!       '-- a watcher behind this is told    '-- a watcher here waits for a key that begins so
+//!       '-- older watchers get Trimmed       '-- watchers here wait for a matching key
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,24 +24,24 @@ const CHANGE_OVERHEAD_BYTES: usize = 96;
 /// A key was written or removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// When; several keys may change at once.
+    /// The revision of the change; several keys may share one.
     pub revision: Revision,
     /// The database of the key.
     pub database: u8,
     /// The user's key.
     pub key: Bytes,
-    /// What it holds now; `None` when it is gone.
+    /// The new value; `None` if the key was removed.
     pub value: Option<Bytes>,
 }
 
-/// Which keys somebody watches.
+/// The keys covered by a watch.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Watched {
     /// The database.
     pub database: u8,
-    /// A key, or what keys begin with; empty: all keys.
+    /// A key or a prefix; an empty prefix matches all keys.
     pub key: Bytes,
-    /// Whether all keys count that begin so.
+    /// Whether `key` is a prefix.
     pub is_prefix: bool,
 }
 
@@ -56,24 +56,24 @@ impl Watched {
     }
 }
 
-/// What changed behind a revision.
+/// The changes after a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed {
-    /// The changes, whole revisions in order.
+    /// The changes in order; a revision is never split.
     pub changes: Vec<Change>,
-    /// Every change up to here is among them, or was asked for before.
+    /// The result is complete up to this revision.
     pub through: Revision,
 }
 
-/// Changes are missing between a revision and the first one that is kept.
+/// Some of the requested changes are no longer kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("changes are kept from revision {kept_from} on")]
 pub struct Trimmed {
-    /// Whoever has seen everything up to here can go on.
+    /// The oldest revision from which a watch can resume.
     pub kept_from: Revision,
 }
 
-/// Handle on the changes of a replica. Clones are the same.
+/// A handle to a replica's recent changes. Clones share their state.
 #[derive(Clone)]
 pub struct Changes {
     state: Arc<Mutex<State>>,
@@ -83,17 +83,17 @@ struct State {
     kept: VecDeque<Change>,
     bytes: usize,
     bytes_max: usize,
-    /// Changes up to here are gone.
+    /// Changes up to this revision were dropped.
     trimmed: Revision,
-    /// Changes up to here have been told.
+    /// Changes up to this revision were published.
     through: Revision,
-    /// Who waits for a change of which keys.
+    /// The waiters, by watched key or prefix.
     waiting: BTreeMap<Watched, Vec<oneshot::Sender<()>>>,
     is_closed: bool,
 }
 
 impl Changes {
-    /// Keeps changes of about so many bytes.
+    /// Keeps about `bytes_max` bytes of changes.
     pub(crate) fn new(bytes_max: usize) -> Self {
         let state = State {
             kept: VecDeque::new(),
@@ -109,11 +109,11 @@ impl Changes {
         }
     }
 
-    /// What changed of the watched keys behind `after`, of about `bytes_max` bytes, but at least one whole
-    /// revision if there is one.
+    /// Returns about `bytes_max` bytes of changes to the watched keys with revisions above `after`,
+    /// but at least one complete revision if there is one.
     ///
     /// # Errors
-    /// Some of it is not kept any more.
+    /// Some of the changes are no longer kept.
     pub fn read(
         &self,
         watched: &Watched,
@@ -148,8 +148,8 @@ impl Changes {
         })
     }
 
-    /// Resolves at the next change of the watched keys behind `after`, at once when there is one already or
-    /// when this node is stopping.
+    /// Resolves at the next change to the watched keys. Resolves immediately if the replica is
+    /// already past `after` or the node is stopping.
     pub fn wait(&self, watched: &Watched, after: Revision) -> impl Future<Output = ()> + use<> {
         let (waker, woken) = oneshot::channel();
         let mut state = self.lock();
@@ -166,7 +166,7 @@ impl Changes {
         }
     }
 
-    /// No change up to here is to come any more.
+    /// The revision up to which all changes are published.
     pub fn through(&self) -> Revision {
         self.lock().through
     }
@@ -176,14 +176,14 @@ impl Changes {
         self.lock().is_closed
     }
 
-    /// Lets everybody go who waits, now and later: this node is stopping.
+    /// Releases all current and future waiters, for shutdown.
     pub fn close(&self) {
         let mut state = self.lock();
         state.is_closed = true;
         state.waiting.clear();
     }
 
-    /// Takes the changes of the next entry, whose last revision is `through`.
+    /// Publishes the changes of the next entry, whose last revision is `through`.
     pub(crate) fn push(&self, changes: Vec<Change>, through: Revision) {
         let mut state = self.lock();
         state.through = through;
@@ -197,7 +197,7 @@ impl Changes {
         state.trim();
     }
 
-    /// The state is another one now, and how it came about is not known.
+    /// Drops all changes, after the state was loaded or replaced.
     pub(crate) fn restart(&self, through: Revision) {
         let mut state = self.lock();
         state.kept.clear();
@@ -215,7 +215,7 @@ impl Changes {
 }
 
 impl State {
-    /// Wakes those who wait for this key, or for keys that begin like it.
+    /// Wakes the waiters for this key and for its prefixes.
     fn wake(&mut self, change: &Change) {
         let exact = Watched {
             database: change.database,
@@ -223,7 +223,7 @@ impl State {
             is_prefix: false,
         };
         self.waiting.remove(&exact);
-        // All prefixes of a key sort before it, and the longest one that is watched bounds the search.
+        // A key's prefixes sort before it; the nearest watched key bounds the next length to try.
         let mut length = change.key.len();
         loop {
             let prefix = Watched {
@@ -253,7 +253,7 @@ impl State {
             self.bytes -= bytes_of(&oldest);
             self.trimmed = oldest.revision;
         }
-        // A revision goes whole.
+        // Never keep part of a revision.
         while let Some(next) = self.kept.front()
             && next.revision <= self.trimmed
         {

@@ -1,20 +1,19 @@
-//! The replicated clock: what new entries are stamped with, and how much time is left to keys.
+//! The replicated clock, used for entry timestamps and TTLs.
 //!
-//! It shows how much time has passed since the first entry, where it began at Unix time. The leader
-//! counts it on by [`Clock::boottime`], which nobody can set and which goes on while the machine is
-//! suspended; the others count as well, so that whoever leads next neither loses nor gains time. Wall
-//! clocks matter in two places:
+//! It starts at Unix time with the first entry and then counts elapsed time. The leader advances it
+//! by [`Clock::boottime`], which cannot be set and includes suspend. Followers count too, so a new
+//! leader neither loses nor gains time. Wall clocks matter in two places:
 //!
-//! - For deadlines that are dates the state holds by how much Unix time is ahead of the replicated
-//!   clock. The leader has that corrected when the wall clocks of a majority were set.
-//! - When the machine of a new leader was started since it last knew the time, and nobody led meanwhile,
-//!   the same difference tells how long the cluster was down.
+//! - For deadlines that are dates, the state stores the offset of Unix time from the replicated
+//!   clock. The leader corrects it when the wall clocks of a majority have changed.
+//! - If a new leader's machine has rebooted since it last knew the time, and there was no leader
+//!   meanwhile, the same offset gives the cluster's downtime.
 //!
 //! ```text
 //! leader    entries and answers to reads show its clock
-//! follower  asks from time to time; goes on from there when it leads
-//! restart   asks the leader; if it leads itself, goes on by the time of its machine, and after a
-//!           restart of the machine believes the wall clocks of a majority
+//! follower  syncs periodically; continues from that time when it becomes leader
+//! restart   asks the leader; as leader, resumes from its stored boottime offset, or after a
+//!           reboot of the machine uses the wall clocks of a majority
 //! ```
 
 mod counted_clock;
@@ -40,24 +39,23 @@ use crate::type_config::node_of;
 use counted_clock::{CountedClock, difference};
 pub(crate) use member_clocks::MemberClocks;
 
-/// What the log says of clocks is corrected when it is this far off: well below a second, which is how
-/// exactly keys live, and above what the way of a message adds.
+/// Logged clock offsets are corrected when they are this far off: well below the TTL precision of
+/// one second, and above message latency.
 const TOLERANCE_MILLIS: u64 = 250;
 
-/// How often a follower compares its clock with the leader's. Clocks that nobody looks after drift by a
-/// second in three hours.
+/// How often a follower syncs with the leader. Unsynchronized clocks drift 1 s in three hours.
 const FOLLOW_EVERY: Duration = Duration::from_secs(10);
 
-/// The same while it does not know the time.
+/// The sync interval while the time is unknown.
 const FOLLOW_SOON: Duration = Duration::from_millis(200);
 
-/// Time for the leader to answer: a leader that is slower is asked again.
+/// The timeout for the leader's reply, after which the request is retried.
 const FOLLOW_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// How long a leader that has to ask the wall clocks waits for a majority of them to agree.
+/// How long a leader that depends on wall clocks waits for a majority of them to agree.
 const AGREED_WITHIN: Duration = Duration::from_secs(2);
 
-/// How often it looks meanwhile.
+/// The poll interval during that wait.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// The replicated clock of one node.
@@ -69,12 +67,12 @@ pub(crate) struct ReplicatedClock {
     progress: watch::Receiver<Progress>,
     state: StateReader,
     counted: CountedClock,
-    /// Since when this node leads without knowing the time.
+    /// Since when this node has been leader without knowing the time.
     unsure_since: Mutex<Option<Boottime>>,
 }
 
 impl ReplicatedClock {
-    /// Does not know the time yet. `members` are the wall clocks that were heard.
+    /// The time starts out unknown. `members` holds the observed wall clocks.
     pub(crate) fn new(
         node: NodeId,
         raft: OpenRaft,
@@ -95,20 +93,19 @@ impl ReplicatedClock {
         }
     }
 
-    /// What the clock shows now; while this node does not know that, what the last applied entry has
-    /// shown.
+    /// The current time or, while that is unknown, the time of the last applied entry.
     pub(crate) fn now(&self) -> StampMillis {
         self.known_now().unwrap_or_else(|| self.applied().clock)
     }
 
-    /// The same; `None` while this node does not know how much time has passed since the last entry.
+    /// The current time; `None` while the time elapsed since the last entry is unknown.
     pub(crate) fn known_now(&self) -> Option<StampMillis> {
         if mutant!("stamp_by_own_clock") {
             let unix = self.members_with_own().majority(&self.voter_sets())?;
             return Some(stamp(unix).max(self.applied().clock));
         }
         if !self.counted.is_known() {
-            // Asked before the state is looked at, which has all of it by then.
+            // Check this before reading the state, so that the state is up to date.
             if self.has_all_of_earlier_leaders() {
                 self.take_up();
             } else {
@@ -118,7 +115,7 @@ impl ReplicatedClock {
         self.counted.now(self.applied().clock)
     }
 
-    /// Waits until this node knows the time, if it leads. False: it does not lead, so it stamps nothing.
+    /// Waits until the time is known. Returns false if it is unknown and this node is not leader.
     pub(crate) async fn known(&self) -> bool {
         let mut metrics = self.raft.metrics();
         loop {
@@ -132,7 +129,7 @@ impl ReplicatedClock {
         }
     }
 
-    /// What this node is to write, so that others, and its next process, know of clocks what it knows.
+    /// The operations to propose so that other nodes and this node's next boot learn its offsets.
     pub(crate) fn notes(&self, written: Option<MachineClock>) -> Vec<Operation> {
         let Progress { time, features, .. } = *self.progress.borrow();
         let Some(now) = self.known_now().filter(|_| features >= DATES) else {
@@ -159,11 +156,11 @@ impl ReplicatedClock {
         notes
     }
 
-    /// Finds out the time on a leader that nobody has told: the process before this one has written down
-    /// how it counted, or the wall clocks tell how long all nodes were down.
+    /// Recovers the time on a leader that has not learned it: from the offset that the previous
+    /// process stored, or else from the wall clocks.
     fn take_up(&self) {
         let Ok(written) = self.state.view().machine_of(self.node) else {
-            // A node that cannot read its state ends soon.
+            // A node that cannot read its state exits soon.
             return;
         };
         if written.is_some_and(|before| self.counted.resume(before)) {
@@ -185,12 +182,12 @@ impl ReplicatedClock {
         }
     }
 
-    /// What the last applied entry has shown.
+    /// The time as of the last applied entry.
     fn applied(&self) -> ReplicatedTime {
         self.progress.borrow().time
     }
 
-    /// The wall clocks that were heard, with that of this node.
+    /// The observed wall clocks, including this node's.
     fn members_with_own(&self) -> &MemberClocks {
         self.members.observe(self.node, self.clock.wall());
         &self.members
@@ -202,8 +199,8 @@ impl ReplicatedClock {
             .expect("nothing panics while it holds this lock")
     }
 
-    /// Whether this node leads and has applied all that leaders before it have committed: before that the
-    /// state may say something old of the wall clocks.
+    /// Whether this node is leader and has applied everything that earlier leaders committed. Until
+    /// then, the stored offsets may be stale.
     fn has_all_of_earlier_leaders(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -225,7 +222,7 @@ impl ReplicatedClock {
             .collect()
     }
 
-    /// Compares this clock with the leader's; answers whether it knows the time.
+    /// Syncs with the leader's clock; returns whether the time is known.
     async fn follow(&self, raft: &Raft) -> bool {
         let asked = self.clock.boottime();
         if let Ok(point) = raft.read_index(FOLLOW_TIME_MAX).await
@@ -239,7 +236,7 @@ impl ReplicatedClock {
     }
 }
 
-/// Keeps the clock of a node that does not lead with that of the leader, until the core ends.
+/// Keeps a follower's clock in sync with the leader's until the core stops.
 pub(crate) async fn follow_leader(raft: Raft, time: Arc<ReplicatedClock>) {
     let mut news = raft.status_watch();
     loop {

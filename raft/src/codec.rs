@@ -19,9 +19,7 @@ pub(crate) enum CodecError {
     /// A field holds a value that the format does not define.
     #[error("{field} has undefined value {value}")]
     Undefined {
-        /// The field.
         field: &'static str,
-        /// What it holds.
         value: u64,
     },
     /// Bytes follow the last field.
@@ -89,7 +87,7 @@ impl Reader {
         Ok(self.rest.split_to(count))
     }
 
-    /// A string behind its length in one byte.
+    /// Reads a string with a one-byte length prefix.
     pub(crate) fn string(&mut self, field: &'static str) -> Result<String, CodecError> {
         let count = usize::from(self.u8(field)?);
         let bytes = self.bytes(count, field)?;
@@ -101,12 +99,11 @@ impl Reader {
         self.rest.len()
     }
 
-    /// All that is left.
     pub(crate) fn rest(self) -> Bytes {
         self.rest
     }
 
-    /// Ends the reading; nothing may be left.
+    /// Fails if any input is left.
     pub(crate) fn finish(self) -> Result<(), CodecError> {
         if self.rest.is_empty() {
             Ok(())
@@ -116,11 +113,11 @@ impl Reader {
     }
 }
 
-/// Writes a string behind its length in one byte.
+/// Writes a string with a one-byte length prefix.
 ///
 /// # Panics
 ///
-/// When the string is longer than [`STRING_BYTES_MAX`]; callers check that at the door.
+/// When the string is longer than [`STRING_BYTES_MAX`]; callers validate their input first.
 pub(crate) fn put_string(out: &mut BytesMut, text: &str) {
     let count = u8::try_from(text.len()).expect("strings are checked at the door");
     out.put_u8(count);

@@ -1,21 +1,20 @@
-//! Whether a leader still leads, by the word of the voters.
+//! Confirms with a quorum of voters that this node is still the leader.
 //!
-//! The leader sends its vote to the voters, and a voter confirms it exactly if the vote that it gave
-//! to its log last is not greater. That is known in memory, so no disk and no openraft core keeps an
-//! answer waiting.
+//! The leader sends its vote to the voters. A voter confirms if and only if the last vote submitted
+//! to its log is not greater. The check is in memory and never waits for the disk or the core.
 //!
-//! *If a majority confirms a leader of vote V, no leader of a greater vote had committed anything when
-//! the questions were sent.* Suppose that one of vote W had. A majority had accepted its entries, and
-//! openraft has each of them give W, or a vote greater still, to its log before it accepts anything.
-//! That majority and the one that confirmed V have a voter in common. The votes given to a log never go
-//! back, so this voter knew a vote greater than V when it was asked, and did not confirm.
+//! *If a majority confirms a leader of vote V, no leader of a greater vote had committed anything
+//! when the requests were sent.* Suppose a leader of vote W > V had. A majority had accepted its
+//! entries, and openraft makes a node submit W or a greater vote to its log before accepting any.
+//! That majority shares a voter with the one that confirmed V. Submitted votes never decrease, so
+//! this voter knew a vote greater than V and cannot have confirmed.
 //!
-//! - A voter that lost its power may have forgotten a vote that was not on disk yet. It had accepted
-//!   nothing from that leader: openraft waits for the vote first.
-//! - Learners count in neither majority. While the voters change, both sets of them need a majority of
-//!   their own, as for a commit, so the majorities meet across a change as well.
-//! - Replies to appends prove less. openraft takes the reply to an older append for that to a newer one
-//!   that ends at the same entry, so its clock may count a voter that has changed sides since.
+//! - After a power loss, a voter may have lost a vote that was not yet durable. It had accepted
+//!   nothing from that leader, because openraft waits for the vote to be durable first.
+//! - Learners count in neither majority. In a joint configuration each voter set needs its own
+//!   majority, as for a commit, so the majorities also intersect across a membership change.
+//! - Append replies are weaker evidence. openraft treats the reply to an older append as the reply
+//!   to a newer one with the same last entry, so it may count a voter that has since voted again.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
@@ -25,14 +24,14 @@ use openraft::{RaftState, ServerState};
 use crate::model::NodeId;
 use crate::type_config::{LogId, TypeConfig, Vote, node_of};
 
-/// The greatest vote that the log of this replica was given, on disk or not yet.
+/// The greatest vote submitted to this replica's log, whether or not it is durable yet.
 #[derive(Debug, Default)]
 pub(crate) struct GivenVote {
     vote: Mutex<Option<Vote>>,
 }
 
 impl GivenVote {
-    /// Takes note of a vote, before the log has it.
+    /// Records a vote. Call before submitting it to the log.
     pub(crate) fn note(&self, vote: &Vote) {
         let mut given = self.lock();
         if given.is_none_or(|given| *vote > given) {
@@ -52,15 +51,13 @@ impl GivenVote {
     }
 }
 
-/// What the core of a leader says at one moment.
+/// A consistent copy of a leader's core state.
 #[derive(Debug)]
 pub(crate) struct Leading {
-    /// The vote that it leads by.
     pub(crate) vote: Vote,
-    /// An entry of this leader such that all that was ever acknowledged by it, and by leaders before it,
-    /// is not behind this.
+    /// An entry of this leader, at or after everything acknowledged by it or by earlier leaders.
     pub(crate) position: LogId,
-    /// Whose majority a commit needs: one set, or several while they change.
+    /// The voter sets that must each reach a majority; several in a joint configuration.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
 }
 
@@ -71,8 +68,8 @@ impl Leading {
         if state.server_state != ServerState::Leader || !vote.committed {
             return None;
         }
-        // What earlier leaders committed is known to be so only with the first entry of this one. Until
-        // then the last entry stands for it, which is that one or behind it.
+        // The commit index is known to cover earlier terms only once this leader has committed an
+        // entry. Until then use the last entry, which is at or after its first.
         let is_own = |id: &&LogId| id.leader_id == vote.leader_id;
         let committed = state.cluster_committed().filter(is_own);
         let position = committed.or_else(|| state.log_ids.last().filter(is_own))?;
@@ -88,14 +85,14 @@ impl Leading {
     }
 }
 
-/// What a voter answers to the question whether a leader still leads.
+/// A voter's reply to a confirmation request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answer {
     /// It knows of no leader or candidate after this one.
     Confirms,
-    /// It does.
+    /// It knows of a later one.
     Refuses,
-    /// Its program does not know the question.
+    /// Its binary does not support the request.
     Outdated,
 }
 
@@ -109,14 +106,14 @@ impl Answer {
     }
 }
 
-/// What the answers of a round come to.
+/// The result of a confirmation round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// A majority confirms.
     Leads,
     /// No majority can confirm any more.
     Replaced,
-    /// A majority may be behind this leader, but too many voters cannot say so.
+    /// A majority may support this leader, but too many voters run an older binary.
     Outdated,
     /// More answers are needed.
     Open,
@@ -159,7 +156,7 @@ impl<'a> Tally<'a> {
         silent.copied().collect()
     }
 
-    /// Whether there are voters whose programs do not know the question.
+    /// Whether any voter's binary does not support the request.
     pub(crate) fn has_outdated(&self) -> bool {
         !self.outdated.is_empty()
     }

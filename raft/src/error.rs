@@ -1,4 +1,4 @@
-//! The errors of this crate, by what a caller does about them.
+//! This crate's errors, grouped by how the caller handles them.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub enum StartError {
     /// The owner record or the log cannot be understood: restore or replace the node.
     #[error("data cannot be used: {0}")]
     Corrupt(String),
-    /// The timing is not possible: correct the configuration.
+    /// The timing options are invalid: correct the configuration.
     #[error("timing is not valid: {0}")]
     Timing(String),
     /// The engine failed: see its error.
@@ -36,7 +36,7 @@ pub enum StartError {
         /// The first entry that the log has, or would have.
         first: LogIndex,
     },
-    /// The group works with another version: install the program that it says.
+    /// The group's feature version is unsupported: install a binary that supports it.
     #[error(transparent)]
     Features(#[from] UnknownFeatures),
     /// openraft refused to start on this data.
@@ -51,7 +51,7 @@ pub enum RaftError {
     /// The group has members already; nothing was changed.
     #[error("group is initialized already")]
     AlreadyInitialized,
-    /// The operation is not possible as asked: correct it.
+    /// The request is invalid: correct it.
     #[error("not possible: {0}")]
     Invalid(String),
     /// Ask the leader instead; nothing was changed.
@@ -60,13 +60,13 @@ pub enum RaftError {
         /// The leader, if one is known.
         leader: Option<NodeId>,
     },
-    /// The target of a transfer misses entries of the leader: try again later.
+    /// The transfer target lags behind the leader: try again later.
     #[error("node {to} lags behind the leader")]
     Lagging {
         /// The node that should have become leader.
         to: NodeId,
     },
-    /// The outcome was not seen in time; look at the status.
+    /// The outcome is unknown after the timeout; check the status.
     #[error("not finished after {0:?}")]
     Timeout(Duration),
     /// The replica is stopped.
@@ -95,7 +95,7 @@ pub enum ProposeError {
     Stopped,
 }
 
-/// Why a read has no point to read at. All of them may be tried again, on any node.
+/// Why no read point was obtained. All variants can be retried, on any node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
@@ -108,7 +108,7 @@ pub enum ReadError {
     /// The leader did not hear from a majority in time.
     #[error("no quorum")]
     NoQuorum,
-    /// The leader could not be asked.
+    /// The leader could not be reached.
     #[error("leader cannot be reached: {0}")]
     Unreachable(String),
     /// The deadline of the caller passed.

@@ -1,17 +1,17 @@
-//! Which version of its formats and commands a group works with.
+//! The feature version, which gates a group's formats and commands.
 //!
-//! Programs of different versions must do the same with the same log, or their replicas differ. So what
-//! a new version can do is used only once every member knows it: the group has a *feature version*, which is raised
-//! through the log. A program refuses a group whose version it does not know.
+//! Binaries of different versions must apply the same log identically, or their replicas diverge.
+//! So a new feature is used only once every member supports it: the group has a *feature version*,
+//! which is raised through the log. A binary refuses a group whose version it does not support.
 //!
-//! | version | brings |
+//! | version | adds |
 //! |---|---|
-//! | 1 | all that has no other version |
+//! | 1 | everything not listed below |
 //! | 2 | `hash_at` |
 //! | 3 | tables of the format [`SstableFormat::V2`] |
 //! | 4 | the peer message `confirm leader` |
-//! | 5 | deadlines that are dates, and notes of machines |
-//! | 6 | the peer message about how far disks are; peers get it as soon as they know it |
+//! | 5 | deadlines that are dates, and machine clock records |
+//! | 6 | the peer message about durable log ends; sent to any peer that supports it |
 
 use kelp_storage::SstableFormat;
 
@@ -20,20 +20,20 @@ use crate::model::CommandOpcode;
 /// The version of a group that was never raised.
 pub(crate) const FIRST: u32 = 1;
 
-/// Brings the question whether a node still leads, which reads ask. Peers get it as soon as they know it,
-/// whatever the group works with.
+/// Adds the leader confirmation request for reads. It is sent to any peer that supports it,
+/// regardless of the group's version.
 pub(crate) const CONFIRM_LEADER: u32 = 4;
 
-/// The feature versions that a program can work with.
+/// The feature versions that a binary supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownFeatures {
-    /// The first.
+    /// The oldest supported version.
     pub oldest: u32,
-    /// The last.
+    /// The newest supported version.
     pub newest: u32,
 }
 
-/// A group works with something that this program does not know.
+/// The group uses a feature version that this binary does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the cluster works with feature version {used}, and this program knows {} to {}: {}",
@@ -42,17 +42,17 @@ pub struct KnownFeatures {
     if *used > known.newest { "install a newer one" } else { "install an older one first" }
 )]
 pub struct UnknownFeatures {
-    /// What the group works with.
+    /// The group's version.
     pub used: u32,
-    /// What this program knows.
+    /// The versions that this binary supports.
     pub known: KnownFeatures,
 }
 
 impl KnownFeatures {
-    /// Refuses a version that is not known.
+    /// Checks that version `used` is supported.
     ///
     /// # Errors
-    /// It is not.
+    /// The version is outside the supported range.
     pub fn check(self, used: u32) -> Result<(), UnknownFeatures> {
         if (self.oldest..=self.newest).contains(&used) {
             Ok(())
@@ -62,7 +62,7 @@ impl KnownFeatures {
     }
 }
 
-/// The version that brings a command. Until then all replicas refuse it, as older programs do.
+/// The version that adds a command. Below it, all replicas refuse the command, as old binaries do.
 pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
     match opcode {
         CommandOpcode::HASH_AT => 2,
@@ -73,11 +73,11 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
     }
 }
 
-/// From this version on a deadline can be a date, and follow wall clocks that are set. Before it, dates
-/// count on the replicated clock.
+/// Adds deadlines that are dates and follow wall clock changes. Below this version, dates are
+/// compared with the replicated clock.
 pub(crate) const DATES: u32 = 5;
 
-/// The tables that members of a group with this feature version can read, and be sent.
+/// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {
     if features < 3 {
         SstableFormat::V1

@@ -1,6 +1,5 @@
-//! Doors for fuzzers: each feeds bytes to decoders of this crate that are not public. They must not
-//! panic nor ask for memory out of proportion, and what they accept must come back from its own
-//! encoding. Not part of the promised interface.
+//! Fuzzing entry points for private decoders; not a stable API. A decoder must not panic or
+//! allocate disproportionately, and accepted input must survive a round trip.
 
 use bytes::Bytes;
 
@@ -85,7 +84,7 @@ pub fn peer_reply(bytes: &Bytes) {
     }
 }
 
-/// Decodes what the log holds under an index.
+/// Decodes the payload of a log entry.
 pub fn log_payload(bytes: &Bytes) {
     check(bytes.clone(), payload::decode, payload::encode);
 }
@@ -102,7 +101,7 @@ pub fn state_records(bytes: &[u8]) {
     let _ = decode_machine(bytes);
 }
 
-/// Checks that what `bytes` mean, if anything, survives being written and read again.
+/// If `bytes` decode, checks that the value survives a round trip.
 fn check<T>(
     bytes: Bytes,
     decode: impl Fn(Bytes) -> Result<T, CodecError>,

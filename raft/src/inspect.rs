@@ -1,24 +1,21 @@
-//! What a replica looks like from the inside: for test harnesses and for debugging, read only.
+//! Read-only access to a replica's internals, for test harnesses and debugging.
 //!
-//! Nothing in Kelp depends on this page, and it costs nothing while nobody asks: every value is one
-//! that the replica keeps anyway. An [`Inspection`] is taken in well under a microsecond, from
-//! memory alone, and is plain data: whoever watches a replica compares it with the one before and
-//! looks further only when they differ.
+//! Nothing in Kelp depends on this module, and it costs nothing when unused. An [`Inspection`] is
+//! plain data, read from memory in well under a microsecond, so a caller can poll it and do more
+//! work only when it changes.
 //!
-//! A replica has three sources of truth, and they change one after the other. Which of them a
-//! field comes from decides what may be concluded from it:
+//! The fields come from three sources, which are updated at different times:
 //!
-//! | source | fields | what it is |
+//! | source | fields | meaning |
 //! |---|---|---|
-//! | log | `vote`, `committed`, `last`, `durable`, `purged` | what was handed to the write-ahead log; readable at once, so all five are of one moment |
-//! | state | `written`, `applied`, `chain`, `stamp`, `flushed` | what the engine has; `applied`, `chain` and `stamp` belong together and follow `written` a moment later |
-//! | core | `role`, `term`, `leader`, `durable_vote`, `core_committed`, `snapshot`, `membership` | what the Raft core last reported about itself, between two of its steps; behind the other two while a step waits for the disk, and nothing at all before its first report (`reported`) |
+//! | log | `vote`, `committed`, `last`, `durable`, `purged` | submitted to the write-ahead log; readable immediately, so all five are consistent |
+//! | state | `written`, `applied`, `chain`, `stamp`, `flushed` | held by the engine; `applied`, `chain` and `stamp` change together, shortly after `written` |
+//! | core | `role`, `term`, `leader`, `durable_vote`, `core_committed`, `snapshot`, `membership` | last reported by the Raft core between two steps; lags while a step waits for the disk; invalid before the first report (`reported`) |
 //!
-//! `committed` is put into the log before an entry is applied, so `written <= committed` always
-//! holds but after the installation of a snapshot, which commits by itself: then `written` is
-//! `flushed`, and the log's own mark follows with the next entry. `purged` and `snapshot` are set
-//! after `flushed` says that the tables hold as much. `flushed` is read from the tables at start
-//! and at an installation, and a moment after each flush otherwise.
+//! `committed` is logged before an entry is applied, so `written <= committed`, except after a
+//! snapshot installation: then `written` equals `flushed`, and `committed` catches up with the next
+//! entry. `purged` and `snapshot` advance only after `flushed` covers them. `flushed` is read from
+//! the tables at startup, at an installation, and shortly after each flush.
 
 use std::collections::BTreeSet;
 
@@ -28,23 +25,23 @@ use kelp_storage::{EntryTerm, LogPosition, StorageError};
 use crate::model::{ChainHash, LogIndex, NodeId, StampMillis, Term};
 use crate::raft::Role;
 
-/// A vote: for whom, and whether a majority has granted it. Ordered as Raft compares votes.
+/// A vote, ordered as Raft compares votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InspectedVote {
     /// The leader voted for, in its term.
     pub leader: EntryTerm,
-    /// Whether a majority voted so: the leader leads, or did.
+    /// Whether a majority granted the vote.
     pub committed: bool,
 }
 
-/// A replica at one moment. The module page says where each field comes from.
+/// A replica's state at one point in time. The module docs give each field's source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Inspection {
     /// This node.
     pub node: NodeId,
-    /// Whether the core has reported since the start; before, its fields say nothing.
+    /// Whether the core has reported since startup; until then its fields are meaningless.
     pub reported: bool,
-    /// What the core does.
+    /// The core's role.
     pub role: Role,
     /// The term that the core is in.
     pub term: Term,
@@ -52,22 +49,21 @@ pub struct Inspection {
     pub leader: Option<NodeId>,
     /// The last vote handed to the log.
     pub vote: Option<InspectedVote>,
-    /// The last vote that the core knows to be durable; also a vote that it told others about.
+    /// The last vote that the core knows to be durable, including any vote it sent to peers.
     pub durable_vote: Option<InspectedVote>,
     /// The last entry in the log.
     pub last: Option<LogPosition>,
-    /// The last entry in the log that the disk has acknowledged. What the log was opened with
-    /// counts as acknowledged.
+    /// The last durable entry. Entries found when the log was opened count as durable.
     pub durable: Option<LogPosition>,
     /// The last entry discarded from the log.
     pub purged: Option<LogPosition>,
     /// The last entry that the log records as committed.
     pub committed: Option<LogPosition>,
-    /// The last entry that the core takes for committed.
+    /// The last entry that the core considers committed.
     pub core_committed: Option<LogPosition>,
-    /// The last entry that the engine was given; from the moment that it is visible.
+    /// The last entry written to the engine and visible.
     pub written: Option<LogIndex>,
-    /// The last entry that waiters were told of.
+    /// The last entry published to waiters.
     pub applied: Option<LogIndex>,
     /// The hash over everything up to `applied`.
     pub chain: ChainHash,
@@ -75,19 +71,18 @@ pub struct Inspection {
     pub stamp: StampMillis,
     /// The last entry that the tables on the disk are known to hold.
     pub flushed: Option<LogIndex>,
-    /// The last entry of what the core takes for its snapshot.
+    /// The last entry of the core's snapshot.
     pub snapshot: Option<LogPosition>,
-    /// Where the membership stands in the log that the core acts by.
+    /// The log index of the core's effective membership.
     pub membership: Option<LogIndex>,
 }
 
-/// What a replica is busy with, and what it did since its start: numbers to be compared with
-/// earlier ones.
+/// A replica's activity gauges, and counters since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InspectedWork {
     /// Files of the write-ahead log.
     pub log_files: usize,
-    /// Memtables of the state that wait to be flushed, or are.
+    /// Memtables of the state that are waiting to be flushed or being flushed.
     pub frozen_memtables: usize,
     /// Snapshots that were sent and installed by their receivers.
     pub snapshots_sent: u64,
@@ -99,61 +94,61 @@ pub struct InspectedWork {
     pub reads_waited: u64,
 }
 
-/// Who belongs to a group.
+/// A group's membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InspectedMembership {
-    /// Where it stands in the log; `None` before the first.
+    /// Its log index; `None` before the first membership.
     pub index: Option<LogIndex>,
-    /// The sets of voters. A majority of each of them is needed; two while a change is under way.
+    /// The voter sets, each of which needs a majority; two in a joint configuration.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// Everybody, voters included.
+    /// All members, including voters.
     pub members: BTreeSet<NodeId>,
 }
 
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InspectedEntry {
-    /// Where it stands and who proposed it.
+    /// Its index, term and leader.
     pub position: LogPosition,
     /// XXH3-64 of its bytes in the log.
     pub hash: u64,
-    /// What it says.
+    /// Its content.
     pub payload: InspectedPayload,
 }
 
-/// What an entry of the log says.
+/// The content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InspectedPayload {
-    /// Nothing: the first entry of a leader.
+    /// A new leader's first, empty entry.
     Blank,
-    /// Who belongs to the group from here on.
+    /// A membership change.
     Membership(InspectedMembership),
-    /// The very bytes that were proposed: an encoded [`Entry`](crate::Entry).
+    /// The exact bytes that were proposed: an encoded [`Entry`](crate::Entry).
     Normal(Bytes),
 }
 
 /// Where entries may be read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntrySource {
-    /// Memory alone: the newest entries are there.
+    /// Memory only, which holds the newest entries.
     Memory,
-    /// The disk too.
+    /// Memory and disk.
     Disk,
 }
 
-/// Entries that cannot be shown.
+/// Why entries cannot be inspected.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InspectError {
     /// The log cannot be read.
     #[error("the log cannot be read")]
     Log(#[from] StorageError),
-    /// An entry is none of those that a replica writes.
+    /// An entry cannot be decoded.
     #[error("entry {index} is malformed: {reason}")]
     Malformed {
-        /// Which.
+        /// The entry's index.
         index: LogIndex,
-        /// What is wrong with it.
+        /// The decoding error.
         reason: String,
     },
 }

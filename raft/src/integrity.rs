@@ -1,13 +1,13 @@
-//! What replicas compare to find out whether they still did and hold the same.
+//! The hashes that replicas compare to detect divergence.
 //!
-//! Two things, since each is blind for what the other sees:
+//! There are two, because each detects faults that the other misses:
 //!
-//! - The *chain hash* after an entry covers all entries up to it and what they were answered
-//!   (`apply/chain`). Every replica has it for nothing, so it is compared all the time; [`chains`]
-//!   remembers it for the newest entries, since two replicas are rarely at the same one.
-//! - The *range hash* covers what the engine gives back for a range of keys. An entry of the log asks for
-//!   it, so that all replicas hash the same moment. One range is small enough that nothing is kept from
-//!   being cleaned up for long; the leader asks for one after the other and thereby sets the pace.
+//! - The *chain hash* after an entry covers all entries up to it and their replies (`apply/chain`).
+//!   Apply computes it anyway, so it is compared continuously. [`chains`] keeps the recent values,
+//!   since two replicas are rarely at the same entry.
+//! - The *range hash* covers what the engine returns for a key range. A log entry requests it, so
+//!   all replicas hash the same state. Ranges are small, so that their read views do not delay
+//!   cleanup for long. The leader sets the pace by requesting one at a time.
 
 mod chains;
 mod ranges;
@@ -24,7 +24,7 @@ use chains::RecentChains;
 pub use ranges::RangeHash;
 use ranges::{RangeTask, Ranges};
 
-/// What this replica can say of itself. Clones refer to the same.
+/// This replica's hashes. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Integrity {
     chains: RecentChains,
@@ -32,7 +32,7 @@ pub(crate) struct Integrity {
 }
 
 impl Integrity {
-    /// Knows nothing yet; ranges are hashed by a job of their own.
+    /// Starts empty and spawns the range hashing job.
     pub(crate) fn spawn(executor: &dyn Executor) -> Self {
         Self {
             chains: RecentChains::default(),
@@ -40,17 +40,17 @@ impl Integrity {
         }
     }
 
-    /// The state is that after `applied`, wherever it came from.
+    /// Resets the chain hashes after the state was loaded or replaced.
     pub(crate) fn restarted(&self, applied: Option<LogIndex>, chain: ChainHash) {
         self.chains.restart(applied, chain);
     }
 
-    /// Entries were applied, one after the other.
+    /// Records the chain hashes of consecutive applied entries.
     pub(crate) fn applied(&self, entries: impl Iterator<Item = (LogIndex, ChainHash)>) {
         self.chains.extend(entries);
     }
 
-    /// Has a range of the state after the entry at `index` hashed.
+    /// Queues a range hash of the state as of the entry at `index`.
     pub(crate) fn hash(&self, index: LogIndex, range: HashRange, view: ReadView) {
         self.ranges.push(RangeTask { index, range, view });
     }
@@ -65,7 +65,6 @@ impl Integrity {
         self.ranges.done()
     }
 
-    /// Ends the job.
     pub(crate) fn stop(&self) {
         self.ranges.stop();
     }

@@ -1,9 +1,9 @@
-//! Who decides: everything that touches openraft.
+//! Kelp's consensus layer: all code that uses openraft.
 //!
-//! A [`Raft`] is this node's replica of one group. Entries go in through [`Raft::propose`], are
-//! ordered by openraft, rest in a log of the storage engine, and are applied to the `state`
-//! keyspace by a job of their own. Readers take a [`ReadPoint`], wait until it is applied and read
-//! a [`StateView`]; they never pass through Raft.
+//! A [`Raft`] is this node's replica of one group. Entries are submitted with [`Raft::propose`],
+//! ordered by openraft, stored in the storage engine's log, and applied to the `state` keyspace by
+//! a dedicated job. Readers get a [`ReadPoint`], wait until it is applied and read a [`StateView`];
+//! reads never go through the log.
 //!
 //! ```text
 //!  propose --> openraft core --> log_store --> kelp-storage Log (WAL, fsync)
@@ -15,18 +15,17 @@
 //!                     observer, then the proposer's outcome
 //! ```
 //!
-//! What holds, and where:
-//! - openraft's types stay inside this crate; the public face is Kelp's own types.
-//! - What is on disk and on the wire is encoded by `payload`, `message` and `model`, never by
-//!   openraft's own layouts (`docs/formats/entry.md`, `docs/formats/peer.md`).
-//! - A vote is on disk before it is given, an entry before it is acknowledged; both are one
-//!   ordered stream of the same WAL (`log_store`).
-//! - A restarted leader never resumes its term (`options`): it may have lost a tail that followers
-//!   have.
+//! Invariants:
+//! - openraft's types stay inside this crate; the public API uses Kelp's own types.
+//! - Disk and wire formats are defined by `payload`, `message` and `model`, never by openraft
+//!   (`docs/formats/entry.md`, `docs/formats/peer.md`).
+//! - A vote is durable before it is granted, an entry before it is acknowledged; both go through
+//!   one ordered WAL (`log_store`).
+//! - A restarted leader never resumes its term (`options`): it may have lost entries that it sent.
 //! - Reads depend neither on a lease nor on a disk (`read_index`, `confirmation`).
-//! - The log is discarded only as far as the state is flushed (`retention`). What was committed and
-//!   not flushed is applied again at start (`recovery`).
-//! - A node whose next entry is discarded gets the flushed state (`snapshot`), whole or not at all.
+//! - The log is discarded only as far as the state is flushed (`retention`). Committed but
+//!   unflushed entries are replayed at startup (`recovery`).
+//! - A node whose next entry was discarded installs the flushed state atomically (`snapshot`).
 
 mod applier;
 mod apply;

@@ -1,4 +1,4 @@
-//! Calls of Raft messages to peers: envelope, deadline and clock around [`PeerBus`].
+//! Raft RPCs over [`PeerBus`]: envelopes, deadlines and wall clock observations.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::model::{GroupId, NodeId};
 use crate::options::Timing;
 use crate::type_config::{TypeConfig, raft_node};
 
-/// Slowest link that an append must still get through on. A request's deadline grows with its
-/// bytes, so that a large entry on a slow link is late, not repeated for ever.
+/// The slowest supported link. An append's deadline grows with its size, so that a large entry on a
+/// slow link is not retried forever.
 const APPEND_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// How this replica reaches the others.
@@ -38,8 +38,8 @@ pub(crate) enum CallError {
 }
 
 impl Links {
-    /// Enqueues `request` at once and resolves to the body of the reply. A kind that older programs do not
-    /// know is sent only to peers that do.
+    /// Enqueues `request` immediately and resolves to the reply body. Newer kinds are sent only to
+    /// peers that support them.
     pub(crate) fn call(
         &self,
         peer: NodeId,
@@ -88,7 +88,7 @@ impl Links {
         self.timing.election_min
     }
 
-    /// What openraft is told about a failed call. It backs off from a peer that is unreachable.
+    /// Converts a failed call to openraft's error. openraft backs off from an unreachable peer.
     pub(crate) fn rpc_error(
         &self,
         error: CallError,

@@ -48,8 +48,7 @@ impl LogStore {
         }
     }
 
-    /// The vote that the log was given last. openraft reads the vote of the life before when it starts,
-    /// and from then on it is known here.
+    /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
     pub(crate) fn given_vote(&self) -> Arc<GivenVote> {
         Arc::clone(&self.given_vote)
     }
@@ -86,7 +85,7 @@ impl LogStore {
         Ok(decoded)
     }
 
-    /// Both ends of what `range` means for this log.
+    /// Clamps `range` to the entries in the log.
     fn resolve(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
@@ -110,8 +109,8 @@ impl LogStore {
     }
 }
 
-/// A leader holds other entries in the place of committed ones. Raft excludes that unless nodes forget what
-/// they have acknowledged.
+/// A leader conflicts with committed entries. This is possible only if nodes lost acknowledged
+/// data.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "entries {from} to {committed} are committed here, and the leader holds others in their place: the disks of \
@@ -217,7 +216,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        // Before the disk is asked: nothing that depends on this vote may happen before it is known here.
+        // Record the vote before the disk write, and so before anything that depends on it.
         self.given_vote.note(vote);
         let (done, durable) = oneshot::channel();
         let record = vote_record::encode(vote);

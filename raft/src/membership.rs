@@ -1,4 +1,4 @@
-//! How a group gets and loses members, as an operator asks for it.
+//! Membership changes, as requested by an operator.
 
 use std::time::Duration;
 
@@ -6,46 +6,46 @@ use kelp_storage::DatabaseId;
 
 use crate::model::{Boot, LogIndex, Member, NodeId};
 
-/// One change of who belongs to a group. There is one at a time.
+/// A membership change. Only one runs at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberChange {
     /// A node joins as a learner. It becomes a voter by itself once it has caught up, unless it
     /// [stays a learner](Member::stays_learner).
     Add {
-        /// Its id, which no node may ever have had; the next free one if none.
+        /// Its id, which must never have been used; `None` picks the next free one.
         node: Option<NodeId>,
-        /// What is to be known about it; without a name it is called `n` and its id.
+        /// Its name and addresses. The name defaults to `n` followed by the id.
         member: Member,
     },
     /// A learner becomes a voter.
     Promote {
-        /// Which.
+        /// The learner.
         node: NodeId,
     },
-    /// A node leaves for good.
+    /// A node is removed permanently.
     Remove {
-        /// Which.
+        /// The node to remove.
         node: NodeId,
-        /// Also when too few of the others answer to go on without it.
+        /// Remove it even if the remaining reachable voters are no quorum.
         force: bool,
     },
-    /// A node begins anew on its directory, which has lost its data but none of its promises: it leaves
-    /// if it is still a member, and is a learner then that gets its vote back once it has caught up.
+    /// A node rejoins on its directory, which has lost its data but kept its vote. It is removed if
+    /// it is still a member, added as a learner, and promoted once it has caught up.
     Renew {
-        /// Which.
+        /// The node.
         node: NodeId,
         /// The directory, which must be the one that it announced.
         directory: DatabaseId,
-        /// How often it was started; a copy of an earlier time is refused.
+        /// Its boot counter, used to reject an old copy of the directory.
         boot: Boot,
-        /// What is to be known about it if it is no member any more.
+        /// Its name and addresses, used if it is no longer a member.
         member: Member,
     },
-    /// A member has got another name or other addresses.
+    /// Updates a member's name or addresses.
     Describe {
-        /// Which.
+        /// The member.
         node: NodeId,
-        /// What is to be known about it from now on; its role stays.
+        /// The new name and addresses; the role is unchanged.
         member: Member,
     },
 }
@@ -53,13 +53,13 @@ pub enum MemberChange {
 /// A change that is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberChanged {
-    /// Whom it was about.
+    /// The affected node.
     pub node: NodeId,
     /// The entry that completed it.
     pub since: LogIndex,
 }
 
-/// Why the members are, or may be, what they were.
+/// Why a membership change failed or has an unknown outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MemberError {
@@ -72,7 +72,7 @@ pub enum MemberError {
     /// There is no such member.
     #[error("node {0} is not a member")]
     NotMember(NodeId),
-    /// It is a voter.
+    /// The node is already a voter.
     #[error("node {0} has a vote already")]
     VotesAlready(NodeId),
     /// Another node has or had this id.
@@ -83,57 +83,57 @@ pub enum MemberError {
         /// The lowest that is free.
         next: NodeId,
     },
-    /// It runs on another directory, or never ran.
+    /// The node announced a different directory, or none.
     #[error("node {0} never announced this directory")]
     OtherDirectory(NodeId),
-    /// The directory is as it was once: the node has been started since.
+    /// The directory is an old copy: the node has booted since.
     #[error("node {0} has run since this copy of its directory was made")]
     OldCopy(NodeId),
-    /// A voter lags so far that it still counts on a node that left.
+    /// A lagging voter has not yet learned that a node was removed.
     #[error("node {by} has not heard yet that node {node} left")]
     Unheard {
-        /// Who left.
+        /// The removed node.
         node: NodeId,
-        /// Who does not know.
+        /// The lagging voter.
         by: NodeId,
     },
-    /// Every id was given away.
+    /// All node ids are used.
     #[error("all 65,535 node ids were given away")]
     NoIdLeft,
-    /// Another member is reached there.
+    /// Another member has this address.
     #[error("node {node} has the address {address}")]
     AddressTaken {
-        /// Who.
+        /// That member.
         node: NodeId,
-        /// Where.
+        /// The address.
         address: String,
     },
-    /// A voter that lags would hold up the others as soon as one of them fails.
+    /// The learner lags; as a voter it would stall commits as soon as another voter fails.
     #[error("node {node} lags {behind} log entries behind the leader")]
     Lagging {
         /// The learner.
         node: NodeId,
-        /// What it lacks.
+        /// The number of entries it lacks.
         behind: u64,
     },
-    /// Somebody else changed the members since the caller looked.
+    /// The membership has changed since the caller read it.
     #[error("the members changed since: at log entry {found}, not at {expected}")]
     Changed {
-        /// What the caller knew.
+        /// The membership index that the caller expected.
         expected: LogIndex,
-        /// What holds.
+        /// The current membership index.
         found: LogIndex,
     },
-    /// One change at a time.
+    /// Another change is in progress.
     #[error("another change of the members is under way")]
     Busy,
-    /// The others could not go on.
+    /// The remaining voters would have no quorum.
     #[error(
         "without node {node} there are {voters} voters, of which {needed} must answer, and \
          {answering} do"
     )]
     LosesQuorum {
-        /// Who was to leave.
+        /// The node to remove.
         node: NodeId,
         /// How many voters would be left.
         voters: usize,
@@ -142,19 +142,19 @@ pub enum MemberError {
         /// How many of them answer now.
         answering: usize,
     },
-    /// A group without voters could never decide anything again.
+    /// The only voter cannot be removed.
     #[error("node {0} is the only voter")]
     OnlyVoter(NodeId),
-    /// As many as a group may have.
+    /// The group has the maximum number of members.
     #[error("there are {0} members, the most that a cluster can have")]
     Full(usize),
     /// The leader hears from too few voters; nothing was changed.
     #[error("no majority of the voters answers")]
     NoQuorum,
-    /// The change is not possible as asked.
+    /// The request is invalid.
     #[error("not possible: {0}")]
     Invalid(String),
-    /// The change may still happen, and what has begun is finished: look at the members.
+    /// The change has started and may still complete: check the member list.
     #[error(
         "the change has begun and has no outcome yet: it may still happen, the list of the members shows it"
     )]

@@ -1,10 +1,8 @@
-//! What replicas say to each other: the envelope around every peer message and the bodies of the
-//! messages of Raft. Layout: `docs/formats/peer.md`, part 2.
+//! The peer message envelope and the Raft message bodies. See `docs/formats/peer.md`, part 2.
 //!
-//! The envelope is public because the node puts messages of its own (kinds 64 and above) into the
-//! same connections. Bodies of Raft messages stay inside the crate: they mirror openraft's
-//! requests field by field, but in a layout of ours, so that an openraft upgrade never changes
-//! what old and new nodes say to each other.
+//! The envelope is public because the node sends its own messages (kinds 64 and above) on the same
+//! connections. The Raft bodies are private. They mirror openraft's requests field by field, but in
+//! Kelp's own encoding, so that an openraft upgrade never changes the wire format.
 
 mod append;
 mod election;
@@ -76,7 +74,7 @@ impl RaftKind {
         })
     }
 
-    /// The feature version that brought it; 0 for what every program knows.
+    /// The feature version that added this kind; 0 if every binary supports it.
     pub(crate) fn features_min(self) -> u32 {
         match self {
             Self::Confirm => features::CONFIRM_LEADER,
@@ -99,9 +97,9 @@ impl From<CodecError> for EnvelopeError {
 /// The envelope of a request between nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerRequest {
-    /// What the body is; below [`NODE_KIND_FIRST`] Raft's.
+    /// The message kind; those below [`NODE_KIND_FIRST`] belong to Raft.
     pub kind: u8,
-    /// The Raft group that it is about.
+    /// The target Raft group.
     pub group: GroupId,
     /// The message itself.
     pub body: Bytes,

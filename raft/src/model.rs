@@ -1,5 +1,4 @@
-//! What the replicated log says: commands, the entries that carry them and the outcomes of applying
-//! them.
+//! The data model of the replicated log: commands, entries and their outcomes.
 //!
 //! Pure data and its codecs. Nothing here knows openraft, the engine, a clock or a socket, so the
 //! proposer, the peer link and the state machine share these types. Bytes are big endian, versioned

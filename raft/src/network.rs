@@ -1,10 +1,9 @@
 //! openraft's network over the peer bus.
 //!
-//! One client per peer and purpose: log entries travel on the append connections, heartbeats,
-//! votes and transfers on the control connections, so that a large append never delays the
-//! message that keeps the leader in office. Snapshots have a connection of their own, too, and a
-//! limit of bytes per second. Append requests are pipelined: the bus keeps the order of calls, so
-//! several may be on their way while their replies are awaited in turn.
+//! There is one client per peer and purpose. Log entries use the append connection; heartbeats,
+//! votes and leadership transfers use the control connection, so that a large append never delays a
+//! heartbeat. Snapshots have their own, rate-limited connection. Appends are pipelined: the bus
+//! preserves call order, so several can be in flight.
 
 mod pipeline;
 mod window;
@@ -83,7 +82,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Deadline of an append that has `bytes` in front of its end.
+    /// Deadline of an append, given the `bytes` in flight up to and including it.
     fn append_deadline(&self, bytes: usize) -> Duration {
         match self.append_class {
             PeerClass::Control => self.links.heartbeat_deadline(),
@@ -177,7 +176,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        // Its timeout is for the whole, which says nothing when states may be large.
+        // Its timeout covers the entire transfer, which is useless for large states.
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         snapshot::send(

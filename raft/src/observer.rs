@@ -1,4 +1,4 @@
-//! Who is told what was applied.
+//! Notifications about applied entries.
 
 use kelp_storage::{Boot, LogIndex};
 
@@ -11,7 +11,7 @@ pub struct OwnSubBatch<'a> {
     pub boot: Boot,
     /// Its number within that boot.
     pub batch: BatchNumber,
-    /// What became of it.
+    /// Its outcome.
     pub outcome: &'a SubBatchOutcome,
     /// The state right after it.
     pub view: StateView,
@@ -20,18 +20,18 @@ pub struct OwnSubBatch<'a> {
     pub is_proposed_here: bool,
 }
 
-/// Told about applied entries, in order, on the applier's thread.
+/// Notified of applied entries, in order, on the applier's thread.
 ///
 /// A call comes after the entry is visible to readers and before the proposer of the entry gets
 /// its outcome. It must not block: apply waits for it.
 pub trait ApplyObserver: Send + Sync {
-    /// The entry at `index` was applied, with these sub-batches of this node in it, at least one.
+    /// The entry at `index` was applied. `own` holds this node's sub-batches and is not empty.
     fn applied(&self, index: LogIndex, own: &[OwnSubBatch<'_>]);
 
-    /// The state was replaced by that of another node, which has applied everything up to `index`.
+    /// A snapshot up to `index` was installed.
     ///
-    /// Of the entries that were skipped nothing will be told. `own_last` is this node's last
-    /// sub-batch in the new state: whoever waits for the state after it or an earlier one waits in
-    /// vain. What became of the sub-batches themselves is found out by proposing them again.
+    /// The skipped entries are never reported. `own_last` is this node's last sub-batch in the new
+    /// state; no view will be delivered for it or earlier ones. Propose them again for their
+    /// outcomes.
     fn installed(&self, index: LogIndex, own_last: Option<(Boot, BatchNumber)>);
 }

@@ -1,4 +1,4 @@
-//! What a caller decides about a group, and how that becomes an openraft configuration.
+//! The options of a group, and their mapping to an openraft configuration.
 //!
 //! Timing and the retention of the log are tunable. Everything else is fixed here because a
 //! different value is unsafe or breaks an assumption elsewhere in the crate; each such line says
@@ -20,21 +20,19 @@ use crate::model::{ClusterId, GroupId, NodeId};
 use crate::observer::ApplyObserver;
 use crate::retention::LogRetention;
 
-/// The usual [`RaftOptions::append_entries_max`]. The log reader cuts requests by bytes, long before
-/// this.
+/// The default [`RaftOptions::append_entries_max`]. The byte limit usually applies first.
 pub const APPEND_ENTRIES_MAX: NonZeroU64 = NonZeroU64::new(4096).expect("it is not 0");
 
-/// The usual [`RaftOptions::changes_bytes_max`]: the changes of some seconds at full speed, and of hours in
-/// a cluster that keeps configurations.
+/// The default [`RaftOptions::changes_bytes_max`]: seconds of changes at full load, or hours in a
+/// cluster that stores configuration.
 pub const CHANGES_BYTES_MAX: usize = 32 << 20;
 
 /// Messages waiting for the Raft core. The proposer admits by bytes long before; this only bounds
 /// the memory of a core that is stuck.
 const CORE_QUEUE_MAX: u64 = 8192;
 
-/// Commands that may wait for the state machine, most of them for one entry. It is never full: the
-/// core would wait, see [`backlog`](crate::backlog). A command takes some hundred bytes, its entries
-/// stay in the log.
+/// Capacity of the state machine's command queue. It must never fill up, or the core blocks; see
+/// [`backlog`](crate::backlog). A command takes a few hundred bytes; its entries stay in the log.
 const APPLY_QUEUE_MAX: u64 = 8 * UNAPPLIED_MAX;
 
 /// Delays between attempts to reach a peer. Short ones first, so that a restarted peer rejoins
@@ -66,7 +64,7 @@ impl Default for Timing {
     }
 }
 
-/// Which replica this is.
+/// The identity and configuration of a replica.
 #[derive(Debug, Clone)]
 pub struct RaftOptions {
     /// Identity of this node within the cluster, never reused.
@@ -84,14 +82,14 @@ pub struct RaftOptions {
     /// Log entries per append request, at most; usually [`APPEND_ENTRIES_MAX`]. Fewer make a follower
     /// that lags catch up more slowly, since each request costs it a sync.
     pub append_entries_max: NonZeroU64,
-    /// The feature versions that this program knows.
+    /// The feature versions that this binary supports.
     pub features: KnownFeatures,
     /// Bytes of snapshots that this node sends per second, to all receivers together; usually
     /// [`SNAPSHOT_BYTES_PER_SECOND`](crate::SNAPSHOT_BYTES_PER_SECOND).
     pub snapshot_bytes_per_second: u64,
 }
 
-/// What a replica is built from.
+/// The dependencies of a replica.
 #[derive(Clone)]
 pub struct RaftParts {
     /// Holds the log and the state; already recovered.
@@ -100,11 +98,11 @@ pub struct RaftParts {
     pub seams: Seams,
     /// Carries messages to the other members.
     pub bus: Arc<dyn PeerBus>,
-    /// Told about each applied entry that this node had a part in.
+    /// Notified of each applied entry that contains sub-batches of this node.
     pub observer: Arc<dyn ApplyObserver>,
 }
 
-/// Whether a restarted leader may resume without an election. Production code knows one value.
+/// Whether a restarted leader may resume without an election. Always `Never` in production.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LeaderRestore {
     /// A restarted node starts as a follower.
@@ -114,7 +112,7 @@ pub(crate) enum LeaderRestore {
     Allowed,
 }
 
-/// What only tests change.
+/// Options that only tests change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FixedOptions {
     pub(crate) restore: LeaderRestore,
@@ -163,7 +161,7 @@ pub(crate) fn raft_config(
             #[cfg(test)]
             LeaderRestore::Allowed => true,
         }),
-        // A voter whose log went back has lost what it promised; it must be replaced, not refilled.
+        // A voter whose log shrank has lost acknowledged data; it must be replaced, not refilled.
         allow_log_reversion: Some(false),
         // An isolated leader must let a connected majority elect another one.
         quorum_loss_probe_interval: Some(election_max.saturating_mul(2)),

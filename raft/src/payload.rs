@@ -1,8 +1,8 @@
-//! How an openraft log entry rests in the log: one byte that says what it is, then the thing.
+//! The encoding of openraft log entries: a kind byte, then the content.
 //!
-//! The first byte of an encoded [`Entry`](crate::Entry) is its version, which lies below the
-//! markers of the other kinds. So a normal entry is stored and sent as the very bytes that were
-//! proposed, with nothing in front and nothing copied. Layout: `docs/formats/peer.md`, part 2.
+//! The first byte of an encoded [`Entry`](crate::Entry) is its version, which is below the other
+//! kind markers. So a normal entry is stored and sent exactly as proposed, without a prefix or a
+//! copy. Layout: `docs/formats/peer.md`, part 2.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::type_config::{EntryBytes, LogPayload, MemberNode, Membership, node_of
 
 /// The entry with which a new leader commits what came before it.
 pub(crate) const BLANK: u8 = 0x40;
-/// Membership, version 1: nothing tells what is to become of a learner.
+/// Membership, version 1, without `stays_learner` and `join_by`.
 const MEMBERSHIP_V1: u8 = 0x41;
 /// Membership, version 2.
 pub(crate) const MEMBERSHIP_V2: u8 = 0x42;
@@ -42,7 +42,7 @@ pub(crate) fn is_membership(payload: &[u8]) -> bool {
     matches!(payload.first(), Some(&(MEMBERSHIP_V1 | MEMBERSHIP_V2)))
 }
 
-/// The highest id in an encoded membership; node 0, which is nobody, when it has no members.
+/// The highest node id in an encoded membership; 0 if it is empty.
 pub(crate) fn newest_member(payload: Bytes) -> Result<NodeId, CodecError> {
     let membership = decode_membership(payload)?;
     let newest = membership.nodes().map(|(node, _)| *node).max();

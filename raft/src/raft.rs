@@ -1,4 +1,4 @@
-//! The handle on a replica: everything that the rest of Kelp may ask of Raft, in Kelp's own types.
+//! The handle to a replica: the Raft API for the rest of Kelp.
 
 mod backup;
 mod disk_end;
@@ -77,9 +77,8 @@ struct Inner {
 impl Raft {
     /// Makes `members`, all of them voters, the first membership of the group.
     ///
-    /// Called once in the life of a cluster, on one empty node that is among the members. A
-    /// call on a node that has a log, its own or one that a leader sent, changes nothing and is
-    /// answered with [`RaftError::AlreadyInitialized`].
+    /// Call once per cluster, on one empty node that is among the members. On a node that already
+    /// has a log, it changes nothing and returns [`RaftError::AlreadyInitialized`].
     pub async fn initialize(&self, members: BTreeMap<NodeId, Member>) -> Result<(), RaftError> {
         let mut nodes = BTreeMap::new();
         for (node, member) in members {
@@ -101,15 +100,15 @@ impl Raft {
 
     /// Finds the position that a linearizable read which begins now must see.
     ///
-    /// On the leader one exchange with a majority serves all reads that arrived before it
-    /// started; on a follower one question to the leader does. A single voter answers alone. Wait
-    /// with [`Raft::wait_applied`] before reading.
+    /// Reads are batched: one quorum round on the leader, or one request from a follower, serves
+    /// all reads that arrived before it started. A single voter needs no round. Call
+    /// [`Raft::wait_applied`] before reading.
     pub async fn read_index(&self, deadline: Duration) -> Result<ReadPoint, ReadError> {
         self.inner.reads.point(deadline).await
     }
 
-    /// A view for a read that may miss what was committed in the last `max_age`, and must see the entry at
-    /// `index` if one is given; `None` when only [`Raft::read_index`] can tell.
+    /// A view that is at most `max_age` stale and includes the entry at `index`, if given. `None`
+    /// if that cannot be proved locally; use [`Raft::read_index`] then.
     ///
     /// # Errors
     /// The state cannot be read.
@@ -163,31 +162,30 @@ impl Raft {
         self.inner.state.clone()
     }
 
-    /// What an entry that is proposed now is stamped with: the replicated clock, which shows how much time
-    /// has passed; never below the stamp of an applied entry.
+    /// The replicated clock, for stamping a new entry. Never below the stamp of an applied entry.
     pub fn now_stamp(&self) -> StampMillis {
         self.inner.time.now()
     }
 
-    /// The same; `None` while this node does not know how much time has passed since the last entry.
+    /// Like `now_stamp`, but `None` while the time elapsed since the last entry is unknown.
     pub fn known_stamp(&self) -> Option<StampMillis> {
         self.inner.time.known_now()
     }
 
-    /// What [`now_stamp`](Self::now_stamp) tells, and Unix time beside it as of the last applied entry.
+    /// [`now_stamp`](Self::now_stamp), with the Unix offset as of the last applied entry.
     pub fn now(&self) -> ReplicatedTime {
         let unix_offset = self.inner.progress.borrow().time.unix_offset;
         let clock = self.now_stamp();
         ReplicatedTime { clock, unix_offset }
     }
 
-    /// Waits until a node that leads knows the time, which may take until it has committed an entry: what
-    /// it stamped before that would be too old. Returns at once on any other node.
+    /// On the leader, waits until the time is known, which may need a committed entry; earlier
+    /// stamps would be too old. Returns immediately on other nodes.
     pub async fn clock_known(&self) {
         self.inner.time.known().await;
     }
 
-    /// What this node is to write of the clocks that it knows; mostly nothing.
+    /// The clock offset updates that this node should propose; usually none.
     ///
     /// # Errors
     /// The state cannot be read.
@@ -196,11 +194,11 @@ impl Raft {
         Ok(self.inner.time.notes(noted))
     }
 
-    /// Hands leadership to `to`, and returns when this node knows another leader.
+    /// Transfers leadership to `to`. Returns once this node knows a new leader.
     ///
-    /// The target must hold all entries of the leader; while writes stream in, that is best
-    /// tried a few times. From the hand-over on this node refuses writes, and if the target dies
-    /// just then, the group waits for an election.
+    /// The target must have all of the leader's entries, so under write load this may need retries.
+    /// Once the transfer starts, this node refuses writes; if the target then fails, the group
+    /// waits for an election.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), RaftError> {
         let deadline = self.inner.links.timing.election_max.saturating_mul(2);
         let status = self.status();
@@ -244,7 +242,7 @@ impl Raft {
             .unwrap_or(Err(RaftError::Timeout(deadline)))
     }
 
-    /// Waits until `to` has acknowledged the whole log, as of some moment.
+    /// Waits until `to` has acknowledged the last log entry.
     async fn wait_matched(&self, to: NodeId, deadline: Duration) -> Result<(), RaftError> {
         let mut metrics = self.inner.raft.metrics();
         let target = raft_node(to);
@@ -273,15 +271,15 @@ impl Raft {
 
     /// Stops the replica: no more votes, appends or applies. Proposals in flight end as unknown.
     ///
-    /// An apply that is under way ends first, which takes for ever on a disk that does not answer: a
-    /// caller that must go on has a deadline, and votes and appends have ended by then.
+    /// Waits for a running apply, which blocks forever on a hung disk. Callers that must not block
+    /// need a timeout; votes and appends stop before that wait.
     pub async fn shutdown(&self) {
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(%error, "raft core did not end cleanly");
         }
         let applier = self.inner.applier.clone();
         let stopped = kelp_seams::blocking(&*self.inner.executor, move || applier.stop());
-        // An executor that has ended has taken the job with it.
+        // If the executor has stopped, so has the job.
         let _ = stopped.await;
         self.inner.server.snapshots.stop().await;
     }

@@ -10,15 +10,14 @@
 //! rounds:      [ a b ]      [ c d e ]      [ f ]
 //! ```
 //!
-//! A read that arrives while a round runs waits for the next one, since the running round may
-//! already have fixed its position. There is no lease: an answer never depends on clocks. Nor does it
-//! depend on disks: reads go on while those of the followers stand still.
+//! A read that arrives during a round waits for the next one, since the running round may already
+//! have fixed its position. There is no lease, so reads never depend on clocks. They also continue
+//! while the followers' disks stall.
 //!
-//! Voters whose programs are older than the question cannot confirm anything. While too few others are
-//! left, a round commits an entry without commands instead, and that is its position.
+//! Voters with an older binary cannot confirm. If too few others remain, the round commits an empty
+//! entry instead and uses its position.
 //!
-//! What a round has proved is kept for reads that may be stale: they need no round of their own while
-//! the last one began recently enough.
+//! The last round's result is cached. Stale reads use it if that round began recently enough.
 
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -52,21 +51,20 @@ pub struct ReadPoint {
     pub term: Term,
     /// The entry that must be applied before the read.
     pub index: LogIndex,
-    /// What an entry would have been stamped with: how much time is left to keys with a deadline
-    /// counts from here, since the replicated clock stands still while nobody writes.
+    /// The leader's current stamp. Remaining TTLs count from here, because the time in the state
+    /// advances only with writes.
     pub time: StampMillis,
 }
 
 /// A position that included everything committed when its round began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ProvedPoint {
-    /// When that was, by this node's monotonic clock.
+    /// When the round began, on this node's monotonic clock.
     pub(crate) asked: Monotonic,
-    /// The position.
     pub(crate) point: ReadPoint,
 }
 
-/// What a round gave, shared by all who waited for it.
+/// The result of a round, shared by all its waiters.
 type RoundResult = Result<ReadPoint, ReadError>;
 
 /// Runs the rounds of one replica.
@@ -75,7 +73,7 @@ pub(crate) struct ReadIndex {
     links: Arc<Links>,
     time: Arc<ReplicatedClock>,
     given_vote: Arc<GivenVote>,
-    /// Numbers the questions to the voters.
+    /// Numbers the confirmation rounds.
     round: AtomicU64,
     /// When the last round began in which a majority confirmed this node.
     confirmed: Mutex<Option<Monotonic>>,
@@ -100,7 +98,6 @@ struct RoundsState {
     waiting: Vec<oneshot::Sender<RoundResult>>,
 }
 
-/// Which of the two kinds of round.
 #[derive(Clone, Copy)]
 enum Side {
     Local,
@@ -176,7 +173,7 @@ impl ReadIndex {
             .expect("nothing panics while it holds this lock")
     }
 
-    /// The answer to a follower that asks.
+    /// Answers a follower's read index request.
     pub(crate) async fn answer_peer(self: &Arc<Self>) -> ReadIndexReply {
         match self.join(Side::Local).await {
             Ok(Ok(point)) => ReadIndexReply::Point(point),
@@ -185,7 +182,7 @@ impl ReadIndex {
         }
     }
 
-    /// Resolves when a round has panicked: the replica must not go on.
+    /// Resolves when a round has panicked; the replica must then stop.
     pub(crate) async fn broken(&self) {
         let mut broken = self.broken.subscribe();
         // The sender lives as long as `self`.
@@ -206,7 +203,7 @@ impl ReadIndex {
         receiver
     }
 
-    /// Runs rounds until nobody waits.
+    /// Runs rounds until there are no waiters.
     async fn run(&self, side: Side) {
         let _guard = RoundGuard { reads: self, side };
         loop {
@@ -248,7 +245,7 @@ impl ReadIndex {
             return self.ask_raft_clock().await;
         }
         let asked = self.time.clock.monotonic();
-        // After the round began, so that all that was acknowledged before it is included.
+        // Read after the round began, so that it covers everything acknowledged before.
         let leading = self.raft.with_raft_state(Leading::of).await;
         let Some(leading) = leading.map_err(|_| ReadError::Stopped)? else {
             let leader = self.leader().filter(|leader| *leader != self.links.node);
@@ -267,8 +264,8 @@ impl ReadIndex {
         }
     }
 
-    /// Asks the voters whether this node still leads, for one election timeout at most. Who has not
-    /// answered is asked again after each heartbeat interval, since connections may have broken.
+    /// Asks the voters to confirm this leader, for at most one election timeout. Retries silent
+    /// voters after each heartbeat interval, since connections may have broken.
     async fn ask_voters(&self, leading: &Leading) -> Verdict {
         let timing = self.links.timing;
         let round = self.round.fetch_add(1, Ordering::Relaxed) + 1;
@@ -340,7 +337,7 @@ impl ReadIndex {
             .raft
             .client_write_ff(EntryBytes(entry), Some(responder));
         queued.await.map_err(|_| ReadError::Stopped)?;
-        // It has to get to the disks of a majority.
+        // The entry must become durable on a majority.
         let deadline = self.links.timing.election_max.saturating_mul(2);
         let Ok(outcome) = tokio::time::timeout(deadline, outcome).await else {
             return Err(ReadError::NoQuorum);
@@ -359,8 +356,7 @@ impl ReadIndex {
         }
     }
 
-    /// What openraft says of itself, which counts replies to appends that were sent before the read. Only
-    /// a planted bug believes it.
+    /// Only for a planted bug: openraft's own check, which counts replies to earlier appends.
     async fn ask_raft_clock(&self) -> RoundResult {
         let option = LinearizerOption::new(Some(Duration::ZERO), true)
             .with_wait_timeout(self.links.timing.election_max);
@@ -383,7 +379,7 @@ impl ReadIndex {
         }
         let kind = RaftKind::ReadIndex;
         let request = message::request_header(kind as u8, self.links.group, 0).freeze();
-        // The leader gives up on its majority after one election time; add as much for the way.
+        // The leader waits one election timeout for its quorum; allow as much for the network.
         let deadline = self.links.timing.election_max.saturating_mul(2);
         let call = self
             .links
@@ -401,8 +397,8 @@ impl ReadIndex {
         }
     }
 
-    /// The point with the time, which followers go by. A leader may not know it before its first entry is
-    /// applied, which is what the read waits for anyway.
+    /// Adds the current time, which followers sync to. A leader may not know it until its first
+    /// entry is applied, which the read must wait for anyway.
     async fn point_when_known(&self, term: Term, index: LogIndex) -> RoundResult {
         let patience = self.links.timing.election_max;
         match tokio::time::timeout(patience, self.time.known()).await {
@@ -416,8 +412,7 @@ impl ReadIndex {
         }
     }
 
-    /// The last entry that this replica has applied. Nobody else was asked, so only planted bugs
-    /// read there.
+    /// Only for planted bugs: the last applied entry, without any confirmation.
     fn applied_point(&self) -> RoundResult {
         let metrics = self.raft.metrics();
         let applied = metrics.borrow_watched().last_applied;
@@ -440,7 +435,7 @@ impl ReadIndex {
     }
 }
 
-/// Lets nobody wait for a round that ended by a panic.
+/// Releases the waiters if a round panics.
 struct RoundGuard<'a> {
     reads: &'a ReadIndex,
     side: Side,

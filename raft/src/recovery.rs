@@ -1,4 +1,4 @@
-//! Bringing the state up to date at start: what was committed and not flushed is applied again.
+//! Startup recovery: replays the committed entries that were not flushed.
 //!
 //! The state lives in memory until it is flushed, so after a restart it is behind the log. openraft
 //! would catch up by itself, but reads whole pieces of the log without a limit of bytes; this does
@@ -34,7 +34,7 @@ pub(crate) async fn open_state(
     let reader = StateReader::open(&parts.database, options.group)?;
     let keyspace = reader.keyspace().clone();
     let view = reader.view();
-    // An empty state works with nothing yet.
+    // An empty state has no feature version yet.
     if view.applied().map_err(state_error)?.is_some() {
         let used = view.features().map_err(state_error)?;
         options.features.check(used)?;
@@ -74,9 +74,9 @@ async fn catch_up(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), 
     replay(log, store, applier).await
 }
 
-/// Empties a log that ends before the state: a snapshot was installed, and a power cut came before
-/// the log was discarded. openraft would do the same by log id, but the log may end with an entry
-/// of a later term than the state, of a leader that nobody followed.
+/// Empties a log that ends before the state, as after a power loss between installing a snapshot
+/// and discarding the log. openraft compares log ids, which fails if the log ends with an
+/// uncommitted entry of a later term than the state.
 fn discard_overtaken(log: &Log, start: &Meta) -> Result<(), StartError> {
     let Some(applied) = start.last_log_id.as_ref().map(position_of) else {
         return Ok(());

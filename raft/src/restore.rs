@@ -1,9 +1,8 @@
-//! A backup as the beginning of a new cluster.
+//! Restores a backup into a new cluster.
 //!
-//! The new cluster has all records and their deadlines, and nothing that was about the old one: no members,
-//! sessions or sub-batches. Its log begins anew, as if the state had been its first entry. Its
-//! revisions begin far above those of the old cluster, which may have gone on after the backup: so no
-//! revision that a client remembers stands for something else now.
+//! The new cluster keeps all records and deadlines, but no members, sessions or sub-batch results.
+//! Its log starts from scratch, with the state as entry 0. Its revisions start far above those of
+//! the old cluster, which may have continued after the backup, so no revision is reused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -26,20 +25,20 @@ use crate::state::{
 };
 use crate::type_config::{LogPayload, MemberNode, Membership, raft_node};
 
-/// Revisions between the backup and the new cluster: what the old one may have written meanwhile, at 65,536
-/// for each entry of its log. Below 2^53, where JavaScript begins to round, there is room for 31 restores.
+/// The revision gap after a restore. It covers later writes of the old cluster, at 65,536 revisions
+/// per entry. 31 restores fit below 2^53, where JavaScript starts to round.
 const REVISIONS_APART: u64 = 1 << 48;
 
-/// So many keys are removed at once.
+/// Keys deleted per write batch.
 const BATCH_KEYS_MAX: usize = 10_000;
 
-/// A disk that has not taken the last kilobytes for so long is full or broken.
+/// The timeout for the final, small flush; a slower disk is full or broken.
 const FLUSH_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// The first and only member of the new cluster.
 #[derive(Clone, Debug)]
 pub struct NewCluster {
-    /// Its identity, which the old cluster does not have.
+    /// The cluster id, which must differ from the old cluster's.
     pub cluster: ClusterId,
     /// The group.
     pub group: GroupId,
@@ -59,20 +58,20 @@ pub enum RestoreError {
     /// The new database failed.
     #[error("the new database failed")]
     Storage(#[from] StorageError),
-    /// The backup holds something else than the state of a cluster.
+    /// The backup does not hold a valid cluster state.
     #[error("the backup does not hold the state of a cluster")]
     State(#[from] StateError),
-    /// It is for the members of the cluster that it came from, too.
+    /// The new cluster has the same id as the backup's cluster.
     #[error("the backup is of this very cluster, {0}")]
     SameCluster(ClusterId),
-    /// The disk did not take it.
+    /// The flush timed out.
     #[error("the disk has not taken the state within {FLUSH_TIME_MAX:?}")]
     NotFlushed,
 }
 
-/// Makes the backup in `folder` the state of an empty `database`, durable when this returns. Blocks.
+/// Restores the backup in `folder` into an empty `database`. Blocks until it is durable.
 ///
-/// Answers the revision after which the new cluster goes on.
+/// Returns the revision after which the new cluster continues.
 ///
 /// # Errors
 /// See [`RestoreError`]. The database is of no use then.
@@ -107,16 +106,15 @@ pub fn restore(
     Ok(reader.view().revision()?)
 }
 
-/// The only member of a cluster that goes on with a state, and where the log goes on.
+/// The only member of a cluster that is started from an existing state.
 pub(crate) struct Founder {
     pub(crate) node: NodeId,
     pub(crate) member: Member,
-    /// The state counts as what this entry left.
+    /// The log position that the state is assigned.
     pub(crate) position: LogPosition,
 }
 
-/// Lets a cluster of one go on with the state of `keyspace`, durable when this returns. Its revisions
-/// begin anew, far above the old ones.
+/// Durably turns the state into that of a one-node cluster, with a much higher revision base.
 pub(crate) fn begin_anew(
     keyspace: &Keyspace,
     founder: &Founder,
@@ -129,7 +127,7 @@ pub(crate) fn begin_anew(
         time: old.time()?,
     };
     let last = old.revision()?.get();
-    // What the index adds to each revision is not in the base.
+    // The base excludes the log index's share of each revision.
     let apart = if mutant!("restore_over_revisions") {
         0
     } else {
@@ -162,7 +160,7 @@ fn install(keyspace: &Keyspace, staged: StagedVersion) -> Result<(), StorageErro
     installed.recv().unwrap_or(Err(StorageError::Closed))
 }
 
-/// Removes what a state knows of nodes and clients.
+/// Deletes the records about nodes and client sessions.
 fn forget_cluster(keyspace: &Keyspace, state: &StateView) -> Result<(), RestoreError> {
     for (start, end) in cluster_ranges() {
         let bounds = (Bound::Included(start), Bound::Excluded(end));
@@ -193,7 +191,7 @@ fn only_member(founder: &Founder) -> Bytes {
 fn flush(keyspace: &Keyspace, last: &AppliedRecord) -> Result<(), RestoreError> {
     let (tell, flushed) = mpsc::channel();
     keyspace.on_flushed(Arc::new(move || {
-        // Nobody listens any more once the state is there.
+        // The receiver is dropped once the state is flushed.
         let _ = tell.send(());
     }));
     keyspace.flush();

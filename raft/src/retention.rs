@@ -1,17 +1,15 @@
-//! How much of the log is kept, and when the state is to be flushed so that less must be.
+//! Log retention: how much of the log is kept, and when to flush the state to shorten it.
 //!
-//! openraft would purge by counting entries; here bytes count, the transfers that run, and the
-//! followers that are behind. After each flush openraft is told to take note of a snapshot, which
-//! costs nothing, since the flushed state is one; then it may discard the log before the first entry
-//! that somebody needs:
+//! openraft would purge by entry count; this module uses bytes, running transfers and lagging
+//! followers. After each flush it triggers an openraft snapshot, which is free because the flushed
+//! state is one. Then it purges the log up to the first entry that is still needed:
 //!
 //! ```text
 //! purged | free to go ...... | kept for transfers and followers | newest bytes, kept | end of the log
 //!                     flushed somewhere here -- never beyond it
 //! ```
 //!
-//! For transfers and for followers the log is kept up to a number of bytes. A follower that needs
-//! more of it gets a snapshot.
+//! Retention for transfers and followers has a byte limit; beyond it a follower gets a snapshot.
 
 mod followers;
 
@@ -31,27 +29,23 @@ pub(crate) use followers::Followers;
 
 /// How much of the log a replica keeps beyond what it needs itself.
 ///
-/// On the disk the log takes at most the larger of `kept_bytes` and `held_bytes_max` plus
-/// `held_per_shipped` times the largest running transfer; besides, what is not flushed yet and what
-/// is written until the next flush has ended.
+/// The log's disk usage is at most `max(kept_bytes, held_bytes_max + held_per_shipped * T)`, where
+/// `T` is the largest running transfer, plus unflushed entries and writes during the next flush.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogRetention {
-    /// The newest bytes of the log that stay in any case; default 128 MiB. A follower that was away
-    /// for less is caught up by entries, which is cheaper than files: seconds of full load, and
-    /// minutes of a usual one.
+    /// The newest log bytes, which are always kept; default 128 MiB (seconds at full load, minutes
+    /// at typical load). A follower within this range catches up without a snapshot.
     pub kept_bytes: u64,
-    /// The most bytes that stay for the sake of running snapshot transfers, besides
-    /// `held_per_shipped`; default 4 GiB. A transfer that needs more is in vain and starts anew, but
-    /// the disk does not fill.
+    /// The most bytes kept for running snapshot transfers, in addition to `held_per_shipped`;
+    /// default 4 GiB. A transfer that needs more must be repeated, but the disk does not fill.
     ///
-    /// For a follower that answers, but is behind, as many bytes stay as a snapshot has, and at most
-    /// these. Beyond that it gets the snapshot, which is then the shorter way.
+    /// For a responsive but lagging follower, the limit is the smaller of this and the snapshot
+    /// size. Beyond that it gets a snapshot.
     pub held_bytes_max: u64,
-    /// Bytes that stay in addition for each byte of the largest running transfer, since a large one
-    /// takes long; default 1.
+    /// Extra bytes kept per byte of the largest running transfer, which takes longest; default 1.
     pub held_per_shipped: u64,
-    /// Bytes of the log applied and not flushed from which on a flush is asked for; default
-    /// 64 MiB. A restart applies as much again, which takes about a second.
+    /// A flush is requested once this many applied log bytes are unflushed; default 64 MiB. A
+    /// restart replays that much, which takes about a second.
     pub flush_bytes: u64,
 }
 
@@ -66,22 +60,22 @@ impl Default for LogRetention {
     }
 }
 
-/// What a decision rests on.
+/// The inputs of a purge decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LogNeeds {
     /// The last entry of the log that was discarded.
     pub(crate) purged: Option<LogIndex>,
     /// The last entry that the flushed state covers.
     pub(crate) flushed: Option<LogIndex>,
-    /// The first of the newest entries that stay in any case; none in an empty log.
+    /// The oldest entry that is always kept; `None` in an empty log.
     pub(crate) kept_from: Option<LogIndex>,
     /// The first entry that a running transfer needs.
     pub(crate) held_from: Option<LogIndex>,
-    /// The first of the newest entries that transfers may hold; none in an empty log.
+    /// The oldest entry that may be kept for transfers; `None` in an empty log.
     pub(crate) holdable_from: Option<LogIndex>,
-    /// The first entry that a follower lacks which answers.
+    /// The first entry that a responsive follower lacks.
     pub(crate) lacked_from: Option<LogIndex>,
-    /// The first of the newest entries that are kept for such a follower; none in an empty log.
+    /// The oldest entry that may be kept for such a follower; `None` in an empty log.
     pub(crate) sendable_from: Option<LogIndex>,
 }
 
@@ -103,7 +97,7 @@ pub(crate) fn purge_through(needs: LogNeeds) -> Option<LogIndex> {
     (Some(through) > needs.purged).then_some(through)
 }
 
-/// Follows the flushes of one replica.
+/// The task that purges a replica's log after flushes.
 pub(crate) struct Retention {
     pub(crate) raft: OpenRaft,
     pub(crate) log: Log,
@@ -112,18 +106,17 @@ pub(crate) struct Retention {
     pub(crate) unflushed: Arc<Unflushed>,
     pub(crate) limits: LogRetention,
     pub(crate) progress: watch::Receiver<Progress>,
-    /// Ends with the core.
+    /// Closes when the core stops.
     pub(crate) epoch: watch::Receiver<u64>,
 }
 
-/// How often to look without a reason: what a transfer held is free a while after its end, also
-/// when nothing is written any more.
+/// The poll interval. A finished transfer's hold on the log expires even without writes.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// The same while openraft puts off what it was asked to discard.
+/// The poll interval while openraft postpones a requested purge.
 const LOOK_SOON: Duration = Duration::from_secs(1);
 
-/// How long openraft may take to note a snapshot that is there already.
+/// The timeout for openraft to register an existing snapshot.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Retention {
@@ -150,8 +143,8 @@ impl Retention {
         }
     }
 
-    /// Lets openraft know what is flushed, and discards what nobody needs. `asked` is the last entry
-    /// that openraft was asked to discard so far.
+    /// Reports the flushed position to openraft and purges unneeded entries. `asked` is the highest
+    /// purge index requested so far.
     async fn follow(
         &self,
         asked: &mut Option<LogIndex>,
@@ -184,8 +177,8 @@ impl Retention {
             };
             tokio::time::timeout(NOTED_WITHIN, reached).await??;
         }
-        // openraft discards nothing that a follower is still being sent. One that lacks what was to
-        // go at the last look is too slow for entries.
+        // openraft does not purge entries that it is still streaming. A follower that still lacks
+        // entries from the previous purge request is too slow and gets a snapshot.
         if let Some(through) = *asked {
             self.shipping.followers.keep_from(through.next());
         }

@@ -1,9 +1,8 @@
 //! The receiving side of the peer messages of Raft.
 //!
-//! A request is decoded when it is taken, in arrival order, and given to openraft on the first
-//! poll, also in that order; so appends of one leader reach the core in the order they were sent.
-//! A message speaks only for the node whose connection it came on: a leader or candidate that
-//! claims to be someone else is refused.
+//! Requests are decoded in arrival order and passed to openraft on their first poll, so a leader's
+//! appends reach the core in the order they were sent. A leader's or candidate's message is refused
+//! unless it names the node whose connection it came on.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -40,12 +39,12 @@ impl LeaderContact {
         }
     }
 
-    /// Notes that `leader` gives its office away.
+    /// Records that `leader` started a leadership transfer.
     pub(crate) fn note_hand_over(&self, leader: NodeId, now: Monotonic) {
         *lock(&self.handed_over) = Some((leader, now));
     }
 
-    /// When `leader` last gave its office away.
+    /// When `leader` last started a leadership transfer.
     pub(crate) fn handed_over(&self, leader: NodeId) -> Option<Monotonic> {
         let handed_over = *lock(&self.handed_over);
         handed_over
@@ -155,10 +154,9 @@ impl Server {
         let contact = Arc::clone(&self.contact);
         let clock = Arc::clone(&self.clock);
         let answer = async move {
-            // Appends must enter the core in order of arrival, which the first poll keeps only if
-            // it goes all the way: a task that has used up tokio's budget would turn it away, and
-            // a later append would pass it. Its conflict would then follow the acknowledgement of
-            // the earlier one, as if the log had gone back.
+            // Appends must enter the core in arrival order, so the first poll must not yield to
+            // tokio's cooperative budget. Otherwise a later append could overtake this one, and its
+            // conflict would follow this one's acknowledgement, as if the log had shrunk.
             let reply = tokio::task::unconstrained(raft.append_entries(request)).await;
             let reply = reply.map_err(stopped)?;
             if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
@@ -208,7 +206,7 @@ impl Server {
         async move { Ok(message::encode_read_reply(&reads.answer_peer().await)) }.boxed()
     }
 
-    /// Answered at once, without the core and without the disk, which both may keep others waiting.
+    /// Answered from memory, because the core and the disk may both be blocked.
     fn confirm(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let request = message::decode_confirm(body).map_err(|error| malformed(&error))?;
         check_speaker(from, &request.vote)?;

@@ -1,9 +1,8 @@
-//! What the replicated log has built: the `state` keyspace of one group, its keys, its records and
-//! how to read them.
+//! The replicated state: a group's `state` keyspace, its keys and records, and reads.
 //!
-//! The layout is drawn in `docs/formats/state.md`. Only [`apply`](crate::apply) writes here, so
-//! everything below is either a codec or a read. Readers get a [`StateView`]: an engine
-//! point-in-time view in which data, replicated clock and applied position belong together.
+//! The layout is specified in `docs/formats/state.md`. Only [`apply`](crate::apply) writes it, so
+//! this module has only codecs and reads. Readers get a [`StateView`]: a point-in-time view in
+//! which data, replicated clock and applied position are consistent.
 //!
 //! The keyspace is not in the write-ahead log; the Raft log is. Each flushed state is therefore the
 //! exact result of a prefix of the log.
@@ -47,12 +46,12 @@ pub enum StateError {
     /// The engine failed.
     #[error("the engine failed to read the state")]
     Storage(#[from] StorageError),
-    /// A key or a value is not as the layout says.
+    /// A key or value is malformed.
     #[error("the state is corrupt at key {key:?}")]
     Corrupt {
         /// The engine's key.
         key: Bytes,
-        /// What is wrong with it.
+        /// The decoding error.
         source: DecodeError,
     },
 }

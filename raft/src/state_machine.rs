@@ -1,8 +1,8 @@
 //! openraft's state machine: hands committed entries to the applier and waits for its ticket.
 //!
-//! openraft calls from an async task; applying is work for a job of its own, so this module only
-//! packs entries and the proposers' responders into chunks. A snapshot is the flushed state, pinned
-//! when somebody asks for it; one that was received goes to the applier like entries do.
+//! openraft calls from an async task, but apply runs in its own job, so this module only packs
+//! entries and their responders into chunks. An outgoing snapshot is the flushed state, pinned on
+//! demand; an incoming one is queued for the applier.
 
 use std::io;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const CHUNK_BYTES_MAX: usize = 1 << 20;
 /// The state machine that openraft drives.
 pub(crate) struct StateMachine {
     applier: Applier,
-    /// What the state says about itself.
+    /// The state's last log id and membership.
     applied: Meta,
     builder: Builder,
 }
@@ -144,7 +144,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = Image;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        // Before the first flush it is the snapshot of nothing, which openraft never sends.
+        // Before the first flush, return an empty snapshot, which openraft never sends.
         let nothing = || Snapshot {
             meta: Meta::default(),
             snapshot: Image::Pinned(self.keyspace.pin()),

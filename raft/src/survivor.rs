@@ -1,9 +1,9 @@
-//! A cluster that goes on with one node after a majority was lost for good.
+//! Recovers a cluster from one node after the permanent loss of a majority.
 //!
-//! Nobody can tell what the lost nodes had acknowledged beyond the log of the survivor. So this is no part of Raft: it
-//! works on the data of a node that does not run, when an operator says that the others will not come back. The survivor's
-//! whole log counts as committed and is applied. Then a cluster of one begins with that state: its log goes on behind
-//! the old one in a term of its own, and its revisions far above those that the lost nodes may have given away.
+//! Writes that only the lost nodes had are unknown, so this is outside Raft: an operator runs it on
+//! a stopped node, asserting that the others will not return. The survivor's entire log is treated
+//! as committed and applied. That state starts a one-node cluster, whose log continues in a new
+//! term and whose revisions are far above any that the lost nodes may have issued.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
@@ -25,14 +25,14 @@ use crate::state::{StateError, StateReader};
 use crate::type_config::{LeaderId, Membership, Vote, node_of, raft_node};
 use crate::vote_record;
 
-/// What the data of a node that does not run says of its cluster.
+/// The cluster information in a stopped node's data.
 #[derive(Clone, Debug)]
 pub struct Survivor {
-    /// Whose data it is.
+    /// The node that owns the data.
     pub node: NodeId,
-    /// Of which cluster.
+    /// Its cluster.
     pub cluster: ClusterId,
-    /// The last entry of its log: of several survivors the one with the highest term, then index, knows most.
+    /// Its last log entry. The survivor with the highest term, then index, is the most up to date.
     pub last: LogPosition,
     /// The last entry that it knows to be committed. Later ones may be writes that had failed.
     pub committed: Option<LogIndex>,
@@ -40,14 +40,14 @@ pub struct Survivor {
     pub members: BTreeMap<NodeId, Member>,
 }
 
-/// Why a cluster cannot go on with this node.
+/// Why a cluster cannot be recovered from this node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoverError {
-    /// The directory has never been that of a member.
+    /// The directory never belonged to a member.
     #[error("this is not the data of a member of a cluster")]
     NoMember,
-    /// There is nobody else whose loss could matter.
+    /// The node is the only voter, so no recovery is needed.
     #[error("node {0} is the only voter: it needs no one else")]
     Alone(NodeId),
     /// The engine failed.
@@ -70,7 +70,7 @@ impl From<CodecError> for RecoverError {
     }
 }
 
-/// Tells what a node knows. Changes nothing.
+/// Reads a stopped node's cluster information, without changing anything.
 ///
 /// # Errors
 /// See [`RecoverError`].
@@ -78,7 +78,7 @@ pub fn survivor(database: &Database, group: GroupId) -> Result<Survivor, Recover
     let owner = database.owner().ok_or(RecoverError::NoMember)?;
     let (node, cluster) = decode_owner(owner)?;
     let log = database.log(LogNumber::new(group.get()))?;
-    // A state that was copied from the leader may be ahead of the log.
+    // An installed snapshot may be ahead of the log.
     let applied = StateReader::open(database, group)?
         .view()
         .applied_position()?;
@@ -122,7 +122,7 @@ pub fn recover(
     let voted = log.vote().map(vote_record::decode).transpose()?;
     let voted = voted.map_or(0, |vote| vote.leader_id.term);
     let term = voted.max(survivor.last.term.term) + 1;
-    // No vote is older than the log: it comes first.
+    // Write the vote first: it must never be older than the log.
     promise(&log, term, node)?;
     let founder = Founder {
         node: survivor.node,
@@ -141,7 +141,7 @@ pub fn recover(
     )?)
 }
 
-/// Applies what the state lacks of the log.
+/// Applies all unapplied log entries.
 fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverError> {
     let mut applier = EntryApplier::load(&keyspace.view())?;
     let end = log

@@ -8,7 +8,7 @@ use kelp_storage::{Database, DatabaseOptions, Keyspace, MemFs, Seams};
 
 use crate::features::{DATES, KnownFeatures};
 
-/// What the program of a test knows.
+/// The feature versions supported in tests.
 pub(crate) const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
     newest: DATES,

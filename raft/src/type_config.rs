@@ -1,4 +1,4 @@
-//! The types that openraft is instantiated with, and the checked way between them and ours.
+//! openraft's type parameters, and checked conversions to and from Kelp's types.
 //!
 //! openraft sees node ids as `u64` and a log entry as opaque bytes; everything outside the
 //! modules that name openraft sees [`NodeId`] and [`Entry`](crate::Entry).
@@ -27,7 +27,7 @@ pub(crate) type RaftEntry = openraft::Entry<LeaderId, LogPayload>;
 pub(crate) type Membership = openraft::Membership<u64, MemberNode>;
 pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, u64, MemberNode>;
 
-/// An encoded [`Entry`](crate::Entry), shared and never looked into by openraft.
+/// An encoded [`Entry`](crate::Entry), opaque to openraft.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct EntryBytes(pub(crate) Bytes);
 
@@ -43,8 +43,7 @@ impl fmt::Display for EntryBytes {
     }
 }
 
-/// What the membership keeps about a node besides its role. openraft moves it about in its errors, so
-/// it is kept small.
+/// A member's data without its role. Kept small, because openraft embeds it in its errors.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct MemberNode {
     pub(crate) name: Box<str>,
@@ -88,7 +87,7 @@ pub(crate) fn raft_node(node: NodeId) -> u64 {
     u64::from(node.get())
 }
 
-/// A node id that came back from openraft, where only ids of ours ever went in.
+/// Converts a node id from openraft, which only ever holds 16-bit ids.
 pub(crate) fn node_of(raft: u64) -> NodeId {
     NodeId::new(u16::try_from(raft).expect("openraft returns only ids that were 16 bits wide"))
 }

@@ -1,4 +1,4 @@
-//! The vote as it rests in the log's metadata: version u8 | term u64 | node u16 | committed u8.
+//! The vote's encoding in the log's metadata: version u8 | term u64 | node u16 | committed u8.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -6,7 +6,6 @@ use crate::codec::{CodecError, Reader};
 use crate::message;
 use crate::type_config::Vote;
 
-/// Version of the record.
 const VOTE_RECORD_VERSION: u8 = 1;
 
 /// Encodes a vote for the log.

@@ -1,4 +1,4 @@
-//! One operation of one client from its question to its answer, and the marks of faults.
+//! A client operation from request to reply, and fault markers.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use kelp_seams::Monotonic;
 
 use super::operation::{Operation, Reply};
 
-/// A call of a history; calls are counted from 0 in the order of their beginnings.
+/// Identifies a call in a history. Calls are numbered from 0 in start order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(usize);
 
@@ -29,8 +29,7 @@ impl fmt::Display for CallId {
     }
 }
 
-/// A client that does one thing at a time. After a call of unknown outcome it is retired: whoever
-/// it was goes on under another number.
+/// A sequential client. After a call of unknown outcome it continues under a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProcessId(u32);
 
@@ -52,23 +51,23 @@ impl fmt::Display for ProcessId {
     }
 }
 
-/// When something happened: its place among all events of the history, which decides, and the time.
+/// The position and time of an event. The position defines the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
-    /// The place among all events, counted from 0. No two events have the same.
+    /// The unique position among all events, from 0.
     pub event: u64,
-    /// The time, for people.
+    /// The time, for display and for the age limit of stale reads.
     pub time: Monotonic,
 }
 
-/// What became of a call.
+/// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was executed, and this was told.
+    /// Executed, with this reply.
     Ok(Reply),
-    /// It surely was not executed and will not be, for this reason.
+    /// Definitely not executed, now or later, for this reason.
     Fail(String),
-    /// Nobody knows whether it was executed or still will be, for this reason.
+    /// Unknown, for this reason: the call may have been executed, or may be later.
     Info(String),
 }
 
@@ -86,24 +85,24 @@ impl Outcome {
 /// The end of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct End {
-    /// When the client learned of it.
+    /// When the client learned the outcome.
     pub at: Moment,
-    /// What it learned.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
 /// An operation of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Which one.
+    /// The id of the call.
     pub id: CallId,
     /// The client.
     pub process: ProcessId,
-    /// The only node that it was to ask, if there was one.
+    /// The node that the call was pinned to, if any.
     pub node: Option<NodeId>,
-    /// The question.
+    /// The request.
     pub operation: Operation,
-    /// When it was asked.
+    /// When the call started.
     pub began: Moment,
     /// How it ended; `None` counts as unknown.
     pub end: Option<End>,
@@ -121,7 +120,7 @@ impl Call {
         }
     }
 
-    /// Whether it surely was not executed.
+    /// Whether the call was definitely not executed.
     pub fn has_failed(&self) -> bool {
         matches!(
             &self.end,
@@ -152,26 +151,26 @@ impl Call {
     }
 }
 
-/// What a mark says of a fault.
+/// The kind of a fault marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
-    /// It begins and lasts until a mark of the same text ends it.
+    /// The fault starts. It lasts until an `Ended` mark with the same text.
     Begun,
-    /// It ends.
+    /// The fault ends.
     Ended,
-    /// It happened at this moment, or in no time.
+    /// The fault was instantaneous.
     Done,
-    /// It was tried and could not be done.
+    /// The fault could not be injected.
     Skipped,
 }
 
-/// A fault, or anything else that is worth a line between those of clients.
+/// A fault or other notable event, recorded between the client events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NemesisMark {
-    /// When.
+    /// When it happened.
     pub at: Moment,
-    /// What: the same words for begin and end.
+    /// The description, identical for start and end.
     pub text: String,
-    /// Which of the two.
+    /// The kind of marker.
     pub mark: Mark,
 }

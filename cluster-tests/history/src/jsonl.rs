@@ -1,8 +1,7 @@
-//! Histories as lines of JSON, drawn in `docs/formats/history.md`.
+//! Histories as JSON Lines, specified in `docs/formats/history.md`.
 //!
-//! The first line tells the version. Every other line is one event; its number is its place, so a
-//! file from which a line is missing is noticed. A reader refuses what breaks the rules of a
-//! history, and never panics.
+//! The first line holds the version. Every other line is one numbered event, so a missing line is
+//! detected. The reader rejects invalid histories and never panics.
 
 mod lines;
 
@@ -13,39 +12,39 @@ use super::call::{Mark, Outcome};
 use super::recorder::{Event, History};
 use lines::{Header, Line, LineEvent, MarkName};
 
-/// The version of the lines that are written.
+/// The format version that is written.
 pub const HISTORY_VERSION: u32 = 1;
 
-/// Why lines are no history.
+/// Why a history could not be parsed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum HistoryError {
-    /// The first line does not tell a version.
+    /// The first line has no version.
     #[error("this is no history: its first line tells no version")]
     NotAHistory,
-    /// The version is another.
+    /// The version is unsupported.
     #[error("histories of version {0} are not read, only those of version {HISTORY_VERSION}")]
     Version(u32),
-    /// A line is not one of a history.
+    /// A line is malformed.
     #[error("line {line} cannot be read")]
     Line {
-        /// Which, counted from 1.
+        /// The line number, from 1.
         line: usize,
-        /// What is wrong.
+        /// The parse error.
         source: serde_json::Error,
     },
-    /// A line does not go with those before it.
+    /// A line is inconsistent with earlier lines.
     #[error("line {line}: {problem}")]
     Order {
-        /// Which, counted from 1.
+        /// The line number, from 1.
         line: usize,
-        /// What is wrong.
+        /// The inconsistency.
         problem: &'static str,
     },
 }
 
 impl History {
-    /// The history as lines of JSON, with a line break behind each.
+    /// Encodes the history as JSON Lines; every line ends with a newline.
     pub fn to_jsonl(&self) -> String {
         let mut text = encode(&Header {
             history: HISTORY_VERSION,

@@ -1,14 +1,12 @@
-//! Linearizability key by key, by what clients saw alone.
+//! Checks linearizability per key, using only client observations.
 //!
-//! A cluster whose every key is linearizable is so as a whole, as long as calls are about one key
-//! (Herlihy and Wing), so the search may go key by key; of a call on several keys each key gets its
-//! part. Nothing that a server says of revisions or logs is used: this is the second opinion on
-//! [`check_log_order`](super::check_log_order), which believes them.
+//! For single-key calls, a store is linearizable if every key is (Herlihy and Wing), so keys are
+//! checked separately; a multi-key call is projected onto each key. Revisions and logs are not
+//! used, so this is independent of [`check_log_order`](super::check_log_order), which trusts them.
 //!
-//! The search (`search`) takes exponential time in the number of calls that are open at once, so
-//! keys are sampled and everything has limits. Keys with a deadline are left out: what clients saw
-//! does not tell when one passed. A key whose search is given up fails the run: not to
-//! know is not to be right.
+//! The search is exponential in the number of concurrent calls, so keys are sampled and the work is
+//! limited. Keys with a deadline are skipped, because clients cannot observe when it passed. A
+//! search that reaches its limit fails the run.
 
 mod project;
 mod search;
@@ -24,24 +22,24 @@ use super::text::{show, show_value};
 use project::{KeyCall, project, sample};
 use search::{Outcome, Stuck, search};
 
-/// Calls of the longest order that a message shows, the last ones.
+/// A failure message shows this many calls from the end of the longest linearization.
 const ORDER_SHOWN: usize = 6;
 
-/// How much the search may take.
+/// Limits on the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyLimits {
-    /// The most keys that are judged, spread evenly over all.
+    /// The maximum number of keys to check, sampled evenly.
     pub keys_max: usize,
-    /// Keys with more calls are passed over.
+    /// Keys with more calls are skipped.
     pub calls_max: usize,
-    /// Keys with more calls of unknown outcome are passed over: each doubles what is possible.
+    /// Keys with more calls of unknown outcome are skipped: each doubles the search space.
     pub open_max: usize,
-    /// Steps of the search on one key, after which the run is refused as undecided.
+    /// Search steps per key, after which the run fails as undecided.
     pub steps_max: u64,
 }
 
 impl Default for KeyLimits {
-    /// A second at most, even when each key takes its limit.
+    /// Takes at most a second, even if every key reaches its limit.
     fn default() -> Self {
         Self {
             keys_max: 100,
@@ -52,23 +50,23 @@ impl Default for KeyLimits {
     }
 }
 
-/// What was checked.
+/// Statistics of a per-key check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeysReport {
-    /// Keys that were judged.
+    /// Keys checked.
     pub keys: u64,
-    /// Keys beyond the sample.
+    /// Keys not in the sample.
     pub beyond_sample: u64,
-    /// Keys of the sample that were passed over because of their calls.
+    /// Sampled keys that were skipped for having too many calls.
     pub passed_over: u64,
-    /// Calls on the judged keys.
+    /// Calls on the checked keys.
     pub calls: u64,
     /// Steps of all searches.
     pub steps: u64,
 }
 
 impl KeysReport {
-    /// Its numbers, by name.
+    /// The counters with their names.
     pub fn named(&self) -> [(&'static str, u64); 5] {
         [
             ("judged", self.keys),
@@ -83,7 +81,7 @@ impl KeysReport {
 /// Checks each key for linearizability, or as many as the limits allow.
 ///
 /// # Errors
-/// A key is not, or it cannot be decided within the limits.
+/// A key is not linearizable, or the search reached its limit.
 pub fn check_keys(history: &History, limits: KeyLimits) -> Result<KeysReport, Refused> {
     let calls = history.calls();
     let (keys, beyond_sample) = sample(&calls, limits.keys_max);

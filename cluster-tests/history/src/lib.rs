@@ -1,9 +1,8 @@
-//! What clients asked and what they were told, and the checkers that judge it.
+//! Histories of client requests and replies, and their consistency checkers.
 //!
-//! A [`History`] is recorded while a cluster runs, real or simulated: one event for each question
-//! and each answer, in the order in which they happened, and marks for the faults in between. It
-//! can be written as lines of JSON and read again (`docs/formats/history.md`). Everything here is
-//! pure; nothing knows a network, a node or the simulator.
+//! A [`History`] is recorded while a real or simulated cluster runs: one event per request and
+//! reply, in order, plus fault markers. It can be saved and loaded as JSON Lines
+//! (`docs/formats/history.md`). This crate does no I/O and does not depend on the simulator.
 //!
 //! ```text
 //! clients ─▶ History ─┬─ check_log_order   against the committed log, whole, in linear time
@@ -11,11 +10,10 @@
 //!                     '─ timeline          a page to look at, with the refused operation
 //! ```
 //!
-//! The checkers trust different things, which is why there are several. The first believes the
-//! committed log and demands that it explains every answer; the second believes the clients only.
-//! Both refuse with a [`Refused`]: which operation, why, and what happened around it.
+//! The first checker trusts the committed log and requires it to explain every reply; the second
+//! trusts only the clients. Both fail with a [`Refused`]: the operation, reason and context.
 //!
-//! Values should be unique: a checker tells writes apart by what they write.
+//! Values should be unique: the checkers identify writes by their content.
 
 mod call;
 mod jsonl;

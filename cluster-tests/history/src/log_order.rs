@@ -1,11 +1,10 @@
-//! Holds a history against the committed log.
+//! Checks a history against the committed log.
 //!
-//! The log is replayed through a model of its own, which gives every key a life: what it held from
-//! which place of the log on. Every acknowledged write must then be found in the log, with the
-//! answer that the model gives there, and every answer to a read must be what the keys held at one
-//! place. The places must go with real time. One walk through the events decides that: it keeps a
-//! floor, the highest place that some answer so far has proved to be reached. What begins is
-//! executed above the floor, and what ends raises it, by as little as its answer allows:
+//! An independent model replays the log and records every version of every key. Each acknowledged
+//! write must be in the log, with the reply that the model gives. Each read must match the state at
+//! one log position (a place). Positions must respect real time. One pass over the events checks
+//! this with a floor: the highest position that any reply has proved to be reached. A call executes
+//! above the floor at its start, and its reply raises the floor as little as possible:
 //!
 //! ```text
 //! begin of a call     its floor is the floor now; a write whose place is known stands above it
@@ -14,12 +13,11 @@
 //! end of the history  what is in the log and has no call is a call of unknown outcome, or wrong
 //! ```
 //!
-//! To raise by as little as possible is right because floors are the only thing that one call
-//! means for another, so the check is exact, without a search. It takes the log, the calls and the
-//! logarithm of both; a scan takes each key of its range.
+//! Calls constrain each other only through the floor, so the minimal raise makes the check exact
+//! without a search. The cost is O(n log n) in entries and calls, plus the keys of scanned ranges.
 //!
-//! Writes are told apart by their revision where the answer has one, and otherwise by what they
-//! write. Those that write the same, such as deletes of one key, are taken in turn.
+//! Writes are identified by the revision in their reply, or else by content. Identical writes, such
+//! as deletes of one key, are matched in order.
 
 mod explain;
 mod judge;
@@ -44,7 +42,7 @@ use replay::Replay;
 /// An entry of the committed log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoggedEntry {
-    /// Where it stands.
+    /// The log index.
     pub index: LogIndex,
     /// The term in which it was proposed.
     pub term: Term,
@@ -52,20 +50,20 @@ pub struct LoggedEntry {
     pub payload: Bytes,
 }
 
-/// What was checked.
+/// Statistics of a log order check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogOrderReport {
     /// Entries of the log.
     pub entries: u64,
-    /// Writes of users that the log holds and executes.
+    /// User writes in the log that were executed.
     pub commands: u64,
-    /// Sub-batches that the log holds and does not execute: repeated ones, and such.
+    /// Sub-batches in the log that were skipped, such as duplicates.
     pub skipped_sub_batches: u64,
     /// Acknowledged writes that were found in the log.
     pub writes: u64,
-    /// Reads and scans that fit a moment.
+    /// Reads and scans that match a log position.
     pub reads: u64,
-    /// Writes that surely failed, and are not in the log.
+    /// Writes that definitely failed and are not in the log.
     pub failed: u64,
     /// Writes of unknown outcome that the log holds.
     pub open_applied: u64,
@@ -78,7 +76,7 @@ pub struct LogOrderReport {
 /// The log must reach at least as far as anything that was answered.
 ///
 /// # Errors
-/// It does not explain one; a lost write is told before all else.
+/// The log does not explain a reply. Lost writes are reported first.
 pub fn check_log_order(
     history: &History,
     log: impl IntoIterator<Item = LoggedEntry>,

@@ -1,89 +1,89 @@
-//! What can be asked of a cluster, and what can be told.
+//! The requests and replies of a history.
 
 use bytes::Bytes;
 use kelp_raft::Revision;
 
-/// A question. Everything is about the default database.
+/// A request. All requests use the default database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// The value of a key; told as [`Seen::Value`].
+    /// Reads a key; returns [`Seen::Value`].
     Read {
         /// The key.
         key: Bytes,
     },
-    /// The value that a key had, now or at most so long ago, and not before what its process has seen; told as
-    /// [`Seen::Value`].
+    /// Reads a key with bounded staleness, never older than what the process has already seen;
+    /// returns [`Seen::Value`].
     StaleRead {
         /// The key.
         key: Bytes,
         /// How old the answer may be.
         age_millis: u64,
     },
-    /// The values of several keys as of one time; told as [`Seen::Values`].
+    /// Reads several keys atomically; returns [`Seen::Values`].
     ReadMany {
         /// The keys.
         keys: Vec<Bytes>,
     },
-    /// The records of a range as of one time; told as [`Seen::Records`].
+    /// Reads a range atomically; returns [`Seen::Records`].
     Scan(Page),
-    /// That a key has a value, whatever it held; told as [`Seen::Done`].
+    /// Sets a key unconditionally; returns [`Seen::Done`].
     Write {
         /// The key.
         key: Bytes,
         /// Its value.
         value: Bytes,
     },
-    /// As a write, for so long by the cluster's clock; told as [`Seen::Done`].
+    /// Sets a key with a TTL on the cluster's clock; returns [`Seen::Done`].
     Lease {
         /// The key.
         key: Bytes,
         /// Its value.
         value: Bytes,
-        /// How long it has to live.
+        /// The TTL.
         millis: u64,
     },
-    /// That a key has so long to live, or that it lives for ever; told as [`Seen::Applied`] if there is one.
+    /// Sets or clears a key's TTL; returns [`Seen::Applied`], true if the key exists.
     Expire {
         /// The key.
         key: Bytes,
-        /// How long it has to live.
+        /// The TTL; `None` clears it.
         millis: Option<u64>,
     },
-    /// That a key is gone; told as [`Seen::Deleted`].
+    /// Deletes a key; returns [`Seen::Deleted`].
     Delete {
         /// The key.
         key: Bytes,
     },
-    /// That a key has a value, or is gone, if a condition holds of it; told as [`Seen::Applied`].
+    /// Sets or deletes a key if a condition holds; returns [`Seen::Applied`].
     CompareAndSwap {
         /// The key.
         key: Bytes,
-        /// What must hold.
+        /// The condition.
         condition: Condition,
         /// The value; `None` deletes.
         value: Option<Bytes>,
     },
-    /// That a number is added to that of a key; told as [`Seen::Number`], the sum.
+    /// Adds to a key's integer value; returns the sum as [`Seen::Number`].
     Increment {
         /// The key.
         key: Bytes,
-        /// What is added.
+        /// The amount to add.
         delta: i64,
     },
-    /// That bytes are added to the value of a key; told as [`Seen::Number`], the length.
+    /// Appends to a key's value; returns the new length as [`Seen::Number`].
     Append {
         /// The key.
         key: Bytes,
         /// The bytes.
         value: Bytes,
     },
-    /// Several changes, all of them or none; told as [`Seen::Done`] or [`Seen::Deleted`].
+    /// Applies several changes atomically; returns [`Seen::Done`] or [`Seen::Deleted`].
     Batch(Vec<Change>),
-    /// If all conditions hold, all steps at once; told as [`Seen::Transacted`].
+    /// Runs all steps atomically if all conditions hold; returns [`Seen::Transacted`].
     Transact {
-        /// What must hold, of which keys.
+        /// The keys and their conditions.
         conditions: Vec<(Bytes, Condition)>,
-        /// What is done then.
+        /// The steps to run.
         steps: Vec<Step>,
     },
 }
@@ -91,7 +91,7 @@ pub enum Operation {
 /// A step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// The value of a key, as the steps before have left it.
+    /// Reads a key, including the effects of earlier steps.
     Read {
         /// The key.
         key: Bytes,
@@ -101,7 +101,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// The key that it is about.
+    /// The step's key.
     pub fn key(&self) -> &Bytes {
         match self {
             Self::Read { key } => key,
@@ -110,7 +110,7 @@ impl Step {
     }
 }
 
-/// What must hold of a key.
+/// A condition on a key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Condition {
     /// It exists.
@@ -126,14 +126,14 @@ pub enum Condition {
 /// A part of a batch.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
-    /// A key has a value.
+    /// Sets a key.
     Put {
         /// The key.
         key: Bytes,
         /// Its value.
         value: Bytes,
     },
-    /// A key is gone.
+    /// Deletes a key.
     Delete {
         /// The key.
         key: Bytes,
@@ -141,7 +141,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// The key that it is about.
+    /// The changed key.
     pub fn key(&self) -> &Bytes {
         match self {
             Self::Put { key, .. } | Self::Delete { key } => key,
@@ -152,11 +152,11 @@ impl Change {
 /// Keys from `start` up to `end`, and how many of their records are wanted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Page {
-    /// The lowest key; empty: the first of all.
+    /// The lowest key; empty: unbounded.
     pub start: Bytes,
-    /// The upper end, not part of the range; `None`: there is none.
+    /// The exclusive upper bound; `None`: unbounded.
     pub end: Option<Bytes>,
-    /// The most records, nearest to where the scan begins.
+    /// The maximum number of records.
     pub limit: Option<u32>,
     /// From the last key to the first.
     pub reverse: bool,
@@ -165,7 +165,7 @@ pub struct Page {
 /// An answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// What was told.
+    /// The result.
     pub seen: Seen,
     /// The revision that came with it: of the record that was read, or that the write made.
     pub revision: Option<Revision>,
@@ -190,29 +190,29 @@ impl Reply {
     }
 }
 
-/// What an answer tells.
+/// The result in a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
-    /// A value, or that there is none.
+    /// The value; `None` if the key is absent.
     Value(Option<Bytes>),
-    /// As many values as keys were asked for, each of them or that there is none.
+    /// One optional value per requested key.
     Values(Vec<Option<Bytes>>),
     /// The records of a page, in the order asked for.
     Records {
         /// The records.
         records: Vec<Record>,
-        /// Whether the range goes on behind the last record: nothing is told of what follows it.
+        /// Whether the range continues after the last record; the rest was not observed.
         more: bool,
     },
-    /// It is done.
+    /// The write succeeded.
     Done,
     /// Whether the condition held. A conditional delete of an absent key counts as applied.
     Applied(bool),
-    /// How many keys existed that now do not.
+    /// The number of keys deleted.
     Deleted(u64),
     /// A number or a length.
     Number(i64),
-    /// What the reads of a transaction found; `None` when a condition did not hold.
+    /// The results of a transaction's reads; `None` if a condition failed.
     Transacted(Option<Vec<Option<Bytes>>>),
 }
 
@@ -223,7 +223,7 @@ pub struct Record {
     pub key: Bytes,
     /// Its value.
     pub value: Bytes,
-    /// When it was last written, if that was told.
+    /// The revision of its last write, if reported.
     pub revision: Option<Revision>,
 }
 
@@ -277,7 +277,7 @@ impl Operation {
         }
     }
 
-    /// Whether an answer of this shape fits the question.
+    /// Whether `seen` is a valid type of reply to this request.
     pub fn is_answered_by(&self, seen: &Seen) -> bool {
         match (self, seen) {
             (Self::ReadMany { keys }, Seen::Values(values)) => keys.len() == values.len(),

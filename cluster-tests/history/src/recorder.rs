@@ -1,4 +1,4 @@
-//! Takes down a history while it happens.
+//! Records a history.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -8,19 +8,19 @@ use kelp_seams::Monotonic;
 use super::call::{Call, CallId, End, Mark, Moment, NemesisMark, Outcome, ProcessId};
 use super::operation::{Operation, Reply};
 
-/// A history, complete or in the making. Clones are the same one.
+/// A history, possibly still being recorded. Clones share their state.
 ///
-/// Invariants: events are numbered without gaps in the order in which they were noted; a call has
-/// at most one end, and it comes after its beginning.
+/// Invariants:
+/// - Events are numbered without gaps, in recording order.
+/// - A call has at most one end, which follows its start.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     inner: Arc<Mutex<Inner>>,
 }
 
-/// One event of a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// A client asked.
+    /// A client started a call.
     Began {
         at: Moment,
         process: ProcessId,
@@ -33,7 +33,7 @@ pub(super) enum Event {
         call: CallId,
         outcome: Outcome,
     },
-    /// Something about a fault.
+    /// A fault marker.
     Marked(NemesisMark),
 }
 
@@ -54,13 +54,12 @@ struct Inner {
 }
 
 impl History {
-    /// A history of nothing.
+    /// An empty history.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Notes that a client asks; to be called before anything is sent. `node` is the only node
-    /// that can be asked, if there is only one.
+    /// Records a request; call before sending it. `node` is the node it is pinned to, if any.
     pub fn invoke(
         &self,
         now: Monotonic,
@@ -82,28 +81,28 @@ impl History {
         id
     }
 
-    /// Notes an answer.
+    /// Records a reply.
     ///
     /// # Panics
-    /// If the answer does not fit the question; see [`finish`](Self::finish) for the others.
+    /// If the reply does not match the request; see also [`finish`](Self::finish).
     pub fn ok(&self, call: CallId, now: Monotonic, reply: Reply) {
         self.finish(call, now, Outcome::Ok(reply));
     }
 
-    /// Notes that a call surely was not executed and will not be.
+    /// Records that a call definitely was not executed and will not be.
     pub fn fail(&self, call: CallId, now: Monotonic, reason: impl Into<String>) {
         self.finish(call, now, Outcome::Fail(reason.into()));
     }
 
-    /// Notes that nobody knows whether a call was executed.
+    /// Records that a call's outcome is unknown.
     pub fn info(&self, call: CallId, now: Monotonic, reason: impl Into<String>) {
         self.finish(call, now, Outcome::Info(reason.into()));
     }
 
-    /// Notes how a call ended.
+    /// Records a call's outcome.
     ///
     /// # Panics
-    /// If there is no such call, or it has an end, or the answer does not fit the question.
+    /// If the call does not exist or has already ended, or the reply does not match the request.
     pub fn finish(&self, call: CallId, now: Monotonic, outcome: Outcome) {
         let mut inner = self.lock();
         let at = inner.next(now);
@@ -121,7 +120,7 @@ impl History {
         call.end = Some(End { at, outcome });
     }
 
-    /// Notes something about a fault.
+    /// Records a fault marker.
     pub fn nemesis(&self, now: Monotonic, text: impl Into<String>, mark: Mark) {
         let mut inner = self.lock();
         let at = inner.next(now);
@@ -132,12 +131,12 @@ impl History {
         });
     }
 
-    /// All calls so far, in the order of their beginnings.
+    /// All calls so far, in start order.
     pub fn calls(&self) -> Vec<Call> {
         self.lock().calls.clone()
     }
 
-    /// Lets `look` see all calls without copying them.
+    /// Passes all calls to `look` without copying them.
     pub fn with_calls<T>(&self, look: impl FnOnce(&[Call]) -> T) -> T {
         look(&self.lock().calls)
     }
@@ -168,7 +167,7 @@ impl History {
         events
     }
 
-    /// Notes an event that was read; says what is wrong with one that cannot follow.
+    /// Records a parsed event; fails if it is inconsistent with earlier ones.
     pub(super) fn replay(&self, event: Event) -> Result<(), &'static str> {
         match event {
             Event::Began {

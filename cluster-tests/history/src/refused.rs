@@ -1,44 +1,44 @@
-//! Why a history is not believed.
+//! Why a history failed a check.
 
 use std::fmt;
 
 use super::call::CallId;
 
-/// What kind of wrong it is. Each has the name under which textbooks know it, as far as they do.
+/// The kind of violation, under its textbook name where one exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Anomaly {
     /// A write was acknowledged and is not in the log.
     LostWrite,
-    /// A write that had surely failed is in the log.
+    /// A write that definitely failed is in the log.
     FailedWrite,
-    /// The log holds a write once more than it was asked for.
+    /// The log holds a write more often than it was requested.
     AppliedTwice,
-    /// The log holds a write that nobody asked for.
+    /// The log holds a write that no client requested.
     UnknownWrite,
-    /// The reply to a write is not what the write does at its place in the log.
+    /// A write's reply does not match its effect at its log position.
     WrongReply,
     /// A condition did not hold, and the write was acknowledged as applied, or the other way round.
     WrongCondition,
-    /// A read told what had been overwritten before it began.
+    /// A read returned a value that was overwritten before the read began.
     StaleRead,
-    /// A read told what no write wrote.
+    /// A read returned a value that no write in the log wrote.
     DirtyRead,
-    /// A read told what only a failed write wrote.
+    /// A read returned a value that only a failed write wrote.
     AbortedRead,
-    /// Something was told before the write that made it so was asked for.
+    /// A write was observed before it was requested.
     FromTheFuture,
-    /// The log orders two writes against the order in which clients saw them end and begin.
+    /// The log order of two writes contradicts their real-time order.
     Reordered,
     /// A read found a key that was deleted.
     Resurrected,
-    /// A scan showed a record that does not belong into it.
+    /// A scan returned a record that does not belong in it.
     Phantom,
-    /// A read of several keys, or a scan, fits no one moment.
+    /// A multi-key read or a scan matches no single point in time.
     TornRead,
-    /// The calls on one key fit no order.
+    /// The calls on one key have no linearization.
     NotLinearizable,
-    /// The search for an order was given up.
+    /// The search reached its step limit.
     Undecided,
     /// The log itself cannot be replayed.
     BrokenLog,
@@ -69,14 +69,14 @@ impl Anomaly {
     }
 }
 
-/// A history that cannot be, with the operation that cannot.
+/// A consistency violation, with the offending operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct Refused {
-    /// What is wrong.
+    /// The kind of violation.
     pub anomaly: Anomaly,
-    /// With which call, if with one.
+    /// The offending call, if any.
     pub call: Option<CallId>,
-    /// Why, in words.
+    /// A readable explanation.
     pub reason: String,
     /// The call itself and what happened around it, a line each.
     pub neighbours: Vec<String>,

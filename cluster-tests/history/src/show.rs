@@ -1,4 +1,4 @@
-//! Questions, answers and calls in words, for messages and the timeline.
+//! Formats requests, replies and calls for messages and the timeline.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::call::{Call, Outcome};
 use super::operation::{Change, Condition, Operation, Page, Reply, Seen, Step};
 use super::text::{show, show_value};
 
-/// Records and values that a message shows of a list; the rest is in the history.
+/// Messages truncate lists to this many items.
 const LIST_SHOWN_MAX: usize = 6;
 
 impl fmt::Display for Operation {
@@ -163,7 +163,7 @@ impl fmt::Display for Call {
     }
 }
 
-/// A revision as the place in the log that it is: `index.position`.
+/// Formats a revision as `index.position`.
 pub(super) fn place(revision: Revision) -> String {
     let number = revision.get();
     format!("{}.{}", number >> 16, number & 0xFFFF)

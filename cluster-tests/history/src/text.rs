@@ -5,15 +5,13 @@ use std::fmt::Write;
 
 use bytes::Bytes;
 
-/// Bytes of which a message shows no more than this many; the rest is in the history.
+/// Messages truncate keys and values to this many bytes.
 const SHOWN_BYTES_MAX: usize = 48;
 
-/// Text that is not one of ours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("text with a character that is not printable ASCII, or a bad escape")]
 pub(super) struct TextError;
 
-/// The text of `bytes`, in full.
 pub(super) fn encode(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for byte in bytes {
@@ -26,7 +24,6 @@ pub(super) fn encode(bytes: &[u8]) -> String {
     text
 }
 
-/// The bytes of a text.
 pub(super) fn decode(text: &str) -> Result<Bytes, TextError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -50,7 +47,7 @@ pub(super) fn decode(text: &str) -> Result<Bytes, TextError> {
     Ok(bytes.into())
 }
 
-/// The text of `bytes` for a message: cut when it is long.
+/// Formats `bytes` for a message, truncated if long.
 pub(super) fn show(bytes: &[u8]) -> String {
     match bytes.get(..SHOWN_BYTES_MAX) {
         Some(start) if bytes.len() > SHOWN_BYTES_MAX => {

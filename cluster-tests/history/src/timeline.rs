@@ -1,8 +1,6 @@
-//! A page to look at a history: a lane for each process, time from left to right, bands for faults,
-//! and the refused operation marked.
+//! An HTML timeline of a history: a row per process, bands for faults, the failing call marked.
 //!
-//! The page is one file that needs no network. What is in it is text of the history; it is escaped
-//! here, for the page and for the script.
+//! The page is self-contained. Text from the history is escaped here for HTML and for the script.
 
 #[cfg(test)]
 mod tests;
@@ -45,7 +43,7 @@ struct Band {
     to: Option<f64>,
 }
 
-/// A page of HTML that needs nothing else.
+/// Renders a self-contained HTML page.
 pub fn timeline(history: &History, title: &str, refused: Option<&Refused>) -> String {
     let data = Data {
         calls: history.with_calls(|calls| calls.iter().map(bar).collect()),
@@ -55,7 +53,7 @@ pub fn timeline(history: &History, title: &str, refused: Option<&Refused>) -> St
             .map(super::call::CallId::get),
     };
     let data = serde_json::to_string(&data).expect("bars and bands are text and finite numbers");
-    // In a script, text must not end the script.
+    // The data must not be able to close the script element.
     let data = data.replace('<', "\\u003c");
     let verdict = refused.map_or_else(|| "Nothing is refused.".to_owned(), ToString::to_string);
     let mut page = String::with_capacity(PAGE.len() + data.len() + verdict.len());
@@ -84,13 +82,13 @@ fn bar(call: &Call) -> Bar {
         kind: call.operation.kind(),
         outcome: outcome.map_or("info", Outcome::kind),
         from: millis(call.began.time),
-        // A call of unknown outcome may go on for ever, but it is shown as long as somebody waited.
+        // A call of unknown outcome is drawn until its client stopped waiting.
         to: call.end.as_ref().map(|end| millis(end.at.time)),
         text: call.to_string(),
     }
 }
 
-/// A band from each begin to the next end of the same words.
+/// One band from each start mark to the next end mark with the same text.
 fn bands(history: &History) -> Vec<Band> {
     let mut bands: Vec<Band> = Vec::new();
     for mark in history.marks() {
@@ -117,7 +115,7 @@ fn bands(history: &History) -> Vec<Band> {
     bands
 }
 
-/// Milliseconds with three digits behind the point.
+/// Milliseconds with three decimal places.
 fn millis(time: kelp_seams::Monotonic) -> f64 {
     let micros = u32::try_from(time.as_nanos() / 1_000).unwrap_or(u32::MAX);
     f64::from(micros) / 1_000.0

@@ -1,10 +1,10 @@
-//! What is handed to the applier at once.
+//! The applier's unit of work.
 
 use openraft::storage::ApplyResponder;
 
 use crate::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, TypeConfig};
 
-/// Entries to apply together, with those who wait for their outcomes.
+/// Entries to apply together, with their responders.
 #[derive(Default)]
 pub(crate) struct Chunk {
     pub(super) entries: Vec<(RaftEntry, Option<ApplyResponder<TypeConfig>>)>,
@@ -34,7 +34,6 @@ impl Chunk {
         self.entries.last().map(|(entry, _)| entry.log_id)
     }
 
-    /// The last membership in it.
     pub(crate) fn last_membership(&self) -> Option<StoredMembership> {
         self.entries
             .iter()

@@ -1,4 +1,4 @@
-//! The job itself: takes work in order, one piece per step.
+//! The applier job: runs tasks in order, one per step.
 
 use std::io;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ use crate::payload;
 use crate::state::{StateError, StateView};
 use crate::type_config::{TypeConfig, position_of};
 
-/// Bytes of keys and values after which a batch is written although the chunk goes on: what one
-/// entry may write, about, see `ENTRY_WORK_MAX`.
+/// Key and value bytes after which a batch is written in the middle of a chunk. About as much as
+/// one entry may write; see `ENTRY_WORK_MAX`.
 const BATCH_BYTES_MAX: usize = 64 << 20;
 
 pub(super) struct ApplierJob {
@@ -35,14 +35,14 @@ pub(super) struct ApplierJob {
     pub(super) unflushed: Arc<Unflushed>,
     pub(super) changes: Changes,
     pub(super) integrity: Integrity,
-    /// What this program can work with.
+    /// The feature versions that this binary supports.
     pub(super) known: KnownFeatures,
-    /// Who waits for the installation that runs.
+    /// The ticket of the running snapshot installation.
     pub(super) installing: Option<Ticket>,
     pub(super) failed: bool,
 }
 
-/// Why nothing is applied any more.
+/// A fatal applier error.
 #[derive(Debug, thiserror::Error)]
 enum TaskError {
     #[error(transparent)]
@@ -57,7 +57,7 @@ enum TaskError {
     FailedBefore,
 }
 
-/// An applied entry with the views that its own sub-batches get.
+/// An applied entry, with read views for this node's sub-batches.
 struct Done {
     applied: AppliedEntry,
     own: Vec<(usize, StateView)>,
@@ -107,7 +107,7 @@ impl Job for ApplierJob {
 }
 
 impl ApplierJob {
-    /// Whether work has to wait because the engine has no room. It then tells when it has.
+    /// Whether work must wait for a write stall to end. If so, registers a callback.
     fn lacks_room(&self) -> bool {
         let has_work = !self.mailbox.lock().waiting.is_empty();
         if !has_work || self.keyspace.has_room() {
@@ -123,7 +123,7 @@ impl ApplierJob {
         true
     }
 
-    /// Lets the engine replace the state; it tells when that is durable and visible.
+    /// Starts replacing the state. The engine calls back once that is durable and visible.
     fn install(&mut self, staged: StagedVersion, ticket: Ticket) {
         self.installing = Some(ticket);
         let mailbox = Arc::clone(&self.mailbox);
@@ -134,7 +134,7 @@ impl ApplierJob {
         self.keyspace.install(staged, Box::new(done));
     }
 
-    /// Reads anew what this job knows of the state, which is another one now.
+    /// Reloads the job's cached state after a snapshot installation.
     fn installed(&mut self, result: Result<(), StorageError>, ticket: Ticket) -> Completion {
         let loaded = result.map_err(TaskError::from).and_then(|()| {
             let entries = EntryApplier::load(&self.keyspace.view())?;
@@ -167,12 +167,12 @@ impl ApplierJob {
         })
     }
 
-    /// Nothing is applied any more.
+    /// Stops applying permanently.
     fn fail(&mut self, error: TaskError, ticket: Ticket) -> Completion {
         self.failed = true;
         tracing::error!(error = %chain(&error), "apply failed");
         let error = match error {
-            // By its type a start can tell a disk that failed from an entry that is wrong.
+            // Startup uses the error's type to distinguish a disk failure from a bad entry.
             TaskError::Storage(error) => io::Error::other(error),
             TaskError::Features(error) => io::Error::other(error),
             error => io::Error::other(error),
@@ -197,7 +197,7 @@ impl ApplierJob {
                 self.entries.apply(position, &bytes, &before, &mut batch)?,
                 responder,
             ));
-            // Commands may write far more than they say, so the bytes of the chunk are no bound.
+            // A command may write far more than its own size, so the chunk size is no bound.
             if batch.bytes() >= BATCH_BYTES_MAX {
                 let (batch, applied) = (std::mem::take(&mut batch), std::mem::take(&mut applied));
                 self.write(batch, applied, occasion, &mut done)?;
@@ -248,7 +248,7 @@ impl ApplierJob {
         Ok(())
     }
 
-    /// What happens once the chunk is visible.
+    /// The notifications to send once the chunk is visible.
     fn completion(&self, mut done: Vec<Done>, ticket: Ticket) -> Completion {
         let now = progress_of(&self.entries);
         let progress = Arc::clone(&self.progress);
@@ -256,7 +256,7 @@ impl ApplierJob {
         let (changes, through) = (self.changes.clone(), self.entries.last_revision());
         let integrity = self.integrity.clone();
         Box::new(move || {
-            // Whoever waits for an entry finds its hash and its changes.
+            // Publish hashes and changes before waking waiters.
             let chains = done.iter().map(|done| &done.applied);
             integrity.applied(chains.map(|applied| (applied.outcome.index, applied.chain)));
             let applied = done.iter_mut().map(|done| &mut done.applied.changes);

@@ -1,4 +1,4 @@
-//! The applier's end, and what it does while its keyspace has no room.
+//! Applier shutdown and write stalls.
 
 use std::path::Path;
 use std::time::Duration;
@@ -49,7 +49,7 @@ fn chunk_that_comes_after_the_stop_fails_at_once() {
     }
 }
 
-/// A disk that takes no table for a while, and a keyspace that has run out of room.
+/// A keyspace in a write stall, on a disk that temporarily fails to create tables.
 struct Full {
     clock: Arc<ManualClock>,
     executor: Arc<SteppedExecutor>,
@@ -57,7 +57,7 @@ struct Full {
     applier: Applier,
 }
 
-/// How many tables cannot be made.
+/// How many table creations fail.
 const FAILURES: u64 = 5;
 
 const ENOSPC: i32 = 28;

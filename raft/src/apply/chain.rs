@@ -1,4 +1,4 @@
-//! The hash that tells whether two replicas did the same.
+//! The chain hash, which detects divergence between replicas.
 //!
 //! `hash(n) = xxh3-128(hash(n - 1) | index | payload length | payload | outcomes)`, all numbers big
 //! endian, outcomes in the encoding of `docs/formats/entry.md`. It finds accidents, not attacks.
@@ -13,7 +13,7 @@ pub(super) struct ChainHasher {
 }
 
 impl ChainHasher {
-    /// Begins with what is known before the entry is executed.
+    /// Hashes the inputs that are known before execution.
     pub(super) fn new(previous: ChainHash, index: LogIndex, payload: &[u8]) -> Self {
         let payload_bytes = u64::try_from(payload.len()).expect("a length fits 64 bits");
         let mut head = [0; 32];
@@ -26,7 +26,7 @@ impl ChainHasher {
         Self { hasher }
     }
 
-    /// Goes on with an encoded outcome.
+    /// Adds an encoded outcome.
     pub(super) fn update(&mut self, outcome: &[u8]) {
         self.hasher.update(outcome);
     }

@@ -1,4 +1,4 @@
-//! Whether a sub-batch is executed, and what the state remembers of it.
+//! Deduplication of sub-batches, and the state it needs.
 //!
 //! A node numbers its sub-batches without gaps within one boot and may send each of them several
 //! times. Only the next one of the newest boot is executed:
@@ -33,7 +33,7 @@ pub(super) enum Admission {
     Refuse(SubBatchOutcome),
 }
 
-/// Decides by the progress of the sub-batch's node, `None` when it has sent nothing yet.
+/// Decides from the node's `progress`, which is `None` if the node has sent nothing yet.
 pub(super) fn admit(progress: Option<&NodeProgress>, id: SubBatchId) -> Admission {
     let first_of_boot = |batch| match batch {
         BatchNumber::FIRST => Admission::Execute,
@@ -66,11 +66,9 @@ pub(super) fn admit(progress: Option<&NodeProgress>, id: SubBatchId) -> Admissio
     }
 }
 
-/// The progress after the execution of `id`, whose node still waits for the answers from `floor`
-/// on.
+/// The progress after executing `id`. Its node still needs the replies from `floor` on.
 ///
-/// The floor never goes back, and never passes the batch itself: its own answer is kept until the
-/// next one is executed.
+/// The floor never decreases or passes `id`, whose reply is kept until the next one is executed.
 pub(super) fn advance(
     progress: Option<&NodeProgress>,
     id: SubBatchId,
@@ -86,7 +84,7 @@ pub(super) fn advance(
     }
 }
 
-/// Writes progress and replies of `id`, and deletes the replies that nobody will ask for.
+/// Writes the progress and replies of `id`, and deletes replies that are no longer needed.
 pub(super) fn record(
     before: Option<&NodeProgress>,
     id: SubBatchId,

@@ -1,8 +1,8 @@
 //! Executes the commands of a sub-batch, each seeing the effects of those before it.
 //!
-//! A put reads nothing. What must read asks the batch first and then the view. Everything that is
-//! written is copied once, into one buffer per entry that the keys and records then share. What a
-//! command does beyond what its own bytes ask for counts as work of the entry, which has a bound.
+//! A plain put needs no read. Reads check the batch first, then the view. Written data is copied
+//! once, into one buffer per entry that keys and records share. Work beyond a command's own size
+//! counts towards the entry's work limit.
 
 mod change;
 mod expiry;
@@ -34,38 +34,35 @@ use crate::state::{
 pub(super) struct Execution<'a> {
     /// The state before the batch.
     pub(super) view: &'a ReadView,
-    /// What is changed on top of it.
+    /// The pending writes on top of `view`.
     pub(super) batch: &'a mut IndexedBatch,
-    /// Where keys and values are put together before they are cut off and shared.
+    /// The buffer in which keys and values are built before being split off.
     pub(super) arena: BytesMut,
-    /// The entry's place, and what time it is.
+    /// The entry's position and the replicated time.
     pub(super) applied: AppliedRecord,
     /// The replicated limits.
     pub(super) limits: Limits,
-    /// The client sessions.
     pub(super) sessions: Sessions,
     /// The revision of the next command.
     pub(super) next_revision: Revision,
     /// The revision of the command that is executed.
     pub(super) revision: Revision,
-    /// What became of users' keys so far.
+    /// The changes to user keys so far.
     pub(super) changes: Vec<Change>,
     /// Work of the entry so far, at most about [`ENTRY_WORK_MAX`].
     pub(super) work: usize,
-    /// The feature version, as the commands so far have left it.
+    /// The feature version, including raises by earlier commands of this entry.
     pub(super) features: u32,
     /// The range that is to be hashed once the entry is executed.
     pub(super) hash_range: Option<HashRange>,
 }
 
 impl Execution<'_> {
-    /// What time it is.
     pub(super) fn now(&self) -> ReplicatedTime {
         self.applied.time
     }
 
-    /// Executes all commands and returns one reply for each that the head of the sub-batch
-    /// promises.
+    /// Executes all commands. Returns exactly `command_count` replies.
     pub(super) fn run(&mut self, sub_batch: &SubBatch) -> Result<Vec<CommandReply>, ApplyError> {
         let count = sub_batch.command_count.try_into().unwrap_or(0);
         let mut replies = Vec::with_capacity(count);
@@ -89,8 +86,7 @@ impl Execution<'_> {
         Ok(replies)
     }
 
-    /// Passes over the positions of a sub-batch, so that they are those of the entry, executed or
-    /// not.
+    /// Advances past a sub-batch's revisions, which it consumes whether or not it is executed.
     pub(super) fn skip(&mut self, sub_batch: &SubBatch) {
         let count = u64::from(sub_batch.command_count);
         self.next_revision = Revision::new(self.next_revision.get() + count);
@@ -106,7 +102,6 @@ impl Execution<'_> {
         decode_replies(&value).map_err(corrupt)
     }
 
-    /// The encoded outcome.
     pub(super) fn encode(&mut self, outcome: &SubBatchOutcome) -> Bytes {
         outcome.encode_into(&mut self.arena);
         self.cut()
@@ -224,7 +219,7 @@ impl Execution<'_> {
         Ok(CommandReply::done(revision))
     }
 
-    /// The range is hashed beside all else; whoever leads next finds where it began.
+    /// Requests a background hash of the range, and stores its start for the next leader.
     fn hash_at(&mut self, bytes_max: u32, from: &[u8], revision: Revision) -> CommandReply {
         let from = Bytes::copy_from_slice(from);
         let pass = HashPass {
@@ -245,8 +240,8 @@ impl Execution<'_> {
         CommandReply::done(revision)
     }
 
-    /// The first directory that a node announces is its own for ever: another one has forgotten
-    /// what the node voted for and acknowledged.
+    /// Binds a node permanently to the first data directory it announces. Any other directory lacks
+    /// the node's votes and acknowledged entries.
     fn announce(
         &mut self,
         node: NodeId,
@@ -266,7 +261,7 @@ impl Execution<'_> {
         Ok(CommandReply::done(revision))
     }
 
-    /// The engine's value of `key` as the commands so far have left it.
+    /// Reads the engine's `key`, including pending writes.
     fn read(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         match self.batch.get(key) {
             Some(pending) => Ok(pending),
@@ -275,8 +270,7 @@ impl Execution<'_> {
         }
     }
 
-    /// What memory holds of `key`, which differs from node to node: only a planted bug takes it for
-    /// the state.
+    /// Reads only from the cache, which differs between nodes. Used only by a planted bug.
     fn known_to_memory(&self, key: &[u8]) -> Option<Bytes> {
         match self.view.get_cached(key) {
             Cached::Hit(value) => value,
@@ -284,7 +278,7 @@ impl Execution<'_> {
         }
     }
 
-    /// What the engine's `key` holds, if it has not died.
+    /// Reads the record of the engine's `key`, unless it has expired.
     fn read_live(&self, key: &[u8]) -> Result<Option<Record>, StateError> {
         let Some(value) = self.read(key)? else {
             return Ok(None);
@@ -293,7 +287,7 @@ impl Execution<'_> {
         Ok((!record.is_dead_at(self.now())).then_some(record))
     }
 
-    /// Why the operation is refused whatever the state holds.
+    /// Checks key and value sizes; returns the refusal, if any.
     fn check_limits(&self, operation: &OperationRef<'_>) -> Option<ReplyStatus> {
         match operation {
             OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {
@@ -353,7 +347,7 @@ impl Execution<'_> {
         self.batch.delete(key);
     }
 
-    /// Takes note of what became of a user's key, which stands behind a kind and the database.
+    /// Records a change for watchers. The user key follows the kind and database bytes.
     fn note(&mut self, key: &Bytes, value: Option<Bytes>) {
         self.changes.push(Change {
             revision: self.revision,
@@ -369,7 +363,7 @@ impl Execution<'_> {
         self.cut()
     }
 
-    /// Takes note of work; false when the entry has done too much before it.
+    /// Charges `work` to the entry. Returns false if the work limit was already reached.
     fn may_work(&mut self, work: usize) -> bool {
         let may = self.work < ENTRY_WORK_MAX;
         if may {
@@ -378,13 +372,13 @@ impl Execution<'_> {
         may
     }
 
-    /// What was put together in the arena since the last cut.
+    /// Splits off the bytes added to the arena since the last cut.
     fn cut(&mut self) -> Bytes {
         self.arena.split().freeze()
     }
 }
 
-/// How a command is answered that is no operation of this version.
+/// The reply status for a command that this version cannot decode.
 fn refusal(error: OperationError) -> ReplyStatus {
     match error {
         OperationError::Opcode(_) => ReplyStatus::UnknownOpcode,

@@ -1,4 +1,4 @@
-//! The client sessions that there are, and which was used the longest time ago.
+//! The client sessions, with their LRU order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -8,10 +8,11 @@ use kelp_storage::{Direction, IndexedBatch, ReadView};
 use crate::model::{DecodeError, LogIndex, SESSIONS_MAX, SessionId};
 use crate::state::{SessionRecord, StateError, StateKey};
 
-/// The records of all sessions, as the state has them once the entry that is applied is written.
+/// A cache of all session records, including changes by the entry being applied.
 ///
-/// Invariants: `by_use` names each session once, with its last use; `changed` is empty between
-/// entries.
+/// Invariants:
+/// - `by_use` lists each session once, with its last use.
+/// - `changed` is empty between entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sessions {
     records: BTreeMap<SessionId, SessionRecord>,
@@ -49,7 +50,7 @@ impl Sessions {
         self.records.get(&session).copied()
     }
 
-    /// Takes note of a new or changed session.
+    /// Inserts or updates a session.
     pub(super) fn put(&mut self, session: SessionId, record: SessionRecord) {
         if let Some(before) = self.records.insert(session, record) {
             self.by_use.remove(&(before.used, session));
@@ -58,7 +59,7 @@ impl Sessions {
         self.changed.insert(session);
     }
 
-    /// Forgets a session; its record and replies are for the caller to delete.
+    /// Removes a session from the cache. The caller deletes its stored record and replies.
     pub(super) fn remove(&mut self, session: SessionId) -> Option<SessionRecord> {
         let record = self.records.remove(&session)?;
         self.by_use.remove(&(record.used, session));
@@ -66,7 +67,7 @@ impl Sessions {
         Some(record)
     }
 
-    /// The session that has to go before another is opened, if there are as many as there may be.
+    /// The session to evict before opening another, if the limit is reached.
     pub(super) fn surplus(&self) -> Option<SessionId> {
         let (_, oldest) = self.by_use.first()?;
         (self.records.len() >= SESSIONS_MAX).then_some(*oldest)

@@ -28,7 +28,7 @@ fn exactly(key: &[u8]) -> Watched {
     }
 }
 
-/// The revisions of what changed, and up to where that is all.
+/// Returns the revisions of the changes, and `through`.
 fn read(
     changes: &Changes,
     watched: &Watched,
@@ -78,7 +78,7 @@ fn what_does_not_fit_any_more_is_missed_and_told() {
     let changes = Changes::new(2 * one);
     let written = [1, 2, 2, 3].map(|revision| change(revision, b"a"));
     changes.push(written.into(), Revision::new(3));
-    // The second revision went whole.
+    // The second revision was dropped entirely.
     assert_eq!(read(&changes, &prefix(b""), 1, usize::MAX), Err(2));
     assert_eq!(
         read(&changes, &prefix(b""), 2, usize::MAX),
@@ -106,7 +106,7 @@ fn nobody_waits_for_what_is_there_or_at_a_node_that_stops() {
     assert_eq!(after.now_or_never(), Some(()));
 }
 
-/// Short keys of few letters, so that many begin alike.
+/// Short keys over a small alphabet, so that many share a prefix.
 fn keys() -> impl Strategy<Value = Vec<u8>> {
     vec(
         prop_oneof![Just(0), Just(b'a'), Just(b'b'), Just(0xFF)],

@@ -1,4 +1,4 @@
-//! The replicated clock as this node counts it on: by the time that passes on its machine.
+//! The local estimate of the replicated clock, advanced by the machine's boottime.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -6,24 +6,22 @@ use kelp_seams::Clock;
 
 use crate::model::{MachineClock, StampMillis};
 
-/// The age of an answer, at most: a process that was suspended finds older ones, and keys are to live as long as they
-/// were given within a second.
+/// Older replies, as seen after a suspend, are ignored: TTLs must be accurate to a second.
 const ANSWER_MILLIS_MAX: u64 = 1_000;
 
-/// Counts the replicated clock on while nothing is written.
+/// Advances the replicated clock between entries.
 ///
 /// Invariants:
-/// - once it is known, it advances with [`Clock::boottime`], and so never because a wall clock was set;
-/// - it goes back only where the leader shows that it was ahead.
+/// - Once known, it advances with [`Clock::boottime`], never because a wall clock was set.
+/// - It goes back only when the leader's clock proves that it was ahead.
 pub(crate) struct CountedClock {
     clock: Arc<dyn Clock>,
-    /// By how many milliseconds the replicated clock is ahead of the machine's boottime; `None`: not
-    /// known yet.
+    /// Replicated clock minus boottime, in milliseconds; `None` while unknown.
     ahead: Mutex<Option<i64>>,
 }
 
 impl CountedClock {
-    /// Does not know the time yet.
+    /// The time starts out unknown.
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
@@ -31,8 +29,8 @@ impl CountedClock {
         }
     }
 
-    /// Goes on as the process `before` counted, unless the time is known better. False: the machine was
-    /// started anew since, so that this tells nothing.
+    /// Adopts the previous process's offset, unless the time is already known. Returns false if the
+    /// machine has rebooted, which invalidates the offset.
     pub(crate) fn resume(&self, before: MachineClock) -> bool {
         let is_same = self.clock.machine_boot() == Some(before.boot);
         if is_same {
@@ -41,8 +39,7 @@ impl CountedClock {
         is_same
     }
 
-    /// What the replicated clock shows now, at least `applied`, which an entry has shown; `None` while
-    /// that is not known.
+    /// The current time, at least `applied`; `None` while unknown.
     pub(crate) fn now(&self, applied: StampMillis) -> Option<StampMillis> {
         let passed = self.passed();
         let mut ahead = self.lock();
@@ -51,18 +48,17 @@ impl CountedClock {
         Some(now)
     }
 
-    /// Whether [`now`](Self::now) tells the time.
+    /// Whether [`now`](Self::now) returns a time.
     pub(crate) fn is_known(&self) -> bool {
         self.lock().is_some()
     }
 
-    /// The replicated clock shows `now`.
     pub(crate) fn set(&self, now: StampMillis) {
         *self.lock() = Some(difference(now, self.passed()));
     }
 
-    /// The leader's clock showed `shown` at some moment in the last `within_millis`. Whatever agrees with
-    /// that stays as it is, so that slow answers do not move this clock. An answer that is too old tells nothing.
+    /// Syncs to a leader time `shown`, read within the last `within_millis`. The clock moves only
+    /// if it is outside that interval, so slow replies do not shift it. Old replies are ignored.
     pub(crate) fn follow(&self, shown: StampMillis, within_millis: u64) {
         if within_millis > ANSWER_MILLIS_MAX {
             return;
@@ -74,7 +70,7 @@ impl CountedClock {
         *ahead = Some(difference(now.clamp(shown, latest), passed));
     }
 
-    /// What the next process on this machine goes on with.
+    /// The offset to store for the next process on this machine.
     pub(crate) fn machine_clock(&self) -> Option<MachineClock> {
         Some(MachineClock {
             boot: self.clock.machine_boot()?,
@@ -97,7 +93,7 @@ fn after(passed: u64, ahead: i64) -> StampMillis {
     StampMillis::new(passed.saturating_add_signed(ahead))
 }
 
-/// By how much `now` is ahead. Times that are so far apart that this does not fit are no times.
+/// `now - other`, saturating.
 pub(super) fn difference(now: StampMillis, other: u64) -> i64 {
     let difference = i128::from(now.get()) - i128::from(other);
     i64::try_from(difference).unwrap_or(if difference < 0 { i64::MIN } else { i64::MAX })

@@ -7,10 +7,10 @@ use kelp_seams::{Boottime, Clock, WallMillis};
 
 use crate::model::NodeId;
 
-/// Wall clocks that are at most so many milliseconds apart agree.
+/// Wall clocks agree if they differ by at most this many milliseconds.
 const APART_MAX: u64 = 1_000;
 
-/// What each member's wall clock showed last.
+/// The last observed wall clock of each member.
 pub(crate) struct MemberClocks {
     clock: Arc<dyn Clock>,
     heard: Mutex<BTreeMap<NodeId, Heard>>,
@@ -23,7 +23,7 @@ struct Heard {
 }
 
 impl MemberClocks {
-    /// Knows no clock yet; `clock` tells when something is heard.
+    /// `clock` timestamps the observations.
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
@@ -31,14 +31,14 @@ impl MemberClocks {
         }
     }
 
-    /// Notes what `member` said its clock shows.
+    /// Records the wall clock that `member` reported.
     pub(crate) fn observe(&self, member: NodeId, wall: WallMillis) {
         let at = self.clock.boottime();
         self.lock().insert(member, Heard { wall, at });
     }
 
-    /// Unix time, if that is certain as long as a majority of each of `configs` is right: such a majority
-    /// agrees, or all clocks were heard. `None` while that is not so, and without voters.
+    /// Unix time, correct if a majority of each of `configs` is correct. Needs a majority that
+    /// agrees, or all clocks. `None` otherwise, and without voters.
     pub(crate) fn agreed(&self, configs: &[BTreeSet<NodeId>]) -> Option<WallMillis> {
         self.of_each(configs, |heard, voter_count| {
             let most = voter_count / 2 + 1;
@@ -51,8 +51,8 @@ impl MemberClocks {
         })
     }
 
-    /// The latest time that a majority of each of `configs` has passed, as far as clocks were heard;
-    /// `None` without voters or while too few were.
+    /// The latest time that a majority of each of `configs` is known to have passed. `None` without
+    /// voters or with too few observations.
     pub(crate) fn majority(&self, configs: &[BTreeSet<NodeId>]) -> Option<WallMillis> {
         self.of_each(configs, |heard, voter_count| {
             let most = voter_count / 2 + 1;
@@ -60,8 +60,7 @@ impl MemberClocks {
         })
     }
 
-    /// The earliest of what `choose` takes from the clocks of each of `configs`, which it gets in order and
-    /// with the number of voters.
+    /// The minimum of `choose` over `configs`. It receives the sorted clocks and the voter count.
     fn of_each(
         &self,
         configs: &[BTreeSet<NodeId>],
@@ -87,7 +86,7 @@ impl MemberClocks {
 }
 
 impl Heard {
-    /// What the clock shows at `now` if nobody has set it since.
+    /// Extrapolates the observation to `now`.
     fn at_time(self, now: Boottime) -> WallMillis {
         let passed = now.as_millis().saturating_sub(self.at.as_millis());
         WallMillis::new(self.wall.get().saturating_add(passed))

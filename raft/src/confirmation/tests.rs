@@ -29,7 +29,7 @@ fn a_replica_confirms_whom_no_later_vote_was_given_against() {
     let confirms = |term, node| given.confirms(&vote(term, node, true));
     assert!(!confirms(1, 1) && !confirms(2, 1));
     assert!(confirms(2, 3) && confirms(3, 1));
-    // Nothing makes it forget.
+    // An older vote does not replace a newer one.
     given.note(&vote(1, 1, true));
     assert!(!confirms(1, 1));
 }

@@ -8,19 +8,19 @@ use crate::model::{ChainHash, LogIndex};
 /// Entries whose hash is remembered: some seconds at full speed, in 64 KiB.
 const ENTRIES_MAX: usize = 4_096;
 
-/// Invariant: the hashes are those of entries without a hole between them, the last one before `end`.
+/// Invariant: the hashes belong to consecutive entries, the last of which is `end - 1`.
 #[derive(Debug, Default)]
 struct Recent {
     end: u64,
     hashes: VecDeque<ChainHash>,
 }
 
-/// Remembers them; clones refer to the same.
+/// Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecentChains(Arc<Mutex<Recent>>);
 
 impl RecentChains {
-    /// Forgets all but that of the entry with which the state now ends.
+    /// Drops all hashes except that of the last applied entry.
     pub(super) fn restart(&self, applied: Option<LogIndex>, chain: ChainHash) {
         let mut recent = self.lock();
         recent.hashes.clear();
@@ -31,7 +31,7 @@ impl RecentChains {
         }
     }
 
-    /// Adds those of the entries that follow.
+    /// Appends the hashes of the next entries.
     pub(super) fn extend(&self, entries: impl Iterator<Item = (LogIndex, ChainHash)>) {
         let mut recent = self.lock();
         for (index, chain) in entries {
@@ -44,7 +44,7 @@ impl RecentChains {
         }
     }
 
-    /// That of an entry, if it is still or already known.
+    /// The hash after the entry at `index`, if it is in the window.
     pub(super) fn at(&self, index: LogIndex) -> Option<ChainHash> {
         let recent = self.lock();
         let behind = recent.end.checked_sub(index.get())?;

@@ -13,21 +13,21 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::apply::HashRange;
 use crate::model::LogIndex;
 
-/// Ranges that wait. The leader asks for the next one when it has hashed the last, so a replica with as
-/// many is far behind and may pass over some.
+/// The queue capacity. The leader requests one range at a time, so a replica with a full queue is
+/// far behind and may skip some.
 const WAITING_MAX: usize = 16;
 
 /// Hashes that are remembered, for replicas that ask later.
 const DONE_MAX: usize = 64;
 
-/// What a replica holds in a range of keys, as of an entry.
+/// The hash of a key range as of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeHash {
     /// The entry.
     pub index: LogIndex,
-    /// xxh3-128 over the keys and values, each behind its length (u32, big endian).
+    /// xxh3-128 over the keys and values, each prefixed with its length (u32, big endian).
     pub hash: u128,
-    /// The first key behind the range; `None` when it reaches to the end.
+    /// The first key after the range; `None` at the end of the keyspace.
     pub next: Option<Bytes>,
 }
 
@@ -50,7 +50,7 @@ impl Inbox {
     }
 }
 
-/// Hands ranges to the job that hashes them; clones refer to the same.
+/// A handle to the range hashing job. Clones share the job.
 #[derive(Clone)]
 pub(super) struct Ranges {
     inbox: Arc<Inbox>,
@@ -70,7 +70,7 @@ impl Ranges {
         Self { inbox, done }
     }
 
-    /// The oldest range gives way when too many wait.
+    /// Queues a range, dropping the oldest if the queue is full.
     pub(super) fn push(&self, task: RangeTask) {
         let mut waiting = self.inbox.lock();
         if waiting.len() == WAITING_MAX {
@@ -109,7 +109,7 @@ impl Job for RangeJob {
         let found = match hash(&task) {
             Ok(found) => found,
             Err(error) => {
-                // What the disk does not give back is damage, and told by the engine itself.
+                // A failed read means damage, which the engine reports itself.
                 tracing::warn!(%error, index = %task.index, "a range of the state cannot be hashed");
                 return Step::then(Next::Again);
             }

@@ -1,4 +1,4 @@
-//! What is remembered, and that a range hash tells what differs.
+//! The chain hash window, and detection of differences by range hashes.
 
 use std::sync::Arc;
 

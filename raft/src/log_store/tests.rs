@@ -1,4 +1,4 @@
-//! openraft's own storage suite over a log and a state of the engine, and what it does not ask.
+//! openraft's storage test suite on the engine's log and state, plus cases that it lacks.
 
 mod filled;
 mod suite;
@@ -63,7 +63,7 @@ impl Engine {
         )
     }
 
-    /// Runs `work` while the engine does its part.
+    /// Runs `work` while stepping the engine.
     pub(super) async fn drive<T>(&self, work: impl Future<Output = T>) -> T {
         let executor = Arc::clone(&self.executor);
         let stepping = async move {

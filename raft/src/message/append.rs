@@ -1,4 +1,4 @@
-//! Append entries and its reply: log entries on their way to a follower, or a heartbeat.
+//! The append request (log entries or a heartbeat) and its reply.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};

@@ -1,5 +1,4 @@
-//! What reads ask other nodes: followers their leader for a read index, by a request without a body,
-//! and the leader the voters whether it still leads.
+//! Messages for reads: a follower's read index request (no body) and leader confirmation.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -16,7 +15,6 @@ const NO_QUORUM: u8 = 2;
 /// Bytes of the longest reply.
 const POINT_BYTES: usize = 1 + 8 + 8 + 8;
 
-/// What a node answers to a read index request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ReadIndexReply {
     /// Reads that follow this position are linearizable.
@@ -81,7 +79,7 @@ pub(crate) fn decode_read_reply(body: Bytes) -> Result<ReadIndexReply, CodecErro
 pub(crate) struct ConfirmRequest {
     /// The round of reads that waits for the answer.
     pub(crate) round: u64,
-    /// The vote that the sender leads by.
+    /// The sender's vote.
     pub(crate) vote: Vote,
 }
 

@@ -1,7 +1,7 @@
-//! A snapshot on its way to a node whose next entry the leader has discarded.
+//! Snapshot transfer messages, for a node whose next entry the leader has discarded.
 //!
-//! Three requests, begin, chunk and finish, and one kind of reply to all of them. The receiver
-//! says where it is; the sender goes on there, also after a broken connection.
+//! There are three requests (begin, chunk, finish) and one reply type. The receiver reports its
+//! position and the sender continues from there, also after a broken connection.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::SnapshotMeta;
@@ -19,14 +19,14 @@ use crate::type_config::{LogPayload, StoredMembership, TypeConfig, Vote};
 /// Longest description of a state, as the engine bounds it.
 const DESCRIPTION_BYTES_MAX: usize = 16 << 20;
 
-/// Longest begin request: the frame of the peer links, less its own head and the envelope's.
+/// The largest begin request: the peer frame limit minus the frame and envelope headers.
 pub(crate) const BEGIN_BYTES_MAX: usize = (17 << 20) - 64;
 
 /// Most bytes of a file in one chunk. Enough to keep a fast link busy, little enough that sender
 /// and receiver hold a transfer in a few megabytes and a slow link shows progress.
 pub(crate) const CHUNK_BYTES_MAX: usize = 1 << 20;
 
-/// Longest text that says why a transfer failed.
+/// The longest failure reason.
 const REASON_BYTES_MAX: usize = 512;
 
 const POSITION: u8 = 0;
@@ -38,56 +38,55 @@ const FAILED: u8 = 4;
 /// The position of a snapshot in the log and its membership.
 pub(crate) type Meta = SnapshotMetaOf<TypeConfig>;
 
-/// Announces a snapshot, or takes up the transfer of one that broke off.
+/// Starts a snapshot transfer, or resumes an interrupted one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SnapshotBegin {
     /// The leader's vote.
     pub(crate) vote: Vote,
     /// The feature version that the snapshot was made with.
     pub(crate) features: u32,
-    /// What the snapshot is; both of its log ids are present.
+    /// Both of its log ids are present.
     pub(crate) meta: Meta,
     /// The engine's description of the files.
     pub(crate) description: Bytes,
 }
 
-/// A place in the files of a snapshot, which are sent one after the other.
+/// A position in a snapshot's files, which are sent sequentially.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
-    /// The file; their count when all are there.
+    /// The file index; equals the file count when all are received.
     pub(crate) file: u32,
-    /// Bytes of it that come before.
+    /// The byte offset in the file.
     pub(crate) offset: u64,
 }
 
-/// Names a transfer to its receiver.
+/// Identifies a transfer at its receiver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TransferId(pub(crate) u64);
 
 /// A piece of one file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SnapshotChunk {
-    /// The transfer, as the receiver named it.
+    /// Assigned by the receiver.
     pub(crate) transfer: TransferId,
     /// Where the piece starts.
     pub(crate) at: Position,
-    /// The piece.
     pub(crate) bytes: Bytes,
 }
 
-/// What the receiver answers to each of the three requests.
+/// The reply to all three requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SnapshotReply {
     /// Send from here on; when that is the end of the last file, finish.
     Position(TransferId, Position),
-    /// The receiver's vote. To a finish: the snapshot is installed or not needed, unless the vote
-    /// is newer than the sender's. To the others: it is newer.
+    /// The receiver's vote. After begin or chunk, it is newer than the sender's. After finish,
+    /// either it is newer, or the snapshot is installed or not needed.
     Vote(Vote),
     /// The transfer is not known, or no longer: begin again.
     Unknown,
     /// Files are being checked or installed: ask again.
     Working,
-    /// The transfer failed and is forgotten, for this reason.
+    /// The transfer failed for this reason and was discarded.
     Failed(String),
 }
 

@@ -1,4 +1,4 @@
-//! Puts and deletes that are one command: all of them are executed, under one revision, or none.
+//! An atomic batch of puts and deletes: one command with one revision.
 
 use bytes::Bytes;
 
@@ -16,23 +16,23 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// A batch of nothing, which is not yet one.
+    /// An empty builder.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds: `key` has `value`, until its deadline.
+    /// Adds a put.
     ///
     /// # Errors
     /// [`AppendError::Full`]: there are as many parts as a batch can hold.
     ///
     /// # Panics
-    /// If the key is longer than the format allows: the door refuses those.
+    /// If the key is longer than the format allows; callers must validate it first.
     pub fn put(&mut self, key: &[u8], value: &[u8], expiry: Expiry) -> Result<(), AppendError> {
         self.parts.append(&OperationRef::Put { key, value, expiry })
     }
 
-    /// Adds: `key` is absent; otherwise like [`put`](Self::put).
+    /// Adds a delete.
     ///
     /// # Errors
     /// See [`put`](Self::put).
@@ -53,7 +53,7 @@ impl BatchBuilder {
     }
 }
 
-/// A batch with its own bytes.
+/// An owned batch.
 ///
 /// Invariant: the bytes are those of at least one part, each a put or a delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Batch {
     }
 }
 
-/// A batch whose bytes are still where they were read; see [`Batch`] for the invariant.
+/// A borrowed batch; see [`Batch`] for the invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchRef<'a> {
     parts: Parts<'a>,

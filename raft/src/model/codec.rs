@@ -1,4 +1,4 @@
-//! Reading bounded, big-endian formats without trusting a single byte of them.
+//! Decoding of bounded, big-endian formats from untrusted input.
 //!
 //! A decoder takes a `&[u8]`, checks every length before it uses it, and allocates at most a small
 //! multiple of its input. Formats that keep their bytes turn the borrowed parts into slices of the
@@ -6,13 +6,13 @@
 
 use bytes::Bytes;
 
-/// Bytes that do not follow the format they should.
+/// The input does not match its format.
 ///
 /// From the log or the state it means corruption or a newer version; from a peer, a broken peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// The version is not one that this program reads.
+    /// This binary does not support the version.
     #[error("unknown version {version} of {what}")]
     Version {
         /// The format.
@@ -20,7 +20,7 @@ pub enum DecodeError {
         /// The version that was found.
         version: u8,
     },
-    /// A part is not as the format says.
+    /// A part of the input is malformed.
     #[error("{what} is malformed")]
     Malformed {
         /// The part.
@@ -34,7 +34,7 @@ impl DecodeError {
     }
 }
 
-/// The unread rest of an encoded thing.
+/// A cursor over encoded bytes.
 #[derive(Clone, Copy)]
 pub(crate) struct SliceReader<'a> {
     rest: &'a [u8],
@@ -42,7 +42,7 @@ pub(crate) struct SliceReader<'a> {
 }
 
 impl<'a> SliceReader<'a> {
-    /// Starts to read `bytes`, which are a `what` in error messages.
+    /// `what` names the format in error messages.
     pub(crate) const fn new(bytes: &'a [u8], what: &'static str) -> Self {
         Self { rest: bytes, what }
     }
@@ -85,7 +85,7 @@ impl<'a> SliceReader<'a> {
         Ok(u128::from_be_bytes(self.array()?))
     }
 
-    /// A `u32` that counts things in memory.
+    /// Reads a `u32` length or count as `usize`.
     pub(crate) fn length(&mut self) -> Result<usize, DecodeError> {
         usize::try_from(self.u32()?).map_err(|_| self.malformed())
     }
@@ -97,7 +97,6 @@ impl<'a> SliceReader<'a> {
         Ok(head)
     }
 
-    /// Everything that is left.
     pub(crate) const fn take_rest(&mut self) -> &'a [u8] {
         let rest = self.rest;
         self.rest = &[];

@@ -1,9 +1,8 @@
-//! One command: what a client asked for, in the form in which it travels through the log.
+//! A client request, as encoded in the log.
 //!
-//! A command is encoded once, by the node that took it, and copied from there on. The head says
-//! enough to route and to deduplicate; the body depends on the opcode. An opcode that this version
-//! does not execute is still a well-formed command: apply answers it with a refusal, on every
-//! replica alike.
+//! A command is encoded once, by the node that received it, and only copied after that. The head
+//! suffices for routing and deduplication; the body depends on the opcode. A command with an
+//! unsupported opcode is still well formed: apply refuses it identically on every replica.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -36,9 +35,9 @@ macro_rules! opcodes {
 }
 
 opcodes! {
-    /// Writes a key, whatever it held.
+    /// Writes a key unconditionally.
     PUT = 0x01, "put";
-    /// Removes a key and says whether it existed.
+    /// Removes a key and reports whether it existed.
     DELETE = 0x02, "delete";
     /// Writes or removes a key if its revision or value is as expected.
     COMPARE_AND_SWAP = 0x03, "cas";
@@ -90,11 +89,11 @@ opcodes! {
     SET_USER = 0x54, "set_user";
     /// Sets a replicated option, such as relaxed durability.
     SET_OPTION = 0x55, "set_option";
-    /// Says which data directory the sending node runs on.
+    /// Records the sending node's data directory.
     ANNOUNCE = 0x56, "announce";
-    /// Says by how much Unix time is ahead of the replicated clock.
+    /// Sets the offset of Unix time from the replicated clock.
     SET_UNIX_OFFSET = 0x57, "set_unix_offset";
-    /// Says how the sending node counts the replicated clock on.
+    /// Records the offset of the replicated clock from the sending node's boottime.
     NOTE_MACHINE = 0x58, "note_machine";
 }
 
@@ -114,7 +113,7 @@ impl CommandOpcode {
 /// use it.
 const FLAG_IDENTIFIED: u8 = 0x80;
 
-/// Everything of a command but its body.
+/// A command's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommandHead {
     /// What the command does.
@@ -123,18 +122,18 @@ pub struct CommandHead {
     pub database: u8,
     /// Options of the opcode; the highest bit belongs to the codec and must be clear.
     pub flags: u8,
-    /// Which command of which session it is; without it a copy would be executed again.
+    /// The session and sequence number; without them a retry is executed again.
     pub identity: Option<CommandIdentity>,
 }
 
-/// Names a command for ever, so that however many copies of it come, one is executed.
+/// Uniquely identifies a command, so that it is executed once despite retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommandIdentity {
     /// The session of the client.
     pub session: SessionId,
     /// The client's number of the command within its session, from 1.
     pub sequence: u64,
-    /// The client has its answer to every command of a lower number, or waits for it no more.
+    /// The client no longer needs the replies to commands below this number.
     pub floor: u64,
 }
 
@@ -174,7 +173,7 @@ impl CommandHead {
     }
 }
 
-/// A command whose body is still where it was read.
+/// A command with a borrowed body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommandRef<'a> {
     /// Everything but the body.
@@ -214,7 +213,7 @@ impl<'a> CommandRef<'a> {
     }
 }
 
-/// One command with its own body.
+/// A command with an owned body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
     /// What the command does.
@@ -223,7 +222,7 @@ pub struct Command {
     pub database: u8,
     /// Options of the opcode; the highest bit belongs to the codec and is not encoded.
     pub flags: u8,
-    /// Which command of which session it is.
+    /// The session and sequence number, if any.
     pub identity: Option<CommandIdentity>,
     /// The body, laid out as the opcode says.
     pub body: Bytes,

@@ -1,4 +1,4 @@
-//! What must hold for a conditional write to be executed.
+//! The condition of a conditional write.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -10,7 +10,7 @@ const KIND_VALUE: u8 = 2;
 const KIND_EXISTS: u8 = 3;
 const KIND_ABSENT: u8 = 4;
 
-/// What must hold of a key.
+/// A condition on a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// It was last written at this revision; [`Revision::ABSENT`]: it does not exist.
@@ -35,7 +35,7 @@ impl Condition {
     }
 }
 
-/// What must hold of a key, with the value where it was read.
+/// A borrowed condition on a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConditionRef<'a> {
     /// It was last written at this revision; [`Revision::ABSENT`]: it does not exist.
@@ -49,8 +49,7 @@ pub enum ConditionRef<'a> {
 }
 
 impl<'a> ConditionRef<'a> {
-    /// Whether a key that was last written at this revision, with this value, fulfils it; `None`
-    /// stands for a key that does not exist.
+    /// Evaluates the condition on a key's revision and value; `None` is an absent key.
     pub fn holds(&self, found: Option<(Revision, &[u8])>) -> bool {
         match (self, found) {
             (Self::Revision(expected), Some((revision, _))) => *expected == revision,
@@ -61,7 +60,7 @@ impl<'a> ConditionRef<'a> {
         }
     }
 
-    /// The same condition with its own bytes, which it shares with `whole`.
+    /// Converts to an owned condition that shares the memory of `whole`.
     pub(super) fn share(&self, whole: &Bytes) -> Condition {
         match self {
             Self::Revision(revision) => Condition::Revision(*revision),

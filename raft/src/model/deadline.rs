@@ -1,24 +1,23 @@
-//! When a key ceases to exist, on one of two time scales.
+//! Key deadlines, on two time scales.
 //!
-//! A time to live counts on the replicated clock: it shows how much time has passed, whatever wall
-//! clocks are set to. A date is Unix time, as the wall clocks of a majority show it, and follows their
-//! corrections.
+//! A TTL uses the replicated clock, which measures elapsed time regardless of wall clocks. A date
+//! is Unix time according to a majority of wall clocks, and follows their corrections.
 
 use std::time::Duration;
 
 use super::ids::StampMillis;
 
-/// The moment from which on a key does not exist.
+/// The time at which a key expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Deadline {
-    /// When the replicated clock shows this.
+    /// A time on the replicated clock.
     Clock(StampMillis),
-    /// When most wall clocks show so many milliseconds since the Unix epoch.
+    /// Milliseconds since the Unix epoch, according to a majority of wall clocks.
     Date(u64),
 }
 
 impl Deadline {
-    /// The number on its scale.
+    /// The time in milliseconds on its own scale.
     pub const fn millis(self) -> u64 {
         match self {
             Self::Clock(clock) => clock.get(),
@@ -26,7 +25,7 @@ impl Deadline {
         }
     }
 
-    /// The same number on the scale of `self`.
+    /// A deadline of `millis` on the same scale.
     #[must_use]
     pub const fn with_millis(self, millis: u64) -> Self {
         match self {
@@ -36,7 +35,7 @@ impl Deadline {
     }
 }
 
-/// What time it is, as far as the log tells: what [`Deadline`]s are compared with.
+/// The current time according to the log, against which [`Deadline`]s are compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicatedTime {
     /// The replicated clock.
@@ -59,7 +58,7 @@ impl ReplicatedTime {
         })
     }
 
-    /// Whether a key with this deadline is dead.
+    /// Whether a key with this deadline has expired.
     pub fn has_reached(self, deadline: Deadline) -> bool {
         deadline <= self.on_scale_of(deadline)
     }

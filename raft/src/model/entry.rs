@@ -1,8 +1,7 @@
-//! One entry of the log: a stamp of replicated time and the sub-batches that were waiting when it
-//! was proposed.
+//! A log entry: a replicated timestamp and a list of sub-batches.
 //!
-//! The entry, not the command, pays for Raft, so building one is a copy of bytes that are already
-//! encoded and reading one slices them.
+//! Raft's overhead is per entry, not per command. Building an entry only copies already encoded
+//! bytes, and decoding it only slices them.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -24,8 +23,9 @@ const _: () = assert!(
 
 /// One entry of the log.
 ///
-/// Invariants: at most [`ENTRY_COMMANDS_MAX`] commands in all sub-batches together; at most
-/// [`ENTRY_BYTES_MAX`] encoded.
+/// Invariants:
+/// - At most [`ENTRY_COMMANDS_MAX`] commands in total.
+/// - At most [`ENTRY_BYTES_MAX`] bytes when encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Replicated time when the entry was proposed.
@@ -52,8 +52,7 @@ impl Entry {
         out.freeze()
     }
 
-    /// Reads an entry that takes up all of `bytes`; sub-batches share its memory, commands are not
-    /// read.
+    /// Decodes all of `bytes`. Sub-batches share its memory; commands are not parsed.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = SliceReader::new(bytes, "entry");
         let version = reader.u8()?;
@@ -89,7 +88,7 @@ impl Entry {
     }
 }
 
-/// A sub-batch that does not fit the entry any more; it belongs into the next one.
+/// The sub-batch does not fit; add it to the next entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the entry is full")]
 pub struct EntryFull;
@@ -123,7 +122,7 @@ impl EntryBuilder {
         self.bytes
     }
 
-    /// Whether [`push`](Self::push) would take `sub_batch`: always when the entry is empty.
+    /// Whether [`push`](Self::push) would accept `sub_batch`; always true for an empty entry.
     pub fn fits(&self, sub_batch: &SubBatch) -> bool {
         let count = sub_batch.command_count.try_into().unwrap_or(usize::MAX);
         let commands_fit = count <= ENTRY_COMMANDS_MAX - self.command_count;

@@ -1,5 +1,4 @@
-//! What a write makes of the deadline of its key: the same few flags for every command that can set
-//! one.
+//! How a write changes its key's deadline. All commands that set one use the same flags.
 //!
 //! ```text
 //! flags 0x01: ms u64 before the body, counted from the replicated time of the entry
@@ -17,17 +16,17 @@ const FLAG_AFTER: u8 = 0x01;
 const FLAG_AT: u8 = 0x02;
 const FLAG_KEEP: u8 = 0x08;
 
-/// When a key is to cease to exist.
+/// When a key expires.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Expiry {
-    /// It stays until it is removed.
+    /// The key never expires.
     #[default]
     Never,
-    /// So many milliseconds after the command is executed, whatever wall clocks are set to.
+    /// A TTL: milliseconds after the command is executed, regardless of wall clocks.
     After(u64),
     /// At this Unix time, by the wall clocks of a majority. One that has passed removes the key.
     At(StampMillis),
-    /// When it would have anyway.
+    /// The current deadline is kept.
     Keep,
 }
 
@@ -50,7 +49,7 @@ impl Expiry {
         }
     }
 
-    /// Appends what stands before the body.
+    /// Appends the prefix of the body.
     pub(super) fn encode_into(self, out: &mut BytesMut) {
         match self {
             Self::Never | Self::Keep => {}

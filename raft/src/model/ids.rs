@@ -1,5 +1,4 @@
-//! Identities and positions as types of their own, so that two of them cannot be exchanged by
-//! mistake.
+//! Newtypes for ids and positions, so that they cannot be mixed up.
 
 use std::fmt;
 use std::str::FromStr;
@@ -36,7 +35,7 @@ number! {
     NodeId(u16)
 }
 number! {
-    /// A Raft group: one replicated log and the state that grows from it.
+    /// A Raft group: one replicated log and its state machine.
     GroupId(u32)
 }
 number! {
@@ -56,8 +55,8 @@ number! {
     BatchNumber(u64)
 }
 number! {
-    /// What the replicated clock shows, in milliseconds. It begins at Unix time, counts the time that
-    /// passes, and stays as it is when wall clocks are set.
+    /// A time on the replicated clock, in milliseconds. The clock starts at Unix time, then counts
+    /// elapsed time and ignores wall clock changes.
     StampMillis(u64)
 }
 
@@ -70,15 +69,14 @@ impl BatchNumber {
     /// The first batch of a boot.
     pub const FIRST: Self = Self(1);
 
-    /// The number after this one; the last number is its own successor, which no boot lives to
-    /// reach.
+    /// The next number. Saturates at `u64::MAX`, which is never reached in practice.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 }
 
-/// A client session: the revision of the command that opened it, so that no other ever has its name.
+/// A client session's unique id: the revision of the command that opened it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(u64);
 
@@ -94,7 +92,7 @@ impl SessionId {
     }
 }
 
-/// The identity of a cluster: 16 random bytes that also stand in every certificate.
+/// A cluster's id: 16 random bytes, also included in every certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId([u8; 16]);
 

@@ -1,4 +1,4 @@
-//! The sizes that every replica agrees on because the formats are built around them.
+//! Size limits that are part of the formats and thus equal on all replicas.
 //!
 //! The key and value limits are defaults: a limits record in the replicated state replaces them, so
 //! that apply never asks local configuration.
@@ -10,8 +10,7 @@ pub const KEY_BYTES_MAX: usize = 32 << 10;
 /// Longest value: one command stays below [`COMMAND_BYTES_MAX`] with its longest key.
 pub const VALUE_BYTES_MAX: usize = 8 << 20;
 
-/// Longest encoded command. It leaves room beside the longest value for a key, a head and an
-/// expected value's digest.
+/// Longest encoded command: the longest value plus a key, a head and an expected value's digest.
 pub const COMMAND_BYTES_MAX: usize = 9 << 20;
 
 /// Size at which a batch of commands stops growing: large enough that one fsync is shared by
@@ -21,8 +20,7 @@ pub const ENTRY_BYTES_TARGET: usize = 1 << 20;
 /// Most commands in one entry: the position of a command is the low 16 bits of its revision.
 pub const ENTRY_COMMANDS_MAX: usize = 1 << 16;
 
-/// Most keys that one command removes from a range. A command of an entry that is applied must not
-/// hold up those behind it; removing so many takes a few milliseconds.
+/// Most keys per range delete: a few milliseconds of work, so later commands are not held up.
 pub(crate) const DELETE_RANGE_KEYS_MAX: usize = 10_000;
 
 /// Bytes of keys after which a command stops removing a range: as much as an entry usually writes.
@@ -35,26 +33,21 @@ pub(super) const TRANSACTION_OPERATIONS_MAX: usize = 1_024;
 /// Most keys that one operation of a transaction removes from a range.
 pub const TRANSACTION_RANGE_KEYS_MAX: u32 = 1_000;
 
-/// Most deadlines that one sweep looks at. Each may read a record from the disk, and what comes behind
-/// the sweep in the log waits for it.
+/// Most index entries per sweep. Each may need a disk read, which delays later commands.
 pub const SWEEP_KEYS_MAX: u32 = 1_000;
 
-/// Where the answer of a transaction stops to take more: at the longest value, which must fit, and the
-/// heads of the results around it.
+/// Largest reply of a transaction: the longest value plus the result headers.
 pub(crate) const TRANSACTION_ANSWER_BYTES_MAX: usize = VALUE_BYTES_MAX + (32 << 10);
 
-/// What the commands of one entry may do beyond what their own bytes ask for: bytes of values that
-/// are copied to append to them, keys that are looked at to remove a range. Without it a few bytes
-/// of log could make every replica write without end. It lets eight of the longest values be
-/// appended to.
+/// Limits an entry's work beyond its own size: bytes copied by appends, keys visited by range
+/// deletes. Without it a small entry could cause unbounded writes on every replica. It allows
+/// appends to eight values of the maximum size.
 pub(crate) const ENTRY_WORK_MAX: usize = 64 << 20;
 
-/// Most client sessions; the one that was used the longest time ago makes room for a new one. Their
-/// records take some 10 MB of memory on each node.
+/// Most client sessions (about 10 MB per node); beyond it the least recently used is evicted.
 pub(crate) const SESSIONS_MAX: usize = 100_000;
 
-/// How far the commands of a session may be ahead of the first one without an answer: replies are kept
-/// for as many.
+/// How far a session may run ahead of its oldest unanswered command; that many replies are kept.
 pub(crate) const SESSION_WINDOW: u64 = 1_024;
 
 /// Longest value that is kept with the reply to a command of a session.
@@ -63,7 +56,7 @@ pub(crate) const SESSION_REPLY_BYTES_MAX: usize = 4 << 10;
 /// Most bytes of long values that are kept for one session.
 pub(crate) const SESSION_LONG_BYTES_MAX: u32 = 256 << 10;
 
-/// Longest encoded entry: the one command that is alone in it, and the heads around it.
+/// Longest encoded entry: one command of the maximum size plus headers.
 pub const ENTRY_BYTES_MAX: usize = COMMAND_BYTES_MAX + (64 << 10);
 
 /// Longest head of an encoded command: opcode, database, flags, body length and identity.

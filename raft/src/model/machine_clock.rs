@@ -1,17 +1,16 @@
-//! How a node counts the replicated clock on by the time of its machine.
+//! The offset between the replicated clock and a machine's boottime.
 
 use bytes::{BufMut, BytesMut};
 use kelp_seams::MachineBoot;
 
 use super::codec::{DecodeError, SliceReader};
 
-/// The replicated clock in terms of a machine's time since its start. It holds for every process on the
-/// machine until that starts again.
+/// The replicated clock relative to boottime. Valid for all processes until the machine reboots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MachineClock {
-    /// The start of the machine.
+    /// The machine's boot id.
     pub boot: MachineBoot,
-    /// By how many milliseconds the replicated clock is ahead of the time since then.
+    /// Replicated clock minus boottime, in milliseconds.
     pub ahead_millis: i64,
 }
 
@@ -19,7 +18,7 @@ impl MachineClock {
     /// Bytes of [`encode_into`](Self::encode_into).
     pub(crate) const BYTES: usize = 16 + 8;
 
-    /// Appends the name of the start and the difference.
+    /// Appends the boot id and the offset.
     pub(crate) fn encode_into(self, out: &mut BytesMut) {
         out.put_slice(&self.boot.get());
         out.put_i64(self.ahead_millis);

@@ -13,10 +13,10 @@ pub struct Member {
     pub client: String,
     /// Address of the HTTP port, `host:port`.
     pub http: String,
-    /// Whether the member votes, or only learns.
+    /// True for a voter, false for a learner.
     pub voter: bool,
-    /// Whether it keeps learning once it has caught up, where others become voters.
+    /// Whether it stays a learner instead of being promoted once it has caught up.
     pub stays_learner: bool,
-    /// When a learner is removed that was never started, by the replicated clock; never if none.
+    /// The replicated time at which a learner that never started is removed; `None`: never.
     pub join_by: Option<StampMillis>,
 }

@@ -1,7 +1,6 @@
 //! The bodies of the commands that this version executes.
 //!
-//! The layouts of the reserved opcodes are drawn in `docs/formats/entry.md` and get a variant here
-//! when they are built.
+//! Reserved opcodes are specified in `docs/formats/entry.md` and get a variant once implemented.
 
 mod codec;
 
@@ -21,8 +20,7 @@ use super::transaction::{Transaction, TransactionRef};
 
 pub(super) use codec::{put_key, read_key};
 
-/// Why a well-formed command is not an operation of this version. Each becomes a refusal, equal on
-/// all replicas.
+/// Why a well-formed command cannot be decoded. Every replica replies with the same refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OperationError {
@@ -40,20 +38,20 @@ pub enum OperationError {
     Body,
 }
 
-/// What a command does, with its own bytes.
+/// An owned, decoded command body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Operation {
-    /// Writes `key`, whatever it held; reads nothing.
+    /// Writes `key` unconditionally.
     Put {
         /// The user's key.
         key: Bytes,
         /// The new value.
         value: Bytes,
-        /// When the key ceases to exist.
+        /// When the key expires.
         expiry: Expiry,
     },
-    /// Removes `key` and says whether it existed.
+    /// Removes `key` and reports whether it existed.
     Delete {
         /// The user's key.
         key: Bytes,
@@ -62,11 +60,11 @@ pub enum Operation {
     CompareAndSwap {
         /// The user's key.
         key: Bytes,
-        /// What must hold.
+        /// The condition.
         condition: Condition,
         /// The new value; `None` removes the key.
         value: Option<Bytes>,
-        /// When a key that is written ceases to exist.
+        /// When the written key expires.
         expiry: Expiry,
     },
     /// Several puts and deletes under one revision, all of which are executed or none.
@@ -75,23 +73,23 @@ pub enum Operation {
     Increment {
         /// The user's key.
         key: Bytes,
-        /// What is added.
+        /// The amount to add.
         delta: i64,
-        /// When a key that was absent ceases to exist; one that exists keeps its deadline.
+        /// When a newly created key expires; an existing key keeps its deadline.
         expiry: Expiry,
     },
     /// Sets or clears the deadline of `key`, if it exists.
     Expire {
         /// The user's key.
         key: Bytes,
-        /// When the key ceases to exist.
+        /// When the key expires.
         expiry: Expiry,
     },
     /// Appends to the value of `key`; an absent key counts as empty.
     Append {
         /// The user's key.
         key: Bytes,
-        /// What is appended.
+        /// The bytes to append.
         value: Bytes,
     },
     /// Removes the first keys of a range.
@@ -100,61 +98,61 @@ pub enum Operation {
         count_max: u32,
         /// Where the range begins; empty: at the first key of the database.
         first: Bytes,
-        /// The key after its last one; empty: it ends with the database.
+        /// The exclusive end; empty: the end of the database.
         end: Bytes,
     },
-    /// Answers with what `key` holds.
+    /// Reads `key`.
     Get {
         /// The user's key.
         key: Bytes,
     },
-    /// Compares keys and executes one of two lists of operations, whole or not at all.
+    /// Compares keys and atomically executes one of two lists of operations.
     Transaction(Transaction),
     /// Removes keys whose deadline has passed, of one of the two time scales.
     Sweep {
-        /// Deadlines before this one need not be looked at.
+        /// The deadline to start at.
         from: Deadline,
-        /// The most deadlines that it looks at; it also stops at limits of the format.
+        /// The most index entries to visit; the format's limits also apply.
         count_max: u32,
     },
     /// Makes every replica hash a range of its state as of the entry.
     HashAt {
-        /// The most bytes that are hashed, but for the last record.
+        /// The byte limit, which the last record may exceed.
         bytes_max: u32,
-        /// Where the range begins, as the engine has the key; empty: at the first.
+        /// The engine key to start at; empty: the first key.
         from: Bytes,
     },
-    /// Lets the group use what a feature version brings; a lower one changes nothing.
+    /// Raises the group's feature version; a lower version has no effect.
     RaiseFeatures {
         /// The version, which every member knows.
         version: u32,
     },
-    /// Opens a client session, whose name is the revision in the answer.
+    /// Opens a client session; its id is the revision in the reply.
     OpenSession,
-    /// Forgets a client session.
+    /// Closes a client session.
     CloseSession {
         /// The session.
         session: SessionId,
     },
-    /// Says which data directory the node of the sub-batch runs on; refused when it had another.
+    /// Records the sending node's data directory; refused if it announced another before.
     Announce {
-        /// The name of the directory.
+        /// The id of the directory.
         directory: DatabaseId,
     },
-    /// Says by how much Unix time is ahead of the replicated clock.
+    /// Sets how far Unix time is ahead of the replicated clock.
     SetUnixOffset {
         /// In milliseconds; negative when it is behind.
         millis: i64,
     },
-    /// Says how the node of the sub-batch counts the replicated clock on.
+    /// Records the offset of the replicated clock from the sending node's boottime.
     NoteMachine {
-        /// In terms of its machine's time.
+        /// The machine's boot id and the offset.
         clock: MachineClock,
     },
 }
 
 impl Operation {
-    /// Writes `key`, which then stays until it is removed.
+    /// A put without expiry.
     pub const fn put(key: Bytes, value: Bytes) -> Self {
         let expiry = Expiry::Never;
         Self::Put { key, value, expiry }
@@ -224,7 +222,7 @@ impl Operation {
     /// A command of `database` that belongs to no session.
     ///
     /// # Panics
-    /// If a key is longer than `KEY_BYTES_MAX`: the door refuses those.
+    /// If a key is longer than `KEY_BYTES_MAX`; callers must validate it first.
     pub fn command(&self, database: u8) -> Command {
         let operation = self.borrow();
         let mut body = BytesMut::with_capacity(operation.body_bytes());
@@ -302,20 +300,20 @@ impl Operation {
     }
 }
 
-/// What a command does, with its bytes where they were read: from a socket or from the log.
+/// A decoded command body that borrows from a socket buffer or the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OperationRef<'a> {
-    /// Writes `key`, whatever it held; reads nothing.
+    /// Writes `key` unconditionally.
     Put {
         /// The user's key.
         key: &'a [u8],
         /// The new value.
         value: &'a [u8],
-        /// When the key ceases to exist.
+        /// When the key expires.
         expiry: Expiry,
     },
-    /// Removes `key` and says whether it existed.
+    /// Removes `key` and reports whether it existed.
     Delete {
         /// The user's key.
         key: &'a [u8],
@@ -324,11 +322,11 @@ pub enum OperationRef<'a> {
     CompareAndSwap {
         /// The user's key.
         key: &'a [u8],
-        /// What must hold.
+        /// The condition.
         condition: ConditionRef<'a>,
         /// The new value; `None` removes the key.
         value: Option<&'a [u8]>,
-        /// When a key that is written ceases to exist.
+        /// When the written key expires.
         expiry: Expiry,
     },
     /// Several puts and deletes under one revision, all of which are executed or none.
@@ -337,23 +335,23 @@ pub enum OperationRef<'a> {
     Increment {
         /// The user's key.
         key: &'a [u8],
-        /// What is added.
+        /// The amount to add.
         delta: i64,
-        /// When a key that was absent ceases to exist; one that exists keeps its deadline.
+        /// When a newly created key expires; an existing key keeps its deadline.
         expiry: Expiry,
     },
     /// Sets or clears the deadline of `key`, if it exists.
     Expire {
         /// The user's key.
         key: &'a [u8],
-        /// When the key ceases to exist.
+        /// When the key expires.
         expiry: Expiry,
     },
     /// Appends to the value of `key`; an absent key counts as empty.
     Append {
         /// The user's key.
         key: &'a [u8],
-        /// What is appended.
+        /// The bytes to append.
         value: &'a [u8],
     },
     /// Removes the first keys of a range.
@@ -362,62 +360,62 @@ pub enum OperationRef<'a> {
         count_max: u32,
         /// Where the range begins; empty: at the first key of the database.
         first: &'a [u8],
-        /// The key after its last one; empty: it ends with the database.
+        /// The exclusive end; empty: the end of the database.
         end: &'a [u8],
     },
-    /// Answers with what `key` holds.
+    /// Reads `key`.
     Get {
         /// The user's key.
         key: &'a [u8],
     },
-    /// Compares keys and executes one of two lists of operations, whole or not at all.
+    /// Compares keys and atomically executes one of two lists of operations.
     Transaction(TransactionRef<'a>),
     /// Removes keys whose deadline has passed, of one of the two time scales.
     Sweep {
-        /// Deadlines before this one need not be looked at.
+        /// The deadline to start at.
         from: Deadline,
-        /// The most deadlines that it looks at; it also stops at limits of the format.
+        /// The most index entries to visit; the format's limits also apply.
         count_max: u32,
     },
     /// Makes every replica hash a range of its state as of the entry.
     HashAt {
-        /// The most bytes that are hashed, but for the last record.
+        /// The byte limit, which the last record may exceed.
         bytes_max: u32,
-        /// Where the range begins, as the engine has the key; empty: at the first.
+        /// The engine key to start at; empty: the first key.
         from: &'a [u8],
     },
-    /// Lets the group use what a feature version brings; a lower one changes nothing.
+    /// Raises the group's feature version; a lower version has no effect.
     RaiseFeatures {
         /// The version, which every member knows.
         version: u32,
     },
-    /// Opens a client session, whose name is the revision in the answer.
+    /// Opens a client session; its id is the revision in the reply.
     OpenSession,
-    /// Forgets a client session.
+    /// Closes a client session.
     CloseSession {
         /// The session.
         session: SessionId,
     },
-    /// Says which data directory the node of the sub-batch runs on; refused when it had another.
+    /// Records the sending node's data directory; refused if it announced another before.
     Announce {
-        /// The name of the directory.
+        /// The id of the directory.
         directory: DatabaseId,
     },
-    /// Says by how much Unix time is ahead of the replicated clock.
+    /// Sets how far Unix time is ahead of the replicated clock.
     SetUnixOffset {
         /// In milliseconds; negative when it is behind.
         millis: i64,
     },
-    /// Says how the node of the sub-batch counts the replicated clock on.
+    /// Records the offset of the replicated clock from the sending node's boottime.
     NoteMachine {
-        /// In terms of its machine's time.
+        /// The machine's boot id and the offset.
         clock: MachineClock,
     },
 }
 
 impl<'a> OperationRef<'a> {
-    /// Whether it may add data, so that a full disk must not take it. A session is allowed: deletes may
-    /// need one.
+    /// Whether the operation may add data and must be refused on a full disk. Opening a session is
+    /// allowed, because deletes may need one.
     pub fn may_add_data(&self) -> bool {
         match self {
             Self::Put { .. }
@@ -435,7 +433,7 @@ impl<'a> OperationRef<'a> {
         }
     }
 
-    /// Writes `key`, which then stays until it is removed.
+    /// A put without expiry.
     pub const fn put(key: &'a [u8], value: &'a [u8]) -> Self {
         let expiry = Expiry::Never;
         Self::Put { key, value, expiry }

@@ -1,8 +1,7 @@
-//! What became of the sub-batches of an entry.
+//! The outcomes of an entry's sub-batches.
 //!
-//! A node learns from the outcome whether its commands were executed by this entry, by an earlier
-//! one, or not at all; `docs/formats/entry.md` draws the bytes that the peer link carries and the
-//! chain hash covers.
+//! An outcome says whether the commands were executed by this entry, earlier, or not at all. Its
+//! encoding (`docs/formats/entry.md`) is sent to peers and covered by the chain hash.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -11,12 +10,12 @@ use super::codec::{DecodeError, SliceReader, length_u32};
 use super::ids::{BatchNumber, Term};
 use super::reply::{CommandReply, encode_replies, read_replies};
 
-/// What became of one sub-batch.
+/// The outcome of one sub-batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SubBatchOutcome {
     /// Executed by this entry; one reply per command.
     Executed(Vec<CommandReply>),
-    /// Executed by an earlier entry; these are the replies of that time.
+    /// Executed by an earlier entry; holds the stored replies.
     ExecutedEarlier(Vec<CommandReply>),
     /// Executed by an earlier entry, and below the floor of its node, so that the replies are gone.
     ExecutedForgotten,
@@ -25,7 +24,7 @@ pub enum SubBatchOutcome {
         /// The batch that would be executed next.
         expected: BatchNumber,
     },
-    /// Not executed, and never will be: its node has started again since.
+    /// Not executed, and never will be: its node has restarted since.
     StaleBoot,
 }
 
@@ -85,10 +84,10 @@ impl SubBatchOutcome {
     }
 }
 
-/// What became of one entry.
+/// The outcome of one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntryOutcome {
-    /// Where the entry stands in the log.
+    /// The entry's log index.
     pub index: LogIndex,
     /// The term in which it was proposed.
     pub term: Term,

@@ -1,4 +1,4 @@
-//! Operations one behind the other with their count in front, as batches and transactions hold them.
+//! A count-prefixed list of operations, used by batches and transactions.
 //!
 //! ```text
 //! count u16 | {opcode u8, flags u8, body length u32, body}
@@ -40,7 +40,6 @@ impl PartsBuilder {
         self.count == 0
     }
 
-    /// Bytes so far.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -59,14 +58,14 @@ impl Default for PartsBuilder {
     }
 }
 
-/// Operations where they were read. Invariant: each of them can be read.
+/// A borrowed list of operations. Invariant: all of them decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Parts<'a> {
     bytes: &'a [u8],
 }
 
 impl<'a> Parts<'a> {
-    /// Takes bytes that were read before, or that a [`PartsBuilder`] made.
+    /// Wraps bytes that were already validated or built by a [`PartsBuilder`].
     pub(super) const fn trusted(bytes: &'a [u8]) -> Self {
         Self { bytes }
     }
@@ -101,7 +100,7 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// The opcode is judged before the body is read, so that nothing nests.
+/// Checks the opcode before decoding the body, which prevents nesting.
 fn read_part<'a>(
     reader: &mut SliceReader<'a>,
     is_allowed: &impl Fn(CommandOpcode) -> bool,

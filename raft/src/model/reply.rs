@@ -1,8 +1,7 @@
-//! What a command answered, and the one encoding of a list of answers.
+//! Command replies and the encoding of reply lists.
 //!
-//! The encoded list is what the state keeps for repeated sub-batches, what the chain hash covers
-//! and what the peer link carries, so it is small: a put that answers with the next revision costs
-//! two bytes.
+//! The encoded list is stored for duplicate sub-batches, covered by the chain hash and sent to
+//! peers, so it is compact: a put that replies with the next revision takes two bytes.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -26,12 +25,11 @@ pub enum ReplyStatus {
     NotANumber = 4,
     /// The command was executed earlier; its answer is no longer kept.
     ExecutedForgotten = 5,
-    /// The session of the command was forgotten; nothing was executed.
+    /// The session was closed or evicted; nothing was executed.
     SessionExpired = 6,
-    /// The result would be over the largest or under the smallest integer.
+    /// The result would overflow.
     OutOfRange = 7,
-    /// The commands before it have made the entry do all that an entry may; nothing was changed,
-    /// another entry can.
+    /// The entry reached its work limit. Nothing was changed; retry in another entry.
     TryAgain = 8,
     /// The body is not laid out as the opcode says.
     Malformed = 16,
@@ -47,9 +45,9 @@ pub enum ReplyStatus {
     ValueTooLarge = 21,
     /// The user may not do this.
     Forbidden = 22,
-    /// Too many commands of the session before it have no answer yet; nothing was executed.
+    /// Too many earlier commands of the session are unanswered; nothing was executed.
     SequenceTooFar = 24,
-    /// A transaction would remove more keys of a range, or answer with more bytes, than one may.
+    /// The transaction exceeds the limit on range deletes or on reply size.
     TransactionTooLarge = 23,
 }
 
@@ -85,7 +83,7 @@ impl ReplyStatus {
         Self::ALL.into_iter().find(|status| status.get() == number)
     }
 
-    /// Whether the command was refused for what it is, so that sending it again cannot help.
+    /// Whether the command itself was refused, so that a retry cannot help.
     pub const fn is_refusal(self) -> bool {
         self.get() >= Self::Malformed.get()
     }
@@ -96,9 +94,9 @@ impl ReplyStatus {
 pub struct CommandReply {
     /// How the command ended.
     pub status: ReplyStatus,
-    /// The revision of the key after the command; [`Revision::ABSENT`] when there is none to tell.
+    /// The key's revision after the command, or [`Revision::ABSENT`].
     pub revision: Revision,
-    /// What the command answers beside its status; often empty.
+    /// The result value; often empty.
     pub value: Bytes,
 }
 

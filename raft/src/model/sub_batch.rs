@@ -1,4 +1,4 @@
-//! The commands that one node sends as one piece, under a number that makes their execution unique.
+//! A numbered group of commands from one node, executed exactly once.
 //!
 //! A node numbers its sub-batches 1, 2, 3 ... within one boot. It may send one again, unchanged,
 //! after a broken link or a change of leader; apply executes each of them once. The commands are
@@ -18,10 +18,10 @@ use super::operation::OperationRef;
 /// Node, boot, batch, floor, count and length.
 pub(crate) const SUB_BATCH_HEAD_BYTES: usize = 2 + 8 + 8 + 8 + 4 + 4;
 
-/// The name of a sub-batch, unique for ever in its cluster.
+/// Identifies a sub-batch; never reused within a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubBatchId {
-    /// The node that took the commands.
+    /// The node that received the commands.
     pub node: NodeId,
     /// That node's boot.
     pub boot: Boot,
@@ -29,14 +29,14 @@ pub struct SubBatchId {
     pub batch: BatchNumber,
 }
 
-/// The commands that one node sends as one piece.
+/// A group of commands that one node sends together.
 ///
-/// Invariants: `command_count` is the number of commands in `commands` and at most
-/// [`ENTRY_COMMANDS_MAX`]; `commands` is at most [`COMMAND_BYTES_MAX`] long. A decoded sub-batch is
-/// held to the limits, and to the count by [`check_commands`](Self::check_commands).
+/// Invariants (decoding checks the limits, [`check_commands`](Self::check_commands) the count):
+/// - `command_count` is the number of commands in `commands`, at most [`ENTRY_COMMANDS_MAX`].
+/// - `commands` is at most [`COMMAND_BYTES_MAX`] long.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubBatch {
-    /// Its name.
+    /// Its id.
     pub id: SubBatchId,
     /// The lowest batch whose answer the node still waits for; results below it may be dropped.
     pub floor: BatchNumber,
@@ -71,8 +71,7 @@ impl SubBatch {
         out.freeze()
     }
 
-    /// Reads a sub-batch that takes up all of `bytes`; the commands share its memory and are not
-    /// read.
+    /// Decodes all of `bytes`. The commands share its memory and are not parsed.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = SliceReader::new(bytes, "sub-batch");
         let sub_batch = Self::read(&mut reader, bytes)?;
@@ -111,8 +110,8 @@ impl SubBatch {
 
     /// Checks that the commands are well formed and as many as the head says.
     ///
-    /// A proposer does this with every sub-batch from another node: apply would answer the bad
-    /// commands with refusals, but an honest node never sends them.
+    /// The proposer checks every forwarded sub-batch. Apply would refuse bad commands, but a
+    /// correct node never sends them.
     pub fn check_commands(&self) -> Result<(), DecodeError> {
         let mut count = 0_u32;
         for command in self.commands() {
@@ -169,8 +168,7 @@ impl SubBatchBuilder {
         self.command_count == 0
     }
 
-    /// Appends a command and returns its position in the sub-batch, which is also that of its
-    /// reply.
+    /// Appends a command and returns its position, which is also the position of its reply.
     pub fn append(&mut self, command: &Command) -> Result<usize, AppendError> {
         let position = self.admit(command.encoded_bytes())?;
         command.encode_into(&mut self.commands);
@@ -179,10 +177,10 @@ impl SubBatchBuilder {
 
     /// Appends an operation straight from borrowed bytes; otherwise like [`append`](Self::append).
     ///
-    /// The opcode of `head` is that of `operation`, whatever it says.
+    /// The opcode and flags come from `operation`; those in `head` are ignored.
     ///
     /// # Panics
-    /// If a key is longer than the format allows: the door refuses those.
+    /// If a key is longer than the format allows; callers must validate it first.
     pub fn append_operation(
         &mut self,
         head: CommandHead,
@@ -211,7 +209,7 @@ impl SubBatchBuilder {
         }
     }
 
-    /// Makes room for a command of `bytes` and gives it the next position.
+    /// Checks that a command of `bytes` fits, and assigns it the next position.
     fn admit(&mut self, bytes: usize) -> Result<usize, AppendError> {
         if bytes > COMMAND_BYTES_MAX {
             return Err(AppendError::CommandTooLarge { bytes });

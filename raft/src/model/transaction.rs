@@ -1,4 +1,4 @@
-//! Comparisons, and what to do when all of them hold or one does not: one command, under one revision.
+//! Transactions: comparisons and two branches, as one command with one revision.
 //!
 //! ```text
 //! body  : count u16 | {key length u16, key, condition} | operations | operations otherwise
@@ -26,18 +26,18 @@ pub struct TransactionBuilder {
 }
 
 impl TransactionBuilder {
-    /// A transaction that compares nothing and does nothing.
+    /// An empty transaction.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds what must hold of `key`.
+    /// Adds a condition on `key`.
     ///
     /// # Errors
     /// [`AppendError::Full`]: there are as many comparisons as the format can count.
     ///
     /// # Panics
-    /// If the key is longer than the format allows: the door refuses those.
+    /// If the key is longer than the format allows; callers must validate it first.
     pub fn compare(&mut self, key: &[u8], condition: &ConditionRef<'_>) -> Result<(), AppendError> {
         let count = self.comparison_count.checked_add(1);
         self.comparison_count = count.ok_or(AppendError::Full)?;
@@ -46,7 +46,7 @@ impl TransactionBuilder {
         Ok(())
     }
 
-    /// Adds what is done when all comparisons hold: a get, a put, a delete, an expire or the removal of a range.
+    /// Adds a get, put, delete, expire or range delete to run if all comparisons hold.
     ///
     /// # Errors
     /// See [`compare`](Self::compare), and for panics.
@@ -54,7 +54,7 @@ impl TransactionBuilder {
         self.then.append(operation)
     }
 
-    /// Adds what is done when one comparison does not hold; otherwise like [`then`](Self::then).
+    /// Like [`then`](Self::then), for the branch that runs if a comparison fails.
     ///
     /// # Errors
     /// See [`compare`](Self::compare), and for panics.
@@ -77,7 +77,7 @@ impl TransactionBuilder {
     }
 }
 
-/// A transaction with its own bytes.
+/// An owned transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
     pub(super) bytes: Bytes,
@@ -87,13 +87,13 @@ impl Transaction {
     /// The same transaction, borrowed.
     ///
     /// # Panics
-    /// If a builder was given more than the format allows, which the door refuses.
+    /// If the builder exceeded the format's limits; callers must validate their input first.
     pub fn borrow(&self) -> TransactionRef<'_> {
         TransactionRef::decode(&self.bytes).expect("it was built, or read, as one")
     }
 }
 
-/// A transaction whose bytes are still where they were read. Invariant: all of it can be read.
+/// A borrowed transaction. Invariant: all of it decodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionRef<'a> {
     bytes: &'a [u8],
@@ -107,7 +107,7 @@ impl<'a> TransactionRef<'a> {
         self.bytes
     }
 
-    /// What must hold, of which keys.
+    /// The keys and their conditions.
     pub fn comparisons(&self) -> impl Iterator<Item = (&'a [u8], ConditionRef<'a>)> + use<'a> {
         let mut reader = SliceReader::new(self.bytes, "comparison");
         let count = reader.u16().unwrap_or(0);
@@ -117,7 +117,7 @@ impl<'a> TransactionRef<'a> {
         })
     }
 
-    /// What is done when all comparisons hold, or when not.
+    /// The operations of the branch that `holds` selects.
     pub fn operations(&self, holds: bool) -> impl Iterator<Item = OperationRef<'a>> + use<'a> {
         let parts = if holds { self.then } else { self.otherwise };
         parts.iter()
@@ -157,12 +157,12 @@ fn is_allowed(opcode: CommandOpcode) -> bool {
     )
 }
 
-/// The answer to a transaction while it is put together.
+/// Builds the reply to a transaction.
 pub(crate) struct TransactionAnswer {
     bytes: BytesMut,
 }
 
-/// The operations would answer more than a transaction may.
+/// The reply would exceed its size limit.
 pub(crate) struct AnswerFull;
 
 impl TransactionAnswer {

@@ -1,4 +1,4 @@
-//! Several append requests on their way at once, their replies in order.
+//! Pipelines append requests and yields their replies in order.
 //!
 //! ```text
 //! requests -> [window] -> bus
@@ -6,11 +6,11 @@
 //! ```
 //!
 //! A conflict, a higher vote, a partial success or a failed call ends the stream, as openraft
-//! asks: what was sent behind it is void and is sent again by the next stream. So does the
-//! retention of the log, once the follower lacks entries that are to be discarded.
+//! requires; the next stream resends the later requests. Log retention also ends it when the
+//! follower needs entries that are about to be discarded.
 //!
-//! A request without entries that follows nothing on its way travels as a heartbeat does: openraft
-//! sends nothing else before its reply, and discards nothing that it would send next.
+//! An empty request with nothing else in flight uses the control connection, like a heartbeat:
+//! until its reply, openraft sends nothing else and cannot discard the entries it would send next.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -34,12 +34,12 @@ use crate::type_config::{LogId, TypeConfig};
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-/// A request on its way: what it covers, its size and the reply to come.
+/// A sent request with its reply.
 struct Sent {
     previous: Option<LogId>,
     last: Option<LogId>,
     bytes: usize,
-    /// What was on its way once this was sent.
+    /// The bytes in flight right after this request was sent.
     in_flight_bytes: usize,
     class: PeerClass,
     reply: Result<Bytes, CallError>,
@@ -74,7 +74,7 @@ where
         }
     }
 
-    /// Sends requests while there are some and the window has room.
+    /// Sends available requests until the window is full.
     fn fill(&mut self, context: &mut Context<'_>) {
         while !self.input_ended
             && self
@@ -140,7 +140,7 @@ where
         result.map(|(result, _)| result)
     }
 
-    /// Notes how the follower takes entries.
+    /// Updates the window and the follower's connection state from a reply.
     fn learn(&mut self, sent: &Sent) {
         if sent.class != PeerClass::Append {
             return;
@@ -179,8 +179,8 @@ where
         self.client.append_class == PeerClass::Append
     }
 
-    /// Whether the follower lacks entries that are to be discarded. Requests that have an end, as
-    /// those that look for the last common entry, are left alone: openraft waits for them.
+    /// Whether the follower needs entries that are about to be discarded. Finite streams, such as
+    /// probes for the last common entry, are not interrupted, because openraft waits for them.
     fn is_outrun(&self, context: &Context<'_>) -> bool {
         let Some(next) = self.next.filter(|_| self.sends_entries()) else {
             return false;

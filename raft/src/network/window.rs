@@ -1,19 +1,18 @@
-//! How many bytes may be on their way to one follower, and how long it has for its reply.
+//! Flow control per follower: the bytes in flight and the reply deadline.
 //!
-//! A quick follower takes many requests at once. To a slow one they would only wait behind each
-//! other until their deadlines pass, and then be sent again behind themselves. So the window begins
-//! with one request, grows with the replies that come at once, and shrinks to what the follower
-//! takes within [`REPLY_MAX`]. After a deadline that has passed the next one is twice as long, so
-//! that a request gets through on any link.
+//! A fast follower can handle many requests at once. For a slow one they would queue up, time out
+//! and be resent. So the window starts at one request, grows with prompt replies, and shrinks to
+//! what the follower handles within [`REPLY_MAX`]. Each timeout doubles the next deadline, so that
+//! requests also get through slow links.
 
 use std::time::Duration;
 
 use crate::log_store::READ_BYTES_MAX;
 
-/// Requests on their way to one peer; openraft's own receiving side holds as many.
+/// Most requests in flight to one peer; matches openraft's receive queue.
 const REQUESTS_MAX: usize = 64;
 
-/// Bytes on their way to one peer; a few round trips of a fast link.
+/// Most bytes in flight to one peer: a few round trips of a fast link.
 const BYTES_MAX: usize = 16 << 20;
 
 /// The window of a follower that is slow, or not known yet: a full request.
@@ -25,10 +24,10 @@ const REPLY_PROMPT: Duration = Duration::from_millis(250);
 /// A reply that took longer makes the window smaller. Deadlines are longer than this.
 const REPLY_MAX: Duration = Duration::from_secs(1);
 
-/// Deadlines are doubled at most so often.
+/// The maximum number of deadline doublings.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// How many bytes may be on their way to one follower, and how long it has for its reply.
+/// The flow control state of one follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Window {
     /// Between `BYTES_MIN` and `BYTES_MAX`; the request that reaches it is still sent.
@@ -47,18 +46,17 @@ impl Default for Window {
 }
 
 impl Window {
-    /// Whether another request may be sent while so many are on their way.
+    /// Whether another request may be sent with `requests` and `bytes` in flight.
     pub(super) fn has_room(self, requests: usize, bytes: usize) -> bool {
         requests < REQUESTS_MAX && bytes < self.bytes_max
     }
 
-    /// The deadline of a request that usually has `usual`.
+    /// Applies the backoff to the `usual` deadline.
     pub(super) fn deadline(self, usual: Duration) -> Duration {
         usual.saturating_mul(1 << self.doublings)
     }
 
-    /// Notes that a request of `bytes` was answered after `elapsed`. When it was sent, `in_flight`
-    /// bytes were on their way, its own included.
+    /// Records a reply after `elapsed`. `in_flight` was measured at send time and includes `bytes`.
     pub(super) fn answered(&mut self, bytes: usize, in_flight: usize, elapsed: Duration) {
         if elapsed <= REPLY_MAX {
             self.doublings = 0;
@@ -73,7 +71,7 @@ impl Window {
         }
     }
 
-    /// Notes that a request was not answered within its deadline.
+    /// Records a timeout.
     pub(super) fn timed_out(&mut self) {
         self.bytes_max = BYTES_MIN;
         self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);

@@ -1,4 +1,4 @@
-//! A state of the group that may be copied away while the replica goes on.
+//! Pins a state for backup while the replica keeps running.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::error::{ReadError, chain};
 use crate::model::Revision;
 use crate::state::{StateError, StateView};
 
-/// How often it is looked whether a flush has come so far: it takes some milliseconds and more.
+/// The poll interval for the flush, which takes at least a few milliseconds.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// A flushed state, whose files stay while somebody holds it.
+/// A flushed state, whose files are kept while this value is held.
 #[derive(Clone, Debug)]
 pub struct PinnedState {
     /// The files.
@@ -23,11 +23,11 @@ pub struct PinnedState {
     pub revision: Revision,
 }
 
-/// Why there is none.
+/// Why a state could not be pinned.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PinError {
-    /// Nobody can say what was acknowledged.
+    /// The read index could not be obtained or reached.
     #[error(transparent)]
     Read(#[from] ReadError),
     /// The state cannot be read.
@@ -42,7 +42,7 @@ impl From<StateError> for PinError {
 }
 
 impl Raft {
-    /// Pins a state that has everything that was acknowledged, through any node, before this was called.
+    /// Pins a state that includes every write acknowledged by any node before this call.
     pub async fn pin_state(&self, deadline: Duration) -> Result<PinnedState, PinError> {
         let until = Instant::now() + deadline;
         let left = || until.saturating_duration_since(Instant::now());

@@ -1,4 +1,4 @@
-//! What the disks of replicas surely hold of the log.
+//! The durable end of the log, on this and other replicas.
 
 use kelp_storage::{EntryTerm, LogPosition};
 use openraft::ServerState;
@@ -14,16 +14,16 @@ use crate::vote_record;
 pub struct DiskEnd {
     /// The leader that the node has voted for last.
     pub vote: Option<EntryTerm>,
-    /// The last entry, in Raft's order; it may be discarded, or be in the state alone.
+    /// The last entry in Raft order; it may be discarded or exist only in the state.
     pub last: Option<LogPosition>,
 }
 
 impl Raft {
-    /// How the log ends. All of it is durable as long as no message of a peer has reached the replica since its start.
+    /// The end of the log. It is durable as long as no peer message has arrived since startup.
     pub fn disk_end(&self) -> DiskEnd {
         let marks = self.inner.log.marks();
         let vote = marks.vote.and_then(|vote| vote_record::decode(vote).ok());
-        // A state that was copied from a leader may be ahead of the log.
+        // An installed snapshot may be ahead of the log.
         let applied = self.state().view().applied_position().ok().flatten();
         let ends = [marks.last, marks.purged, applied].into_iter().flatten();
         DiskEnd {
@@ -32,9 +32,9 @@ impl Raft {
         }
     }
 
-    /// The last entry that the disk of this node keeps for good: it is durable, and was proposed by the leader that the
-    /// node has voted for last. A leader never takes back what it proposed, and a vote is durable before the
-    /// entries that follow it. None while there is no such entry.
+    /// The last durable entry, if it was proposed by the leader that this node last voted for. The
+    /// disk must keep it: a leader never retracts its own entries, and a vote is durable before the
+    /// entries that follow it.
     pub fn kept(&self) -> Option<LogPosition> {
         let marks = self.inner.log.marks();
         let vote = vote_record::decode(marks.vote?).ok()?;
@@ -42,7 +42,7 @@ impl Raft {
         marks.durable.filter(is_kept)
     }
 
-    /// The same of another member, as it has acknowledged it to this node; none unless this node leads.
+    /// Like `kept`, for another member, from its acknowledgements. `None` except on the leader.
     pub fn kept_by(&self, node: NodeId) -> Option<LogPosition> {
         let metrics = self.inner.raft.metrics();
         let now = metrics.borrow_watched();
@@ -51,7 +51,7 @@ impl Raft {
         is_kept.then(|| position_of(matched))
     }
 
-    /// The last start of `node` from which a write was executed, as far as this replica tells: it was counted before.
+    /// The latest boot of `node` with a write applied here: a lower bound on its boot counter.
     pub fn boot_of(&self, node: NodeId) -> Boot {
         let progress = self.state().view().progress_of(node).ok().flatten();
         progress.map_or(Boot::default(), |progress| progress.boot)

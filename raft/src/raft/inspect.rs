@@ -1,4 +1,4 @@
-//! Looking into a replica; what each value is worth stands on the page of `crate::inspect`.
+//! Inspection of a replica; `crate::inspect` explains the values.
 
 use std::sync::atomic::Ordering;
 
@@ -16,7 +16,7 @@ use crate::payload;
 use crate::type_config::{LogPayload, Membership, Vote, node_of, position_of, term_of};
 use crate::vote_record;
 
-/// Bytes of entries that are shown at once.
+/// Most bytes of entries returned per call.
 const SHOWN_BYTES_MAX: usize = 64 << 20;
 
 impl Raft {
@@ -26,7 +26,7 @@ impl Raft {
         let marks = inner.log.marks();
         let progress = *inner.progress.borrow();
         let metrics = inner.raft.metrics();
-        // The core waits for this lock; nothing below takes time.
+        // This lock blocks the core, so the code below must be fast.
         let core = metrics.borrow_watched();
         let last = marks.last.or(marks.purged);
         let vote = marks.vote.and_then(|vote| vote_record::decode(vote).ok());
@@ -57,7 +57,7 @@ impl Raft {
         }
     }
 
-    /// What it is busy with, from memory alone.
+    /// The replica's activity counters. Reads memory only.
     pub fn inspect_work(&self) -> InspectedWork {
         let counters = &self.inner.shipping.counters;
         InspectedWork {
@@ -70,7 +70,7 @@ impl Raft {
         }
     }
 
-    /// The membership that the core acts by; [`Inspection::membership`] is its place.
+    /// The core's effective membership; [`Inspection::membership`] is its index.
     pub fn inspect_membership(&self) -> InspectedMembership {
         let metrics = self.inner.raft.metrics();
         let stored = metrics.borrow_watched().membership_config.clone();
@@ -78,14 +78,13 @@ impl Raft {
         inspected_membership(index, stored.membership())
     }
 
-    /// Where the entry `index` stands in the log; none when it is not there, or discarded. From
-    /// memory alone.
+    /// The position of entry `index`; `None` if absent or discarded. Reads memory only.
     pub fn inspect_position(&self, index: LogIndex) -> Option<LogPosition> {
         self.inner.log.position(index)
     }
 
-    /// Up to `count` entries from `from` on, as they are in the log, committed or not; fewer where
-    /// the log ends, none where it does not begin with `from`. `None` when they are not in `source`.
+    /// Up to `count` entries starting at `from`, committed or not; empty if `from` is not in the
+    /// log. `None` if they are not available from `source`.
     ///
     /// # Errors
     /// The log is damaged, or cannot be read.
@@ -107,11 +106,10 @@ impl Raft {
         shown.map(Some)
     }
 
-    /// What the engine finds wrong with itself. From memory alone, in proportion to the count of
-    /// tables.
+    /// Runs the engine's self-check. Reads memory only; linear in the number of tables.
     ///
     /// # Errors
-    /// The first thing that it finds.
+    /// The first fault found.
     pub fn inspect_engine(&self) -> Result<(), kelp_storage::KeyspaceFault> {
         self.inner.state.keyspace().self_check()
     }

@@ -1,4 +1,4 @@
-//! What a replica says of itself so that others can compare; see `crate::integrity`.
+//! The hashes that a replica exposes for comparison; see `crate::integrity`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::integrity::RangeHash;
 use crate::model::{ChainHash, LogIndex};
 
 impl Raft {
-    /// The feature versions that this program can work with.
+    /// The feature versions that this binary supports.
     pub fn known_features(&self) -> KnownFeatures {
         self.inner.known
     }
@@ -32,8 +32,7 @@ impl Raft {
         self.inner.applier.integrity().chain_at(index)
     }
 
-    /// The newest hashes of ranges of the state, oldest first. They come with
-    /// [`HashAt`](crate::Operation::HashAt).
+    /// The recent results of [`HashAt`](crate::Operation::HashAt), oldest first.
     pub fn range_hashes(&self) -> watch::Receiver<VecDeque<RangeHash>> {
         self.inner.applier.integrity().ranges()
     }

@@ -1,4 +1,4 @@
-//! Changing who belongs to the group.
+//! Membership changes.
 //!
 //! A change of voters is two entries: a joint membership, which needs majorities of both the old and
 //! the new voters, and then the new one alone. If the leader is lost in between, the next one
@@ -28,24 +28,22 @@ pub(super) mod upkeep;
 /// Members of a group, learners included: each is linked with every other.
 const MEMBERS_MAX: usize = 64;
 
-/// How far a learner may be behind and counts as caught up: a leader proposes few entries at a time,
-/// so whoever follows it lacks no more.
+/// A learner this close counts as caught up: a leader has only a few entries in flight.
 const CAUGHT_UP_ENTRIES: u64 = 16;
 
-/// A voter answers when its last reply to a heartbeat is no older than this many election timeouts.
+/// A voter is responsive if it answered a heartbeat within this many election timeouts.
 const ANSWERS_WITHIN_ELECTIONS: u32 = 2;
 
 type Change = ChangeMembers<u64, MemberNode>;
 
 impl Raft {
-    /// Makes one change of the members, on the leader; returns when it is committed.
+    /// Performs one membership change on the leader; returns once it is committed.
     ///
-    /// With `expected` it is made only if the members are still those [since](RaftStatus::members_since)
-    /// that entry. A leader that is to leave hands over first, and answers with its successor, whom
-    /// the caller asks then.
+    /// If `expected` is given, it must equal [`members_since`](RaftStatus::members_since). A leader
+    /// asked to remove itself transfers leadership and returns its successor; retry there.
     ///
     /// # Errors
-    /// Nothing was changed, but for [`MemberError::Unfinished`] and [`MemberError::Stopped`].
+    /// Nothing was changed, except with [`MemberError::Unfinished`] and [`MemberError::Stopped`].
     pub async fn change_members(
         &self,
         change: MemberChange,
@@ -100,7 +98,7 @@ impl Raft {
         self.change_from(&status, found, back, deadline).await
     }
 
-    /// Makes a change on the members since `found`.
+    /// Applies a change to the membership at index `found`.
     async fn change_from(
         &self,
         status: &RaftStatus,
@@ -126,7 +124,7 @@ impl Raft {
         Ok(MemberChanged { node, since })
     }
 
-    /// Whether a majority knows `node` as a member now.
+    /// Whether `node` is a member, by a linearizable read.
     ///
     /// # Errors
     /// There is no majority to ask, or this node cannot read its state.
@@ -142,10 +140,10 @@ impl Raft {
         Ok(membership.get_node(&raft_node(node)).is_some())
     }
 
-    /// Hands the leadership to the voter with the longest log, the next one if that one refuses.
+    /// Transfers leadership to another voter, trying the longest log first.
     ///
     /// # Errors
-    /// What the last one said; [`RaftError::Invalid`] without another voter.
+    /// The error of the last attempt, or [`RaftError::Invalid`] if there is no other voter.
     pub async fn hand_over(&self) -> Result<NodeId, RaftError> {
         let status = self.status();
         if status.role != Role::Leader {
@@ -174,8 +172,7 @@ impl Raft {
         Err(refusal)
     }
 
-    /// Proves that this node still leads, and waits until it has applied what was committed: the
-    /// state must know every id that was ever given away.
+    /// Confirms leadership and waits for apply, so that the state has every node id ever assigned.
     async fn catch_up(&self, deadline: Duration) -> Result<(), MemberError> {
         let status = self.status();
         if status.role != Role::Leader {
@@ -195,8 +192,7 @@ impl Raft {
         })
     }
 
-    /// Checks a change against the members as they are, and says whom it is about and how openraft
-    /// makes it.
+    /// Validates a change. Returns the affected node and the openraft change.
     fn plan(
         &self,
         status: &RaftStatus,
@@ -250,8 +246,8 @@ impl Raft {
                 if !known.contains_key(&node) {
                     return Err(MemberError::NotMember(node));
                 }
-                // Another one may have been there before and not have said yet where it is now. Whoever is dialled proves
-                // who it is.
+                // Address clashes are allowed: the previous owner may not have reported its new
+                // address yet. Peers authenticate when dialled.
                 check_texts(&member).map_err(MemberError::Invalid)?;
                 let described = BTreeMap::from([(raft_node(node), member.into())]);
                 Ok((node, ChangeMembers::SetNodes(described)))
@@ -259,7 +255,7 @@ impl Raft {
         }
     }
 
-    /// Has openraft make a change on the members since `found`, and waits for the commit.
+    /// Submits a change to the membership at index `found`, and waits for the commit.
     async fn commit_members(
         &self,
         change: Change,
@@ -277,7 +273,7 @@ impl Raft {
         let unchanged = Precondition::LastMembershipLogId {
             last_membership_log_id: Some(last),
         };
-        // Whoever loses the vote leaves: nobody is kept as a learner.
+        // `false`: removed voters are not retained as learners.
         let changed = self
             .inner
             .raft
@@ -314,8 +310,8 @@ impl Raft {
         self.answering_within(self.inner.links.timing.election_max * ANSWERS_WITHIN_ELECTIONS)
     }
 
-    /// The same for heartbeats from now on: who went down a moment ago is not among them. Takes no longer than until all have
-    /// answered.
+    /// Like `answering`, but counts only heartbeats from now on, to exclude a node that has just
+    /// failed. Returns as soon as all voters have replied.
     async fn answering_now(&self) -> BTreeSet<NodeId> {
         let begun = tokio::time::Instant::now();
         let mut metrics = self.inner.raft.metrics();
@@ -327,14 +323,14 @@ impl Raft {
                 if voters.all(|(node, _)| answering.contains(&node)) {
                     return;
                 }
-                // The core may be gone, which the change then finds.
+                // If the core has stopped, the change reports it.
                 if metrics.changed().await.is_err() {
                     return;
                 }
             }
         };
         let time_max = self.inner.links.timing.election_max * ANSWERS_WITHIN_ELECTIONS;
-        // Whoever is silent is not in the answer.
+        // On timeout, the silent voters are left out.
         let _ = tokio::time::timeout(time_max, all_answer).await;
         self.answering_within(begun.elapsed())
     }
@@ -351,7 +347,7 @@ impl Raft {
     }
 }
 
-/// What openraft says of a change that it was given.
+/// Converts openraft's error for a membership change.
 fn refusal(error: ClientWriteError<TypeConfig>, deadline: Duration) -> MemberError {
     match error {
         ClientWriteError::ForwardToLeader(forward) => MemberError::NotLeader {
@@ -361,19 +357,19 @@ fn refusal(error: ClientWriteError<TypeConfig>, deadline: Duration) -> MemberErr
             MemberError::Busy
         }
         ClientWriteError::ChangeMembershipError(error) => MemberError::Invalid(error.to_string()),
-        // The first half may be committed: the second one fails so if the leader changed.
+        // The joint step may be committed: the second step fails this way after a leader change.
         ClientWriteError::PreconditionFailed(_) | ClientWriteError::LogEntryDiscarded(_) => {
             MemberError::Unfinished(deadline)
         }
     }
 }
 
-/// What a node may say of itself.
+/// A member's name and addresses.
 fn texts(member: &Member) -> [&str; 4] {
     [&member.name, &member.peer, &member.client, &member.http]
 }
 
-/// What is wrong with the texts about a member.
+/// Checks the lengths of a member's name and addresses.
 pub(super) fn check_texts(member: &Member) -> Result<(), String> {
     for text in texts(member) {
         if text.len() > STRING_BYTES_MAX {
@@ -385,7 +381,7 @@ pub(super) fn check_texts(member: &Member) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks what is to be known about `node` against the others.
+/// Validates `member` and checks for address clashes with other members.
 fn check_member(
     known: &BTreeMap<NodeId, Member>,
     node: NodeId,
@@ -417,7 +413,7 @@ fn newest_of(members: &BTreeMap<NodeId, Member>) -> NodeId {
         .unwrap_or(NodeId::new(0))
 }
 
-/// The wanted id, or the next one, if no node up to `newest` has had it.
+/// Returns the wanted id, or else the next one. It must be above `newest`.
 fn free_id(wanted: Option<NodeId>, newest: NodeId) -> Result<NodeId, MemberError> {
     let next = newest.get().checked_add(1).map(NodeId::new);
     let next = next.ok_or(MemberError::NoIdLeft)?;
@@ -427,12 +423,12 @@ fn free_id(wanted: Option<NodeId>, newest: NodeId) -> Result<NodeId, MemberError
     }
 }
 
-/// Whether `node` has nearly the whole log, as far as the leader knows; else how many entries it lacks.
+/// Checks that `node` has nearly the entire log; the error is the number of missing entries.
 fn caught_up(status: &RaftStatus, node: NodeId) -> Result<(), u64> {
     let count = |index: Option<LogIndex>| index.map_or(0, |index| index.get() + 1);
     let matched = status.replication.get(&node).copied().flatten();
     let behind = count(status.last_log).saturating_sub(count(matched));
-    // In a short log also a node that has never answered lacks little.
+    // With a short log, even a node that has never replied would be within the limit.
     if matched.is_some() && behind <= CAUGHT_UP_ENTRIES {
         Ok(())
     } else {
@@ -440,7 +436,7 @@ fn caught_up(status: &RaftStatus, node: NodeId) -> Result<(), u64> {
     }
 }
 
-/// Whether the others can go on without `node`.
+/// Checks that the remaining voters have a quorum without `node`.
 fn check_removal(
     members: &BTreeMap<NodeId, Member>,
     answering: &BTreeSet<NodeId>,

@@ -16,7 +16,7 @@ use crate::model::{Entry, EntryOutcome};
 use crate::payload;
 use crate::type_config::{EntryBytes, TypeConfig, node_of};
 
-/// An entry on its way; resolves to its outcome once it is applied here.
+/// An entry in flight; resolves to its outcome once it is applied here.
 ///
 /// Dropping it abandons the outcome, not the entry.
 #[must_use = "the outcome of a proposal tells whether it was executed"]
@@ -33,8 +33,8 @@ impl Raft {
     ///
     /// # Errors
     ///
-    /// Only [`ProposeError::Invalid`] and [`ProposeError::Stopped`] come from this call; whether
-    /// this node leads is found out later and told by the [`Proposal`].
+    /// Only [`ProposeError::Invalid`] and [`ProposeError::Stopped`]. If this node is not the
+    /// leader, the [`Proposal`] reports that later.
     pub async fn propose(&self, entry: Bytes) -> Result<Proposal, ProposeError> {
         if !payload::is_entry(&entry) {
             return Err(ProposeError::Invalid(
@@ -43,7 +43,7 @@ impl Raft {
         }
         Entry::decode(&entry).map_err(|error| ProposeError::Invalid(error.to_string()))?;
         let (responder, outcome) = ProgressResponder::complete_only();
-        // Not turned away by tokio's budget: the first poll fixes the place in the log.
+        // Bypass tokio's cooperative budget: the first poll must fix the order in the log.
         let queued = self
             .inner
             .raft

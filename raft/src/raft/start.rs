@@ -1,4 +1,4 @@
-//! Bringing a replica up: whose data is it, what was committed, then Raft.
+//! Replica startup.
 //!
 //! ```text
 //! bind identity -> open log and state -> re-apply what was committed -> openraft
@@ -33,7 +33,7 @@ use crate::snapshot::{Receiver, ReceiverParts, Shipping};
 use crate::state_machine::{OpenRaft, StateMachine};
 use crate::type_config::raft_node;
 
-/// Version of the record that says whose data this is.
+/// Version of the owner record.
 const OWNER_VERSION: u8 = 1;
 
 impl Raft {
@@ -158,7 +158,6 @@ fn shipping(options: &RaftOptions, parts: &RaftParts) -> Arc<Shipping> {
     Arc::new(shipping)
 }
 
-/// The way to the peers.
 fn links(options: &RaftOptions, parts: &RaftParts, members: &Arc<MemberClocks>) -> Arc<Links> {
     Arc::new(Links {
         node: options.node,
@@ -189,7 +188,7 @@ fn receiver(
     })
 }
 
-/// Brings the log and the state together with openraft.
+/// Starts openraft on the log and the state machine.
 async fn open_raft(
     options: &RaftOptions,
     config: Arc<openraft::Config>,
@@ -204,7 +203,7 @@ async fn open_raft(
         .map_err(|error| StartError::Raft(error.to_string()))
 }
 
-/// Writes down whose data this is, or refuses the data of somebody else.
+/// Binds the data directory to this node, or fails if it belongs to another.
 fn bind_owner(database: &Database, options: &RaftOptions) -> Result<(), StartError> {
     if let Some(owner) = database.owner() {
         let (node, cluster) = owner_of(owner)?;
@@ -225,7 +224,7 @@ pub(crate) fn encode_owner(node: NodeId, cluster: ClusterId) -> Bytes {
     out.freeze()
 }
 
-/// Which node of which cluster a directory is bound to.
+/// Decodes the node and cluster that a directory is bound to.
 ///
 /// # Errors
 /// The record is not one of this version.

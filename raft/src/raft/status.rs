@@ -1,4 +1,4 @@
-//! What a replica knows about itself and its group.
+//! The status of a replica and its group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -16,7 +16,7 @@ use crate::model::{LogIndex, Member, NodeId, Term};
 use crate::snapshot::SnapshotTransfer;
 use crate::type_config::{LogId, MemberNode, StoredMembership, TypeConfig, node_of};
 
-/// What a replica does in its group.
+/// A replica's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Orders the log.
@@ -27,20 +27,20 @@ pub enum Role {
     Candidate,
     /// Follows without a vote.
     Learner,
-    /// Takes no part any more; the process should end.
+    /// No longer participates; the process should exit.
     Stopped,
 }
 
-/// A moment in the life of a replica.
+/// A replica's status at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftStatus {
     /// This node.
     pub node: NodeId,
-    /// What it does.
+    /// Its role.
     pub role: Role,
-    /// The term that it is in.
+    /// Its current term.
     pub term: Term,
-    /// For whom it has voted last, if it has.
+    /// The node it last voted for, if any.
     pub voted_for: Option<NodeId>,
     /// The leader that it knows, possibly itself.
     pub leader: Option<NodeId>,
@@ -55,21 +55,20 @@ pub struct RaftStatus {
     pub applied: Option<LogIndex>,
     /// The members of the group, with their roles.
     pub members: BTreeMap<NodeId, Member>,
-    /// The entry that made them the members; `None` before the first.
+    /// The log index of this membership; `None` before the first.
     pub members_since: Option<LogIndex>,
-    /// Whether a change of the voters is under way: majorities of both the old and the new ones are
-    /// needed.
+    /// Whether the group is in a joint configuration of old and new voters.
     pub members_are_changing: bool,
     /// On the leader: the last entry that each other member has; empty elsewhere.
     pub replication: BTreeMap<NodeId, Option<LogIndex>>,
-    /// Its snapshot and how much of the log there is.
+    /// Snapshot and log statistics.
     pub snapshots: SnapshotStatus,
 }
 
 /// The snapshot and the log of a replica, and what it shipped since its start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SnapshotStatus {
-    /// What is on its way to other nodes.
+    /// The outgoing transfers in progress.
     pub sending: Vec<SnapshotTransfer>,
     /// The last entry that its snapshot covers.
     pub snapshot: Option<LogIndex>,
@@ -87,10 +86,10 @@ pub struct SnapshotStatus {
     pub received_bytes: u64,
 }
 
-/// A node that led before another one.
+/// A previous leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FormerLeader {
-    /// Which.
+    /// Its id.
     pub node: NodeId,
     /// How long ago this node last heard from it.
     pub silence: Duration,
@@ -103,10 +102,10 @@ pub enum StopReason {
     /// [`Raft::shutdown`] was called.
     #[error("shut down")]
     Shutdown,
-    /// Log or state failed; the data on disk decides at the next start.
+    /// The log or state failed; the next start recovers from the data on disk.
     #[error("storage failed: {0}")]
     Storage(String),
-    /// The leader has only a state that this program cannot read.
+    /// The leader's snapshot has a feature version that this binary does not support.
     #[error(transparent)]
     Features(UnknownFeatures),
     /// A defect in the replica itself.
@@ -126,13 +125,13 @@ impl Raft {
         let now = self.inner.clock.monotonic();
         let elapsed = |since: Monotonic| now.saturating_duration_since(since);
         let leader_contact = match (role, leader) {
-            // Its own word is a majority.
+            // A single voter is its own quorum.
             (Role::Leader, _) if metrics.membership_config.voter_ids().count() == 1 => {
                 Some(Duration::ZERO)
             }
             (Role::Leader, _) => {
-                // Reads go on, and are confirmed, while followers wait for their disks. A new leader takes
-                // writes only once it was acknowledged.
+                // Confirmations count too, so reads continue while followers wait for their disks.
+                // But a new leader accepts writes only after a quorum has acknowledged it.
                 let confirmed = self.inner.reads.confirmed().map(elapsed);
                 metrics.last_quorum_acked.map(|acked| {
                     let acked = acked.into_inner().elapsed();
@@ -149,7 +148,7 @@ impl Raft {
             node,
             role,
             term: Term::new(metrics.current_term),
-            // Before its first vote it has the one for nobody.
+            // Term 0 holds a placeholder vote.
             voted_for: (metrics.vote.leader_id.term > 0)
                 .then(|| node_of(metrics.vote.leader_id.node_id)),
             leader,
@@ -170,7 +169,7 @@ impl Raft {
         }
     }
 
-    /// The leader before `leader`, as far as this node knows: the last other one that it heard from.
+    /// The last leader other than `leader` that this node heard from.
     pub fn leader_before(&self, leader: NodeId) -> Option<FormerLeader> {
         let (node, heard) = self.inner.contact.before(leader)?;
         let now = self.inner.clock.monotonic();
@@ -180,16 +179,16 @@ impl Raft {
         })
     }
 
-    /// Whether `leader` has given its office away within this time.
+    /// Whether `leader` started a leadership transfer in the last `within`.
     pub fn has_handed_over(&self, leader: NodeId, within: Duration) -> bool {
         let now = self.inner.clock.monotonic();
         let handed_over = self.inner.contact.handed_over(leader);
         handed_over.is_some_and(|at| now.saturating_duration_since(at) <= within)
     }
 
-    /// What the replica does, by what its core said last.
+    /// The role according to the core's last report.
     pub(super) fn role(&self, metrics: &RaftMetrics<TypeConfig>) -> Role {
-        // A core that panicked leaves its last metrics behind, but nobody counts its epochs.
+        // A core that panicked leaves stale metrics, but its epoch channel closes.
         let ended = self.inner.epoch.has_changed().is_err();
         match (&metrics.running_state, metrics.state) {
             _ if ended => Role::Stopped,
@@ -223,7 +222,7 @@ impl Raft {
 
     /// Resolves when the replica has stopped, whatever the reason.
     ///
-    /// A storage error stops it at once and for good: the process should end and start anew.
+    /// A storage error stops it immediately and permanently: the process should restart.
     pub async fn stopped(&self) -> StopReason {
         tokio::select! {
             reason = self.core_stopped() => reason,
@@ -233,8 +232,7 @@ impl Raft {
     }
 
     async fn core_stopped(&self) -> StopReason {
-        // The epoch ends with the core. The metrics change with every entry, which is no reason to
-        // wake a task that waits for the end.
+        // Wait on the epoch, which closes with the core: the metrics change with every entry.
         let mut epoch = self.inner.epoch.clone();
         loop {
             let running = self
@@ -248,7 +246,7 @@ impl Raft {
                 return stop_reason(&fatal);
             }
             if epoch.changed().await.is_err() {
-                // The core is gone; if it panicked it had no time to say so.
+                // The core has stopped. A panic does not show in the metrics, so query the core.
                 let asked = self.inner.raft.with_raft_state(|_| ()).await;
                 return asked
                     .err()
@@ -273,7 +271,6 @@ fn members(stored: &StoredMembership) -> BTreeMap<NodeId, Member> {
     stored.nodes().map(member).collect()
 }
 
-/// Whether `stored` is between two sets of voters.
 fn is_joint(stored: &StoredMembership) -> bool {
     stored.membership().get_joint_config().len() > 1
 }

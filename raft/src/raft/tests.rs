@@ -1,4 +1,4 @@
-//! Whole groups: elections, replication, power cuts, reads.
+//! Tests of complete groups: elections, replication, power loss, reads.
 
 mod backlog;
 mod chaos;

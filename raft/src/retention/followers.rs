@@ -1,10 +1,9 @@
-//! How far each follower has the log, and which of them gets a snapshot instead of entries.
+//! Tracks the followers' log positions and decides which of them need a snapshot.
 //!
-//! openraft discards nothing that a stream of entries may still read, and the stream to a connected
-//! follower does not end by itself. One follower that is slower than the load would keep the whole
-//! log. So the retention says here from which entry on the log stays. A stream whose follower needs
-//! an earlier entry ends with an error; openraft then discards, finds that entry gone and sends a
-//! snapshot.
+//! openraft does not purge entries that a replication stream may still read, and a stream to a
+//! connected follower never ends, so one slow follower would pin the entire log. Retention
+//! therefore sets the first entry to keep. A stream that needs an earlier one ends with an error;
+//! openraft then purges, finds the entry missing and sends a snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -15,8 +14,7 @@ use kelp_seams::{Clock, Monotonic, mutant};
 
 use crate::model::{LogIndex, NodeId};
 
-/// A follower that has not answered for so long is away: the log is not kept for it. Longer than a
-/// disk in the cloud stands still at times.
+/// The log is not kept for a follower that is silent this long. Exceeds typical cloud disk stalls.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// The followers that this replica sends entries to while it leads.
@@ -90,8 +88,7 @@ impl Followers {
         streams.into_values().for_each(Waker::wake);
     }
 
-    /// Whether the stream to `follower`, which lacks the entries from `next` on, may go on. If so,
-    /// `waker` is woken when that may have changed.
+    /// Whether the stream to `follower` may continue at `next`. If so, registers `waker`.
     pub(crate) fn may_stream(&self, follower: NodeId, next: LogIndex, waker: &Waker) -> bool {
         let mut state = self.lock();
         if next < state.stays_from && !mutant!("stream_to_the_slowest") {

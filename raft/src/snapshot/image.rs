@@ -1,4 +1,4 @@
-//! What a snapshot is to openraft: a handle on files, and what the records in them say.
+//! A snapshot as openraft sees it: a handle to files, and metadata read from them.
 
 use std::io;
 
@@ -55,7 +55,7 @@ pub(crate) fn bytes_of(pinned: &PinnedVersion) -> u64 {
     files.map(|file| pinned.file_bytes(file)).sum()
 }
 
-/// What a state says about its place in the log. May read the disk.
+/// Reads a state's log position and membership. May read the disk.
 pub(crate) fn described(view: &StateView) -> Result<Meta, StateError> {
     let last_membership = match view.membership()? {
         Some(record) => {

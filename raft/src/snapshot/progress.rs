@@ -1,9 +1,8 @@
-//! How far a transfer is: pure bookkeeping of files that are written one after the other.
+//! Tracks the position of a transfer through its files, without I/O.
 
 use crate::message::Position;
 
-/// Invariants: `at` is the end of the last file, as position of the file after it, or lies before
-/// the end of a file; empty files are passed over.
+/// Invariant: `at` is before the end of a non-empty file, or at offset 0 after the last file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Progress {
     lengths: Vec<u64>,
@@ -29,13 +28,13 @@ impl Progress {
         self.left().is_none()
     }
 
-    /// Whether a piece of `count` bytes fits exactly here.
+    /// Whether a chunk of `count` bytes at `at` is the next one and fits its file.
     pub(crate) fn takes(&self, at: Position, count: usize) -> bool {
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         at == self.at && self.left().is_some_and(|left| count <= left)
     }
 
-    /// Takes note of `count` bytes that were written; [`Self::takes`] allowed them.
+    /// Advances by `count` written bytes, which [`Self::takes`] must have accepted.
     pub(crate) fn took(&mut self, count: usize) {
         self.at.offset += u64::try_from(count).expect("it was found to fit");
         self.pass_whole_files();

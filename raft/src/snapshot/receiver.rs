@@ -2,15 +2,15 @@
 //!
 //! ```text
 //! begin --> Receiving --chunks--> all there --finish--> Finishing --> forgotten
-//!              |  same leader and description: goes on       checks, makes durable,
+//!              |  same leader and description: resumes       checks, makes durable,
 //!              '- newer vote, or another description:        gives it to openraft
 //!                 replaced
 //! ```
 //!
-//! Disk work runs on the executor's blocking side, one piece at a time, under an async lock. Every
-//! step is a task of its own, so a connection that breaks never leaves one half done. Nothing of a
-//! transfer is trusted: the engine checks lengths and hashes against the description, and the
-//! records in the files must say what the leader said of them.
+//! Disk work runs on the executor's blocking pool, serialized by an async lock. Each step is its
+//! own task, so a broken connection never leaves one half done. Nothing received is trusted: the
+//! engine checks lengths and hashes against the description, and the records must match the
+//! leader's metadata.
 
 use std::cmp::Ordering;
 use std::sync::{Arc, Weak};
@@ -33,11 +33,10 @@ use crate::state::StateView;
 use crate::state_machine::OpenRaft;
 use crate::type_config::Vote;
 
-/// How long a finish waits for the end of the work before it says that work goes on. Well below
-/// what the sender allows for one message.
+/// How long a finish request waits before it replies `Working`. Well below the sender's timeout.
 const WORKING_AFTER: Duration = Duration::from_secs(1);
 
-/// The shortest pause before a transfer that was silent is looked at again.
+/// The minimum interval between checks of an idle transfer.
 const STEP: Duration = Duration::from_secs(1);
 
 /// What the receiver needs from the replica.
@@ -52,21 +51,21 @@ pub(crate) struct ReceiverParts {
     pub(crate) known: KnownFeatures,
 }
 
-/// Takes snapshots from the leader.
+/// Receives snapshots from the leader.
 pub(crate) struct Receiver {
     parts: ReceiverParts,
     incoming: Mutex<Option<Incoming>>,
-    /// Told when the leader has a snapshot that this program cannot read.
+    /// Set when the leader has a snapshot that this binary cannot read.
     outdated: watch::Sender<Option<UnknownFeatures>>,
 }
 
-/// What makes a transfer the one that it is.
+/// The fields that identify a transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Identity {
     from: NodeId,
     vote: Vote,
     meta: Meta,
-    /// Stands for the description, which may be long.
+    /// A hash of the description, which may be long.
     description: u128,
 }
 
@@ -81,19 +80,19 @@ struct Incoming {
 
 enum Stage {
     Receiving(StagedFiles),
-    /// The files are complete; the watched value is what became of them.
+    /// The files are complete; the channel delivers the result of the installation.
     Finishing(watch::Receiver<Option<SnapshotReply>>),
 }
 
-/// The files, empty once they are complete.
+/// The staged files; `None` once they are complete.
 type StagedFiles = Arc<std::sync::Mutex<Option<Staging>>>;
 
-/// What a begin request means for the transfer that runs.
+/// The effect of a begin request on the running transfer.
 #[derive(Debug, PartialEq, Eq)]
 enum Beginning {
     /// A newer leader is known.
     Outvoted(Vote),
-    /// Go on where it broke off.
+    /// Resume where the transfer was interrupted.
     Resume,
     /// Its files are being installed; nothing may start before that is done.
     Wait,
@@ -110,7 +109,7 @@ impl Receiver {
         }
     }
 
-    /// Resolves when this replica needs a snapshot and another program to read it.
+    /// Resolves when this replica needs a snapshot that this binary cannot read.
     pub(crate) async fn outdated(&self) -> UnknownFeatures {
         let mut outdated = self.outdated.subscribe();
         let told = outdated.wait_for(Option::is_some).await;
@@ -129,7 +128,7 @@ impl Receiver {
         whole(async move { this.begin_here(from, begin).await }).await
     }
 
-    /// Takes a piece of a file.
+    /// Writes one chunk.
     pub(crate) async fn chunk(
         self: &Arc<Self>,
         from: NodeId,
@@ -139,7 +138,7 @@ impl Receiver {
         whole(async move { this.chunk_here(from, chunk).await }).await
     }
 
-    /// Installs what was received, or tells how far that is.
+    /// Installs the received files, or reports the progress.
     pub(crate) async fn finish(
         self: &Arc<Self>,
         from: NodeId,
@@ -214,11 +213,11 @@ impl Receiver {
         running.place()
     }
 
-    /// The vote to answer when the snapshot brings nothing: it is too old, or what it holds is on
-    /// this disk already.
+    /// Returns the vote to reply with if the sender is stale or the snapshot is already covered
+    /// here.
     ///
-    /// The sender takes the answer as a sign that it still leads, also for the reads of its
-    /// clients, so the core itself is asked: the metrics come after a vote for somebody else.
+    /// The sender treats the reply as evidence of its leadership, also for reads. So the vote comes
+    /// from the core, not from the metrics, which lag behind it.
     async fn needless(&self, begin: &SnapshotBegin) -> Result<Option<Vote>, String> {
         let raft = &self.parts.raft;
         let vote = raft.with_raft_state(|state| *state.vote_ref()).await;
@@ -227,7 +226,7 @@ impl Receiver {
         Ok((is_older(&begin.vote, &vote) || is_here).then_some(vote))
     }
 
-    /// Makes room for the files that `description` tells of, in place of those of `replaced`.
+    /// Drops `replaced` and starts staging the files in `description`.
     async fn stage(
         &self,
         replaced: Option<Incoming>,
@@ -350,16 +349,16 @@ impl Receiver {
         Ok(answer.map_err(|error| error.to_string())?.vote)
     }
 
-    /// Drops a transfer where its files can be removed.
+    /// Drops a transfer on the blocking pool, since that deletes files.
     async fn remove(&self, transfer: Option<Incoming>) {
         let dropped = kelp_seams::blocking(&*self.parts.executor, move || drop(transfer));
-        // When the executor has ended, so has the process.
+        // The executor stops only when the process exits.
         let _ = dropped.await;
     }
 }
 
 impl Identity {
-    /// What a request for `wanted` means while this transfer runs.
+    /// Decides how to handle a begin request for `wanted` while this transfer runs.
     fn beginning(&self, wanted: &Self, finishing: bool) -> Beginning {
         if is_older(&wanted.vote, &self.vote) {
             return Beginning::Outvoted(self.vote);
@@ -371,7 +370,7 @@ impl Identity {
                 ..wanted.clone()
             };
         match (finishing, same) {
-            // What becomes of the installation is an answer to its own vote only.
+            // An installation's result is valid only for the vote that started it.
             (true, true) if same_leader => Beginning::Resume,
             (true, _) => Beginning::Wait,
             (false, true) => Beginning::Resume,
@@ -391,7 +390,7 @@ impl Incoming {
     }
 }
 
-/// The transfer that runs, if it is the one that `from` calls `transfer`.
+/// The running transfer, if it matches `from` and `transfer`.
 fn find(
     incoming: &mut Option<Incoming>,
     from: NodeId,
@@ -402,7 +401,7 @@ fn find(
         .filter(|running| running.identity.from == from && running.id == transfer)
 }
 
-/// Forgets the transfer once nothing has been heard of it for long.
+/// Drops the transfer after it has been idle for `REMEMBERED`.
 async fn forget_silent(receiver: Weak<Receiver>) {
     let mut wait = REMEMBERED;
     loop {
@@ -426,7 +425,7 @@ async fn forget_silent(receiver: Weak<Receiver>) {
     }
 }
 
-/// Runs a step to its end, also when nobody waits for it any more.
+/// Runs a step to completion, even if the caller is cancelled.
 async fn whole(step: impl Future<Output = SnapshotReply> + Send + 'static) -> SnapshotReply {
     tokio::spawn(step)
         .await

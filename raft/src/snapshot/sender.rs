@@ -1,8 +1,8 @@
 //! The sending end of a transfer.
 //!
-//! The receiver leads: each of its replies says where to go on, so nothing is remembered here from
-//! one attempt to the next. Every message has its own deadline, there is none for the whole: a
-//! transfer that makes progress may take as long as the state is large.
+//! The receiver drives the transfer: each reply gives the next position, so the sender keeps no
+//! state between attempts. Each message has a deadline, but the transfer has none, since its
+//! duration depends on the size of the state.
 
 use std::future::Future;
 use std::io;
@@ -27,19 +27,17 @@ use crate::model::NodeId;
 use crate::state::StateView;
 use crate::type_config::{TypeConfig, Vote};
 
-/// How long the receiver may take for one message besides its way: a disk that needs longer for a
-/// megabyte is stuck.
+/// The receiver's processing time per message. A disk that needs longer for a megabyte is stuck.
 const STEP: Duration = Duration::from_secs(10);
 
-/// Pause before the receiver is asked again whether it has installed the snapshot; its answer
-/// takes a while by itself.
+/// The pause between finish requests. It is short because the receiver also waits before replying.
 const FINISH_PAUSE: Duration = Duration::from_millis(50);
 
 /// Pause before a receiver that installs another snapshot is asked again.
 const BEGIN_PAUSE: Duration = Duration::from_secs(1);
 
-/// Replies in a row that bring the transfer no further, before it is given up: a receiver that
-/// forgot the transfer gives one, one that had written more than it could say another.
+/// Most consecutive replies without progress. A few are normal: the receiver may have dropped the
+/// transfer, or written more than it could report.
 const FRUITLESS_MAX: u32 = 3;
 
 type Failure = StreamingError<TypeConfig>;
@@ -90,7 +88,7 @@ struct Sender<'a> {
 impl Sender<'_> {
     async fn run(&self) -> Result<Vote, Failure> {
         let mut reply = self.ask_begin().await?;
-        // A receiver that cannot be reached holds no log.
+        // Do not hold the log until the receiver has replied.
         let mut shipment: Option<Shipment> = None;
         let mut best = None;
         let mut fruitless = 0;
@@ -134,7 +132,7 @@ impl Sender<'_> {
         }
     }
 
-    /// How much lies before `at`.
+    /// The total bytes before `at`.
     fn bytes_before(&self, at: Position) -> u64 {
         let files = usize::try_from(at.file).unwrap_or(usize::MAX);
         let files = 0..files.min(self.pinned.file_count());
@@ -142,7 +140,7 @@ impl Sender<'_> {
         whole.saturating_add(at.offset)
     }
 
-    /// Sends the chunk that belongs at `at`, or asks for the end.
+    /// Sends the chunk at `at`, or the finish request after the last file.
     async fn go_on(&self, transfer: TransferId, at: Position) -> Result<SnapshotReply, Failure> {
         let file = usize::try_from(at.file).unwrap_or(usize::MAX);
         if file >= self.pinned.file_count() {

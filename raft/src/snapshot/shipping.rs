@@ -1,12 +1,11 @@
-//! What runs between this node and others: transfers, their pace, and what they need of the log.
+//! Tracks outgoing snapshot transfers, their rate limit, and their holds on the log.
 //!
-//! A transfer takes long, and the log goes on meanwhile. The receiver will need every entry after
-//! the snapshot, so the log is held from there while the transfer runs and a while longer. When a
-//! transfer breaks off, the next one should go on with the same files, so for the same while the
-//! snapshot that was being sent is preferred to a newer one.
+//! The receiver will need every entry after the snapshot, so the log is held from there during the
+//! transfer and for a grace period. In that period the same snapshot is preferred to a newer one,
+//! so that an interrupted transfer can resume.
 //!
-//! The receiver of a large state has much of the log to catch up with. While it comes closer, the log
-//! is held for it as during the transfer: a second snapshot would take as long again.
+//! After a large snapshot the receiver has a long log to catch up on. The hold continues while its
+//! lag shrinks, because a second snapshot would take just as long.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,18 +21,18 @@ use crate::message::Meta;
 use crate::model::{LogIndex, NodeId};
 use crate::retention::Followers;
 
-/// How long the end of a transfer is remembered, on both sides: many reconnections, or the time
-/// that a follower takes to ask for the entries after its new state.
+/// How long both sides keep a transfer's state after it ends. Allows for many reconnections, or for
+/// the follower to start on the entries after the snapshot.
 pub(crate) const REMEMBERED: Duration = Duration::from_mins(1);
 
 /// The usual [`RaftOptions::snapshot_bytes_per_second`](crate::RaftOptions::snapshot_bytes_per_second):
 /// half of a gigabit link, so that a transfer leaves as much to log entries and clients.
 pub const SNAPSHOT_BYTES_PER_SECOND: u64 = 64 << 20;
 
-/// A snapshot on its way to another node.
+/// An outgoing snapshot transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotTransfer {
-    /// Who receives it.
+    /// The receiver.
     pub to: NodeId,
     /// Bytes that the receiver has.
     pub sent_bytes: u64,
@@ -41,7 +40,7 @@ pub struct SnapshotTransfer {
     pub bytes: u64,
 }
 
-/// What was sent and received since the start, for the metrics.
+/// Counters since startup, for the metrics.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotCounters {
     pub(crate) sent: AtomicU64,
@@ -61,11 +60,11 @@ pub(crate) struct Shipping {
     pub(crate) executor: Arc<dyn Executor>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) counters: SnapshotCounters,
-    /// Those that get entries, as long as these are the shorter way.
+    /// The followers that are caught up from the log.
     pub(crate) followers: Followers,
     bytes_per_second: u64,
     state: Mutex<State>,
-    /// Told when a transfer ends: more of the log may go.
+    /// Notified when a transfer ends, so that more of the log can be purged.
     pub(crate) ended: Notify,
 }
 
@@ -73,11 +72,11 @@ pub(crate) struct Shipping {
 struct State {
     next: u64,
     transfers: Vec<Transfer>,
-    /// The snapshot of the newest transfer, unless it leads nowhere.
+    /// The newest transfer's snapshot, unless the entry after it was purged.
     sent_last: Option<(Meta, PinnedVersion)>,
-    /// The last entry that is gone from the log, as far as this was told.
+    /// The last entry reported as purged.
     discarded: Option<LogIndex>,
-    /// When the next chunk may leave.
+    /// When the next chunk may be sent.
     free_at: Option<Instant>,
 }
 
@@ -88,13 +87,12 @@ struct Transfer {
     progress: SnapshotTransfer,
     /// When it ended, and whether the receiver then had the snapshot.
     ended: Option<(Monotonic, bool)>,
-    /// When the receiver, which has the snapshot, last came closer to the end of the log, and how
-    /// many bytes it lacked then.
+    /// The time and size in bytes of the receiver's smallest lag since it installed the snapshot.
     closest: Option<(Monotonic, u64)>,
 }
 
 impl Transfer {
-    /// Whether its end is so long ago that it holds the log only for a receiver that comes closer.
+    /// Whether the grace period is over, so that the log is held only while the lag shrinks.
     fn is_over(&self, now: Monotonic) -> bool {
         let ended = self.ended;
         ended.is_some_and(|(at, _)| now.saturating_duration_since(at) >= REMEMBERED)
@@ -124,7 +122,7 @@ impl Shipping {
         }
     }
 
-    /// Takes note of a transfer to `to` that begins, until the answer is dropped.
+    /// Registers a transfer to `to`, which runs until the returned guard is dropped.
     pub(crate) fn start(
         self: &Arc<Self>,
         to: NodeId,
@@ -146,7 +144,7 @@ impl Shipping {
             ended: None,
             closest: None,
         });
-        // The log may have gone on while the receiver was asked.
+        // The log may have been purged during the begin request.
         if Some(next_of(meta)) > state.discarded {
             state.sent_last = Some((meta.clone(), pinned.clone()));
         }
@@ -164,7 +162,7 @@ impl Shipping {
         state.transfers.iter().map(|held| held.needs_from).min()
     }
 
-    /// Notes that `to` has the log before `next`, and lacks so many bytes of it.
+    /// Records that `to` has the log before `next` and lags by `lag_bytes`.
     pub(crate) fn follows(&self, to: NodeId, next: LogIndex, lag_bytes: u64) {
         let now = self.clock.monotonic();
         let mut state = self.current();
@@ -181,21 +179,20 @@ impl Shipping {
         }
     }
 
-    /// The transfers that run.
     pub(crate) fn running(&self) -> Vec<SnapshotTransfer> {
         let state = self.lock();
         let running = state.transfers.iter().filter(|held| held.ended.is_none());
         running.map(|held| held.progress).collect()
     }
 
-    /// The size of the largest transfer of which something is still needed.
+    /// The size of the largest transfer that still holds the log.
     pub(crate) fn largest_bytes(&self) -> u64 {
         let state = self.current();
         let sizes = state.transfers.iter().map(|held| held.progress.bytes);
         sizes.max().unwrap_or_default()
     }
 
-    /// The snapshot to go on with, while one is being sent or broke off not long ago.
+    /// The snapshot to resume, if one is being sent or was recently interrupted.
     pub(crate) fn preferred(&self) -> Option<Snapshot> {
         let state = self.current();
         let (meta, pinned) = state.sent_last.as_ref()?;
@@ -205,8 +202,7 @@ impl Shipping {
         })
     }
 
-    /// The log goes through this entry: a snapshot whose next entry is gone leads nowhere, so none
-    /// is sent for the sake of going on with it.
+    /// Records a purge. A snapshot whose next entry is purged is no longer worth resuming.
     pub(crate) fn discarded(&self, through: LogIndex) {
         let mut state = self.lock();
         state.discarded = state.discarded.max(Some(through));
@@ -216,7 +212,7 @@ impl Shipping {
         }
     }
 
-    /// Waits until `bytes` more may leave.
+    /// Waits until the rate limit allows `bytes` more.
     pub(crate) async fn paced(&self, bytes: usize) {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let cost = Duration::from_micros(bytes.saturating_mul(1_000_000) / self.bytes_per_second);
@@ -230,7 +226,7 @@ impl Shipping {
         tokio::time::sleep_until(turn).await;
     }
 
-    /// The state without what is forgotten by now.
+    /// Locks the state and drops expired transfers.
     fn current(&self) -> MutexGuard<'_, State> {
         let now = self.clock.monotonic();
         let mut state = self.lock();
@@ -259,7 +255,7 @@ pub(crate) struct Shipment {
 }
 
 impl Shipment {
-    /// The receiver has so many bytes.
+    /// Records how many bytes the receiver has.
     pub(crate) fn reached(&self, sent_bytes: u64) {
         self.change(|own| own.progress.sent_bytes = sent_bytes);
     }

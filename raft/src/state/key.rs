@@ -1,8 +1,7 @@
 //! The keys of the `state` keyspace.
 //!
-//! The first byte tells the kind; numbers are big endian so that the engine's order is their order.
-//! Two kinds are written and read by the hot path through functions of their own; the whole table
-//! is [`StateKey`], for tools and tests.
+//! The first byte is the kind; numbers are big endian so that they sort correctly. The hot path has
+//! dedicated functions for two kinds; [`StateKey`] covers all of them.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -12,7 +11,7 @@ use crate::model::{
 };
 
 const META: u8 = 0x00;
-/// The numbers behind [`META`] of the records that there are one of per node.
+/// The bytes after [`META`] in the keys of per-node records.
 const META_NODE_DIRECTORY: u8 = 9;
 const META_MACHINE_CLOCK: u8 = 11;
 /// The prefix of users' records; the database follows.
@@ -25,7 +24,7 @@ const HISTORY: u8 = 0x04;
 const ELEMENT: u8 = 0x05;
 const EXPIRY_DATE: u8 = 0x06;
 
-/// The single records of a group.
+/// The keys of a group's metadata records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 #[repr(u8)]
@@ -34,17 +33,17 @@ pub enum MetaKey {
     Applied = 1,
     /// The chain hash after the last applied entry.
     Chain = 2,
-    /// The last applied membership and where it stands in the log.
+    /// The last applied membership and its log position.
     Membership = 3,
     /// The identity of the cluster.
     ClusterId = 4,
-    /// The highest id that a node has or had: the next one gets a higher one.
+    /// The highest node id ever assigned.
     NewestNode = 5,
     /// The limits of keys and values.
     Limits = 6,
-    /// What is added to every revision.
+    /// The base that is added to every revision.
     RevisionBase = 7,
-    /// The formats and commands that all nodes know.
+    /// The group's feature version.
     FeatureVersion = 8,
     /// The range of the state that was hashed last, and when.
     HashPass = 10,
@@ -68,13 +67,12 @@ impl MetaKey {
         [META, self as u8]
     }
 
-    /// The encoded key as the engine takes it.
     pub(crate) fn to_bytes(self) -> Bytes {
         Bytes::copy_from_slice(&self.encode())
     }
 }
 
-/// The ranges, without their ends, of what is about the nodes and clients of a cluster and not its data.
+/// The half-open key ranges of the records about nodes and client sessions.
 pub(crate) fn cluster_ranges() -> [(Bytes, Bytes); 3] {
     let range = |start: &'static [u8], end: &'static [u8]| (start.into(), end.into());
     [
@@ -91,14 +89,14 @@ pub(crate) fn cluster_ranges() -> [(Bytes, Bytes); 3] {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StateKey {
-    /// A single record of the group.
+    /// A metadata record.
     Meta(MetaKey),
     /// The data directory that a node announced first.
     NodeDirectory {
         /// The node.
         node: NodeId,
     },
-    /// How a node counts the replicated clock on.
+    /// The offset of the replicated clock from a node's boottime.
     MachineClock {
         /// The node.
         node: NodeId,
@@ -110,7 +108,7 @@ pub enum StateKey {
         /// The user's key.
         key: Bytes,
     },
-    /// A deadline that a record had when it was written; the record decides.
+    /// An entry of the expiry index. It may be stale; the record is authoritative.
     Expiry {
         /// The deadline.
         at: Deadline,
@@ -143,9 +141,9 @@ pub enum StateKey {
         /// When it happened.
         revision: Revision,
     },
-    /// An element of a Redis collection; its inner layout comes with the collections.
+    /// An element of a Redis collection; reserved, the layout is not defined yet.
     Element {
-        /// Everything behind the prefix.
+        /// The bytes after the prefix.
         rest: Bytes,
     },
 }
@@ -247,7 +245,7 @@ pub(crate) fn put_record_key(database: u8, key: &[u8], out: &mut BytesMut) {
     out.put_slice(key);
 }
 
-/// Appends the engine's key of a deadline; behind it stand the database and the user's key.
+/// Appends an expiry index key: kind, deadline, database and user key.
 pub(crate) fn put_expiry_key(at: Deadline, database_and_key: &[u8], out: &mut BytesMut) {
     out.put_u8(match at {
         Deadline::Clock(_) => EXPIRY,
@@ -257,7 +255,7 @@ pub(crate) fn put_expiry_key(at: Deadline, database_and_key: &[u8], out: &mut By
     out.put_slice(database_and_key);
 }
 
-/// Where the deadlines from `at` on begin.
+/// The lowest expiry index key for deadline `at`.
 pub(crate) fn expiry_start(at: Deadline) -> Bytes {
     let mut out = BytesMut::with_capacity(1 + size_of::<u64>());
     put_expiry_key(at, &[], &mut out);

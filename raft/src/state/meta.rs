@@ -1,9 +1,8 @@
-//! The single records of a group: what is applied, when it is, who belongs to it.
+//! A group's metadata records: applied position, time, membership and others.
 //!
-//! Each begins with a version. Applied position and clock stand in one record that an entry writes
-//! first; the chain hash covers the entry's answers and is written last. So a view taken in the
-//! middle of an entry already tells that entry's index and time, and the hash says for itself which
-//! entry it belongs to.
+//! Each starts with a version. An entry writes the applied position and clock first, and the chain
+//! hash, which covers its replies, last. So a view within an entry already has that entry's index
+//! and time, and the chain record carries its own index.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_storage::{DatabaseId, EntryTerm, LogPosition};
@@ -15,7 +14,7 @@ use crate::model::{
 
 const VERSION: u8 = 1;
 
-/// The version of an applied record that tells how far Unix time is ahead.
+/// The version of an applied record that includes the Unix offset.
 const VERSION_WITH_OFFSET: u8 = 2;
 
 fn start(bytes: usize) -> BytesMut {
@@ -53,7 +52,7 @@ fn read_position(reader: &mut SliceReader<'_>) -> Result<LogPosition, DecodeErro
 pub struct AppliedRecord {
     /// The last applied entry.
     pub position: LogPosition,
-    /// The largest stamp so far, and Unix time beside it.
+    /// The largest stamp so far, and the Unix offset.
     pub time: ReplicatedTime,
 }
 
@@ -90,7 +89,7 @@ impl AppliedRecord {
         let unix_offset = match version {
             VERSION => 0,
             _ => match i64::from_be_bytes(reader.array()?) {
-                // That is what version 1 says.
+                // A zero offset must be encoded as version 1.
                 0 => return Err(reader.malformed()),
                 unix_offset => unix_offset,
             },
@@ -132,10 +131,10 @@ impl ChainRecord {
     }
 }
 
-/// The last applied membership and where it stands in the log.
+/// The last applied membership and its log position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembershipRecord {
-    /// The entry that brought it.
+    /// The position of the membership entry.
     pub position: LogPosition,
     /// The entry's payload, in the format of the log.
     pub payload: Bytes,
@@ -208,7 +207,7 @@ impl Limits {
     }
 }
 
-/// The range of the state that was hashed last: where a new leader goes on.
+/// The last hashed range, from which a new leader resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HashPass {
     /// When, by the replicated clock.
@@ -237,7 +236,7 @@ impl HashPass {
     }
 }
 
-/// The record of the highest id that a node has or had.
+/// Encodes the highest node id ever assigned.
 pub(crate) fn encode_newest_node(node: NodeId) -> Bytes {
     let mut out = start(2);
     out.put_u16(node.get());
@@ -285,7 +284,7 @@ pub(crate) fn decode_directory(bytes: &[u8]) -> Result<DatabaseId, DecodeError> 
     Ok(directory)
 }
 
-/// The record of how a node counts the replicated clock on.
+/// Encodes a node's machine clock record.
 pub(crate) fn encode_machine(clock: MachineClock) -> Bytes {
     let mut out = start(MachineClock::BYTES);
     clock.encode_into(&mut out);
@@ -301,7 +300,7 @@ pub(crate) fn decode_machine(bytes: &[u8]) -> Result<MachineClock, DecodeError> 
     Ok(clock)
 }
 
-/// The record of what is added to every revision. A restore writes it; there is none yet.
+/// Encodes the base that is added to every revision. Restore and recovery write it.
 pub(crate) fn encode_revision_base(base: Revision) -> Bytes {
     let mut out = start(8);
     out.put_u64(base.get());

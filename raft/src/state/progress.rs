@@ -6,11 +6,12 @@ use crate::model::{BatchNumber, Boot, DecodeError, SliceReader};
 
 /// How far the sub-batches of one node are executed.
 ///
-/// Invariants: `floor` is at least 1 and at most `last`; the state holds the replies of
-/// `floor..=last` of `boot` and of no other sub-batch of the node.
+/// Invariants:
+/// - `1 <= floor <= last`.
+/// - For this node, the state holds exactly the replies of `floor..=last` of `boot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeProgress {
-    /// The newest boot that a sub-batch was executed of.
+    /// The newest boot with an executed sub-batch.
     pub boot: Boot,
     /// The last executed sub-batch of that boot.
     pub last: BatchNumber,

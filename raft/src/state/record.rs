@@ -13,15 +13,14 @@ const KIND_PLAIN: u8 = 1;
 /// Set in the flags when the deadline is a date.
 const FLAG_DATE: u8 = 0x01;
 
-/// What stands for "no deadline".
 const NO_DEADLINE: u64 = 0;
 
-/// What a user's key holds.
+/// The value and metadata of a user key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// When it was last written.
     pub revision: Revision,
-    /// When it ceases to exist.
+    /// When it expires.
     pub expire_at: Option<Deadline>,
     /// The value.
     pub value: Bytes,
@@ -58,7 +57,7 @@ impl Record {
         })
     }
 
-    /// Whether the record does not exist any more at `now`.
+    /// Whether the record has expired at `now`.
     pub fn is_dead_at(&self, now: ReplicatedTime) -> bool {
         self.expire_at
             .is_some_and(|deadline| now.has_reached(deadline))

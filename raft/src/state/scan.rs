@@ -35,7 +35,6 @@ impl ScanRange {
         }
     }
 
-    /// The range as the engine has it.
     pub(crate) fn into_engine_bounds(self) -> (Bound<Bytes>, Bound<Bytes>) {
         let database = self.database;
         let start = match self.start {
@@ -84,7 +83,7 @@ impl Scan {
         Self { view, entries }
     }
 
-    /// Splits an entry of the engine into user key and record; `None` when the record is dead.
+    /// Decodes an engine entry into user key and record; `None` if it has expired.
     fn read(&self, key: &Bytes, value: &Bytes) -> Result<Option<(Bytes, Record)>, StateError> {
         let record = Record::decode(value).map_err(|source| StateError::corrupt(key, source))?;
         if key.len() < 2 {
@@ -121,17 +120,16 @@ impl Iterator for Scan {
     }
 }
 
-/// What a scan comes to next.
+/// One step of a scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScanStep {
     /// A live record with its user key.
     Record(Bytes, Record),
-    /// It has passed over this many removed or expired records, the last of which had this user key.
+    /// This many deleted or expired records were skipped, up to this user key.
     Passed(usize, Bytes),
 }
 
-/// A scan that gives back control while it passes over removed records: after a mass delete there may be
-/// millions between two live ones.
+/// A scan that yields while skipping deleted records, of which there may be millions in a row.
 pub struct ScanSteps {
     scan: Scan,
     passed_max: usize,
@@ -140,7 +138,7 @@ pub struct ScanSteps {
 }
 
 impl Scan {
-    /// The same records, with a step for every `passed_max` removed or expired ones in a row; at least 1.
+    /// Also yields a step per `passed_max` (at least 1) consecutive deleted or expired records.
     pub fn steps(mut self, passed_max: usize) -> ScanSteps {
         let entries = self.entries.take();
         self.entries = entries.map(|entries| entries.pausing_after_deleted(passed_max));
@@ -185,7 +183,7 @@ impl Iterator for ScanSteps {
     }
 }
 
-/// The part of a record's key that users know. A removed key may be shorter than any record's.
+/// Strips the prefix from an engine key. A deleted key may be shorter than the prefix.
 fn user_key(key: &Bytes) -> Bytes {
     key.slice(2.min(key.len())..)
 }

@@ -1,13 +1,14 @@
-//! What the state keeps of one client session.
+//! The stored record of a client session.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::model::{DecodeError, LogIndex, SESSION_WINDOW, SliceReader};
 
-/// What the state keeps of one client session, beside the replies to its commands.
+/// The stored record of a client session. Its replies are stored separately.
 ///
-/// Invariants: the state holds replies to commands from `floor` to `highest`, and to no others;
-/// `highest` is below `floor` while there are none.
+/// Invariants:
+/// - The state holds replies only for commands in `floor..=highest`.
+/// - `highest < floor` while there are none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionRecord {
     /// The client has its answers to all commands below this one.

@@ -1,4 +1,4 @@
-//! Keys and records have fixed bytes; reads see one database, in both directions, without the dead.
+//! Tests of the state's encodings and reads.
 
 mod codecs;
 mod reads;

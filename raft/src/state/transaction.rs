@@ -1,4 +1,4 @@
-//! Transactions that only read: they need no place in the log.
+//! Read-only transactions, which bypass the log.
 
 use bytes::Bytes;
 
@@ -6,8 +6,8 @@ use super::{Record, StateError, StateView};
 use crate::model::{CommandReply, OperationRef, ReplyStatus, TransactionAnswer, TransactionRef};
 
 impl StateView {
-    /// Answers a transaction of gets as the log would; `None` when its answer would be longer than
-    /// one may be. Operations of other kinds are passed over: they belong into the log.
+    /// Executes a transaction of gets with the same reply as through the log; `None` if the reply
+    /// is too large. Other operations are skipped: they must go through the log.
     pub fn transaction(
         &self,
         database: u8,
@@ -35,7 +35,7 @@ impl StateView {
     }
 }
 
-/// What a get answers.
+/// The reply to a get.
 pub(crate) fn reply_of(found: Option<Record>) -> CommandReply {
     match found {
         Some(record) => CommandReply {

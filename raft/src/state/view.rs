@@ -1,4 +1,4 @@
-//! Reading the state at one point.
+//! Point-in-time reads of the state.
 
 use std::ops::Bound;
 use std::sync::OnceLock;
@@ -59,12 +59,12 @@ impl StateReader {
     }
 }
 
-/// What memory alone knows of a record.
+/// The result of a memory-only lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CachedRecord {
-    /// The record, or that there is none.
+    /// The record, or `None` if the key is absent.
     Hit(Option<Record>),
-    /// [`StateView::get`] finds out, and may read the disk.
+    /// Not cached: use [`StateView::get`], which may read the disk.
     NeedsDisk,
 }
 
@@ -74,9 +74,9 @@ pub enum CachedRecord {
 #[derive(Clone)]
 pub struct StateView {
     view: ReadView,
-    /// Position and clock, read when somebody asks for the first time.
+    /// The position and clock, read on first use.
     applied: OnceLock<Option<AppliedRecord>>,
-    /// What the replicated clock showed when the view was asked for, if that is known.
+    /// The replicated time of the read request, if known.
     asked_at: StampMillis,
     /// The last revision before this view, if it ends within an entry.
     ends_at: Option<Revision>,
@@ -101,7 +101,7 @@ impl StateView {
         }
     }
 
-    /// The same view, asked for when an entry would have been stamped with `time`.
+    /// Sets the replicated time of the read request.
     #[must_use]
     pub fn asked_at(self, time: StampMillis) -> Self {
         Self {
@@ -110,11 +110,9 @@ impl StateView {
         }
     }
 
-    /// How long a record of this view has still to live; `None` without a deadline, and zero when it is
-    /// due.
+    /// The record's remaining TTL; `None` without a deadline, zero if it has expired.
     ///
-    /// The replicated clock stands still while nobody writes, so this counts from when the view was
-    /// asked for.
+    /// Counts from the time of the read request, since the stored clock advances only with writes.
     pub fn time_left(&self, record: &Record) -> Result<Option<Duration>, StateError> {
         let Some(deadline) = record.expire_at else {
             return Ok(None);
@@ -124,8 +122,7 @@ impl StateView {
         Ok(Some(now.until(deadline)))
     }
 
-    /// What `key` holds; `None` when it is absent or its deadline has passed by the replicated
-    /// clock.
+    /// Reads `key`; `None` if it is absent or has expired by the replicated clock.
     pub fn get(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
         let key = record_key(database, key);
         let Some(value) = self.view.get(&key)? else {
@@ -152,7 +149,7 @@ impl StateView {
         Ok(CachedRecord::Hit(is_live.then_some(record)))
     }
 
-    /// Whether nothing behind this view lies on the disk.
+    /// Whether all of this view's data is in memory.
     pub fn is_in_memory(&self) -> bool {
         self.view.is_cached_only()
     }
@@ -182,7 +179,7 @@ impl StateView {
         Ok(self.applied_record()?.map(|record| record.position.index))
     }
 
-    /// Where the last applied entry stands in the log.
+    /// The log position of the last applied entry.
     pub fn applied_position(&self) -> Result<Option<LogPosition>, StateError> {
         Ok(self.applied_record()?.map(|record| record.position))
     }
@@ -201,13 +198,13 @@ impl StateView {
         Ok(self.time()?.clock)
     }
 
-    /// The replicated clock and Unix time beside it.
+    /// The replicated clock and the Unix offset.
     pub fn time(&self) -> Result<ReplicatedTime, StateError> {
         let applied = self.applied_record()?;
         Ok(applied.map_or(ReplicatedTime::default(), |record| record.time))
     }
 
-    /// How the process of `node` before this one counted the replicated clock on; `None` when it did not say.
+    /// The machine clock that `node` last recorded, if any.
     pub fn machine_of(&self, node: NodeId) -> Result<Option<MachineClock>, StateError> {
         let key = StateKey::MachineClock { node }.encode();
         let value = self.view.get(&key)?;
@@ -217,8 +214,7 @@ impl StateView {
             .map_err(|source| StateError::corrupt(&key, source))
     }
 
-    /// The first deadline from `from` on, and on its scale, that a key has or had; a sweep removes those
-    /// that have passed.
+    /// The first indexed deadline at or after `from`, on the same scale. It may be stale.
     pub fn first_deadline(&self, from: Deadline) -> Result<Option<Deadline>, StateError> {
         let end = expiry_start(from.with_millis(u64::MAX));
         let bounds = (Bound::Included(expiry_start(from)), Bound::Excluded(end));
@@ -236,8 +232,7 @@ impl StateView {
         }
     }
 
-    /// No record of this view has a revision above this one, and every later change has: where a watch
-    /// goes on from the view.
+    /// The revision from which to watch: no record in the view exceeds it; all later changes do.
     pub fn revision(&self) -> Result<Revision, StateError> {
         if let Some(ends_at) = self.ends_at {
             return Ok(ends_at);
@@ -261,7 +256,7 @@ impl StateView {
         self.meta(MetaKey::Chain, |value| ChainRecord::decode(value))
     }
 
-    /// What the group may use of that which members know.
+    /// The group's feature version.
     pub fn features(&self) -> Result<u32, StateError> {
         let version = self.meta(MetaKey::FeatureVersion, |value| decode_features(value))?;
         Ok(version.unwrap_or(features::FIRST))
@@ -277,7 +272,7 @@ impl StateView {
         self.meta(MetaKey::Membership, MembershipRecord::decode)
     }
 
-    /// The highest id that a node has or had; node 0, which is nobody, before the first membership.
+    /// The highest node id ever assigned; 0 before the first membership.
     pub fn newest_node(&self) -> Result<NodeId, StateError> {
         let newest = self.meta(MetaKey::NewestNode, |value| decode_newest_node(value))?;
         Ok(newest.unwrap_or(NodeId::new(0)))
@@ -310,7 +305,7 @@ impl StateView {
             .map_err(|source| StateError::corrupt(&key, source))
     }
 
-    /// Whether the replicated clock can be told without the disk.
+    /// Whether the replicated clock can be read from memory.
     fn knows_clock(&self) -> bool {
         self.applied.get().is_some()
             || matches!(
@@ -319,12 +314,11 @@ impl StateView {
             )
     }
 
-    /// The engine's view.
     pub(crate) fn engine(&self) -> &ReadView {
         &self.view
     }
 
-    /// Reads a single record of the group.
+    /// Reads a metadata record.
     pub(crate) fn meta<T>(
         &self,
         key: MetaKey,

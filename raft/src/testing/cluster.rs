@@ -1,4 +1,4 @@
-//! A group of replicas that can be started, cut off and deprived of power.
+//! A test group with restarts, partitions and power loss.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -34,14 +34,13 @@ const BURIAL: Duration = Duration::from_secs(1);
 /// How long one attempt of a client may take, in virtual time.
 const ATTEMPT: Duration = Duration::from_secs(2);
 
-/// What a group is made of.
 pub(crate) struct ClusterOptions {
     pub(crate) node_count: u16,
     pub(crate) seed: u64,
     pub(crate) fixed: FixedOptions,
     pub(crate) retention: LogRetention,
     pub(crate) database: DatabaseOptions,
-    /// The program that each node starts with.
+    /// The feature versions that each node supports initially.
     pub(crate) features: KnownFeatures,
 }
 
@@ -97,17 +96,17 @@ pub(crate) struct Cluster {
     /// The disks of nodes that are down.
     disks: BTreeMap<NodeId, MemFs>,
     options: ClusterOptions,
-    /// The programs of nodes that were given another one.
+    /// Per-node overrides of the supported feature versions.
     installed: BTreeMap<NodeId, KnownFeatures>,
     start: Instant,
     /// By how much the wall clocks of machines are wrong.
     skews: BTreeMap<NodeId, i64>,
-    /// How often all machines were started anew.
+    /// How often all machines have rebooted.
     pub(crate) machine_starts: u8,
     rng: SeededRng,
     pumps: Pumps,
     batch: BatchNumber,
-    /// Snapshots that nodes have installed, those of former lives included.
+    /// The number of snapshots installed, across restarts.
     installs: Arc<AtomicU64>,
 }
 
@@ -158,7 +157,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Sets how far the wall clock of a node's machine is ahead of the truth.
+    /// Sets the offset of a node's wall clock from the true time.
     pub(crate) fn skew(&mut self, node: NodeId, millis: i64) {
         self.skews.insert(node, millis);
         self.nodes[&node].clock.skew(millis);
@@ -273,14 +272,14 @@ impl Cluster {
         );
     }
 
-    /// Restarts a node with another program.
+    /// Restarts a node with other supported feature versions.
     pub(crate) async fn install(&mut self, node: NodeId, features: KnownFeatures) {
         self.installed.insert(node, features);
         self.crash(node);
         self.restart(node).await;
     }
 
-    /// Takes the power from a node: what its disk had not synced is lost, in part or wholly.
+    /// Simulates a power loss: some or all unsynced writes are lost.
     pub(crate) fn crash(&mut self, node: NodeId) {
         let Node {
             raft,
@@ -313,8 +312,7 @@ impl Cluster {
             .paused = paused;
     }
 
-    /// Waits until a node leads that a majority follows and has acknowledged, so that it takes
-    /// writes.
+    /// Waits for a leader that a majority has acknowledged, so that it accepts writes.
     pub(crate) async fn leader(&self) -> NodeId {
         self.leader_other_than(None).await
     }
@@ -382,7 +380,7 @@ impl Cluster {
         }
     }
 
-    /// What `node` reads locally under `key`, without asking anybody.
+    /// Reads `key` from the local state of `node`.
     pub(crate) fn read(&self, node: NodeId, key: &str) -> Option<Bytes> {
         let record = self
             .raft(node)
@@ -393,8 +391,7 @@ impl Cluster {
         record.map(|record| record.value)
     }
 
-    /// Waits until all running nodes have applied the whole log of the leader, and returns what
-    /// each of them says its history is.
+    /// Waits until all running nodes have applied the leader's log; returns their chain hashes.
     pub(crate) async fn settle(&self) -> Vec<(NodeId, Option<(LogIndex, ChainHash)>)> {
         let leader = self.leader().await;
         let settled = within_patience(|| {
@@ -414,7 +411,7 @@ impl Cluster {
         self.nodes.iter().map(history).collect()
     }
 
-    /// Asserts that all running nodes did the same and hold the same.
+    /// Asserts that all running nodes have equal chain hashes and data.
     pub(crate) async fn assert_agreement(&self) {
         let histories = self.settle().await;
         let first = histories[0].1;
@@ -436,7 +433,6 @@ impl Cluster {
     }
 }
 
-/// What is known of a node.
 pub(crate) fn member(number: u16) -> Member {
     Member {
         name: format!("n{number}"),
@@ -495,14 +491,14 @@ async fn pump(pumps: Pumps) {
     }
 }
 
-/// What an observer heard of one sub-batch: entry, batch, outcome, and what its view had applied.
+/// An observed sub-batch: entry, batch, outcome, and the applied index of its view.
 type Seen = (LogIndex, BatchNumber, SubBatchOutcome, Option<LogIndex>);
 
-/// Remembers what the applier told.
+/// Records the applier's notifications.
 #[derive(Default)]
 pub(crate) struct Recorder {
     pub(crate) seen: Mutex<Vec<Seen>>,
-    /// The states that replaced that of this node.
+    /// The indexes of installed snapshots.
     pub(crate) installed: Mutex<Vec<LogIndex>>,
     installs: Arc<AtomicU64>,
 }

@@ -23,14 +23,14 @@ use crate::model::NodeId;
 pub(crate) enum Verdict {
     Pass,
     Lose,
-    /// Its sender hears at once that nobody can be reached.
+    /// The sender immediately gets `Unreachable`.
     Refuse,
     Delay(Duration),
-    /// Arrives changed, as from a peer that lies or errs.
+    /// Arrives modified, as from a faulty peer.
     Change(fn(&Bytes) -> Bytes),
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Message<'a> {
     pub(crate) from: NodeId,
@@ -41,7 +41,7 @@ pub(crate) struct Message<'a> {
 
 type Filter = Box<dyn FnMut(Message<'_>) -> Verdict + Send>;
 
-/// The wires between all nodes.
+/// The network between all nodes.
 #[derive(Clone, Default)]
 pub(crate) struct LocalNetwork {
     state: Arc<Mutex<State>>,
@@ -49,7 +49,7 @@ pub(crate) struct LocalNetwork {
 
 #[derive(Default)]
 struct State {
-    /// Who listens, and how often it was started before.
+    /// The attached handlers, with their incarnation numbers.
     nodes: BTreeMap<NodeId, (u64, Arc<dyn PeerHandler>)>,
     started: BTreeMap<NodeId, u64>,
     links: BTreeMap<(NodeId, u64, NodeId, PeerClass), mpsc::UnboundedSender<Delivery>>,
@@ -64,7 +64,7 @@ struct Delivery {
 }
 
 impl LocalNetwork {
-    /// A bus for the next incarnation of `node`; buses of earlier ones no longer reach anybody.
+    /// A bus for the next incarnation of `node`; earlier buses stop working.
     pub(crate) fn bus(&self, node: NodeId) -> Arc<dyn PeerBus> {
         let mut state = self.lock();
         let incarnation = state.started.entry(node).or_default();
@@ -88,7 +88,7 @@ impl LocalNetwork {
         let mut state = self.lock();
         state.nodes.remove(&node);
         *state.started.entry(node).or_default() += 1;
-        // Its connections break, also for those who wait for a reply.
+        // Break its connections, which also fails pending calls.
         state
             .links
             .retain(|(from, _, to, _), _| *from != node && *to != node);
@@ -111,7 +111,7 @@ impl LocalNetwork {
         });
     }
 
-    /// Leaves no way between `node` and all others, and both ends know it.
+    /// Disconnects `node` from all others; calls in both directions fail immediately.
     pub(crate) fn cut_off(&self, node: NodeId) {
         self.filter(move |message| {
             if message.from == node || message.to == node {
@@ -218,7 +218,7 @@ impl PeerBus for LocalBus {
         deadline: Duration,
         permit: SendPermit,
     ) -> BoxFuture<'static, Result<Bytes, BusError>> {
-        // Where nobody listens the call finds that out.
+        // Without a handler, the call itself fails as unreachable.
         let handler = self.network.handler(peer);
         let features = handler.map_or(u32::MAX, |(_, handler)| handler.features());
         match permit.claim_on(features) {
@@ -228,7 +228,7 @@ impl PeerBus for LocalBus {
     }
 }
 
-/// The life of the node that answered, its answer, and where that goes.
+/// The replying node's incarnation, its reply, and the reply channel.
 type Handled = (u64, Result<Bytes, HandleError>, oneshot::Sender<Bytes>);
 
 /// Delivers what one node sends to another on one class, in order: a late request holds up those

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// Where wall clocks start: a plausible date, far from zero.
 const WALL_START_MILLIS: u64 = 1_800_000_000_000;
 
-/// How long conditions may take, in virtual time: many failovers.
+/// The timeout for conditions, in virtual time: enough for many failovers.
 const PATIENCE: Duration = Duration::from_mins(1);
 
 /// A clock in virtual time with a wall clock that may be wrong.
@@ -29,7 +29,7 @@ impl VirtualClock {
         }
     }
 
-    /// Sets how far the wall clock is ahead of the truth.
+    /// Sets the wall clock's offset from the true time.
     pub(crate) fn skew(&self, millis: i64) {
         self.skew_millis.store(millis, Ordering::Relaxed);
     }
@@ -56,7 +56,7 @@ impl Clock for VirtualClock {
     }
 }
 
-/// Lets virtual time pass until `condition` gives something.
+/// Advances virtual time until `condition` returns `Some`.
 ///
 /// # Panics
 ///
@@ -67,7 +67,7 @@ pub(crate) async fn eventually<T>(what: &str, condition: impl FnMut() -> Option<
         .unwrap_or_else(|| panic!("never happened: {what}"))
 }
 
-/// Lets virtual time pass until `condition` gives something; `None` after a minute of it.
+/// Advances virtual time until `condition` returns `Some`; `None` after a minute.
 pub(crate) async fn within_patience<T>(mut condition: impl FnMut() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + PATIENCE;
     loop {

@@ -1,4 +1,4 @@
-//! The lines themselves: names as short as in other histories of this kind.
+//! The serde types of the lines. Field names are short, as in similar history formats.
 
 use bytes::Bytes;
 use kelp_raft::{NodeId, Revision};
@@ -17,7 +17,7 @@ pub(super) struct Header {
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Line {
-    /// The place of the event.
+    /// The event number.
     pub(super) i: u64,
     /// Nanoseconds since the start of the run.
     pub(super) t: u64,
@@ -298,7 +298,6 @@ impl From<&Record> for RecordLine {
     }
 }
 
-/// The event of a line.
 pub(super) fn read(line: Line) -> Result<Event, TextError> {
     let at = Moment {
         event: line.i,

@@ -46,7 +46,7 @@ fn change() -> impl Strategy<Value = Change> {
     })
 }
 
-/// A question and an answer that fits it.
+/// A request and a reply of the matching type.
 fn exchange() -> impl Strategy<Value = (Operation, Seen)> {
     let record = (bytes(), bytes(), revision()).prop_map(|(key, value, revision)| Record {
         key,
@@ -148,7 +148,7 @@ proptest! {
     fn arbitrary_lines_are_refused_without_a_panic(text in ".{0,200}", cut in any::<prop::sample::Index>()) {
         let _ = History::from_jsonl(&text);
         let _ = History::from_jsonl(&format!("{{\"history\":1}}\n{text}"));
-        // A history with a piece of something else in it.
+        // A valid history with arbitrary text inserted.
         let place = cut.index(GOLDEN.len());
         let mut spoilt = GOLDEN.to_owned();
         if spoilt.is_char_boundary(place) {

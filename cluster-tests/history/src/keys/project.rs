@@ -1,4 +1,4 @@
-//! Calls as one key sees them.
+//! Projects calls onto a single key.
 
 use std::collections::BTreeSet;
 
@@ -13,9 +13,9 @@ use crate::operation::{self, Change, Condition, Operation, Page, Record, Seen};
 pub(super) struct KeyCall {
     pub(super) call: CallId,
     pub(super) step: Step,
-    /// The event of its beginning.
+    /// The start event.
     pub(super) began: u64,
-    /// The event of its end; `None`: it may happen at any time after its beginning, or never.
+    /// The end event. `None`: the call may take effect at any time after its start, or never.
     pub(super) ended: Option<u64>,
 }
 
@@ -46,8 +46,8 @@ pub(super) fn sample(calls: &[Call], keys_max: usize) -> (Vec<Bytes>, u64) {
     (chosen.collect(), left_out)
 }
 
-/// The calls that are about `key`, in the order of their beginnings. Calls that do not matter are
-/// left out: failed ones, reads without an answer, and writes that nobody can have seen.
+/// The calls on `key`, in start order. Omits failed calls, reads without a reply, and writes of
+/// unknown outcome that no client can have observed.
 pub(super) fn project(calls: &[Call], key: &Bytes) -> Vec<KeyCall> {
     let mut on_key: Vec<KeyCall> = calls
         .iter()
@@ -63,7 +63,7 @@ pub(super) fn project(calls: &[Call], key: &Bytes) -> Vec<KeyCall> {
         .collect();
     let has_tellers = on_key.iter().any(|call| call.step.tells());
     if !has_tellers {
-        // What an open write wrote matters only to those who read it.
+        // A write of unknown outcome matters only if its value was read.
         let read: BTreeSet<Bytes> = on_key
             .iter()
             .filter_map(|call| match &call.step {
@@ -92,8 +92,8 @@ fn step(call: &Call, key: &Bytes) -> Option<Step> {
             let place = keys.iter().position(|named| named == key)?;
             Some(Step::Read(values.get(place)?.clone()))
         }
-        // A read without an answer says nothing, and a stale one may show what was overwritten. Keys with
-        // a deadline are not judged.
+        // An unanswered read proves nothing, and a stale read may return an overwritten value. Keys
+        // with a deadline are not checked.
         (
             Operation::Read { .. }
             | Operation::ReadMany { .. }
@@ -145,7 +145,7 @@ fn number(seen: Option<&Seen>) -> Option<i64> {
     }
 }
 
-/// The last change of the key; how many keys existed tells something only of a single one.
+/// The batch's last change to the key. The deleted count is usable only for a single delete.
 fn batched(changes: &[Change], seen: Option<&Seen>, key: &Bytes) -> Option<Step> {
     let change = changes.iter().rfind(|change| change.key() == key)?;
     let existed = match (changes, seen) {
@@ -158,8 +158,8 @@ fn batched(changes: &[Change], seen: Option<&Seen>, key: &Bytes) -> Option<Step>
     })
 }
 
-/// What a transaction does to the key. Of one that did nothing nobody knows which condition was false, and
-/// one without an answer may have done its part.
+/// A transaction's effect on the key. If it was not applied, the failed condition is unknown. If it
+/// has no reply, it may have been applied.
 fn transacted(
     conditions: &[(Bytes, Condition)],
     steps: &[operation::Step],
@@ -187,7 +187,7 @@ fn transacted(
     }
 }
 
-/// What a page says of the key, if it says something.
+/// The read of `key` that a scan page implies, if any.
 fn scanned(page: &Page, records: &[Record], more: bool, key: &Bytes) -> Option<Step> {
     if let Some(record) = records.iter().find(|record| record.key == *key) {
         return Some(Step::Read(Some(record.value.clone())));

@@ -1,11 +1,9 @@
-//! The search for an order: Wing and Gong's, with Lowe's memory of what was tried.
+//! The linearization search of Wing and Gong, with Lowe's memoization.
 //!
-//! Calls and ends stand in a list in the order in which they happened. Whatever call stands before
-//! the first end may be next in the order. If its answer is possible it is taken out of the list,
-//! with its end, and the search goes on from the beginning of the list. At an end that is still in
-//! the list its call was not taken in time, so the last choice is undone and the next one tried.
-//! Which calls were taken and what the key holds then is remembered: to come there again by another
-//! way is of no use.
+//! Start and end events form a list in real-time order. Any call that starts before the first end
+//! may be linearized next. If its reply is possible, both its events are unlinked and the search
+//! restarts at the head. Reaching an end event means that its call was not linearized in time, so
+//! the search backtracks. Each state (set of linearized calls, value) is visited only once.
 //!
 //! Calls of unknown outcome have no end in the list. The order is complete when all ends are gone.
 
@@ -16,7 +14,6 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::project::KeyCall;
 
-/// What was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Found {
     pub(super) outcome: Outcome,
@@ -32,15 +29,15 @@ pub(super) enum Outcome {
     GivenUp,
 }
 
-/// The longest order that was found, and why it is not longer. Calls by their places.
+/// The longest linearization found, and why it cannot be extended. Calls are given by index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Stuck {
     pub(super) order: Vec<usize>,
-    /// What the key holds after it.
+    /// The key's value after `order`.
     pub(super) value: Option<Bytes>,
     /// The call whose end comes before anything that could follow.
     pub(super) refused: usize,
-    /// The calls that could follow by time, and do not by their answers.
+    /// The calls that real time allows next, but whose replies do not match.
     pub(super) pending: Vec<usize>,
 }
 
@@ -54,7 +51,7 @@ pub(super) fn search(calls: &[KeyCall], steps_max: u64) -> Found {
     }
 }
 
-/// The place before the first event.
+/// The sentinel node before the first event.
 const HEAD: usize = 0;
 
 /// An event of the list: a call begins or ends.
@@ -68,7 +65,7 @@ struct Node {
 
 struct Search<'a> {
     calls: &'a [KeyCall],
-    /// A ring; the first node is its beginning and its end.
+    /// A circular list; the first node is the sentinel.
     nodes: Vec<Node>,
     /// Where each call begins and ends in the list.
     begins: Vec<usize>,
@@ -79,8 +76,7 @@ struct Search<'a> {
     taken: Vec<u64>,
     /// Calls in their order, and the value before each.
     order: Vec<(usize, u32)>,
-    /// Hashes of the sets of calls that were taken, with the value then. Two of 128 bits are not
-    /// equal by chance.
+    /// Hashes of the visited states. At 128 bits, collisions are negligible.
     tried: BTreeSet<u128>,
     steps: u64,
 }
@@ -162,7 +158,7 @@ impl<'a> Search<'a> {
         Outcome::Linearizable
     }
 
-    /// Takes a call as the next of the order, if its answer is possible and this is new.
+    /// Linearizes `call` next, if its reply is possible and the resulting state is new.
     fn take(&mut self, call: usize) -> bool {
         let before = self.values.get(self.value);
         let Ok(after) = self.calls[call].step.run(before) else {
@@ -239,7 +235,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The values that a key may hold, by numbers.
+/// Interns the values of a key as numbers.
 #[derive(Debug)]
 struct Values {
     values: Vec<Option<Bytes>>,

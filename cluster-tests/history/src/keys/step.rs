@@ -1,11 +1,10 @@
-//! What a call does to one key, and whether its answer is possible.
+//! The effect of a call on one key, and whether its reply is possible.
 
 use bytes::Bytes;
 
 use crate::operation::Condition;
 
-/// The part of a call that is about one key. Where an answer is `None`, anything may have been
-/// answered.
+/// A call projected onto one key. A reply field that is `None` matches any reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Read(Option<Bytes>),
@@ -33,7 +32,7 @@ pub(super) enum Step {
 pub(super) struct Impossible;
 
 impl Step {
-    /// What the key holds after the call if it held `before`.
+    /// Returns the key's value after the call, given its value `before`.
     pub(super) fn run(&self, before: Option<&Bytes>) -> Result<Option<Bytes>, Impossible> {
         let unchanged = || before.cloned();
         let (is_possible, after) = match self {
@@ -52,8 +51,7 @@ impl Step {
                     Condition::Exists => before.is_some(),
                     Condition::Absent => before.is_none(),
                     Condition::Value(wanted) => before == Some(wanted),
-                    // Revisions are the server's word. The answer is believed; without one the
-                    // write may have happened.
+                    // Revisions are not modelled: trust the reply, or assume success if none.
                     Condition::Revision(_) => applied.unwrap_or(true),
                 };
                 let fits = applied.is_none_or(|applied| applied == holds);
@@ -68,7 +66,7 @@ impl Step {
                         let fits = sum.is_none_or(|told| told == after);
                         (fits, Some(after.to_string().into()))
                     }
-                    // Refused, which only a call without an answer may have been.
+                    // The increment is rejected, so the call cannot have a reply.
                     None => (sum.is_none(), unchanged()),
                 }
             }
@@ -86,7 +84,7 @@ impl Step {
         }
     }
 
-    /// Whether the answer tells something of what the key held, and the call is no read.
+    /// Whether this is a write whose result depends on the previous value.
     pub(super) fn tells(&self) -> bool {
         match self {
             Self::Read(_) | Self::Put(_) => false,

@@ -1,4 +1,4 @@
-//! Why a history is refused, in words and with what happened around it.
+//! Builds the failure report for a history, with the surrounding events.
 
 use bytes::Bytes;
 use kelp_raft::Revision;
@@ -12,13 +12,13 @@ use crate::refused::{Anomaly, Refused};
 use crate::show::place;
 use crate::text::{show, show_value};
 
-/// Versions of the key that are shown before and after the place in question.
+/// Versions of the key shown before and after the failing position.
 const VERSIONS_SHOWN: usize = 3;
 
 /// Calls on the key that are shown before and after the refused one.
 const CALLS_SHOWN: usize = 4;
 
-/// What is wrong, and where to look.
+/// An anomaly and its location.
 struct Case<'c> {
     anomaly: Anomaly,
     call: Option<&'c Call>,
@@ -30,7 +30,7 @@ struct Case<'c> {
 }
 
 impl Judge<'_> {
-    /// The log holds something else where the answer to a write says that it is.
+    /// The write is not in the log at the revision given in its reply.
     pub(super) fn not_at(&self, call: &Call, told: Revision) -> Refused {
         let at = place(told);
         let same = self.places.same_as(call.id).first();
@@ -70,7 +70,7 @@ impl Judge<'_> {
         self.refuse(&case)
     }
 
-    /// The write is in the log, and answers something else there.
+    /// The write is in the log, but the model gives a different reply.
     pub(super) fn wrong_reply(&self, call: &Call, write: usize) -> Refused {
         let logged = &self.replay.logged[write];
         let right = match &logged.expected {
@@ -81,7 +81,7 @@ impl Judge<'_> {
         self.refuse(&case(Self::wrong_anomaly(call), call, logged.at, reason))
     }
 
-    /// A write stands where the log had been before it was asked for.
+    /// The write is at a position that the log had reached before the call started.
     pub(super) fn too_early(&self, call: &Call, at: Revision, floor: Floor) -> Refused {
         let proof = floor.by.map(|by| &self.calls[by.get()]);
         let is_seen = floor.at == at && proof.is_some_and(|proof| !proof.operation.is_write());
@@ -99,7 +99,7 @@ impl Judge<'_> {
         self.refuse(&case)
     }
 
-    /// No free write of the log is that of an acknowledged one.
+    /// No unmatched write in the log matches an acknowledged write.
     pub(super) fn nowhere(&self, call: &Call, reply: &Reply, floor: Floor) -> Refused {
         let free: Vec<usize> = self.places.free(call.id).collect();
         let above = |write: &&usize| self.replay.logged[**write].at > floor.at;
@@ -116,7 +116,7 @@ impl Judge<'_> {
         }
     }
 
-    /// An answer to a read is true nowhere.
+    /// A read's reply matches no allowed log position.
     pub(super) fn misfit(&self, call: &Call, misfit: &Misfit, floor: Floor) -> Refused {
         let mut case = match misfit {
             Misfit::Page(problem) => case(Anomaly::Phantom, call, floor.at, problem.clone()),
@@ -214,7 +214,7 @@ impl Judge<'_> {
         }
     }
 
-    /// The call that would write what was claimed, a failed one first.
+    /// The call that writes the claimed value, preferring a failed one.
     fn writer_of(&self, claim: &Claim) -> Option<&Call> {
         let value = claim.value.as_ref()?;
         let writes = |call: &&Call| match &call.operation {
@@ -303,7 +303,7 @@ impl Judge<'_> {
         }
     }
 
-    /// What the log says of the key around a place.
+    /// Adds the key's versions around position `at`.
     fn add_versions(&self, key: &Bytes, at: Revision, lines: &mut Vec<String>) {
         let Some(life) = self.replay.lives.get(key) else {
             lines.push(format!("log: nothing writes {}", show(key)));

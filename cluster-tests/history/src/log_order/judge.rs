@@ -1,4 +1,4 @@
-//! The walk through the events.
+//! The checker's pass over the events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +14,14 @@ use crate::call::{Call, CallId, ProcessId};
 use crate::operation::Operation;
 use crate::refused::{Anomaly, Refused};
 
-/// A place that was reached, and the call whose answer proves it.
+/// A log position that was reached, and the call whose reply proves it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Floor {
     pub(super) at: Revision,
     pub(super) by: Option<CallId>,
 }
 
-/// No clock of a test is wrong by more than a fiftieth.
+/// Clocks in tests drift by at most 1/50.
 const DRIFT_DIVISOR: u64 = 50;
 
 pub(super) struct Judge<'a> {
@@ -31,11 +31,11 @@ pub(super) struct Judge<'a> {
     /// The floor at the beginning of each call.
     floors: Vec<Floor>,
     floor: Floor,
-    /// The time of the event that is looked at.
+    /// The time of the current event.
     now: Monotonic,
     /// When the floor was raised, and to what.
     raised: Vec<(Monotonic, Floor)>,
-    /// What each process has surely seen, by its own calls.
+    /// The highest position that each process has observed in its own calls.
     seen: BTreeMap<ProcessId, Floor>,
     report: LogOrderReport,
 }
@@ -70,7 +70,7 @@ impl<'a> Judge<'a> {
         })
     }
 
-    /// Finds the writes whose revisions were told.
+    /// Matches the writes whose replies carry a revision.
     fn find_told_places(&mut self) -> Result<(), Refused> {
         for call in self.calls {
             let Some((told, reply)) = told_place(call).zip(call.reply()) else {
@@ -93,7 +93,7 @@ impl<'a> Judge<'a> {
         Ok(())
     }
 
-    /// Finds acknowledged writes of which there is nothing in the log.
+    /// Finds acknowledged writes that are missing from the log.
     fn find_lost_writes(&self) -> Result<(), Refused> {
         let lost = self.calls.iter().find(|call| {
             call.operation.is_write()
@@ -140,10 +140,10 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// The floor of a call that may be answered from the past.
+    /// The floor of a stale read.
     fn floor_before(&self, call: &Call, age_millis: u64) -> Floor {
         let age_nanos = age_millis.saturating_mul(1_000_000);
-        // Clocks of nodes that are slow let more time pass than they say.
+        // A slow node clock underestimates the elapsed time.
         let age_nanos = age_nanos.saturating_add(age_nanos / DRIFT_DIVISOR);
         let since = call.began.time.as_nanos().saturating_sub(age_nanos);
         let before = self
@@ -186,7 +186,7 @@ impl<'a> Judge<'a> {
         let at = reads::earliest(self.replay, &call.operation, reply, floor.at)
             .map_err(|misfit| self.misfit(call, &misfit, floor))?;
         self.raise(at, call.id);
-        // Others do not tell what they have seen of the log.
+        // Other reads do not report the log position they observed.
         if let Operation::Read { .. } | Operation::StaleRead { .. } = call.operation {
             self.has_seen(call, at);
         }
@@ -209,9 +209,8 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Gives writes that have no call to calls of unknown outcome. Any that can will do: what can
-    /// take a place can take every later one as well. Writes that change something come first:
-    /// the others are needed by nobody.
+    /// Assigns unmatched log writes to calls of unknown outcome. Greedy is enough: a call that fits
+    /// a position fits all later ones. Writes that change state go first; only they need a call.
     fn resolve_open_calls(&mut self) {
         let mut open: BTreeMap<Operation, Vec<&Call>> = BTreeMap::new();
         for call in self.calls.iter().filter(|call| call.is_open()) {
@@ -239,7 +238,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Every write that changed a key of the history must be somebody's.
+    /// Every write that changed a key of the history must belong to a call.
     fn check_strangers(&self) -> Result<(), Refused> {
         let written: BTreeSet<&Bytes> = self
             .calls
@@ -265,7 +264,7 @@ impl<'a> Judge<'a> {
         self.floors[call.get()]
     }
 
-    /// What an error of this kind is called when a write is answered wrongly.
+    /// The anomaly to report for a wrong reply to this write.
     pub(super) fn wrong_anomaly(call: &Call) -> Anomaly {
         match call.operation {
             Operation::CompareAndSwap { .. } => Anomaly::WrongCondition,

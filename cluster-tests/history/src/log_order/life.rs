@@ -1,22 +1,23 @@
-//! The life of one key: what it held, and from which place of the log on.
+//! The versions of one key, by log position.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kelp_raft::Revision;
 
-/// What a key held from one write on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Version {
-    /// The write.
+    /// The revision of the write.
     pub(super) at: Revision,
-    /// The value, or that there is none.
+    /// `None` if the key is absent.
     pub(super) value: Option<Bytes>,
 }
 
 /// All versions of a key.
 ///
-/// Invariants: the first is that there is nothing, from the beginning of the log on; places rise.
+/// Invariants:
+/// - The first version is "absent", at the start of the log.
+/// - Positions increase.
 #[derive(Clone, Debug)]
 pub(super) struct Life {
     versions: Vec<Version>,
@@ -35,12 +36,11 @@ impl Life {
         }
     }
 
-    /// What the key holds by now.
     pub(super) fn last(&self) -> &Version {
         self.versions.last().expect("a life begins with a version")
     }
 
-    /// The key holds `value` from `at` on. What the same command wrote before was never to be seen.
+    /// Sets the value from `at` on. Replaces an earlier, never visible write of the same command.
     pub(super) fn set(&mut self, at: Revision, value: Option<Bytes>) {
         if self.last().at == at {
             self.versions.pop();
@@ -48,7 +48,7 @@ impl Life {
         self.versions.push(Version { at, value });
     }
 
-    /// Makes the life ready to be asked: nothing more will be written.
+    /// Builds the index by value. Call after the last write.
     pub(super) fn complete(&mut self) {
         for (number, version) in self.versions.iter().enumerate() {
             let same = self.by_value.entry(version.value.clone()).or_default();
@@ -60,20 +60,19 @@ impl Life {
         &self.versions
     }
 
-    /// The version at the place `at`.
+    /// The version visible at position `at`.
     pub(super) fn at(&self, at: Revision) -> &Version {
         &self.versions[self.number_at(at)]
     }
 
-    /// The number of the version at the place `at`.
+    /// The index of the version visible at position `at`.
     pub(super) fn number_at(&self, at: Revision) -> usize {
         self.versions
             .partition_point(|version| version.at <= at)
             .saturating_sub(1)
     }
 
-    /// The first place from `from` on where the key holds `value`, written at `revision` if that
-    /// is given; `None` when it never does again.
+    /// The first position at or after `from` where the key has `value` (and `revision`, if given).
     pub(super) fn next(
         &self,
         value: Option<&Bytes>,

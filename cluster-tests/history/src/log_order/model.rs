@@ -1,8 +1,7 @@
-//! What the commands of the log do, said as plainly as possible and apart from the product's own
-//! code: only the decoders of the log are shared.
+//! A simple reference model of the log's commands. It shares only the decoders with the product.
 //!
-//! One bound of the product is not repeated here: the one on the work of an entry, which no entry of a
-//! test comes near. There is no sweep either: a key is gone once the clock says so.
+//! The limit on the work per entry is not modelled, because no test comes near it. There is no
+//! sweep either: a key is removed as soon as its deadline passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -23,18 +22,18 @@ const SESSION_WINDOW: u64 = 1_024;
 /// The most keys that one command removes from a range, by the format of the log.
 const RANGE_KEYS_MAX: usize = 10_000;
 
-/// Bytes of keys after which one command stops to remove a range.
+/// A range delete stops after this many key bytes.
 const RANGE_BYTES_MAX: usize = 1 << 20;
 
-/// What stands before a user's key in the state, and counts as a part of it there.
+/// The prefix of a user key in the state, which counts towards its size.
 const KEY_PREFIX_BYTES: usize = 2;
 
-/// What a command of the log answers.
+/// The reply that the model expects for a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// That it cannot be executed.
+    /// The command is rejected.
     Refused,
-    /// This.
+    /// The command is executed.
     Told {
         reply: Reply,
         /// How many keys it deleted.
@@ -53,7 +52,7 @@ impl Expected {
         }
     }
 
-    /// Whether a client that was told this was told the truth.
+    /// Whether the reply that the client received matches.
     pub(super) fn fits(&self, told: &Reply) -> bool {
         let Self::Told { reply, deleted, .. } = self else {
             return false;
@@ -66,7 +65,6 @@ impl Expected {
         seen_fits && revision_fits
     }
 
-    /// Whether the command did something, or said something of the state.
     pub(super) fn is_executed(&self) -> bool {
         matches!(self, Self::Told { .. })
     }
@@ -76,13 +74,13 @@ impl Expected {
     }
 }
 
-/// The state that grows from the log.
+/// The state built by replaying the log.
 #[derive(Debug, Default)]
 pub(super) struct Model {
     pub(super) lives: BTreeMap<Bytes, Life>,
     /// The largest stamp so far.
     clock: u64,
-    /// When keys die that have a deadline, and the same in order.
+    /// Deadlines by key; `due` holds the same in time order.
     deadlines: BTreeMap<Bytes, u64>,
     due: BTreeSet<(u64, Bytes)>,
     /// The newest boot of each node, and its last sub-batch.
@@ -91,7 +89,7 @@ pub(super) struct Model {
     sessions: BTreeMap<SessionId, Executed>,
 }
 
-/// What a client need not be told of any more, and what it may ask again.
+/// A session's sequence numbers: acknowledged below `floor`, executed and retryable in `above`.
 #[derive(Debug)]
 struct Executed {
     floor: u64,
@@ -99,7 +97,7 @@ struct Executed {
 }
 
 impl Model {
-    /// Takes the time of an entry; keys that are dead by then are gone from `at` on.
+    /// Advances the clock to an entry's timestamp and removes expired keys at position `at`.
     pub(super) fn tick(&mut self, stamp: u64, at: Revision) {
         self.clock = self.clock.max(stamp);
         while let Some((deadline, key)) = self.due.first().cloned() {
@@ -124,7 +122,7 @@ impl Model {
         is_due
     }
 
-    /// Whether a command is executed: one of a session is, once, while its client waits for it.
+    /// Whether to execute a command. A session's command runs once, and only within the window.
     fn is_due(&mut self, identity: Option<CommandIdentity>) -> bool {
         let Some(identity) = identity else {
             return true;
@@ -141,7 +139,7 @@ impl Model {
         sequence < executed.floor + SESSION_WINDOW && executed.above.insert(sequence)
     }
 
-    /// Executes what can stand in a history, and tells it with its answer.
+    /// Executes a command. Returns it with its expected reply if a history can contain it.
     pub(super) fn run(
         &mut self,
         command: &CommandRef<'_>,
@@ -198,7 +196,7 @@ impl Model {
                 let Some((written, value)) = self.get(key) else {
                     return Expected::told(Seen::Applied(false), None, false);
                 };
-                // One whose time stays is not touched.
+                // An unchanged deadline does not rewrite the key.
                 let deadline = millis.map(|millis| self.clock + millis);
                 if deadline.as_ref() == self.deadlines.get(key) {
                     return Expected::told(Seen::Applied(true), Some(written), false);
@@ -360,13 +358,13 @@ impl Model {
         Some((version.at, value))
     }
 
-    /// Gives a key another value and leaves it its deadline.
+    /// Changes a key's value and keeps its deadline.
     fn change(&mut self, key: &Bytes, at: Revision, value: Bytes) {
         let life = self.lives.entry(key.clone()).or_insert_with(Life::new);
         life.set(at, Some(value));
     }
 
-    /// Gives a key that has no deadline one.
+    /// Sets the deadline of a key that has none.
     fn expire(&mut self, key: &Bytes, millis: Option<u64>) {
         if let Some(millis) = millis {
             let deadline = self.clock + millis;
@@ -375,7 +373,7 @@ impl Model {
         }
     }
 
-    /// Gives a key a value without deadline, or takes it away.
+    /// Sets or deletes a key and clears its deadline.
     fn set(&mut self, key: &Bytes, at: Revision, value: Option<Bytes>) {
         if let Some((key, deadline)) = self.deadlines.remove_entry(key) {
             self.due.remove(&(deadline, key));
@@ -384,7 +382,7 @@ impl Model {
         life.set(at, value);
     }
 
-    /// Deletes a key and tells whether it existed.
+    /// Deletes a key and returns whether it existed.
     fn delete(&mut self, key: &Bytes, at: Revision) -> bool {
         let existed = self.get(key).is_some();
         if existed {
@@ -412,7 +410,7 @@ fn is_within_limits(operation: &Operation) -> bool {
     }
 }
 
-/// A number as it is stored: as it would be printed.
+/// Parses a number in canonical decimal form.
 fn decimal(text: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(text).ok()?;
     let number: i64 = text.parse().ok()?;

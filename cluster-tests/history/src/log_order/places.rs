@@ -1,4 +1,4 @@
-//! Which write of the log is whose.
+//! Matches writes in the log to calls.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::operation::{Operation, Reply, Seen};
 #[derive(Debug)]
 pub(super) struct Places<'a> {
     replay: &'a Replay,
-    /// What each call writes; `None` for reads.
+    /// The normalized write of each call; `None` for reads.
     contents: Vec<Option<Operation>>,
     /// The writes of the log with the same content, in order; only those that were executed.
     same: BTreeMap<&'a Operation, Vec<usize>>,
@@ -44,12 +44,11 @@ impl<'a> Places<'a> {
         }
     }
 
-    /// What a call writes.
     pub(super) fn content(&self, call: CallId) -> Option<&Operation> {
         self.contents[call.get()].as_ref()
     }
 
-    /// All writes of the log that write what the call writes.
+    /// All log writes with the same content as the call.
     pub(super) fn same_as(&self, call: CallId) -> &[usize] {
         self.content(call)
             .and_then(|content| self.same.get(content))
@@ -60,19 +59,18 @@ impl<'a> Places<'a> {
         self.owners[write]
     }
 
-    /// The place of a call's write, once it is known.
+    /// The log position of a call's write, once known.
     pub(super) fn place(&self, call: CallId) -> Option<Revision> {
         self.of_calls[call.get()].map(|write| self.replay.logged[write].at)
     }
 
-    /// The write is that of the call.
+    /// Assigns the write to the call.
     pub(super) fn own(&mut self, write: usize, call: CallId) {
         self.owners[write] = Some(call);
         self.of_calls[call.get()] = Some(write);
     }
 
-    /// The lowest write above `floor` that has no call, writes what the call writes and answers
-    /// what the call was told.
+    /// The lowest unmatched write above `floor` with the call's content and reply.
     pub(super) fn lowest_free(
         &self,
         call: CallId,
@@ -85,18 +83,18 @@ impl<'a> Places<'a> {
         })
     }
 
-    /// The writes that have no call and write what the call writes, in order.
+    /// The unmatched writes with the call's content, in order.
     pub(super) fn free(&self, call: CallId) -> impl Iterator<Item = usize> + '_ {
         let same = self.same_as(call).iter().copied();
         same.filter(|write| self.owners[*write].is_none())
     }
 }
 
-/// The revision of the call's own write, if its answer tells it.
+/// The revision of the call's own write, if its reply has it.
 pub(super) fn told_place(call: &Call) -> Option<Revision> {
     let reply = call.reply().filter(|_| call.operation.is_write())?;
     let is_own = match (&call.operation, &reply.seen) {
-        // The revision of what was found.
+        // These replies may carry the revision of an existing record.
         (Operation::Expire { .. }, _)
         | (_, Seen::Applied(false))
         | (Operation::Delete { .. }, Seen::Deleted(0)) => false,

@@ -5,7 +5,7 @@ use kelp_raft::{ConditionRef, Expiry, OperationRef};
 
 use crate::operation::{Change, Condition, Operation, Step};
 
-/// The same operation as it stands in histories; `None` when it does not.
+/// Converts a logged operation; `None` if histories cannot contain it.
 pub(super) fn plain(operation: &OperationRef<'_>) -> Option<Operation> {
     let own = Bytes::copy_from_slice;
     Some(match *operation {
@@ -104,7 +104,7 @@ fn plain_condition(condition: ConditionRef<'_>) -> Condition {
     }
 }
 
-/// The operation that is equal to all that do the same: a batch of one change is that change.
+/// Normalizes an operation: a batch of one change becomes that change.
 pub(super) fn normal(operation: Operation) -> Operation {
     match operation {
         Operation::Batch(changes) if changes.len() == 1 => match changes.into_iter().next() {

@@ -1,4 +1,4 @@
-//! Where in the log an answer to a read is true.
+//! Finds the log position that matches a read's reply.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -10,28 +10,27 @@ use super::replay::Replay;
 use crate::operation::{Operation, Page, Record, Reply, Seen};
 use crate::text::show;
 
-/// What an answer says of one key.
+/// The state of one key according to a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Claim {
     pub(super) key: Bytes,
-    /// What it holds.
     pub(super) value: Option<Bytes>,
-    /// The write that made it so, if it was told.
+    /// The key's revision, if the reply has it.
     pub(super) revision: Option<Revision>,
 }
 
-/// Why there is no place where an answer is true.
+/// Why no log position matches a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Misfit {
-    /// This is true nowhere from the given place on.
+    /// This claim is false at every position from the given one on.
     Claim(Claim),
-    /// Each claim is true somewhere, but there is no place for all of them.
+    /// Each claim holds at some position, but not all at the same one.
     Torn,
-    /// The records are not those of a page.
+    /// The records are not a valid page.
     Page(String),
 }
 
-/// The lowest place from `from` on where all of the answer is true.
+/// The lowest position at or after `from` that matches the entire reply.
 pub(super) fn earliest(
     log: &Replay,
     operation: &Operation,
@@ -58,7 +57,7 @@ pub(super) fn earliest(
     }
 }
 
-/// The first place from `from` on where the claim is true.
+/// The first position at or after `from` where the claim holds.
 fn next(log: &Replay, claim: &Claim, from: Revision) -> Option<Revision> {
     match log.lives.get(&claim.key) {
         Some(life) => life.next(claim.value.as_ref(), claim.revision, from),
@@ -115,7 +114,7 @@ fn check_page(page: &Page, records: &[Record]) -> Result<(), String> {
     }
 }
 
-/// The records, and that there are no others in the part of the range that was seen.
+/// Claims that the records exist, and that all other keys in the covered range are absent.
 fn page_claims(log: &Replay, page: &Page, records: &[Record], more: bool) -> Vec<Claim> {
     let mut claims: Vec<Claim> = records
         .iter()

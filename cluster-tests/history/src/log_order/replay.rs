@@ -14,7 +14,7 @@ use crate::refused::{Anomaly, Refused};
 /// The first byte of a log payload that is an entry.
 const ENTRY_VERSION: u8 = 1;
 
-/// A write of the log, and what it answers there.
+/// A write in the log, with its expected reply.
 #[derive(Clone, Debug)]
 pub(super) struct Logged {
     pub(super) at: Revision,
@@ -22,17 +22,17 @@ pub(super) struct Logged {
     pub(super) expected: Expected,
 }
 
-/// A sub-batch that is not executed where it stands.
+/// A sub-batch that is skipped at this log position.
 #[derive(Clone, Debug)]
 pub(super) struct Skipped {
     pub(super) id: SubBatchId,
     /// Its first command.
     first: Revision,
-    /// Behind its last one.
+    /// One past its last command.
     end: Revision,
 }
 
-/// What the log says of everything.
+/// The result of replaying the log.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
     /// The writes of users, in order.
@@ -68,14 +68,14 @@ impl Replay {
         Ok(replay)
     }
 
-    /// The write at exactly this place.
+    /// The write at exactly this revision.
     pub(super) fn find(&self, at: Revision) -> Option<usize> {
         self.logged
             .binary_search_by_key(&at, |logged| logged.at)
             .ok()
     }
 
-    /// The sub-batch that was not executed and would have had this place.
+    /// The skipped sub-batch that covers this revision.
     pub(super) fn skipped_at(&self, at: Revision) -> Option<&Skipped> {
         let behind = self.skipped.partition_point(|skipped| skipped.first <= at);
         let skipped = self.skipped.get(behind.checked_sub(1)?)?;
@@ -84,8 +84,8 @@ impl Replay {
 
     fn run_entry(&mut self, model: &mut Model, index: u64, entry: &Entry) {
         let mut next = index << 16;
-        // Who looks between two sub-batches sees the dead gone before the first command is executed. No
-        // entry of a test is so full that this place is taken.
+        // A read between two sub-batches can see keys expired before the first command runs, so
+        // expire them at the preceding revision. No test entry is full enough to use that revision.
         model.tick(entry.stamp.get(), Revision::new(next - 1));
         for sub_batch in &entry.sub_batches {
             let first = next;

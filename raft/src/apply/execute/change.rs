@@ -1,4 +1,4 @@
-//! Commands that depend on what one key holds.
+//! Read-modify-write commands on one key.
 
 use std::fmt::Write;
 
@@ -68,8 +68,7 @@ impl Execution<'_> {
         })
     }
 
-    /// Appends to a value and answers with its new length in decimal digits; the deadline of the
-    /// key stays.
+    /// Appends to a value, keeping its deadline. Replies with the new length in decimal.
     pub(super) fn append(
         &mut self,
         database: u8,
@@ -102,7 +101,7 @@ impl Execution<'_> {
     }
 }
 
-/// A whole number as Redis stores one: no sign but minus, no leading zero, nothing around it.
+/// Parses an integer as Redis does: no plus sign, leading zero or surrounding text.
 fn decimal(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let plain = match digits {

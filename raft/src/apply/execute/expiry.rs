@@ -1,12 +1,11 @@
-//! Deadlines of keys: setting them, and removing what is dead.
+//! Sets key deadlines and sweeps expired keys.
 //!
-//! Beside each record with a deadline stands an entry in the expiry index, in the order of deadlines.
-//! It is written with the record and never looked for again: when the key gets another deadline, or
-//! none, the entry stays behind. The sweep compares it with the record, which decides.
+//! Each record with a deadline has an entry in the expiry index, ordered by deadline. The index
+//! entry is not updated when the deadline changes or is cleared. The sweep compares it with the
+//! record, which is authoritative.
 //!
-//! Invariant: an entry of the index is written with a deadline that has not been reached. So once a
-//! sweep has been through the deadlines up to some time, nothing comes up below it any more; among
-//! dates, until the wall clocks are set back.
+//! Invariant: index entries are written only with future deadlines, so none appears below the time
+//! that a sweep has reached. For dates, this holds until the wall clocks are set back.
 
 use std::ops::Bound;
 
@@ -25,7 +24,7 @@ use crate::state::{
 };
 
 impl Execution<'_> {
-    /// The deadline that a command gives a key which had the deadline `kept`.
+    /// The new deadline of a key whose current deadline is `kept`.
     pub(super) fn deadline(&self, expiry: Expiry, kept: Option<Deadline>) -> Option<Deadline> {
         match expiry {
             Expiry::At(date) if self.features < DATES => Some(Deadline::Clock(date)),
@@ -33,7 +32,7 @@ impl Execution<'_> {
         }
     }
 
-    /// From here on dates are compared with the replicated clock and this many milliseconds.
+    /// Sets the offset that is added to the replicated clock for comparison with dates.
     pub(super) fn set_unix_offset(&mut self, millis: i64, revision: Revision) -> CommandReply {
         self.applied.time.unix_offset = millis;
         let record = self.applied.encode();
@@ -41,8 +40,8 @@ impl Execution<'_> {
         CommandReply::done(revision)
     }
 
-    /// Writes the record of the engine's `key`, and its deadline into the index unless that has it
-    /// from before. A record that is dead already removes the key.
+    /// Writes the record of the engine's `key`, and indexes its deadline unless it equals
+    /// `indexed`. A record that has already expired deletes the key instead.
     pub(super) fn write(
         &mut self,
         key: Bytes,
@@ -56,7 +55,7 @@ impl Execution<'_> {
                 return;
             }
             if indexed != expire_at {
-                // Behind its kind the engine's key has the database and the user's key.
+                // Skip the kind byte; the database and the user key follow.
                 put_expiry_key(at, &key[1..], &mut self.arena);
                 let entry = self.cut();
                 self.batch.put(entry, Bytes::new());
@@ -91,15 +90,15 @@ impl Execution<'_> {
         Ok(CommandReply::done(revision))
     }
 
-    /// Removes keys whose deadline, not before `from` and on its scale, has passed. Answers with how
-    /// many, and with the time from which on deadlines are left.
+    /// Removes expired keys with deadlines at or after `from`, on the same time scale. Replies with
+    /// the count and the time at which the next sweep should start.
     pub(super) fn sweep(
         &mut self,
         from: Deadline,
         count_max: u32,
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
-        // Looking at every operation of the batch is work, too.
+        // Scanning the batch counts as work too.
         if !self.may_work(self.batch.len()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }

@@ -1,4 +1,4 @@
-//! The keys of a range as the entry so far has left them.
+//! Iterates over a range, including pending writes.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -9,16 +9,15 @@ use kelp_storage::{Direction, IndexedBatch, RangeIterator, ReadView};
 
 use crate::state::StateError;
 
-/// The engine's keys of a range that exist, in order, with their values: those of the view as the
-/// batch has changed them.
+/// Merges a range of the view with the batch, yielding existing engine keys and values in order.
 pub(super) struct LiveKeys {
     written: Peekable<RangeIterator>,
-    /// The keys that the batch touches, and what they hold by now.
+    /// The batch's writes within the range; `None` is a delete.
     pending: BTreeMap<Bytes, Option<Bytes>>,
 }
 
 impl LiveKeys {
-    /// Looks at every operation of the batch; changes to it that follow are not seen.
+    /// Scans the entire batch. Later changes to the batch are not seen.
     pub(super) fn new(
         batch: &IndexedBatch,
         view: &ReadView,
@@ -48,7 +47,7 @@ impl LiveKeys {
                 (Some(_), None) => true,
                 (None, Some(_)) => false,
                 (Some(written), Some(touched)) if written == touched => {
-                    // What the batch says counts.
+                    // The batch overrides the view.
                     self.written.next();
                     false
                 }

@@ -1,4 +1,4 @@
-//! Commands of client sessions: however many copies come, one is executed.
+//! Exactly-once execution of the commands of client sessions.
 //!
 //! ```text
 //! unknown session                  session expired, no effect
@@ -8,8 +8,7 @@
 //! otherwise                        executed; the reply is kept until the floor has passed it
 //! ```
 //!
-//! The name of a session is the revision at which it was opened, so a late copy never finds another
-//! session under its name.
+//! A session's id is the revision that opened it, so a late retry never hits another session.
 
 use bytes::BytesMut;
 use kelp_seams::mutant;
@@ -22,7 +21,7 @@ use crate::model::{
 };
 use crate::state::{SessionRecord, StateError, StateKey};
 
-/// What the deletion of a reply counts as: its key in the batch.
+/// The work charged for deleting a reply: its key in the batch.
 const REPLY_WORK: usize = 64;
 
 /// Values up to this length cost no more than the head of their record and are not counted.
@@ -52,7 +51,7 @@ impl Execution<'_> {
         if sequence - record.floor >= SESSION_WINDOW {
             return Ok(CommandReply::of(ReplyStatus::SequenceTooFar));
         }
-        // What is above the highest one is surely new and costs no lookup.
+        // A sequence number above the highest is new and needs no lookup.
         if sequence <= record.highest
             && !mutant!("session_command_twice")
             && let Some(reply) = self.kept_reply(session, sequence)?
@@ -60,7 +59,7 @@ impl Execution<'_> {
             return Ok(reply);
         }
         let reply = self.run_command(node, command, revision)?;
-        // That is no answer: the client sends the command again.
+        // `TryAgain` is not stored: the client retries the command.
         if reply.status != ReplyStatus::TryAgain {
             record.highest = record.highest.max(sequence);
             self.keep_reply(session, &mut record, sequence, &reply);
@@ -69,8 +68,7 @@ impl Execution<'_> {
         Ok(reply)
     }
 
-    /// Opens a session under the name of `revision`. When there are too many, the one that was used
-    /// the longest time ago is forgotten.
+    /// Opens a session with `revision` as its id. At the limit, evicts the least recently used.
     pub(super) fn open_session(&mut self, revision: Revision) -> CommandReply {
         if !self.may_work(0) {
             return CommandReply::of(ReplyStatus::TryAgain);
@@ -84,7 +82,7 @@ impl Execution<'_> {
         CommandReply::done(revision)
     }
 
-    /// Forgets a session and its replies; false when there is none.
+    /// Deletes a session and its replies; false if it does not exist.
     pub(super) fn close_session(&mut self, session: SessionId) -> bool {
         let Some(record) = self.sessions.remove(session) else {
             return false;
@@ -97,7 +95,7 @@ impl Execution<'_> {
         true
     }
 
-    /// Forgets the replies that the client has.
+    /// Deletes the replies that the client has acknowledged.
     fn raise_floor(
         &mut self,
         session: SessionId,
@@ -116,7 +114,7 @@ impl Execution<'_> {
         Ok(())
     }
 
-    /// A reply that is too long, alone or with the others, is kept without its value.
+    /// Stores a reply. Its value is dropped if it exceeds the per-reply or per-session limit.
     fn keep_reply(
         &mut self,
         session: SessionId,

@@ -13,8 +13,8 @@ use crate::model::{
 use crate::state::{Record, ScanRange, StateError};
 
 impl Execution<'_> {
-    /// Executes all parts, whose limits have been checked, under one revision. Answers with the
-    /// status of each, or with nothing when all are done.
+    /// Executes all parts under one revision; limits are already checked. The reply holds each
+    /// part's status, or is empty if all succeeded.
     pub(super) fn batch(
         &mut self,
         database: u8,
@@ -43,8 +43,7 @@ impl Execution<'_> {
         })
     }
 
-    /// Deletes the first keys of a range and answers with how many, and with the key to go on
-    /// from, if there is one.
+    /// Deletes the first keys of a range. Replies with the count and the key to resume at, if any.
     pub(super) fn delete_range(
         &mut self,
         database: u8,
@@ -52,7 +51,7 @@ impl Execution<'_> {
         (first, end): (&[u8], &[u8]),
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
-        // Looking at every operation of the batch is work, too.
+        // Scanning the batch counts as work too.
         if !self.may_work(self.batch.len()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
@@ -71,13 +70,13 @@ impl Execution<'_> {
         while let Some((key, value)) = keys.next()? {
             let record =
                 Record::decode(&value).map_err(|source| StateError::corrupt(&key, source))?;
-            // One that is dead does not exist, and the sweep is on its way.
+            // Expired keys count as absent; the sweep removes them.
             if record.is_dead_at(self.now()) && self.may_work(key.len()) {
                 continue;
             }
             let full = usize::try_from(count).map_or(true, |count| count >= count_max);
             if full || bytes >= DELETE_RANGE_BYTES_MAX || !self.may_work(key.len()) {
-                // The answer holds it.
+                // The key is copied into the reply.
                 self.work += key.len();
                 next = Some(key);
                 break;
@@ -87,7 +86,7 @@ impl Execution<'_> {
             self.remove(key);
         }
         self.arena.put_u32(count);
-        // Behind the kind and the database stands the user's key.
+        // Skip the kind and database bytes.
         self.arena
             .put_slice(next.as_deref().and_then(|key| key.get(2..)).unwrap_or(&[]));
         Ok(CommandReply {

@@ -1,4 +1,4 @@
-//! Transactions: one of two lists of operations, executed whole or taken back.
+//! Transactions: one of two lists of operations, executed atomically.
 
 use super::Execution;
 use crate::model::{
@@ -8,7 +8,6 @@ use crate::model::{
 use crate::state::{StateError, reply_of};
 
 impl Execution<'_> {
-    /// Answers with what `key` holds.
     pub(super) fn get(&mut self, database: u8, key: &[u8]) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
         let found = self.read_live(&key)?;
@@ -19,8 +18,8 @@ impl Execution<'_> {
         Ok(reply_of(found))
     }
 
-    /// Executes the list that the comparisons choose, under one revision. One operation that cannot
-    /// be executed takes those before it back.
+    /// Executes the branch that the comparisons select, under one revision. If an operation fails,
+    /// the earlier ones are rolled back.
     pub(super) fn transaction(
         &mut self,
         node: NodeId,
@@ -51,7 +50,7 @@ impl Execution<'_> {
                 },
                 other => other,
             };
-            // The lookup of the batch is made anew after this.
+            // Truncation forces a rebuild of the batch's index.
             self.work += self.batch.len();
             self.batch.truncate(start.0);
             self.changes.truncate(start.1);
@@ -63,7 +62,7 @@ impl Execution<'_> {
         })
     }
 
-    /// One operation; a range must be removed to its end.
+    /// Executes one operation. A range delete must remove its entire range.
     fn step(
         &mut self,
         node: NodeId,

@@ -1,5 +1,4 @@
-//! Random entries, with sub-batches repeated, missing, from older boots and with any floor, do what
-//! the model does.
+//! Compares random entries (duplicates, gaps, older boots, any floor) with the model.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -8,7 +7,7 @@ use super::plain_model::PlainModel;
 use super::*;
 use crate::state::{Record, ScanRange, StateView};
 
-/// A command over few keys, so that they meet.
+/// A command over few keys, so that commands collide.
 pub(super) fn command() -> impl Strategy<Value = Command> {
     let key = vec(prop_oneof![Just(0_u8), Just(b'a'), Just(0xFF)], 0..3).prop_map(Bytes::from);
     let digits = (-20..20_i64).prop_map(|number| Bytes::from(number.to_string()));
@@ -84,7 +83,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Deadlines around the numbers of the entries, which are also their times.
+/// Deadlines near the entry indexes, which also serve as timestamps.
 fn expiries() -> impl Strategy<Value = Expiry> {
     prop_oneof![
         4 => Just(Expiry::Never),
@@ -94,7 +93,7 @@ fn expiries() -> impl Strategy<Value = Expiry> {
     ]
 }
 
-/// Names that the first entries may give.
+/// Session ids that the first entries may create.
 fn sessions() -> impl Strategy<Value = SessionId> {
     (0..3_u64, 0..3_u64).prop_map(|(index, position)| SessionId::new((index << 16) + position))
 }
@@ -149,7 +148,7 @@ fn batch(parts: &[(Bytes, Option<Bytes>)]) -> Operation {
     Operation::Batch(batch.finish().expect("it has parts"))
 }
 
-/// A sub-batch near those that are due, so that every rule is met.
+/// A sub-batch with an id near the expected one, to exercise every rule.
 pub(super) fn sub_batches() -> impl Strategy<Value = SubBatch> {
     (1..3_u16, 1..4_u64, 1..7_u64, 0..8_u64, vec(command(), 0..5)).prop_map(
         |(node, boot, batch, floor, commands)| {
@@ -179,7 +178,7 @@ proptest! {
     ) {
         let mut replica = Replica::new();
         let mut model = PlainModel::default();
-        // Revision 0 is that of no key.
+        // Revision 0 means "absent".
         let raise = Operation::RaiseFeatures { version }.command(0);
         let first = sub_batch(id(9, 1, 1), 1, &[raise]);
         model.apply(0, 0, &first);
@@ -245,8 +244,7 @@ proptest! {
         let mut replica = Replica::new();
         let mut order = Vec::new();
         let mut first_replies = BTreeMap::new();
-        // What the links did, and then every sub-batch once more, as a sender does that waits for
-        // answers.
+        // Random deliveries, then every sub-batch once more, as a retrying sender would.
         let random = deliveries.into_iter().map(|(which, _)| which.index(sent.len()));
         for which in random.chain(0..sent.len()) {
             match replica.send(sent[which].clone()) {

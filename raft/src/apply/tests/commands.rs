@@ -1,4 +1,4 @@
-//! What single commands do and answer.
+//! Effects and replies of single commands.
 
 use kelp_storage::WriteBatch;
 
@@ -20,7 +20,7 @@ fn value(replica: &Replica, key: &[u8]) -> Option<Bytes> {
         .map(|record| record.value)
 }
 
-/// Writes what a later command of the log will write.
+/// Writes directly to the state, in place of a future log command.
 fn write(replica: &mut Replica, key: &StateKey, value: Bytes) {
     let mut batch = WriteBatch::new();
     batch.put(key.encode(), value);

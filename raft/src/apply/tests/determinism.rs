@@ -1,5 +1,4 @@
-//! Replicas that apply the same log are equal, however they cut it into batches and however often
-//! they restart.
+//! Replicas that apply the same log are equal, regardless of batching and restarts.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -1,4 +1,4 @@
-//! What an entry does beside its commands, and which payloads are refused.
+//! Per-entry bookkeeping and invalid payloads.
 
 use super::*;
 use crate::state::{ChainRecord, MembershipRecord};
@@ -144,7 +144,7 @@ fn index_without_revisions_is_refused() {
     );
 }
 
-/// Whoever scans such a view and watches from its revision on must hear of the rest of the entry.
+/// A client that scans such a view and watches from its revision must see the rest of the entry.
 #[test]
 fn a_view_within_an_entry_ends_with_the_revision_of_its_own_last_change() {
     let mut replica = Replica::new();

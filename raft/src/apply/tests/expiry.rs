@@ -1,4 +1,4 @@
-//! Keys that cease to exist, by the time that the entries carry.
+//! Key expiry by entry timestamps.
 
 use super::operations::{set, value};
 use super::*;
@@ -45,7 +45,7 @@ fn sweep(from: u64, count_max: u32) -> Operation {
     }
 }
 
-/// How many keys a sweep removed, and from when on deadlines are left.
+/// Sweeps; returns the number of keys removed and the time to resume at.
 fn swept(replica: &mut Replica, stamp: u64, from: u64, count_max: u32) -> (u32, u64) {
     let replies = run_at(replica, stamp, &[sweep(from, count_max)]);
     assert_eq!(replies[0].status, ReplyStatus::Ok);
@@ -65,7 +65,7 @@ fn a_key_dies_when_the_replicated_clock_reaches_its_deadline_and_not_before() {
     run_at(&mut replica, SECOND, &[put("a", Expiry::After(SECOND))]);
     run_at(&mut replica, 2 * SECOND - 1, &[]);
     assert!(value(&replica, b"a").is_some());
-    // Stamps of a new leader may lag; time does not go back for it.
+    // A new leader's stamps may lag, but the clock does not go back.
     run_at(&mut replica, 0, &[]);
     assert!(value(&replica, b"a").is_some());
     run_at(&mut replica, 2 * SECOND, &[]);
@@ -148,7 +148,7 @@ fn a_sweep_removes_what_is_dead_and_leaves_what_was_given_more_time() {
     ];
     run_at(&mut replica, SECOND, &operations);
     assert_eq!(swept(&mut replica, SECOND, 0, 9), (0, SECOND + 1));
-    // Two deadlines at a time, though only one of them is of a key that dies.
+    // The sweep visits two index entries, but only one of the keys has expired.
     assert_eq!(swept(&mut replica, 4 * SECOND, 0, 2), (1, 3 * SECOND));
     assert_eq!(
         swept(&mut replica, 4 * SECOND, 3 * SECOND, 2),
@@ -226,10 +226,10 @@ fn a_date_follows_the_wall_clocks_and_a_time_to_live_does_not() {
         ["old", "date", "ttl"].map(|key| value(replica, key.as_bytes()).is_some())
     };
     let set_offset = |millis| Operation::SetUnixOffset { millis };
-    // Most wall clocks were 10 s behind, and are set.
+    // Most wall clocks were 10 s behind and are corrected.
     run_at(&mut replica, SECOND, &[set_offset(10_000)]);
     assert_eq!(lives(&replica), [true, false, true]);
-    // They are set back before anybody has swept.
+    // They are set back before any sweep.
     run_at(&mut replica, SECOND, &[set_offset(-2_000)]);
     assert_eq!(lives(&replica), [true; 3]);
     run_at(&mut replica, 10 * SECOND, &[]);

@@ -1,4 +1,4 @@
-//! What conditional writes, numbers, appending, batches and ranges do at their edges.
+//! Edge cases of conditional writes, increments, appends, batches and range deletes.
 
 use kelp_storage::WriteBatch;
 
@@ -62,7 +62,7 @@ fn removed(reply: &CommandReply) -> (u32, Bytes) {
     (count, reply.value.slice(4..))
 }
 
-/// Puts a record that dies at `deadline`.
+/// Puts a record that expires at `deadline`.
 fn put_mortal(replica: &mut Replica, key: &'static [u8], value: &'static [u8], deadline: u64) {
     let record = Record {
         revision: Revision::new(1),

@@ -1,5 +1,4 @@
-//! What applying means, in the plainest terms: maps, and the rules of deduplication written down a
-//! second time.
+//! A reference model of apply: plain maps and a second implementation of deduplication.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,9 +7,9 @@ use super::*;
 /// The state of a group as a handful of maps.
 #[derive(Clone, Default)]
 pub(super) struct PlainModel {
-    /// Some of them may be dead.
+    /// May include expired records.
     records: BTreeMap<(u8, Bytes), PlainRecord>,
-    /// Every deadline that was given, until a sweep has seen it.
+    /// Every deadline that was set and not yet swept.
     deadlines: BTreeSet<(Deadline, u8, Bytes)>,
     clock: u64,
     /// By how much dates are ahead of the clock.
@@ -40,12 +39,12 @@ struct PlainSession {
 }
 
 impl PlainModel {
-    /// The replicated clock shows this time.
+    /// Sets the replicated clock.
     pub(super) fn tick(&mut self, clock: u64) {
         self.clock = clock;
     }
 
-    /// What a key holds, if it has not died.
+    /// The key's record, unless it has expired.
     fn live(&self, database: u8, key: &[u8]) -> Option<&PlainRecord> {
         let found = self.records.get(&(database, Bytes::copy_from_slice(key)))?;
         self.is_live(found).then_some(found)

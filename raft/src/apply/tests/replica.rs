@@ -16,7 +16,7 @@ pub(super) fn position(index: u64) -> LogPosition {
     }
 }
 
-/// What an entry did, and the state right after each of its sub-batches.
+/// An entry's outcome, and the state after each of its sub-batches.
 pub(super) struct Applied {
     pub(super) outcome: EntryOutcome,
     pub(super) views: Vec<StateView>,
@@ -69,7 +69,7 @@ impl Replica {
         self.apply_together(std::slice::from_ref(payload)).remove(0)
     }
 
-    /// Applies an entry with one sub-batch and returns what became of it.
+    /// Applies an entry with one sub-batch and returns its outcome.
     pub(super) fn send(&mut self, sub_batch: SubBatch) -> SubBatchOutcome {
         self.apply(&entry(1, vec![sub_batch]))
             .outcome
@@ -77,7 +77,7 @@ impl Replica {
             .remove(0)
     }
 
-    /// Forgets everything but the keyspace.
+    /// Reloads the applier from the keyspace.
     pub(super) fn restart(&mut self) {
         let loaded = EntryApplier::load(&self.keyspace.view()).unwrap();
         assert_eq!(loaded, self.applier, "the applier is what the state says");

@@ -1,4 +1,4 @@
-//! What sessions do at their limits; that they do what the model does is shown elsewhere.
+//! Session limits. General behaviour is tested in `against_model`.
 
 use super::*;
 
@@ -112,7 +112,7 @@ fn long_answers_are_kept_within_limits_and_the_others_as_done() {
     assert_eq!(*last, ReplyStatus::ExecutedForgotten);
     assert!(before.iter().all(|status| *status == ReplyStatus::Ok));
 
-    // What the client has makes room again.
+    // Acknowledged replies free the budget.
     let next = identified(&get(b"long"), session, fit + 3, fit + 3);
     let replies = run(&mut replica, 6, &[next.clone(), next]);
     assert_eq!(replies[0], replies[1]);

@@ -1,4 +1,4 @@
-//! What transactions do at their edges; that they do what the model does is shown elsewhere.
+//! Edge cases of transactions. General behaviour is tested in `against_model`.
 
 use super::operations::{run, set, value};
 use super::*;

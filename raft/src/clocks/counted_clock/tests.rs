@@ -10,7 +10,7 @@ fn stamp(millis: u64) -> StampMillis {
     StampMillis::new(millis)
 }
 
-/// A machine that can tell one of its starts from another.
+/// A machine with a boot id.
 struct Machine {
     time: ManualClock,
     boot: MachineBoot,
@@ -92,7 +92,7 @@ fn it_follows_the_leader_only_as_far_as_the_answer_proves_something() {
     }
 }
 
-/// A suspended process finds the answer when it goes on.
+/// A suspended process reads the reply only when it resumes.
 #[test]
 fn an_answer_that_has_lain_there_tells_nothing() {
     let counted = Machine::started(1).count();

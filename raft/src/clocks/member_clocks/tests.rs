@@ -91,7 +91,7 @@ fn clocks_go_on_between_two_replies_also_while_the_machine_sleeps() {
     time.suspend(Duration::from_millis(300));
     let majority = || clocks.majority(&[voters(&[1])]);
     assert_eq!(majority(), Some(WallMillis::new(1_320)));
-    // A clock that was set, also back, is believed: only dates go by it.
+    // A clock change is accepted, even backwards: only dates depend on it.
     clocks.observe(node(1), WallMillis::new(5));
     assert_eq!(majority(), Some(WallMillis::new(5)));
 }

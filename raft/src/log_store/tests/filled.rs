@@ -1,4 +1,4 @@
-//! The state machine as openraft's suite wants it.
+//! Adapts the state machine to openraft's test suite.
 //!
 //! The suite applies entries that do not follow each other, asks for a snapshot of what was not
 //! flushed and installs a snapshot of one state machine in another without shipping it. So this
@@ -28,7 +28,7 @@ use crate::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, TypeCon
 /// Bytes that are copied at once.
 const COPIED_BYTES: usize = 1 << 16;
 
-/// A real state machine behind what the suite takes for granted.
+/// The real state machine, adapted to the suite's assumptions.
 pub(super) struct Filled {
     machine: StateMachine,
     engine: Arc<Engine>,

@@ -1,4 +1,4 @@
-//! Operations as the bodies of commands, and back.
+//! Encodes and decodes operations as command bodies.
 
 use bytes::{BufMut, BytesMut};
 use kelp_storage::DatabaseId;
@@ -53,7 +53,6 @@ impl<'a> OperationRef<'a> {
         head
     }
 
-    /// What becomes of the deadline of the key that is written.
     const fn expiry(&self) -> Expiry {
         match self {
             Self::Put { expiry, .. }
@@ -101,7 +100,7 @@ impl<'a> OperationRef<'a> {
     /// Appends the encoded body.
     ///
     /// # Panics
-    /// If a key is longer than [`KEY_BYTES_MAX`]: the door refuses those.
+    /// If a key is longer than [`KEY_BYTES_MAX`]; callers must validate it first.
     pub fn encode_body_into(&self, out: &mut BytesMut) {
         self.expiry().encode_into(out);
         match self {
@@ -160,8 +159,7 @@ impl<'a> OperationRef<'a> {
         }
     }
 
-    /// Reads the body of `command`. Sizes of keys and values are not judged here: their limits are
-    /// replicated state.
+    /// Decodes a command's body. Key and value sizes are not checked: their limits are replicated.
     pub fn decode(command: &CommandRef<'a>) -> Result<Self, OperationError> {
         let CommandHead { opcode, flags, .. } = command.head;
         match opcode {
@@ -169,7 +167,7 @@ impl<'a> OperationRef<'a> {
             CommandOpcode::COMPARE_AND_SWAP => read_compare_and_swap(flags, command.body),
             CommandOpcode::INCREMENT => read_increment(flags, command.body),
             CommandOpcode::EXPIRE => match Expiry::split(flags, command.body)? {
-                // That would be no command at all.
+                // This would be a no-op.
                 (Expiry::Keep, _) => Err(OperationError::Flags { flags }),
                 (expiry, key) => Ok(Self::Expire { key, expiry }),
             },
@@ -272,7 +270,7 @@ fn read_compare_and_swap(flags: u8, body: &[u8]) -> Result<OperationRef<'_>, Ope
     let condition = ConditionRef::read(&mut reader)?;
     let (key, value) = match reader.u8()? {
         ACTION_PUT => (read_key(&mut reader)?, Some(reader.take_rest())),
-        // Nothing is left that could have a deadline.
+        // A delete cannot have an expiry.
         ACTION_DELETE if flags != 0 => return Err(OperationError::Flags { flags }),
         ACTION_DELETE => (reader.take_rest(), None),
         _ => return Err(OperationError::Body),

@@ -1,4 +1,4 @@
-//! What the builders take and where they stop.
+//! The builders and their limits.
 
 use super::*;
 

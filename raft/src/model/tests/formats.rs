@@ -6,7 +6,7 @@ use super::*;
 use crate::golden;
 use crate::model::limits::COMMAND_HEAD_BYTES_MIN;
 
-/// An entry with everything that version 1 can say.
+/// An entry that uses every feature of version 1.
 fn sample_entry() -> Entry {
     let identified = Command {
         identity: Some(CommandIdentity {

@@ -1,5 +1,4 @@
-//! Whatever is encoded reads back, and whatever is read neither panics nor takes memory beyond its
-//! size.
+//! Encodings round-trip, and decoders neither panic nor allocate disproportionately.
 
 use bytes::BytesMut;
 use proptest::collection::vec;
@@ -68,8 +67,7 @@ fn outcomes() -> impl Strategy<Value = SubBatchOutcome> {
     ]
 }
 
-/// Bytes that are arbitrary, or a legal encoding with a few bytes changed, so that they get far
-/// into the decoders.
+/// Arbitrary bytes, or a slightly corrupted valid encoding that gets deep into the decoder.
 fn hostile(legal: impl Strategy<Value = Bytes>) -> impl Strategy<Value = Bytes> {
     let damage = vec((any::<prop::sample::Index>(), any::<u8>()), 0..4);
     let damaged = (legal, damage, any::<prop::sample::Index>()).prop_map(|(bytes, damage, end)| {

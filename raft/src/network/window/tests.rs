@@ -1,7 +1,7 @@
 use super::*;
 
-/// Follows a follower that takes `rate` bytes per second and answers `delay` after each request, with
-/// the window always full; returns how many bytes are on their way in the end.
+/// Simulates a follower with `rate` bytes per second and latency `delay`, keeping the window full.
+/// Returns the final number of bytes in flight.
 fn settled(rate: u64, delay: Duration) -> usize {
     const REQUEST: usize = 1 << 20;
     let mut window = Window::default();

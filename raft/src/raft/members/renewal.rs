@@ -1,11 +1,11 @@
-//! A node that has lost its data, but neither its identity nor its votes, leaves and comes back.
+//! Removes and re-adds a node that has lost its data but kept its identity and vote.
 //!
-//! It has to leave first, so that nobody counts any more on what its log held: the others then have a
-//! majority without it that holds all that is committed. And a leader follows anew what a node has that
-//! was gone, while it would never believe that the log of a member became shorter.
+//! It is removed first so that no quorum depends on its lost log: a majority of the others then
+//! holds all committed entries. Removal also resets the leader's replication progress for the node;
+//! a leader never accepts that a member's log became shorter.
 //!
-//! Its log may have been needed for its own removal only if that was made while it ran. Then every voter must
-//! know of the removal before the log may go.
+//! If the node was removed while it was running, its log may have counted towards that commit. Then
+//! every voter must have the removal before the log may be dropped.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use crate::model::{Boot, LogIndex, Member, NodeId};
 use crate::raft::{Raft, RaftStatus};
 
 impl Raft {
-    /// Removes `node` if it is a member; answers what is known about it then, and the members that are
-    /// left with the entry since which they are.
+    /// Removes `node` if it is a member. Returns the updated status, the membership index, and the
+    /// node's former member record.
     pub(super) async fn let_go(
         &self,
         (mut status, found): (RaftStatus, LogIndex),
@@ -40,7 +40,7 @@ impl Raft {
             return Err(MemberError::OldCopy(node));
         }
         let Some(member) = status.members.get(&node).cloned() else {
-            // Whoever has not heard that it left may still count on it, and on what its log held.
+            // A voter that lacks the removal may still count this node and its log in a quorum.
             let voters = status.members.iter().filter(|(_, member)| member.voter);
             let mut others = voters.filter(|(voter, _)| **voter != status.node);
             let matched = |voter: &NodeId| status.replication.get(voter).copied().flatten();

@@ -32,7 +32,7 @@ fn remove(number: u16) -> MemberChange {
     }
 }
 
-/// Asks the leader, whoever that is, until the change is made or refused for good.
+/// Retries on the current leader until the change succeeds or is definitely refused.
 async fn change(cluster: &Cluster, change: MemberChange) -> Result<MemberChanged, MemberError> {
     loop {
         let leader = cluster.raft(cluster.leader().await);
@@ -45,7 +45,7 @@ async fn change(cluster: &Cluster, change: MemberChange) -> Result<MemberChanged
     }
 }
 
-/// Waits until the leader says that these are the voters, and no change is under way.
+/// Waits until the leader reports these voters and no change in progress.
 async fn voters_are(cluster: &Cluster, expected: &[u16]) {
     let expected: Vec<NodeId> = expected.iter().copied().map(node).collect();
     eventually("the expected voters", || {

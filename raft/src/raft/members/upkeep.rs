@@ -1,5 +1,5 @@
-//! What the leader does for its members without being asked: it finishes a change that an earlier
-//! leader began, gives learners that have caught up their vote, and removes those that never came.
+//! Automatic membership maintenance on the leader: finishes an earlier leader's change, promotes
+//! learners that have caught up, and removes learners that never started.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,24 +12,24 @@ use crate::membership::{MemberChange, MemberError};
 use crate::model::{LogIndex, NodeId, StampMillis};
 use crate::raft::{Raft, RaftStatus, Role};
 
-/// How often the leader looks; a learner gets its vote so long after it has caught up, at most.
+/// The poll interval, which bounds the delay before a caught-up learner is promoted.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// Time for one change. What takes longer goes on, and is looked at again.
+/// The timeout for one change. A slower change continues and is checked again.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Something that is due.
+/// A pending maintenance action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Due {
-    /// The voters are between two sets.
+    /// The group is in a joint configuration.
     Finish { since: LogIndex },
     /// A learner has caught up.
     Promote(NodeId),
-    /// A node was to be started by a time that has passed.
+    /// A learner did not start before its join deadline.
     Expire(NodeId),
 }
 
-/// Looks after the members whenever this node leads, until the core ends.
+/// Maintains the membership while this node is leader, until the core stops.
 pub(in crate::raft) async fn run(raft: Raft) {
     let mut news = raft.status_watch();
     loop {
@@ -53,7 +53,7 @@ pub(in crate::raft) async fn run(raft: Raft) {
 fn find_due(raft: &Raft, status: &RaftStatus) -> Option<Due> {
     let has_joined = |node| match raft.state().view().directory_of(node) {
         Ok(directory) => directory.is_some(),
-        // Whoever cannot read its state ends soon, and removes nobody before.
+        // A node that cannot read its state exits soon, and must not remove a member.
         Err(_) => true,
     };
     due(status, raft.now_stamp(), has_joined)
@@ -91,19 +91,19 @@ async fn attend(raft: &Raft, due: Due) {
             tracing::info!(%node, "a learner has caught up and votes now");
         }
         Ok(_) => tracing::warn!(%node, "a node was removed that was never started"),
-        // An operator is at work, or another node leads: it is looked at again.
+        // An operator's change is running, or the leader changed: retry later.
         Err(MemberError::Busy | MemberError::NotLeader { .. }) => {}
         Err(error) => tracing::warn!(%node, %error, "the members are not changed yet"),
     }
 }
 
 impl Raft {
-    /// Leaves a joint membership for the newer one of its sets of voters.
+    /// Moves from a joint configuration to its new voter set.
     async fn finish_change(&self, since: LogIndex) -> Result<(), MemberError> {
         let turn = self.inner.changing_members.try_lock();
         // An operator's change is between its two halves.
         let _turn = turn.map_err(|_| MemberError::Busy)?;
-        // Adding nobody to the voters leaves them as they are to be.
+        // An empty change completes the joint configuration.
         let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
         let finished = self.commit_members(nothing, since, CHANGE_TIME_MAX).await;
         finished.map(drop)

@@ -1,4 +1,4 @@
-//! Replicas that apply nothing for long while the leader goes on, as with a full disk.
+//! Replicas whose apply stalls for a long time under load, as with a full disk.
 
 use super::*;
 use crate::options::FixedOptions;
@@ -10,7 +10,8 @@ const UNAPPLIED_MAX: u64 = 32;
 /// Long enough for ticks to fill the queue of the core many times.
 const STANDSTILL: Duration = Duration::from_secs(10);
 
-/// A group of which one follower has applied nothing for long, and its last entry of before.
+/// Returns a group with a long-stalled follower, that follower, and its last entry before the
+/// stall.
 async fn stand_still(unapplied_max: u64) -> (Cluster, NodeId, Option<LogIndex>) {
     let mut options = ClusterOptions::new(3);
     options.fixed = FixedOptions {

@@ -1,10 +1,10 @@
 //! Clients that write while nodes lose power, links and disks at random.
 //!
-//! The nodes keep little in memory and next to nothing of their logs, so they flush all the time
-//! and who was away for long gets a snapshot. A run is a seed. While faults go on, one leader per
-//! term and equal histories at equal positions are checked; at the end everything is healed, and
-//! then every acknowledged write must be on every node with the revision that its client was told,
-//! which also shows that it was executed once. The same must hold after a power cut of all nodes.
+//! The nodes have tiny memtables and log retention, so they flush constantly and a node that was
+//! down for long gets a snapshot. A seed determines a run. During the faults, the test checks one
+//! leader per term and equal histories at equal positions. After healing, every acknowledged write
+//! must be on every node at its reported revision, which also proves that it ran once. The same
+//! must hold after a power loss on all nodes.
 
 use std::ops::Range;
 
@@ -24,7 +24,7 @@ const SEEDS_VARIABLE: &str = "KELP_RAFT_SEEDS";
 const STEPS: usize = 25;
 /// Clients that write at the same time.
 const CLIENTS: u16 = 3;
-/// Pause of a client between its writes: most of what can go wrong needs time, not load.
+/// A client's pause between writes: most bugs need time, not load.
 const THINKING: Duration = Duration::from_millis(20);
 /// A value long enough that a run fills many memtables.
 const VALUE: &str = "a value that is long enough to fill the memtables of the tests soon";
@@ -69,7 +69,7 @@ async fn client(
     acknowledged
 }
 
-/// A node that says it leads, or any node: what a client knows may be wrong.
+/// A node that claims to be leader, or any node: clients may have stale information.
 fn pick(rafts: &Rafts, rng: &SeededRng) -> Option<Raft> {
     let rafts: Vec<Raft> = rafts.lock().unwrap().values().cloned().collect();
     let leaders: Vec<&Raft> = rafts
@@ -99,7 +99,7 @@ fn revision_of(outcome: &SubBatchOutcome) -> Revision {
     }
 }
 
-/// What must hold at every moment.
+/// The invariants that are checked throughout the run.
 #[derive(Default)]
 struct Invariants {
     leaders: BTreeMap<Term, NodeId>,
@@ -127,7 +127,7 @@ impl Invariants {
     }
 }
 
-/// Does one random thing to the cluster.
+/// Performs one random action on the cluster.
 async fn disturb(cluster: &mut Cluster, rng: &SeededRng) {
     let live = cluster.live();
     let down = cluster.down();
@@ -175,7 +175,7 @@ fn seeds() -> Range<u64> {
     first..first + count.parse::<u64>().unwrap()
 }
 
-/// Runs `seed` and answers how many snapshots were installed.
+/// Runs `seed` and returns the number of snapshots installed.
 async fn run(seed: u64) -> u64 {
     let options = ClusterOptions {
         seed,
@@ -232,7 +232,7 @@ async fn run(seed: u64) -> u64 {
     cluster.installs()
 }
 
-/// Asserts that all nodes agree and have everything that a client was told about.
+/// Asserts that all nodes agree and hold every acknowledged write.
 async fn assert_all_there(cluster: &Cluster, seed: u64, acknowledged: &[Acknowledged]) {
     cluster.assert_agreement().await;
     for node in cluster.live() {

@@ -1,4 +1,4 @@
-//! Reads of a leader: who confirms it, and what may keep it waiting.
+//! Leader confirmation for reads.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering as AtomicOrdering};
 
@@ -14,7 +14,7 @@ use crate::testing_state::KNOWN_FEATURES;
 
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// The program before the question whether a node still leads.
+/// A binary that predates leader confirmation.
 const OLDER: KnownFeatures = KnownFeatures {
     oldest: 1,
     newest: 3,
@@ -25,7 +25,7 @@ fn followers(cluster: &Cluster, leader: NodeId) -> Vec<NodeId> {
     live.filter(|node| *node != leader).collect()
 }
 
-/// What a linearizable read of `node` finds under "key"; `None` if it has no answer.
+/// A linearizable read of "key" on `node`; `None` if it fails.
 async fn read(cluster: &Cluster, node: NodeId) -> Option<Bytes> {
     let raft = cluster.raft(node);
     let point = raft.read_index(DEADLINE).await.ok()?;
@@ -33,7 +33,7 @@ async fn read(cluster: &Cluster, node: NodeId) -> Option<Bytes> {
     cluster.read(node, "key")
 }
 
-/// Counts the questions to voters from now on.
+/// Counts confirmation requests from now on.
 fn count_questions(cluster: &Cluster) -> Arc<AtomicUsize> {
     let questions = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&questions);
@@ -48,8 +48,8 @@ fn count_questions(cluster: &Cluster) -> Arc<AtomicUsize> {
     questions
 }
 
-/// A follower has accepted two appends, and its replies take 1.7 s. When they arrive it has long followed
-/// another leader. Nothing else reaches the old one.
+/// A follower's replies to two appends take 1.7 s, by which time it follows a new leader. No other
+/// message reaches the old leader.
 #[tokio::test(start_paused = true)]
 async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
@@ -101,7 +101,7 @@ async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
     assert_eq!(read(&cluster, former).await.unwrap(), "new");
 }
 
-/// The disks of both followers stand still for half a second, again and again, while entries arrive.
+/// Both followers' disks repeatedly stall for half a second while entries arrive.
 #[tokio::test(start_paused = true)]
 async fn reads_go_on_while_the_disks_of_followers_stand_still() {
     const READ_TIME_MAX: Duration = Duration::from_millis(20);

@@ -2,7 +2,7 @@
 
 use crate::testing::{Cluster, ClusterOptions, entry, put};
 
-/// Seeds of the crash tests; each draws other survivors among the un-synced writes.
+/// Each seed picks a different set of unsynced writes that survive.
 const SEEDS: std::ops::Range<u64> = 0..6;
 
 /// Writes `count` keys, one after the other; all of them are acknowledged.
@@ -100,7 +100,7 @@ async fn a_power_cut_while_proposals_are_in_flight_keeps_what_was_acknowledged()
             let entry = entry(&raft, &sub_batch);
             proposals.push((key, sub_batch, raft.propose(entry).await.unwrap()));
         }
-        // Wait for some of them only, then cut the power of everybody.
+        // Wait for only some of them, then cut the power on all nodes.
         let mut acknowledged = Vec::new();
         let mut unknown = Vec::new();
         let answered = usize::try_from(seed).unwrap() * 8;

@@ -1,4 +1,4 @@
-//! What a replica shows of itself.
+//! Replica inspection.
 
 use kelp_storage::DatabaseOptions;
 

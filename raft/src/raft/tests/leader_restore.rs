@@ -1,8 +1,8 @@
 //! A restarted leader that lost entries which its followers hold.
 //!
-//! The leader sends entries before its own disk has them. When followers commit such an entry and
-//! the leader then loses it with its power, the leader must not go on in its old term: it would
-//! write another entry at the same position under the same leader id, and nobody would notice.
+//! The leader sends entries before they are durable locally. If followers commit one and the leader
+//! loses it in a power loss, it must not resume its term: it would write a different entry with the
+//! same log id, and Raft would not detect that.
 
 use bytes::Bytes;
 
@@ -10,8 +10,8 @@ use crate::model::{BatchNumber, Boot, NodeId, SubBatchId};
 use crate::options::{FixedOptions, LeaderRestore};
 use crate::testing::{Cluster, ClusterOptions, Part, put, sub_batch};
 
-/// Commits OLD without the leader's disk, cuts the leader's power, restarts it before anybody
-/// misses it, and commits NEW.
+/// Commits OLD without the leader's disk, cuts the leader's power, restarts it before an election
+/// starts, and commits NEW.
 async fn lose_the_tail_of_the_leader(restore: LeaderRestore) -> Cluster {
     let fixed = FixedOptions {
         restore,
@@ -29,7 +29,7 @@ async fn lose_the_tail_of_the_leader(restore: LeaderRestore) -> Cluster {
     cluster.put("key", "OLD").await;
     cluster.crash(leader);
     cluster.restart(leader).await;
-    // Of another sender: the numbers of one sender's sub-batches would reveal the lost entry.
+    // Use another sender: a gap in the sub-batch numbers would reveal the lost entry.
     let id = SubBatchId {
         node: NodeId::new(9),
         boot: Boot::new(1),

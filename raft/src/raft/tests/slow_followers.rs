@@ -1,5 +1,4 @@
-//! Followers that answer and are behind: entries while these are the shorter way, else a snapshot,
-//! and never the whole log.
+//! Lagging followers get entries or a snapshot, whichever is smaller, and the log stays bounded.
 
 use tokio::time::Instant;
 
@@ -16,7 +15,7 @@ const WRITES: u64 = 64;
 /// Bytes that are written per second.
 const LOAD: u64 = WRITES * VALUE_BYTES;
 
-/// A group whose log is short beside what is written.
+/// A group whose log retention is small relative to the load.
 fn options(scale: u64) -> ClusterOptions {
     ClusterOptions {
         retention: LogRetention {
@@ -29,7 +28,7 @@ fn options(scale: u64) -> ClusterOptions {
     }
 }
 
-/// What the log may take: what is kept, what is not flushed, and what comes meanwhile.
+/// The bound on the log size: retained and unflushed bytes, plus concurrent writes.
 fn log_bytes_max(scale: u64) -> u64 {
     let retention = options(scale).retention;
     let snapshot = 2 * scale * KEYS * VALUE_BYTES;
@@ -62,7 +61,7 @@ impl Group {
         }
     }
 
-    /// Lets the link to the slow follower carry so many bytes per second of this class.
+    /// Limits the bandwidth of one connection class to the slow follower.
     fn limit(&self, limited: PeerClass, bytes_per_second: u64) {
         let (leader, slow) = (self.leader, self.slow);
         let mut free_at = Instant::now();
@@ -78,8 +77,7 @@ impl Group {
         });
     }
 
-    /// Writes at the rate of the load, `scale` times as much, and returns the longest log of the
-    /// leader.
+    /// Writes `scale` times the load and returns the leader's peak log size.
     async fn write_for(&mut self, time: Duration) -> u64 {
         let value = "v".repeat(usize::try_from(self.scale * VALUE_BYTES).unwrap());
         let pause = Duration::from_secs(1) / u32::try_from(WRITES).unwrap();

@@ -1,4 +1,4 @@
-//! Nodes whose next entry was discarded: they get the flushed state, whole or not at all.
+//! A node whose next entry was discarded installs a snapshot atomically.
 
 mod broken;
 mod crashes;
@@ -15,15 +15,15 @@ use crate::testing::{Cluster, ClusterOptions, Verdict, attempt, eventually, put}
 /// Values that fill a memtable of the tests in a few hundred writes.
 const VALUE: &str = "a value of some length, so that a few hundred of them are many tables";
 
-/// Longer than what is flushed may wait until it is discarded. openraft discards nothing that an
-/// attempt to reach a peer may still send, so that a peer that is away puts it off until the next
-/// attempt; writing on would only make it unknown how much there is to discard by then.
+/// Longer than the delay between a flush and the purge. openraft keeps entries that a connection
+/// attempt may still send, so a down peer delays the purge until the next attempt. Writing during
+/// the pause would make the amount to purge unpredictable.
 const PURGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The error of a full disk.
 const ENOSPC: i32 = 28;
 
-/// A group that keeps next to nothing of its log.
+/// A group with minimal log retention.
 fn forgetful(node_count: u16) -> ClusterOptions {
     ClusterOptions {
         retention: LogRetention {
@@ -46,7 +46,7 @@ async fn write(cluster: &mut Cluster, prefix: &str, count: usize) -> Vec<String>
     keys
 }
 
-/// Writes until the leader has discarded the entry after `last`, and names what was written.
+/// Writes until the leader has discarded the entry after `last`; returns the keys.
 async fn write_until_purged(
     cluster: &mut Cluster,
     prefix: &str,
@@ -134,7 +134,7 @@ async fn a_node_that_was_away_while_the_log_was_purged_catches_up_under_load() {
             .len(),
         1
     );
-    // It goes on as a full member, also after a power cut.
+    // It continues as a full member, also after a power loss.
     cluster.crash(victim);
     cluster.restart(victim).await;
     keys.extend(write(&mut cluster, "after", 10).await);
@@ -159,7 +159,7 @@ async fn an_install_drops_a_divergent_tail_and_leaves_open_scans_alone() {
     let expected: Vec<_> = everything().map(Result::unwrap).collect();
     let mut scan = everything();
     let mut seen: Vec<_> = scan.by_ref().take(3).map(Result::unwrap).collect();
-    // The client's number was used up by the write that nobody executed.
+    // The write that was never executed has used up a batch number.
     cluster.submit(&lost).await;
     keys.extend(write_until_purged(&mut cluster, "away", tail).await);
     cluster.network.heal();
@@ -177,7 +177,7 @@ async fn an_install_drops_a_divergent_tail_and_leaves_open_scans_alone() {
 async fn a_read_that_waits_for_an_entry_is_woken_by_the_install_that_skips_it() {
     let mut cluster = Cluster::start(forgetful(3)).await;
     let (victim, keys) = left_behind(&mut cluster).await;
-    // No entry comes behind the snapshot.
+    // No entry follows the snapshot.
     cluster.network.filter(move |message| {
         if message.to == victim && message.class == PeerClass::Append {
             Verdict::Lose
@@ -202,7 +202,7 @@ async fn what_a_transfer_held_of_the_log_goes_also_when_nothing_is_written() {
     let (victim, keys) = left_behind(&mut cluster).await;
     let leader = cluster.leader().await;
     cluster.restart(victim).await;
-    // What is written now lies behind the snapshot.
+    // These writes come after the snapshot.
     let written = write(&mut cluster, "held", 100).await;
     cluster.settle().await;
     assert!(cluster.raft(victim).status().snapshots.installed > 0);

@@ -30,7 +30,6 @@ use crate::testing::{Cluster, ClusterOptions, Recorder, entry, put, stepping};
 use crate::testing_state::KNOWN_FEATURES;
 use crate::type_config::{LeaderId, LogId, LogPayload, RaftEntry, Vote};
 
-/// A bus of a node that knows nobody.
 struct NoPeers;
 
 impl PeerBus for NoPeers {
@@ -122,8 +121,8 @@ async fn a_log_that_begins_after_the_state_ends_is_refused() {
 async fn a_log_that_ends_before_the_state_goes_whatever_its_terms_are() {
     let (parts, executor) = parts_on(&MemFs::new());
     let log = parts.database.log(LogNumber::new(0)).unwrap();
-    // A leader wrote it alone, and a later one led with entries of an earlier term. Its snapshot
-    // was installed here, and a power cut came before the log was discarded.
+    // An isolated leader wrote this entry, and a later leader had only entries of an earlier term.
+    // That leader's snapshot was installed here, and power was lost before the log was discarded.
     let alone = LogEntry {
         index: LogIndex::new(0),
         term: EntryTerm { term: 3, leader: 3 },
@@ -256,7 +255,7 @@ async fn a_failed_sync_stops_the_replica_for_good() {
     let reason = raft.stopped().await;
     assert!(matches!(reason, StopReason::Storage(_)), "{reason:?}");
     assert_eq!(raft.status().role, Role::Stopped);
-    // The process ends, and the next one finds what had been acknowledged.
+    // After a restart, the acknowledged writes are still there.
     cluster.crash(node);
     cluster.restart(node).await;
     cluster.leader().await;
@@ -311,7 +310,7 @@ async fn appends_enter_the_core_in_order_although_their_task_has_used_up_its_bud
     stepping(&executor, raft.shutdown()).await;
 }
 
-/// A bus with a defect.
+/// A bus that panics.
 struct Panicking;
 
 impl PeerBus for Panicking {

@@ -1,4 +1,4 @@
-//! How long keys live while wall clocks are set, leaders change and nodes start again.
+//! TTL accuracy across wall clock changes, leader changes and restarts.
 
 use std::time::Duration;
 
@@ -16,17 +16,17 @@ const SECOND: i64 = 1_000;
 const HOUR: i64 = 3_600 * SECOND;
 const DAY: i64 = 24 * HOUR;
 
-/// What wall clocks are corrected by.
+/// The sizes of wall clock jumps.
 const CORRECTIONS: [i64; 4] = [30 * SECOND, 180 * SECOND, HOUR, 2 * DAY];
 
-/// How long keys are to live: longer than what happens meanwhile takes, with starts of processes or without.
+/// The TTLs, without and with restarts. Each outlasts the events of a test.
 const LIFE: Duration = Duration::from_secs(3);
 const LIFE_OVER_STARTS: Duration = Duration::from_secs(6);
 
-/// How exactly they do.
+/// The required TTL precision.
 const EXACT: Duration = Duration::from_secs(1);
 
-/// How long processes stay away.
+/// The downtime of a restart.
 const AWAY: Duration = Duration::from_secs(1);
 
 /// Time for replies of the others, which bring their wall clocks.
@@ -34,23 +34,23 @@ const HEARTBEATS: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    /// The wall clock of node 1 is set to be ahead by this much, or back.
+    /// Sets the offset of node 1's wall clock.
     SetOne(i64),
-    /// Those of all nodes.
+    /// Sets the offset of all wall clocks.
     SetAll(i64),
-    /// The leader's process ends and starts again.
+    /// The leader's process restarts.
     LeaderStarts,
-    /// All processes end and start again.
+    /// All processes restart.
     AllStart,
-    /// The same with their machines.
+    /// All machines reboot.
     AllMachinesStart,
 }
 use Event::{AllMachinesStart, AllStart, LeaderStarts, SetAll, SetOne};
 
-/// A cluster whose nodes write down what they know of clocks.
+/// A cluster whose nodes log their clock offsets.
 struct Stage {
     cluster: Cluster,
-    /// A number for each note that no node has used.
+    /// Provides an unused boot number for each write.
     boots: u64,
 }
 
@@ -100,7 +100,7 @@ impl Stage {
         }
     }
 
-    /// Writes what the nodes want to be written, as their tasks do.
+    /// Proposes the nodes' clock updates, as their background tasks would.
     async fn take_notes(&mut self) {
         sleep(HEARTBEATS).await;
         self.cluster.leader().await;
@@ -120,7 +120,7 @@ impl Stage {
         self.cluster.settle().await;
     }
 
-    /// Writes a key under a node number of its own, since notes use those of the nodes.
+    /// Writes a key under a separate node id, since clock updates use the real ones.
     async fn put(&mut self, expiry: Expiry) -> Deadline {
         self.boots += 1;
         let id = SubBatchId {
@@ -225,7 +225,7 @@ async fn wall_clocks_bridge_a_start_of_all_machines() {
         stage.check(&[SetAll(-2 * DAY)], &set_right).await;
         stage.check(&[SetAll(HOUR)], &[AllMachinesStart]).await;
         if node_count > 1 {
-            // Most others are right.
+            // A majority of the clocks is correct.
             stage
                 .check(&[SetAll(0), SetOne(DAY)], &[AllMachinesStart])
                 .await;

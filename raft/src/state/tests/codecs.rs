@@ -52,7 +52,7 @@ fn sample_position() -> LogPosition {
     }
 }
 
-/// Writes each part behind its length, so that the file shows where one ends.
+/// Prefixes each part with its length, so that the file shows the boundaries.
 fn join(parts: impl IntoIterator<Item = Bytes>) -> Vec<u8> {
     let mut joined = Vec::new();
     for part in parts {

@@ -1,5 +1,4 @@
-//! What a view shows: the records of one database, in order, that are alive by the replicated
-//! clock.
+//! A view shows the unexpired records of one database, in order.
 
 use std::ops::Bound;
 

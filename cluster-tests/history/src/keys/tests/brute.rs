@@ -1,4 +1,4 @@
-//! The search against trying every order.
+//! Compares the search with brute force.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -61,7 +61,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Up to seven calls, in the order of their beginnings.
+/// Up to seven calls, in start order.
 fn calls() -> impl Strategy<Value = Vec<KeyCall>> {
     let call = (step(), 0..12_u64, 1..8_u64, any::<bool>());
     proptest::collection::vec((call, 0..4_u8), 0..8).prop_map(|parts| {

@@ -25,7 +25,7 @@ fn value(text: &str) -> Seen {
     Seen::Value(Some(own(text)))
 }
 
-/// Steps of a history: a call and what it was told; `None`: unknown.
+/// Records a call and its reply; `None` is an unknown outcome.
 fn told(history: &History, operation: Operation, seen: Option<Seen>) -> CallId {
     let now = Monotonic::from_nanos(0);
     let call = history.invoke(now, ProcessId::new(0), None, operation);
@@ -137,7 +137,7 @@ fn calls_on_several_keys_are_parts_of_each() {
 fn a_search_that_is_given_up_refuses_the_run() {
     let history = History::new();
     let now = Monotonic::from_nanos(0);
-    // Sums of open additions, none of which is the one that was read.
+    // No subset of these increments of unknown outcome sums to the value read.
     for power in 0..12 {
         let operation = Operation::Increment {
             key: own("a"),
@@ -154,7 +154,7 @@ fn a_search_that_is_given_up_refuses_the_run() {
     assert_eq!(refused.anomaly, Anomaly::Undecided);
     let refused = check_keys(&history, KeyLimits::default()).unwrap_err();
     assert_eq!(refused.anomaly, Anomaly::NotLinearizable);
-    // A key with too many open calls is none of the sample.
+    // A key with too many open calls is skipped.
     let limits = KeyLimits {
         open_max: 11,
         ..KeyLimits::default()

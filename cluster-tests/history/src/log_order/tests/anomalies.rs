@@ -1,4 +1,4 @@
-//! One planted anomaly each: found, and called by its name.
+//! Each test plants one anomaly, which must be detected and classified.
 
 use kelp_raft::{LogIndex, Revision};
 
@@ -150,7 +150,7 @@ fn a_write_is_in_the_log_once() {
 
 #[test]
 fn a_sub_batch_that_is_in_the_log_again_has_no_effect() {
-    // A replica that executes it again answers and shows what it must not.
+    // A replica that executes the duplicate gives wrong replies and reads.
     let repeated = |told: Reply, seen: Option<Reply>| {
         let mut story = Story::new();
         let call = story.ask(append("a", "x"));
@@ -185,7 +185,7 @@ fn what_nobody_asked_for_is_not_in_the_log() {
         None,
         "what nobody wrote: write \"a\" = \"7\"",
     );
-    // A key that the history does not write is somebody else's.
+    // Writes to keys that the history never writes are ignored.
     let mut story = Story::new();
     story.write("a", "1");
     story.log(&write("z", "7"));
@@ -250,7 +250,7 @@ fn a_write_answers_what_it_does() {
         key: own("n"),
         delta,
     };
-    // The second is told 3 when it does not see the first: a lost update.
+    // The second increment returns 3 if it misses the first: a lost update.
     for (told, holds) in [(5, true), (3, false)] {
         let mut story = Story::new();
         let first = story.ask(add(2));
@@ -329,7 +329,7 @@ fn writes_that_write_the_same_are_taken_in_turn() {
     story.is_unknown(delete("a"));
     let first = story.log(&delete("a"));
     story.log(&delete("a"));
-    // The place of the one is known, so the other, which ends before it, had the second.
+    // One call has a known revision, so the other matches the second write although it ends first.
     story.told(told, Reply::new(Seen::Deleted(0)));
     story.told(known, Reply::new(Seen::Deleted(1)).at(first));
     story.holds();

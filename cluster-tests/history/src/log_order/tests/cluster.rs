@@ -1,5 +1,5 @@
-//! A cluster that does everything right: the product's own apply code on one replica, with calls
-//! that overlap, repeated sub-batches, and answers that get lost.
+//! A correct cluster: the product's apply code on one replica, with overlapping calls, duplicate
+//! sub-batches and lost replies.
 
 use std::ops::Bound;
 use std::path::Path;
@@ -21,7 +21,7 @@ use crate::{CallId, Change, Condition, Operation, Page, Record, Reply, Seen};
 /// Calls of a history.
 const CALLS: usize = 120;
 
-/// A random history that is right, and its log.
+/// A random valid history and its log.
 pub(super) fn right(seed: u64) -> Story {
     let mut run = Run::new(seed);
     while run.story.history.calls().len() < CALLS || !run.under_way.is_empty() {
@@ -111,7 +111,7 @@ impl Replica {
     }
 }
 
-/// What a client is told of the reply of the state machine.
+/// Converts a state machine reply to the client's reply.
 fn told(operation: &Operation, reply: &CommandReply, with_revision: bool) -> Reply {
     let is_done = reply.status == ReplyStatus::Ok;
     let seen = match operation {
@@ -146,7 +146,7 @@ struct Run {
     story: Story,
     replica: Replica,
     under_way: Vec<UnderWay>,
-    /// Writes that are still to be executed although nobody waits.
+    /// Writes that will still be executed after their clients gave up.
     late: Vec<Operation>,
     sent: Vec<SubBatch>,
     values: u64,
@@ -223,7 +223,7 @@ impl Run {
         }
     }
 
-    /// Executes some of what waits: reads as they are, writes in an entry of several sub-batches.
+    /// Executes some pending calls: reads directly, writes in an entry of several sub-batches.
     fn execute(&mut self) {
         let mut sub_batches = Vec::new();
         let mut owners = Vec::new();

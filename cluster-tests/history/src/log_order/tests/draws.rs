@@ -1,4 +1,4 @@
-//! Choices that a seed makes.
+//! Seeded random choices.
 
 use kelp_seams::{Rng, SeededRng};
 
@@ -13,7 +13,7 @@ impl Draws {
         self.0.next_u64() % bound
     }
 
-    /// Whether something happens that does so `permille` times of a thousand.
+    /// True with probability `permille` / 1000.
     pub(super) fn chance(&self, permille: u64) -> bool {
         self.below(1_000) < permille
     }

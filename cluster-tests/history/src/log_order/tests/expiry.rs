@@ -1,4 +1,4 @@
-//! Keys that die by the time that the entries carry.
+//! Key expiry by entry timestamps.
 
 use super::story::{Story, done, nothing, own, read, value, write};
 use crate::{Anomaly, Operation, Reply, Seen};
@@ -22,7 +22,7 @@ fn exists(exists: bool) -> Reply {
     Reply::new(Seen::Applied(exists))
 }
 
-/// Somebody asks for this, it is logged and answered.
+/// Invokes, logs and acknowledges an operation.
 fn executed(story: &mut Story, operation: Operation, reply: Reply) {
     let logged = operation.clone();
     let call = story.ask(operation);

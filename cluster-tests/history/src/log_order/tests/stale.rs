@@ -1,17 +1,17 @@
-//! Reads that may be answered from the past, but not from any past.
+//! Reads with bounded staleness.
 
 use kelp_raft::Revision;
 
 use super::story::{Story, own, value, write};
 use crate::{Anomaly, CallId, Operation, ProcessId, Reply};
 
-/// Each event of a story is one of these milliseconds after the one before.
+/// The events of a scenario are 1 ms apart.
 fn stale(age_millis: u64) -> Operation {
     let key = own("a");
     Operation::StaleRead { key, age_millis }
 }
 
-/// Another process than the one that writes asks.
+/// Reads from a process other than the writer.
 fn asks(story: &mut Story, age_millis: u64, reply: Reply) -> CallId {
     let now = story.now();
     let reader = ProcessId::new(1);

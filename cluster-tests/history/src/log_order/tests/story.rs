@@ -1,4 +1,4 @@
-//! A history and a log, told step by step.
+//! Builds a history and a log step by step.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,7 @@ fn log_condition(condition: Condition) -> kelp_raft::Condition {
     }
 }
 
-/// The command of the log that does this.
+/// The log command for an operation.
 pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
     let operation = match operation.clone() {
         Operation::Lease { key, value, millis } => kelp_raft::Operation::Put {
@@ -133,11 +133,11 @@ pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
     operation.command(0)
 }
 
-/// A log in the making.
+/// A log builder.
 #[derive(Default)]
 pub(super) struct Log {
     pub(super) entries: Vec<LoggedEntry>,
-    /// What the next entries are stamped with.
+    /// The timestamp for the next entries.
     pub(super) time: u64,
     batches: BTreeMap<u16, u64>,
 }
@@ -166,7 +166,7 @@ impl Log {
         builder.take(id, BatchNumber::FIRST)
     }
 
-    /// Adds an entry and tells the place of its first command.
+    /// Adds an entry and returns the revision of its first command.
     pub(super) fn entry(&mut self, sub_batches: Vec<SubBatch>) -> Revision {
         let entry = Entry {
             stamp: StampMillis::new(self.time),
@@ -185,7 +185,6 @@ impl Log {
     }
 }
 
-/// See the module.
 pub(super) struct Story {
     pub(super) history: History,
     pub(super) log: Log,
@@ -206,13 +205,13 @@ impl Story {
         Monotonic::from_nanos(self.time)
     }
 
-    /// Somebody asks.
+    /// Starts a call.
     pub(super) fn ask(&mut self, operation: Operation) -> CallId {
         let now = self.now();
         self.history.invoke(now, ProcessId::new(0), None, operation)
     }
 
-    /// The write is the only one of the next entry.
+    /// Logs the write in an entry of its own.
     pub(super) fn log(&mut self, operation: &Operation) -> Revision {
         let sub_batch = self.log.sub_batch(1, std::slice::from_ref(operation));
         self.log.entry(vec![sub_batch])
@@ -223,7 +222,7 @@ impl Story {
         self.history.ok(call, now, reply);
     }
 
-    /// A write as it should be: asked for, logged, acknowledged at its place.
+    /// A correct write: invoked, logged and acknowledged with its revision.
     pub(super) fn write(&mut self, key: &str, value: &str) -> Revision {
         let operation = write(key, value);
         let call = self.ask(operation.clone());
@@ -232,7 +231,7 @@ impl Story {
         at
     }
 
-    /// A delete as it should be.
+    /// A correct delete.
     pub(super) fn delete(&mut self, key: &str) -> Revision {
         let call = self.ask(delete(key));
         let at = self.log(&delete(key));
@@ -240,7 +239,7 @@ impl Story {
         at
     }
 
-    /// A question and its answer, with nothing in between.
+    /// A request immediately followed by its reply.
     pub(super) fn exchange(&mut self, operation: Operation, reply: Reply) -> CallId {
         let call = self.ask(operation);
         self.told(call, reply);
@@ -265,7 +264,7 @@ impl Story {
         check_log_order(&self.history, self.log.entries.clone())
     }
 
-    /// The history is refused for this, with this call and with words in which this is said.
+    /// Asserts that the check fails with this anomaly and call, and that it mentions `words`.
     pub(super) fn refused(&self, anomaly: Anomaly, call: Option<CallId>, words: &str) {
         let refused = self.check().unwrap_err();
         assert_eq!(refused.anomaly, anomaly, "{refused}");

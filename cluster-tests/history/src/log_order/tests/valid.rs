@@ -1,5 +1,4 @@
-//! Random histories of a cluster that does everything right, and what becomes of them when one
-//! thing is changed.
+//! Random histories of a correct cluster must pass, and fail after a single mutation.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +34,7 @@ fn a_log_that_has_lost_an_entry_is_refused() {
     let mut found = 0;
     for seed in 0..40 {
         let mut story = right(seed);
-        // The entry says nothing any more; those behind it keep their places.
+        // Blank the entry, so that later entries keep their indexes.
         let place = 1 + story.log.entries.len() * 2 / 3;
         story.log.entries[place].payload = Bytes::from_static(&[0x40]);
         found += u32::from(story.check().is_err());
@@ -59,7 +58,7 @@ fn an_answer_of_another_time_is_refused() {
     }
 }
 
-/// The history in which the last read of a key tells what the first one told.
+/// Mutates the history so that the last read of a key repeats the first read's reply.
 fn with_first_answer_again(story: &Story) -> Option<History> {
     let text = story.history.to_jsonl();
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();

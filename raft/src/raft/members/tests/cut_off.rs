@@ -1,4 +1,4 @@
-//! Changes that are asked for when too few voters can agree to them.
+//! Membership changes without a quorum.
 
 use super::*;
 use crate::testing::{attempt, put};

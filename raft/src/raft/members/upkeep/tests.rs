@@ -1,4 +1,4 @@
-//! What is due, from what the leader sees.
+//! The choice of maintenance action for a given leader status.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Transfers that break, are damaged or lie.
+//! Transfers that are interrupted, corrupted or wrongly described.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Power cuts of everybody while a snapshot is taken and installed.
+//! Power loss on all nodes while a snapshot is received and installed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -14,18 +14,18 @@ use crate::testing::entry;
 
 type Disks = BTreeMap<NodeId, MemFs>;
 
-/// Every how many moments one is tried; the first and the last are always.
+/// Every nth crash point is tested, plus the first and the last.
 const STRIDE: usize = 3;
 
-/// Entries that a leader writes alone; many times what the others write until they discard theirs.
+/// The length of the isolated leader's tail: far more than the others write before they purge.
 const TAIL: u64 = 600;
 
 /// Why the receiver needs a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Receiver {
-    /// It was away.
+    /// It was offline.
     Away,
-    /// It led, was cut off, and wrote much that nobody else has.
+    /// It was an isolated leader with many unreplicated entries.
     FormerLeader,
 }
 
@@ -107,7 +107,7 @@ async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeI
     (moments, victim, keys)
 }
 
-/// What the state on a disk has applied.
+/// The last applied entry of the flushed state on `disk`.
 fn flushed_on(disk: &MemFs) -> Option<LogIndex> {
     let clock = Arc::new(ManualClock::new());
     let seams = Seams {
