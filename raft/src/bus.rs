@@ -43,7 +43,7 @@ pub enum BusError {
     #[error("peer did not reply in time")]
     Timeout,
     /// The peer's binary does not support the request, which was definitely not delivered.
-    #[error("peer runs a program that does not know the request")]
+    #[error("peer's binary does not support the request")]
     Outdated,
 }
 

@@ -119,7 +119,7 @@ impl Reader {
 ///
 /// When the string is longer than [`STRING_BYTES_MAX`]; callers validate their input first.
 pub(crate) fn put_string(out: &mut BytesMut, text: &str) {
-    let count = u8::try_from(text.len()).expect("strings are checked at the door");
+    let count = u8::try_from(text.len()).expect("callers check string lengths");
     out.put_u8(count);
     out.put_slice(text.as_bytes());
 }

@@ -76,7 +76,7 @@ pub enum MemberError {
     #[error("node {0} has a vote already")]
     VotesAlready(NodeId),
     /// Another node has or had this id.
-    #[error("node id {node} was given away before; the next free one is {next}")]
+    #[error("node id {node} was used before; the next free one is {next}")]
     IdUsed {
         /// The id.
         node: NodeId,
@@ -98,7 +98,7 @@ pub enum MemberError {
         by: NodeId,
     },
     /// All node ids are used.
-    #[error("all 65,535 node ids were given away")]
+    #[error("all 65,535 node ids are used")]
     NoIdLeft,
     /// Another member has this address.
     #[error("node {node} has the address {address}")]

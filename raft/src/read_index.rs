@@ -319,7 +319,7 @@ impl ReadIndex {
                 Ok(body) => match message::decode_confirm_reply(body) {
                     Ok((answered, confirms)) => (answered == round).then(|| Answer::of(confirms)),
                     Err(error) => {
-                        tracing::warn!(peer = %voter, %error, "unreadable answer to a leader");
+                        tracing::warn!(peer = %voter, %error, "malformed confirmation reply");
                         None
                     }
                 },

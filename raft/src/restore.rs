@@ -65,7 +65,7 @@ pub enum RestoreError {
     #[error("the backup is of this very cluster, {0}")]
     SameCluster(ClusterId),
     /// The flush timed out.
-    #[error("the disk has not taken the state within {FLUSH_TIME_MAX:?}")]
+    #[error("the state was not flushed within {FLUSH_TIME_MAX:?}")]
     NotFlushed,
 }
 

@@ -51,7 +51,7 @@ impl Anomaly {
             Self::LostWrite => "lost write",
             Self::FailedWrite => "failed write was applied",
             Self::AppliedTwice => "applied twice",
-            Self::UnknownWrite => "write of nobody",
+            Self::UnknownWrite => "unknown write",
             Self::WrongReply => "wrong reply",
             Self::WrongCondition => "wrong condition",
             Self::StaleRead => "stale read",

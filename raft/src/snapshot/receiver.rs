@@ -266,7 +266,7 @@ impl Receiver {
         let written = kelp_seams::blocking(&*self.parts.executor, write).await;
         let written = written.map_err(lost);
         if let Err(reason) = written.and_then(|result| result.map_err(|error| chain(&error))) {
-            tracing::error!(reason, "a piece of a snapshot was not taken");
+            tracing::error!(reason, "cannot write a snapshot chunk");
             self.remove(incoming.take()).await;
             return SnapshotReply::Failed(reason);
         }
@@ -316,7 +316,7 @@ impl Receiver {
     ) {
         let reply = match self.give(staging, vote, meta.clone()).await {
             Ok(answer) => {
-                tracing::info!(last = ?meta.last_log_id, vote = ?answer, "snapshot is here");
+                tracing::info!(last = ?meta.last_log_id, vote = ?answer, "snapshot arrived");
                 SnapshotReply::Vote(answer)
             }
             Err(reason) => {
@@ -419,7 +419,7 @@ async fn forget_silent(receiver: Weak<Receiver>) {
             wait = REMEMBERED.saturating_sub(silent).max(STEP);
             continue;
         }
-        tracing::warn!(leader = %running.identity.from, "snapshot broke off and is forgotten");
+        tracing::warn!(leader = %running.identity.from, "idle snapshot transfer dropped");
         receiver.remove(incoming.take()).await;
         return;
     }

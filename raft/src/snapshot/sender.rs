@@ -107,7 +107,7 @@ impl Sender<'_> {
                 SnapshotReply::Unknown => {
                     fruitless += 1;
                     if fruitless > FRUITLESS_MAX {
-                        return Err(self.unreachable("transfer is forgotten again and again"));
+                        return Err(self.unreachable("receiver keeps dropping the transfer"));
                     }
                     best = None;
                     self.ask_begin().await?
@@ -119,7 +119,7 @@ impl Sender<'_> {
                 SnapshotReply::Position(transfer, at) => {
                     fruitless = if Some(at) > best { 0 } else { fruitless + 1 };
                     if fruitless > FRUITLESS_MAX {
-                        return Err(self.unreachable("receiver does not go on"));
+                        return Err(self.unreachable("receiver is stuck"));
                     }
                     best = best.max(Some(at));
                     let (meta, pinned) = (&self.begin.meta, &self.pinned);

@@ -231,7 +231,7 @@ impl From<DecodeError> for OperationError {
 pub(in crate::model) fn put_key(key: &[u8], out: &mut BytesMut) {
     assert!(
         key.len() <= KEY_BYTES_MAX,
-        "a key of {} bytes passed the door",
+        "a key of {} bytes was not refused",
         key.len()
     );
     let key_bytes = u16::try_from(key.len()).expect("the key limit fits a u16");
