@@ -1,4 +1,4 @@
-//! Measures what the client itself can carry: `cargo run --release --example call_rate`.
+//! Measures the throughput of the client alone: `cargo run --release --example call_rate`.
 //!
 //! One thread drives 8 connections with 32 calls outstanding on each, over loopback, against a
 //! node in another thread that answers every request at once. Prints calls per second; nothing is

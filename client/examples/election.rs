@@ -1,10 +1,10 @@
-//! Leader election: of many candidates one leads, and when it goes another does.
+//! Leader election: one candidate leads, and another takes over when it fails or resigns.
 //!
 //! `cargo run --example election -- 127.0.0.1:4800`, while `cargo run --release -- dev` runs.
 //!
-//! The leader is whoever has written a key with a time to live, and writes it again before that is over. The
-//! others watch the key. A leader that cannot renew in time must stop to lead: it measures that by its own
-//! clock, from before it asked.
+//! The leader writes a key with a TTL and renews it before it expires. The others watch the key. A
+//! leader that cannot renew in time must step down. It measures the TTL on its own clock, starting
+//! before it sent the request.
 
 use std::time::Duration;
 
@@ -18,12 +18,12 @@ const LEADER: &str = "example/leader";
 /// How long the others wait for a leader that is gone.
 const TERM: Duration = Duration::from_secs(3);
 
-/// A term of office.
+/// One candidate's period of leadership.
 struct Office {
     client: Client,
     candidate: String,
     revision: Revision,
-    /// Until then nobody else can lead.
+    /// No other candidate can lead before this time.
     ends: Instant,
 }
 
@@ -49,7 +49,7 @@ impl Office {
         }
     }
 
-    /// Prolongs the term; false when another one leads by now.
+    /// Extends the term. Returns false if leadership was lost.
     async fn renew(&mut self) -> Result<bool, ClientError> {
         let asked = Instant::now();
         let own = Condition::Revision(self.revision);
@@ -80,7 +80,7 @@ async fn write(
         .await
 }
 
-/// Leads for a while, then lets others.
+/// Leads for a while, then resigns.
 async fn serve(client: &Client, candidate: &str) -> Result<Vec<String>, ClientError> {
     let mut office = Office::campaign(client, candidate).await?;
     let mut acts = Vec::new();

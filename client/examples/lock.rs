@@ -1,10 +1,10 @@
-//! A lock that many machines share, and that does no harm when its holder is slow.
+//! A distributed lock that stays safe when its holder is slow.
 //!
 //! `cargo run --example lock -- 127.0.0.1:4800`, while `cargo run --release -- dev` runs.
 //!
-//! The lock is a key with a time to live, so it frees itself when its holder dies. But a holder may only be
-//! slow: it wakes up, believes that it has the lock, and writes. So each write names the lock's revision
-//! (the *fencing token*) as a condition, and one that comes too late changes nothing.
+//! The lock is a key with a TTL, so it is released when its holder dies. A holder that was only
+//! paused may still write after that. Each write is therefore conditional on the lock's revision
+//! (the *fencing token*), and a late write has no effect.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ impl Lock {
                     });
                 }
                 Swapped::NotMet { revision } => {
-                    // Whatever becomes of it after this revision is told, so nothing is missed.
+                    // The watch reports every change after this revision, so none is missed.
                     let mut watch = client.watch(WatchOptions::key(LOCK).after(revision));
                     watch.next().await?;
                 }
@@ -63,7 +63,7 @@ impl Lock {
     }
 }
 
-/// Reads a balance, thinks, and writes it back: only right while nobody else does.
+/// A read-modify-write of the balance, which is correct only under the lock.
 async fn deposit(client: &Client, holder: &str, times: u32) -> Result<(), ClientError> {
     let mut done = 0;
     while done < times {

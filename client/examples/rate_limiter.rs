@@ -1,9 +1,9 @@
-//! A limit on calls per time that holds for all machines of a service together.
+//! A rate limit shared by all machines of a service.
 //!
 //! `cargo run --example rate_limiter -- 127.0.0.1:4800`, while `cargo run --release -- dev` runs.
 //!
-//! A counter for each user, which disappears by itself some time after its first call: one request decides a
-//! call, and nobody has to clean up.
+//! Each user has a counter that expires a fixed time after the first call. A check costs one
+//! request, and no cleanup is needed.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use kelp_client::{Client, ClientError, RequestOptions};
 const CALLS_MAX: i64 = 5;
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// Whether a call of `user` may go on.
+/// Whether a call by `user` is allowed.
 async fn admits(client: &Client, user: &str) -> Result<bool, ClientError> {
     let calls = format!("example/calls/{user}");
     let window = RequestOptions::ttl(WINDOW);
@@ -21,7 +21,7 @@ async fn admits(client: &Client, user: &str) -> Result<bool, ClientError> {
     Ok(count.value <= CALLS_MAX)
 }
 
-/// Eight calls at once, and eight more when the time is over. Returns how many went through each time.
+/// Makes eight concurrent calls in each of two windows. Returns the number admitted in each.
 pub(crate) async fn run(client: Client) -> Result<[u32; 2], ClientError> {
     let mut admitted = [0; 2];
     for count in &mut admitted {

@@ -1,10 +1,10 @@
-//! A queue of tasks, each done once although workers die.
+//! A work queue that completes each task once, even if workers die.
 //!
 //! `cargo run --example work_queue -- 127.0.0.1:4800`, while `cargo run --release -- dev` runs.
 //!
-//! A worker claims a task by a key with a time to live. When it dies, the claim does, too, and another worker
-//! takes the task. Result, task and claim change in one transaction that demands the claim: a worker that was
-//! only slow cannot finish a task a second time.
+//! A worker claims a task by writing a key with a TTL. If the worker dies, the claim expires and
+//! another worker takes the task. Result, task and claim change in one transaction that is
+//! conditional on the claim, so a slow worker cannot complete a task a second time.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ struct Task {
     claim: Revision,
 }
 
-/// The first task that nobody works on; none when all are claimed or done.
+/// Claims the first unclaimed task, if there is one.
 async fn claim(client: &Client, worker: &str) -> Result<Option<Task>, ClientError> {
     for (name, _) in under(client, TASKS).await? {
         let key = format!("{CLAIMS}{name}");
@@ -41,7 +41,7 @@ async fn claim(client: &Client, worker: &str) -> Result<Option<Task>, ClientErro
     Ok(None)
 }
 
-/// Notes the result; false when the task had become somebody else's.
+/// Records the result. Returns false if the claim was lost.
 async fn finish(client: &Client, task: &Task, result: &str) -> Result<bool, ClientError> {
     let [todo, claim, done] = [TASKS, CLAIMS, DONE].map(|prefix| format!("{prefix}{}", task.name));
     let transaction = Transaction::new()
@@ -53,7 +53,7 @@ async fn finish(client: &Client, task: &Task, result: &str) -> Result<bool, Clie
     Ok(client.transact(&transaction).await?.succeeded)
 }
 
-/// Names and values of the keys that begin so.
+/// Names and values of the keys with this prefix.
 async fn under(client: &Client, prefix: &str) -> Result<Vec<(String, Bytes)>, ClientError> {
     let mut scan = client.scan(ScanOptions {
         range: ScanRange::Prefix(Bytes::copy_from_slice(prefix.as_bytes())),
@@ -69,7 +69,7 @@ async fn under(client: &Client, prefix: &str) -> Result<Vec<(String, Bytes)>, Cl
     Ok(found)
 }
 
-/// Works until there is nothing left. One who dies forgets its first task.
+/// Works until the queue is empty. With `dies`, stops right after its first claim.
 async fn work(client: &Client, worker: &str, dies: bool) -> Result<(), ClientError> {
     while !under(client, TASKS).await?.is_empty() {
         let Some(task) = claim(client, worker).await? else {

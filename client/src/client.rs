@@ -1,9 +1,8 @@
-//! The client of a cluster: any node will do, and a failed one is left.
+//! The cluster client: sends requests to any node and fails over to the others.
 //!
-//! A call tries one node after the other until its deadline, as long as another attempt does no harm:
-//! the request has surely not been executed, changes nothing, or is known to the cluster by its number
-//! in a session. Nothing that a failed attempt taught outlives it, neither a leader's address nor a
-//! connection that fell silent, so a client never stays with a dead node.
+//! A call tries the nodes in turn until its deadline, provided that a retry is safe: the request
+//! was not executed, is read-only, or has a session sequence number. Leader addresses and silent
+//! connections are not kept after a failed attempt, so the client never sticks to a dead node.
 
 mod attempts;
 mod builder;
@@ -42,7 +41,7 @@ struct Inner {
     settings: Settings,
     lanes: Vec<Arc<Lane>>,
     next_lane: AtomicUsize,
-    /// The newest place of the log that any reply has seen, and whether there was one.
+    /// The highest log position in any reply so far.
     seen: Mutex<Option<SessionToken>>,
 }
 
@@ -54,7 +53,7 @@ impl std::fmt::Debug for Client {
     }
 }
 
-/// What a put did.
+/// The result of a put.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
     /// Revision that the key has now.
@@ -63,32 +62,32 @@ pub struct Written {
     pub token: Option<SessionToken>,
 }
 
-/// What a delete did.
+/// The result of a delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deleted {
     /// Whether there was something to delete.
     pub existed: bool,
-    /// Revision of the deletion, if the node says it.
+    /// Revision of the deletion, if the node reports it.
     pub revision: Option<Revision>,
     /// A read that carries this sees the deletion on any node.
     pub token: Option<SessionToken>,
 }
 
-/// What a get found.
+/// The result of a get.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The value.
     pub value: Bytes,
     /// Revision of the write that set it.
     pub revision: Revision,
-    /// How long the key has still to live, if it has a deadline; not told inside transactions.
+    /// The remaining TTL, if the key has one. Not reported inside transactions.
     pub time_left: Option<Duration>,
-    /// What the read has seen of the log.
+    /// The log position that the read observed.
     pub token: Option<SessionToken>,
 }
 
 impl Client {
-    /// Starts to describe a client.
+    /// Returns a builder with the default settings.
     pub fn builder() -> ClientBuilder {
         ClientBuilder::default()
     }
@@ -146,7 +145,7 @@ impl Client {
         self.read(key.as_ref(), false, options).await
     }
 
-    /// Reads all of a key but its value, which stays empty; `None` when it is absent.
+    /// Reads a key's metadata and leaves the value empty; `None` if the key is absent.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -218,7 +217,7 @@ impl Client {
         }
     }
 
-    /// Gives a key a deadline, or takes it away; false when there is no such key.
+    /// Sets or removes a key's expiry. Returns false if the key does not exist.
     ///
     /// # Errors
     /// See [`ClientError`]; after `OutcomeUnknown` it may have happened.
@@ -230,7 +229,7 @@ impl Client {
         self.expire_with(key, &options).await
     }
 
-    /// As [`Client::expire`], with options, one of which is the deadline.
+    /// As [`Client::expire`], with options that include the expiry.
     pub async fn expire_with(
         &self,
         key: impl AsRef<[u8]>,
@@ -249,12 +248,12 @@ impl Client {
         }
     }
 
-    /// Describes a scan; nothing is sent before its first page is asked for.
+    /// Creates a scan. Nothing is sent until the first page is requested.
     pub fn scan(&self, options: ScanOptions) -> Scan {
         Scan::new(self.clone(), options)
     }
 
-    /// Describes a watch; nothing is sent before its first changes are asked for.
+    /// Creates a watch. Nothing is sent until the first changes are requested.
     pub fn watch(&self, options: WatchOptions) -> Watch {
         Watch::new(self.clone(), options)
     }
@@ -267,11 +266,12 @@ impl Client {
         self.text(Request::Status).await
     }
 
-    /// Changes who belongs to the cluster, or who leads it; `change` and the answer are JSON objects as
-    /// in `docs/formats/wire.md`.
+    /// Changes the membership or transfers leadership. `change` and the reply are JSON objects,
+    /// described in `docs/formats/wire.md`.
     ///
     /// # Errors
-    /// See [`ClientError`]. Without an outcome the change may still happen: look at the status.
+    /// See [`ClientError`]. If the outcome is unknown, the change may still happen: check the
+    /// status.
     pub async fn change_members(
         &self,
         change: &str,
@@ -284,7 +284,7 @@ impl Client {
         text_of(&self.call(request, options).await?)
     }
 
-    /// The newest requests of one node that took long, as a JSON array.
+    /// One node's most recent slow requests, as a JSON array.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -300,8 +300,8 @@ impl Client {
         self.text(Request::Metrics).await
     }
 
-    /// A step of copying a node's data, as a JSON object that `docs/formats/wire.md` describes. Steps of one copy
-    /// go to one node.
+    /// Runs one step of a backup, given as a JSON object (see `docs/formats/wire.md`). All steps of
+    /// a backup must go to the same node.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -321,7 +321,7 @@ impl Client {
         text_of(&self.call(request, &RequestOptions::default()).await?)
     }
 
-    /// Sends bytes to a node and back; proves that it is there.
+    /// Sends bytes to a node and back, to check that it responds.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -336,8 +336,8 @@ impl Client {
         }
     }
 
-    /// Sends a request, of whatever kind, with the attempts and errors of every call. The reply's
-    /// status is one of those below 16; the deadline option is filled in.
+    /// Sends any request with the usual retries and error handling, and sets its deadline option. A
+    /// returned reply has a non-error status (below 16).
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -366,7 +366,7 @@ impl Client {
         Ok(reply)
     }
 
-    /// A connection that nobody else uses, for what belongs to one node.
+    /// A dedicated connection, for requests that depend on state held by one node.
     pub(crate) fn private_lane(&self) -> PrivateLane {
         let endpoints = self.inner.settings.endpoints.len();
         let first = self.inner.next_lane.fetch_add(1, Ordering::Relaxed) % endpoints;
@@ -387,7 +387,7 @@ impl Client {
     }
 }
 
-/// A lane of one caller, with the client that it belongs to.
+/// A lane dedicated to one caller.
 #[derive(Clone)]
 pub(crate) struct PrivateLane {
     client: Client,

@@ -10,10 +10,10 @@
 //! tasks of its runtime run, so that their frames leave in the same write.
 //!
 //! Invariants:
-//! - A request id is not reused before its reply came or the connection ended, so a late reply
+//! - A request id is not reused until its reply arrives or the connection closes, so a late reply
 //!   never reaches another request.
-//! - A frame that was not handed to the socket whole is surely not executed; one that was may be.
-//! - Requests and bytes in flight stay within [`ConnectionOptions`]; callers beyond wait.
+//! - A request can have been executed only if its complete frame was written to the socket.
+//! - Requests and bytes in flight stay within [`ConnectionOptions`]; further callers wait.
 
 mod driver;
 mod handshake;
@@ -52,11 +52,9 @@ pub struct ConnectionOptions {
     pub requests_max: usize,
     /// Bytes of request frames in flight. 16 MiB by default; a single larger frame goes alone.
     pub request_bytes_max: usize,
-    /// After so long without a byte from the node while it owes replies, it is pinged. 1 s by
-    /// default.
+    /// Ping the node after this much silence while replies are pending. 1 s by default.
     pub ping_after: Duration,
-    /// After so long without a byte from the node while it owes replies, the connection is given
-    /// up. 5 s by default.
+    /// Close the connection after this much silence while replies are pending. 5 s by default.
     pub silence_max: Duration,
 }
 
@@ -108,26 +106,25 @@ pub enum CloseReason {
     /// The socket failed.
     #[error("connection failed: {message}")]
     Failed {
-        /// What the socket said.
+        /// The socket error.
         message: String,
     },
-    /// TLS ended it: one side does not accept the certificate of the other, or they do not speak
-    /// the same protocol.
+    /// TLS failed: one side rejected the other's certificate, or their protocols differ.
     #[error("TLS failed: {message}")]
     Tls {
-        /// What is wrong.
+        /// The TLS error.
         message: String,
     },
     /// The node closed the connection.
     #[error("connection closed by the node")]
     ClosedByNode,
-    /// The node named a fault in the stream and is about to close it.
+    /// The node reported a stream error and is about to close the connection.
     #[error("node gave the connection up: {message}")]
     GivenUpByNode {
         /// Text of the error frame.
         message: String,
     },
-    /// The node sent what the protocol does not allow.
+    /// The node sent an invalid frame.
     #[error("node broke the protocol: {0}")]
     BadFrame(FrameError),
     /// The node answered a request that is not in flight, or with another opcode.
@@ -136,10 +133,10 @@ pub enum CloseReason {
     /// The node accepted the connection but did not answer in time, not even a ping.
     #[error("node fell silent")]
     Silent,
-    /// The node did not take the bytes of a request until its deadline.
+    /// The node did not read a request before its deadline.
     #[error("node stopped reading")]
     Stalled,
-    /// This side let the connection go, or its runtime ended.
+    /// The client dropped the connection, or its runtime shut down.
     #[error("connection was dropped")]
     Dropped,
 }
@@ -184,13 +181,13 @@ pub struct Connection {
     about: Arc<About>,
 }
 
-/// What is known of the other side.
+/// The identity and address of the node.
 struct About {
     hello: HelloReply,
     address: String,
 }
 
-/// Keeps the connection open; its end ends the driver. Pending replies hold it too.
+/// Keeps the connection open; dropping it stops the driver. Pending replies hold it too.
 struct Handle {
     shared: Arc<Shared>,
 }
@@ -213,7 +210,7 @@ impl Handle {
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        // Nobody waits any more, so what was handed to the socket makes no difference.
+        // No caller is waiting, so the count of bytes sent does not matter.
         self.shared.close(&CloseReason::Dropped, 0);
     }
 }
@@ -261,7 +258,7 @@ impl Connection {
         Arc::ptr_eq(&self.handle, &other.handle)
     }
 
-    /// Sends a request and waits for its reply, also for room to send it.
+    /// Waits for in-flight capacity, sends a request and waits for its reply.
     ///
     /// Dropping the future abandons the reply, not the request. Use
     /// [`CallError::executed`] before sending it again.
@@ -272,7 +269,7 @@ impl Connection {
         self.start_when_room(request, deadline).await?.await
     }
 
-    /// Sends a request at once, or returns `None` when as much as allowed is in flight.
+    /// Sends a request immediately, or returns `None` if the in-flight limit is reached.
     ///
     /// Requests leave in the order of these calls. The bytes go out when the task of the
     /// connection runs next, not inside this call.
@@ -293,7 +290,7 @@ impl Connection {
         let _waiting = shared.wait_for_room();
         let mut room = pin!(shared.room().notified());
         loop {
-            // Enabled before the attempt, so that room made in between is not missed.
+            // Enabled before the attempt, so that capacity freed in between is not missed.
             room.as_mut().enable();
             if let Some(pending) = self.try_start(request, deadline)? {
                 shared.pass_room_on();
@@ -309,7 +306,7 @@ impl Connection {
     }
 }
 
-/// The reply to a request that has been sent, or will be in a moment.
+/// The future reply to a request that is sent or queued.
 ///
 /// Dropping it abandons the reply: the request stays in flight until the node has answered.
 #[must_use = "the reply is lost unless it is awaited"]
@@ -341,7 +338,7 @@ impl Drop for PendingReply {
     }
 }
 
-/// Why no connection came about. No request was sent.
+/// Why a connection could not be opened. No request was sent.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
@@ -350,7 +347,7 @@ pub enum ConnectError {
     Unreachable {
         /// The "host:port" dialled.
         address: String,
-        /// What the network said.
+        /// The network error.
         source: std::io::Error,
     },
     /// The TLS handshake failed.
@@ -358,7 +355,7 @@ pub enum ConnectError {
     Tls {
         /// The "host:port" dialled.
         address: String,
-        /// What failed.
+        /// The TLS error.
         source: std::io::Error,
     },
     /// The node did not answer in time.
@@ -372,9 +369,9 @@ pub enum ConnectError {
     Refused {
         /// The "host:port" dialled.
         address: String,
-        /// Why, as a status.
+        /// The status code.
         status: kelp_wire::Status,
-        /// Why, in words.
+        /// The error message.
         message: String,
     },
     /// The connection broke during hello.
@@ -388,8 +385,7 @@ pub enum ConnectError {
 }
 
 impl ConnectError {
-    /// The status of a refusal that neither time nor another attempt at this node heals; `None`
-    /// when another attempt may do better.
+    /// The status of a permanent refusal by this node; `None` if a retry may succeed.
     pub fn refusal(&self) -> Option<kelp_wire::Status> {
         match self {
             Self::Refused { status, .. } if !status.is_transient() => Some(*status),
@@ -409,7 +405,7 @@ impl ConnectError {
     }
 }
 
-/// What TLS itself found wrong, if the error is no failure of the socket below it.
+/// The TLS error inside `error`; `None` for a failure of the underlying socket.
 fn tls_fault(error: &std::io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
 }

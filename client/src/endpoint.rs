@@ -1,14 +1,14 @@
-//! Endpoints as people write them: `host:port`, and what can only mean that.
+//! Parses endpoints: `host:port` and its unambiguous variants.
 
 use std::net::Ipv6Addr;
 
-/// Where nodes listen for clients by default; part of what is suggested, never assumed.
+/// The default client port. It is only suggested in error messages, never assumed.
 const PORT_DEFAULT: u16 = 4_800;
 
-/// "host:port" out of that, also behind `kelp://` and before a slash.
+/// Extracts "host:port", allowing a `kelp://` prefix and a trailing slash.
 ///
 /// # Errors
-/// What is wrong, with the right form where it can be told.
+/// A message that suggests the correct form where possible.
 pub(crate) fn parse(text: &str) -> Result<String, String> {
     let wrong = || format!("endpoint {text:?} is not host:port");
     let trimmed = text.trim();
@@ -31,7 +31,7 @@ pub(crate) fn parse(text: &str) -> Result<String, String> {
     {
         return Ok(authority.to_owned());
     }
-    // The port for Redis clients is not the one that is wanted.
+    // A Redis URL has the Redis port, but this client needs the native port.
     let schemes = ["redis", "rediss", "valkey", "valkeys"];
     let foreign = scheme.is_some_and(|scheme| schemes.contains(&scheme.as_str()));
     let host = authority
@@ -52,11 +52,11 @@ pub(crate) fn parse(text: &str) -> Result<String, String> {
     }
 }
 
-/// What stands where host and port should.
+/// The form of an endpoint's authority part.
 enum Form {
     HostPort,
     Host,
-    /// Of version 6, whose last part would pass for a port.
+    /// An IPv6 address, whose last group could be mistaken for a port.
     Address(Ipv6Addr),
     Other,
 }
@@ -73,7 +73,7 @@ impl Form {
             };
         };
         let is_port = port.parse::<u16>().is_ok_and(|port| port > 0);
-        // Without brackets an address and a port are understood where the host is still an address.
+        // IPv6 without brackets is accepted if the part before the port is a valid address.
         if host.contains(':') && !host.starts_with('[') && host.parse::<Ipv6Addr>().is_err() {
             return authority.parse().map_or(Self::Other, Self::Address);
         }

@@ -1,4 +1,4 @@
-//! What can go wrong with a call, by what the caller can do about it.
+//! Client errors, grouped by how the caller should react.
 
 use kelp_wire::{Executed, RequestError, Status};
 use thiserror::Error;
@@ -9,10 +9,10 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// The builder was given something that cannot work. Correct it.
+    /// The builder's settings are invalid.
     #[error("{problem}")]
     Configuration {
-        /// What is wrong.
+        /// A description of the problem.
         problem: String,
     },
     /// The request breaks a limit of the protocol and was not sent. Correct it.
@@ -21,37 +21,37 @@ pub enum ClientError {
     /// No node could serve the call before its deadline. Not executed: try again later.
     #[error("unavailable after {attempts} attempts: {reason}")]
     Unavailable {
-        /// How often it was tried.
+        /// The number of attempts.
         attempts: u32,
         /// Whether there was a connection to any node.
         reached: bool,
-        /// What the last attempt met.
+        /// The last refusal by a node, or else the last error.
         reason: String,
     },
     /// The write may have been executed, or may still be. Read before deciding to repeat it.
     #[error("outcome unknown: {reason}")]
     OutcomeUnknown {
-        /// What happened.
+        /// Why the outcome is unknown.
         reason: String,
     },
-    /// The write was executed, but its answer came too late to be kept: read what it did.
+    /// The write was executed, but its reply is no longer stored. Read to learn the result.
     #[error("executed, but the answer is lost: {message}")]
     AnswerLost {
-        /// The node's words.
+        /// The node's error message.
         message: String,
     },
-    /// A node refused the call for a reason that time does not heal. Not executed.
+    /// A node refused the call with a permanent error. Not executed.
     #[error("{status}: {message}")]
     Refused {
         /// The kind of refusal.
         status: Status,
-        /// The node's words.
+        /// The node's error message.
         message: String,
     },
-    /// A node answered what the protocol does not allow for this call.
+    /// The node's reply is not valid for this call.
     #[error("unexpected reply: {problem}")]
     UnexpectedReply {
-        /// What is wrong with it.
+        /// A description of the problem.
         problem: &'static str,
         /// Whether the call has taken effect, as the reply's status says.
         executed: Executed,

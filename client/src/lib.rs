@@ -1,16 +1,15 @@
-//! What Rust programs call to reach a Kelp cluster.
+//! The Rust client for Kelp.
 //!
 //! Three layers, each usable alone:
-//! - [`Transport`]: the door to the network (listen, connect, datagrams). [`TokioTransport`] is the
-//!   real one; simulators bring their own. Nodes use the same seam.
-//! - [`Connection`]: one pipelined connection to one node. Requests are matched with replies by
-//!   id, in any order; everything in flight is bounded and has a deadline.
-//! - [`Client`]: a list of endpoints. It picks one, moves on when that fails, and repeats what has
-//!   surely not been executed, until the deadline of the call.
+//! - [`Transport`]: the network interface (listen, connect, datagrams). [`TokioTransport`] is the
+//!   real one; simulators provide their own. Nodes use the same seam.
+//! - [`Connection`]: one pipelined connection to one node. Replies are matched to requests by id,
+//!   in any order. Requests in flight are bounded and have deadlines.
+//! - [`Client`]: fails over between endpoints and retries, where safe, until the call's deadline.
 //!
-//! Every error says through `executed()` whether the request may have taken effect. Writes go through
-//! a session: one whose answer does not come is sent again, through any node, and happens once. What
-//! is still unknown at the deadline of the call is reported as such.
+//! Every error reports through `executed()` whether the request may have taken effect. Writes use a
+//! session: a write without a reply is retried through any node and applied only once. An outcome
+//! that is still unknown at the deadline is reported as unknown.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), kelp_client::ClientError> {
@@ -25,9 +24,9 @@
 //! # }
 //! ```
 //!
-//! Each call is a span of `tracing` at level debug, with an event for each attempt that decided nothing.
+//! Each call is a debug-level `tracing` span, with an event for each retryable failure.
 //!
-//! Connections run on the tokio runtime of whoever opens them, one task each.
+//! Each connection runs as one task on the tokio runtime that opened it.
 
 mod client;
 mod connection;

@@ -12,18 +12,18 @@ pub struct RequestOptions {
     pub database: u8,
     /// How long the call may take, all attempts together; the client's by default.
     pub timeout: Option<Duration>,
-    /// How fresh a read must be; linearizable by default. Writes ignore it. A read that may be stale still
-    /// sees everything that replies to this client, or to its clones, have told before.
+    /// How fresh a read must be; linearizable by default. Writes ignore it. A stale read still
+    /// reflects every earlier reply to this client and its clones.
     pub consistency: Consistency,
-    /// Lowest point of the log that a read must include, if another program has told it; writes ignore it.
+    /// A log position, passed on by another client, that a read must include. Writes ignore it.
     pub token: Option<SessionToken>,
-    /// When a key that is put ceases to exist; never by default. An increment gives it only to a key
-    /// that it creates. Other calls ignore it.
+    /// When a key that is put expires; never by default. An increment applies it only to a key that
+    /// it creates. Reads and deletes ignore it.
     pub expiry: Expiry,
 }
 
 impl RequestOptions {
-    /// Options for a key that is to cease to exist so long after it is written.
+    /// Options for a key that expires `ttl` after it is written.
     pub fn ttl(ttl: Duration) -> Self {
         Self {
             expiry: Expiry::After(ttl),
@@ -31,7 +31,7 @@ impl RequestOptions {
         }
     }
 
-    /// What the request of a put has of them.
+    /// The options that are sent with a write.
     pub(crate) fn write(&self) -> WriteOptions {
         WriteOptions {
             expiry: self.expiry,
@@ -66,12 +66,12 @@ pub enum WatchedKeys {
     Prefix(Bytes),
 }
 
-/// What to watch, and from when on.
+/// The keys and the start revision of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchOptions {
     /// Which keys.
     pub keys: WatchedKeys,
-    /// The revision up to which everything is known; `None` begins with what changes from now on.
+    /// Report the changes after this revision; `None` starts from now.
     pub after: Option<Revision>,
     /// Number of the logical database.
     pub database: u8,
@@ -95,7 +95,7 @@ impl WatchOptions {
         }
     }
 
-    /// The same, from behind this revision on.
+    /// Starts the watch after this revision.
     #[must_use]
     pub fn after(self, revision: Revision) -> Self {
         Self {
@@ -120,9 +120,8 @@ pub struct ScanOptions {
     pub reverse: bool,
     /// Without values.
     pub keys_only: bool,
-    /// All pages show the moment of the first, whatever is written meanwhile. The scan must be over within a
-    /// minute, and ends with [`Status::RevisionGone`](crate::Status::RevisionGone) otherwise, or when its
-    /// node fails: begin again.
+    /// Read all pages from one snapshot. After a minute, or if its node fails, the scan fails with
+    /// [`Status::RevisionGone`](crate::Status::RevisionGone) and must be restarted.
     pub snapshot: bool,
     /// Options of the request for each page; the timeout is per page.
     pub request: RequestOptions,

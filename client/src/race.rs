@@ -1,4 +1,4 @@
-//! Several addresses of one name: each has its turn, soon after the one before is silent (RFC 8305).
+//! Dials the addresses of a name with staggered starts ("Happy Eyeballs", RFC 8305).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,14 +8,13 @@ use tokio::time::sleep;
 
 /// How long an address is waited for before the next is tried as well, as RFC 8305 recommends.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
-/// The shortest such time: closer together they would be a burst.
+/// The minimum delay between dials, to avoid a burst.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// All addresses have begun by then, so that the last one has a chance within the second that a client
-/// gives an endpoint by default.
+/// All dials start within this time, so the last one fits in the default 1 s connect timeout.
 const ALL_BEGUN: Duration = Duration::from_millis(600);
 
-/// The first success of `dial` over the addresses of a name, of which there is at least one; the others are
-/// dropped. When none succeeds, what the last one said.
+/// Returns the first successful `dial` and drops the others, or returns the last error. `addresses`
+/// must not be empty.
 pub(crate) async fn first_of<T, E, F>(
     addresses: &[SocketAddr],
     mut dial: impl FnMut(SocketAddr) -> F,
@@ -42,7 +41,7 @@ where
     }
 }
 
-/// The addresses in their order, but the families in turn: often a whole family does not get through.
+/// Interleaves IPv4 and IPv6 addresses, because often one whole family is unreachable.
 fn in_turn(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
     let Some(first) = addresses.first() else {
         return Vec::new();

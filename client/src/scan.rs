@@ -1,11 +1,10 @@
-//! Scans: page after page of a range, each with its own deadline and attempts.
+//! Paged range scans. Each page has its own deadline and retries.
 //!
 //! Pages are separate reads: a record written between two pages may or may not be seen, but no
 //! record is seen twice. The node that answers may change from page to page; the cursor carries
 //! all that it needs.
 //!
-//! In a scan of one moment ([`ScanOptions::snapshot`]) all pages come from one node, which holds on to
-//! the moment for a minute.
+//! With [`ScanOptions::snapshot`], one node serves all pages and keeps the snapshot for a minute.
 
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
@@ -36,12 +35,11 @@ pub struct ScanPage {
     pub records: Vec<ScanRecord>,
 }
 
-/// A scan under way. Unless it is one of one moment it holds nothing on any node, and may rest as long as
-/// it likes.
+/// A scan in progress. Without a snapshot it holds no server state and may pause indefinitely.
 #[derive(Clone)]
 pub struct Scan {
     client: Client,
-    /// The way to the node that holds on to the moment of the scan.
+    /// The connection to the node that holds the scan snapshot.
     lane: Option<PrivateLane>,
     options: ScanOptions,
     cursor: Bytes,
@@ -64,8 +62,8 @@ impl Scan {
         }
     }
 
-    /// Reads the next page; `None` after the last. After an error the same page may be asked for
-    /// again. Cancel-safe: a page that was not returned is read anew.
+    /// Reads the next page; `None` after the last. May be called again after an error. Cancel-safe:
+    /// a page that was not returned is read again.
     ///
     /// # Errors
     /// As for any read; see [`ClientError`].
@@ -93,8 +91,8 @@ impl Scan {
         Ok(Some(page))
     }
 
-    /// What the last page has seen: a watch behind this revision tells every later change. In a scan of one
-    /// moment that goes for all pages.
+    /// The revision at which the last page was read (all pages, in a snapshot scan). A watch that
+    /// starts after it reports every later change.
     pub fn revision(&self) -> Option<Revision> {
         self.revision
     }
@@ -124,7 +122,7 @@ impl Scan {
             ),
         };
         let first = self.cursor.is_empty();
-        // The cursor stands in for the end from which the scan comes.
+        // The cursor replaces the bound at which the scan started.
         let (start, bound): (&[u8], _) = match (first, options.reverse) {
             (true, _) => (start, bound),
             (false, false) => (&[], bound),
@@ -148,7 +146,7 @@ impl Scan {
         }
     }
 
-    /// What the next page may hold of the records still wanted.
+    /// The record limit for the next page.
     fn page_limit(&self) -> Option<u32> {
         let left = u32::try_from(self.records_left).ok();
         match (self.options.page_records_max, left) {

@@ -1,4 +1,4 @@
-//! Several operations that happen at once, if some things hold.
+//! Builder for conditional, atomic transactions.
 
 use bytes::BytesMut;
 use kelp_wire::{Comparison, RequestError};
@@ -23,12 +23,12 @@ pub struct Transaction<'a> {
 }
 
 impl<'a> Transaction<'a> {
-    /// Compares nothing and does nothing yet.
+    /// Creates an empty transaction.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds what must hold of a key.
+    /// Adds a condition on a key.
     #[must_use]
     pub fn when(mut self, key: &'a (impl AsRef<[u8]> + ?Sized), condition: Condition<'a>) -> Self {
         let key = key.as_ref();
@@ -36,14 +36,14 @@ impl<'a> Transaction<'a> {
         self
     }
 
-    /// Adds what is done when all comparisons hold.
+    /// Adds an operation to run if all comparisons hold.
     #[must_use]
     pub fn then(mut self, operation: Operation<'a>) -> Self {
         self.then.push(operation);
         self
     }
 
-    /// Adds what is done when one comparison does not hold.
+    /// Adds an operation to run if any comparison fails.
     #[must_use]
     pub fn otherwise(mut self, operation: Operation<'a>) -> Self {
         self.otherwise.push(operation);

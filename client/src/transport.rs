@@ -1,9 +1,8 @@
-//! The door to the network, for clients and nodes alike.
+//! The network seam, used by both clients and nodes.
 //!
-//! Production code holds an `Arc<dyn Transport>` and never opens a socket itself, so that the same
-//! code runs over a simulated network. Streams are plain bytes: TLS is laid over them by the
-//! caller. Addresses are "host:port" texts where a name may have to be looked up, and socket
-//! addresses where this machine's own are meant.
+//! Production code holds an `Arc<dyn Transport>` and never opens a socket itself, so that it also
+//! runs on a simulated network. Streams carry plain bytes; the caller adds TLS. Addresses that may
+//! need resolving are "host:port" strings; local ones are socket addresses.
 
 mod tcp;
 
@@ -20,7 +19,7 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
-/// A stream of whatever kind.
+/// A boxed stream of any type.
 pub type BoxStream = Box<dyn ByteStream>;
 
 /// Opens streams, listeners and datagram sockets.
@@ -28,7 +27,8 @@ pub trait Transport: Send + Sync + 'static {
     /// Starts to listen on an address of this machine; port 0 takes any free port.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>>;
 
-    /// Opens a stream to "host:port", to whichever address of a name takes it first. Has no deadline of its own; dropping the future gives up.
+    /// Connects to the first address of "host:port" that accepts. Has no timeout; drop it to
+    /// cancel.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>>;
 
     /// Opens a socket for datagrams on an address of this machine; port 0 takes any free port.
@@ -40,8 +40,8 @@ pub trait Transport: Send + Sync + 'static {
 
 /// Accepts streams.
 pub trait Listener: Send + Sync {
-    /// Waits for the next stream. Cancel-safe. An error concerns one stream or a shortage (file
-    /// descriptors): the caller waits a little and goes on.
+    /// Waits for the next stream. Cancel-safe. Errors are transient (one failed stream, or no file
+    /// descriptors left): the caller should pause and retry.
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
 
     /// The address listened on, with the real port.
@@ -50,10 +50,10 @@ pub trait Listener: Send + Sync {
 
 /// Sends and receives datagrams, unordered and unreliable.
 pub trait Datagrams: Send + Sync {
-    /// Hands over one datagram at once, or fails with `WouldBlock` when the socket is full.
+    /// Sends one datagram immediately, or fails with `WouldBlock` if the socket buffer is full.
     fn try_send_to(&self, datagram: &[u8], target: SocketAddr) -> io::Result<usize>;
 
-    /// Waits for a datagram; what does not fit the buffer is cut off. Cancel-safe.
+    /// Waits for a datagram, and truncates it to the buffer. Cancel-safe.
     fn receive_from<'a>(
         &'a self,
         buffer: &'a mut [u8],

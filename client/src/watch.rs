@@ -1,9 +1,9 @@
-//! Watching keys: what changed, in order, as often as it is asked for.
+//! Watches a key or a prefix for changes, in revision order.
 //!
-//! A watch is a position in the history of the cluster, and holds nothing on any node. Each call asks
-//! for what came behind it, through whichever node answers, so nothing is missed or doubled when nodes
-//! fail or leaders change. A watch that has begun goes on while no node answers, until it is dropped. History
-//! reaches back a while: whoever is away for longer is told so, reads everything again, and watches from there.
+//! A watch is a revision and holds no server state. Each call asks any node for the changes after
+//! it, so none is lost or duplicated when nodes fail or the leader changes. A started watch retries
+//! through outages until it is dropped. History is limited: a caller that falls too far behind gets
+//! an error, and must read everything again and watch from there.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::options::{RequestOptions, WatchOptions, WatchedKeys};
 
-/// What became of a key.
+/// A change to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The key.
@@ -27,17 +27,16 @@ pub struct Change {
     pub revision: Revision,
 }
 
-/// Changes in order, and up to where they are all.
+/// A batch of changes, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changes {
-    /// What changed; empty when nothing did for a while.
+    /// The changes; empty if there were none for a while.
     pub changes: Vec<Change>,
-    /// Whoever knows these and all before them knows everything up to here: a later watch may go on
-    /// behind it.
+    /// All changes up to this revision have been returned. A later watch can resume after it.
     pub revision: Revision,
 }
 
-/// A watch under way.
+/// A watch in progress.
 #[derive(Clone, Debug)]
 pub struct Watch {
     client: Client,
@@ -45,7 +44,7 @@ pub struct Watch {
     has_begun: bool,
 }
 
-/// How long a watch waits before it asks again, where calls do not wait by themselves.
+/// Delay before a retry, for calls that fail without a backoff of their own.
 const PAUSE: Duration = Duration::from_millis(200);
 
 impl Watch {
@@ -57,16 +56,16 @@ impl Watch {
         }
     }
 
-    /// The revision up to which all changes were returned: a later watch may go on behind it. `None` before a
-    /// watch from now on has begun.
+    /// The revision up to which all changes were returned; a later watch can resume after it.
+    /// `None` until the first reply, if no start revision was given.
     pub fn revision(&self) -> Option<Revision> {
         self.options.after
     }
 
-    /// Waits for the next changes, or for the word that there were none for a second or two. The first call of a
-    /// watch from now on returns at once: everything that is written afterwards will be told. Cancel-safe:
-    /// changes that were not returned come again. Once a node has answered, the watch waits for as long as it takes
-    /// when none does any more; [`Watch::try_next`] tells of it.
+    /// Waits for the next changes, or returns an empty batch after a second or two. Without a start
+    /// revision the first call returns immediately, and every later write is reported. Cancel-safe:
+    /// changes that were not returned come again. After its first reply the watch waits through
+    /// outages indefinitely; use [`Watch::try_next`] to detect them.
     ///
     /// # Errors
     /// `Unavailable` when no node has answered yet. `Refused` with [`Status::RevisionGone`] when changes are missing that
@@ -84,8 +83,8 @@ impl Watch {
         }
     }
 
-    /// As [`Watch::next`], but ends with `Unavailable` when no node answers within the time of a call. The watch may go
-    /// on after that.
+    /// As [`Watch::next`], but fails with `Unavailable` if no node answers within the client's
+    /// timeout. The watch remains usable.
     ///
     /// # Errors
     /// As [`Watch::next`].
@@ -122,7 +121,7 @@ impl Watch {
         Ok(Changes { changes, revision })
     }
 
-    /// The changes as a stream without end but for the first error.
+    /// The changes as a stream that ends only after the first error.
     pub fn into_stream(self) -> impl Stream<Item = Result<Changes, ClientError>> + Send {
         stream::unfold(Some(self), |watch| async move {
             let mut watch = watch?;

@@ -1,4 +1,4 @@
-//! The command line: what a person or a script types, and how the answer is given.
+//! The command line interface.
 //!
 //! Each command has one file, in the folder of its kind. It parses its arguments into validated types, writes data to
 //! standard output and messages to standard error, and ends with an [`Exit`] code that scripts may rely on. The environment
@@ -29,7 +29,7 @@ use host::{certs, config, debug, health, rebuild, recover, restore, start};
 pub use transfer::record;
 use transfer::{backup, export, import};
 
-/// Kelp: a replicated, ordered key-value store in one program.
+/// Kelp: a replicated, ordered key-value store in one binary.
 ///
 /// Start a cluster of three nodes on this machine with `kelp dev`. In another terminal, write and
 /// read through any of its nodes.
@@ -55,7 +55,7 @@ Examples:
   kelp put greeting 'hello, kelp'       write a key
   kelp get greeting                     read it back
   kelp scan --prefix user: --limit 10   list keys in order
-  kelp status                           who leads, who lags
+  kelp status                           show the leader and replication lag
   kelp import packages.tsv              write every line of a file
 
 Exit codes: 0 done; 1 not found; 2 usage or configuration; 3 unavailable, nothing was executed;
@@ -73,55 +73,55 @@ enum Command {
     Get(get::GetArgs),
     /// Delete a key
     Del(del::DelArgs),
-    /// Write or delete a key if it is as expected
+    /// Write or delete a key if a condition holds
     Cas(cas::CasArgs),
     /// Add to the number in a key
     Incr(incr::IncrArgs),
-    /// Let a key disappear after a while
+    /// Set a key's time to live (TTL)
     Expire(expire::ExpireArgs),
-    /// Tell how long a key has to live
+    /// Show a key's remaining TTL
     Ttl(ttl::TtlArgs),
-    /// Keep a key that was to disappear
+    /// Remove a key's TTL
     Persist(persist::PersistArgs),
-    /// Write and delete several keys at once
+    /// Write and delete several keys atomically
     Batch(batch::BatchArgs),
-    /// Compare keys, then do one of two things at once
+    /// Run a conditional transaction
     Txn(txn::TxnArgs),
     /// List keys and values in order
     Scan(scan::ScanArgs),
     /// Print changes of keys as they happen
     Watch(watch::WatchArgs),
-    /// Show the nodes of the cluster: who leads, who lags, who is down
+    /// Show the role, lag and health of each node
     Status(status::StatusArgs),
     /// Show, add, promote or remove the members of the cluster
     Member(member::MemberArgs),
-    /// Show which node leads, or hand the leadership over
+    /// Show the leader, or transfer leadership
     Leader(leader::LeaderArgs),
-    /// Show what each node does right now
+    /// Show the live activity of each node
     Top(top::TopArgs),
-    /// Collect what helps others to see what is wrong, without keys and values
+    /// Collect a diagnostic report, without keys or values
     Doctor(doctor::DoctorArgs),
-    /// Show which requests took long
+    /// Show recent slow requests
     Slowlog(slowlog::SlowlogArgs),
-    /// Ask the node of this host whether it is ready
+    /// Check whether the node on this host is ready
     Health(health::HealthArgs),
-    /// Write every record of a file
+    /// Import records from a file
     Import(import::ImportArgs),
-    /// Write every record of the cluster to a file
+    /// Export records to a file
     Export(export::ExportArgs),
-    /// Copy the data into a directory while the cluster serves
+    /// Back up a running cluster to a directory
     Backup(backup::BackupArgs),
-    /// Begin a new cluster with a backup
+    /// Create a new cluster from a backup
     Restore(restore::RestoreArgs),
-    /// Let a node whose data is damaged begin anew
+    /// Rebuild a damaged node from the other nodes
     Rebuild(rebuild::RebuildArgs),
-    /// Go on with one node after a majority was lost for good
+    /// Recover from one node after permanent loss of the majority
     Recover(recover::RecoverArgs),
-    /// Show what the files of a stopped node contain
+    /// Inspect the files of a stopped node
     Debug(debug::DebugArgs),
-    /// Measure how fast the cluster answers
+    /// Measure throughput and latency
     Bench(bench::BenchArgs),
-    /// Make certificates for nodes and clients
+    /// Create certificates for nodes and clients
     Certs(certs::CertsArgs),
     /// Show or check the configuration of a node without starting it
     Config(config::ConfigArgs),
@@ -204,7 +204,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
     }
 }
 
-/// Prints help where it was asked for, and one line of what is wrong otherwise.
+/// Prints the requested help, or a one-line usage error.
 fn refuse(refusal: &Refusal) -> Exit {
     let error = &refusal.error;
     match error.kind() {
@@ -213,7 +213,7 @@ fn refuse(refusal: &Refusal) -> Exit {
             Err(error) => Failure::output(&error).exit,
         },
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            // The help itself is the answer; a closed standard error silences it.
+            // Print the help. A closed standard error is ignored.
             drop(error.print());
             Exit::Usage
         }
@@ -226,7 +226,7 @@ fn refuse(refusal: &Refusal) -> Exit {
     }
 }
 
-/// What is wrong, and where help is, out of the several lines that the parser writes.
+/// Condenses clap's multi-line error into one line that points to `--help`.
 fn usage_line(text: &str) -> String {
     let paragraphs: Vec<&str> = text.split("\n\n").collect();
     let fault = paragraphs.first().copied().unwrap_or(text);

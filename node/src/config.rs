@@ -1,5 +1,4 @@
-//! The options of a node: what they are called, where their values come from, and what values make
-//! sense.
+//! Node configuration: option names, sources and validation.
 //!
 //! One table ([`OPTIONS`]) names every option once; the flags of `kelp start`, the `KELP_*`
 //! environment and the keys of the TOML file are derived from it, so that the three never drift

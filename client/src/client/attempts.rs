@@ -1,4 +1,4 @@
-//! The attempts at one call: which failures allow another, where, and after what wait.
+//! The retry policy: which failures are retried, on which node, and after what backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,18 +22,18 @@ const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// Longest wait: a fraction of an election, so that a new leader is found soon.
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
 
-/// Time kept back for the answer to a request whose deadline passes on the node: several times what
-/// it takes a node to notice that. Of short calls it is a tenth.
+/// Time reserved for the reply to a request that times out on the node: several times what a node
+/// needs to detect the timeout. Short calls reserve a tenth of their timeout.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(100);
 
-/// What a node may ask for as a wait; more would be a lie about our deadline.
+/// Cap on the retry delay that a node may request, so that it does not use up the deadline.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(1);
 
 fn answer_time(timeout: Duration) -> Duration {
     ANSWER_TIME_MAX.min(timeout / 10)
 }
 
-/// Makes attempts until one decides the call or the time is over.
+/// Retries until an attempt gives a final result or the timeout passes.
 pub(super) async fn run(
     inner: &Arc<Inner>,
     lane: &Arc<Lane>,
@@ -83,7 +83,7 @@ async fn decide(
     }
 }
 
-/// Takes the next number of the lane's session, and has one opened if there is none.
+/// Takes the next sequence number of the lane's session, opening a session if needed.
 async fn number_write<'a>(
     inner: &Arc<Inner>,
     lane: &'a Arc<Lane>,
@@ -101,7 +101,7 @@ async fn number_write<'a>(
         })?;
         match next? {
             Next::Number(number) => return Ok(number),
-            // It goes on when the caller gives up: the next write will find the session.
+            // The task continues if the caller gives up, so the next write can use the session.
             Next::OpenSession => {
                 let opening = open_session(Arc::clone(inner), Arc::clone(lane));
                 drop(tokio::spawn(opening));
@@ -142,34 +142,33 @@ pub(super) async fn reach(settings: &Settings, lane: &Lane) -> Result<(), Client
 enum Verdict {
     Decided(Result<Reply, ClientError>),
     Again(Failure),
-    /// The cluster has forgotten the session; this attempt changed nothing.
+    /// The session has expired. This attempt changed nothing.
     Expired(Failure),
 }
 
-/// An attempt after which another makes sense: it changed nothing, or the next one is known for the
-/// same write.
+/// A failed attempt that is safe to retry: it had no effect, or the cluster deduplicates it.
 struct Failure {
     reason: String,
     /// It may have been executed.
     in_doubt: bool,
     /// There was a connection to a node.
     reached: bool,
-    /// A node said so in words, which tells more than that another cannot be reached.
+    /// The reason came from a node, so it is more useful than a connection error.
     by_node: bool,
-    /// It will not heal with time, but another node may do better.
+    /// The failure is permanent on this node, but another node may succeed.
     lasting: Option<Status>,
     retry_after: Option<Duration>,
     then: Then,
 }
 
-/// What becomes of the connection after a failed attempt.
+/// The choice of node and connection after a failed attempt.
 #[derive(Clone, Copy)]
 enum Then {
-    /// The same node again: it said when.
+    /// Retry on the same node.
     Stay,
-    /// Another node, but this connection is sound.
+    /// Try another node and keep this connection.
     Pass,
-    /// Another node, and this connection is not to be used again.
+    /// Try another node and drop this connection.
     Leave,
 }
 
@@ -182,7 +181,7 @@ impl Failure {
         }
     }
 
-    /// The answer did not come, or was that nobody knows.
+    /// No reply arrived, or the node reported an unknown outcome.
     fn doubtful(reason: String) -> Self {
         Self {
             in_doubt: true,
@@ -203,9 +202,9 @@ impl Failure {
         }
     }
 
-    /// A node said that it did not execute the request, and that another attempt makes sense.
+    /// A node refused the request with a retryable status.
     fn refused(reason: String, reply: &Reply) -> Self {
-        // An overloaded node says when to come back; moving on would spread the overload.
+        // An overloaded node gives a retry delay. Failing over would spread the overload.
         let retry_after = reply
             .retry_after
             .filter(|_| reply.status == Status::Overloaded);
@@ -249,7 +248,7 @@ async fn attempt(
         course.deadline.min(now + settings.attempt_timeout)
     };
     let remaining = attempt_deadline.saturating_duration_since(now);
-    // The node gives up first, so that its word on what happened still arrives in time.
+    // The node times out first, so that its reply still arrives before our deadline.
     let answer_time = if attempt_deadline == course.deadline {
         course.answer_time.min(remaining / 2)
     } else {
@@ -271,18 +270,18 @@ async fn attempt(
     verdict
 }
 
-/// What an attempt that may have been executed means for the next one.
+/// Whether a request that may have been executed can be retried.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Nothing: a read changes nothing.
+    /// Safe: a read changes nothing.
     Read,
-    /// The cluster knows the write by its number.
+    /// Safe: the cluster deduplicates the write by its sequence number.
     Numbered,
-    /// There must be none: it would happen twice.
+    /// Unsafe: the write could be applied twice.
     Once,
 }
 
-/// Whether a result decides the call.
+/// Classifies the result of an attempt as final or retryable.
 fn judge(result: Result<Reply, CallError>, kind: Kind) -> Verdict {
     let reply = match result {
         Ok(reply) => reply,
@@ -324,7 +323,7 @@ fn judge(result: Result<Reply, CallError>, kind: Kind) -> Verdict {
     }
 }
 
-/// Whether another endpoint may do better after a failed connection.
+/// Classifies a connection error as retryable (`Ok`) or final (`Err`).
 fn connect_failure(error: Option<ConnectError>) -> Result<Failure, ClientError> {
     match error {
         Some(ConnectError::Refused {
@@ -338,19 +337,19 @@ fn connect_failure(error: Option<ConnectError>) -> Result<Failure, ClientError> 
     }
 }
 
-/// How a call fares: attempts so far, and how long to wait before the next.
+/// The retry state of one call.
 struct Course<'a> {
     settings: &'a Settings,
     deadline: Instant,
-    /// Time kept back for the last word of a node.
+    /// Time reserved for the node's final reply.
     answer_time: Duration,
-    /// An attempt that began later would end without an answer, and leave a write in doubt that
-    /// nodes had refused.
+    /// The latest start of an attempt. A later one would get no reply, and would turn a refused
+    /// write into an unknown outcome.
     last_start: Instant,
     attempts: u32,
     backoff: Duration,
     reached: bool,
-    /// The last refusal in words.
+    /// The message of the last refusal by a node.
     refusal: Option<String>,
     /// Why an attempt may have been executed.
     doubt: Option<String>,
@@ -373,7 +372,7 @@ impl<'a> Course<'a> {
         }
     }
 
-    /// The result of the call. A refusal says nothing of the attempts before it.
+    /// The result of the call. A refusal does not prove that earlier attempts had no effect.
     fn decide(&mut self, result: Result<Reply, ClientError>) -> Result<Reply, ClientError> {
         match (result, self.doubt.take()) {
             (Err(error), Some(reason)) if error.executed() == Executed::No => {
@@ -383,12 +382,11 @@ impl<'a> Course<'a> {
         }
     }
 
-    /// Waits before the next attempt, or says that there is no time for one.
+    /// Waits before the next attempt, or fails if no time is left for one.
     ///
-    /// A refusal that time does not heal, as of a certificate, ends the call when every endpoint
-    /// has been tried and none took part. The first round over the endpoints is without waits.
-    /// Then each wait is a random half to whole of a time that doubles, so that clients of a failed
-    /// node do not return in step.
+    /// A permanent refusal, such as a certificate error, ends the call once all endpoints were
+    /// tried and none was reached. The first round has no delays. Later ones use exponential
+    /// backoff with jitter, so that the clients of a failed node do not all retry at once.
     async fn wait(&mut self, failure: Failure) -> Result<(), ClientError> {
         self.attempts += 1;
         let endpoints = u32::try_from(self.settings.endpoints.len()).unwrap_or(u32::MAX);

@@ -1,4 +1,4 @@
-//! Describing a client, with every limit and its default.
+//! The client builder, with all limits and their defaults.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
@@ -17,7 +17,7 @@ use crate::transport::{TokioTransport, Transport};
 /// More connections than this from one client only compete with each other.
 const CONNECTIONS_MAX: usize = 1_024;
 
-/// What every call of a client needs to know.
+/// Settings shared by all calls of a client.
 pub(super) struct Settings {
     pub(super) endpoints: Vec<String>,
     pub(super) timeout: Duration,
@@ -30,7 +30,7 @@ pub(super) struct Settings {
     pub(super) rng: Arc<dyn Rng>,
 }
 
-/// Describes a [`Client`].
+/// Configures a [`Client`].
 #[must_use = "a builder does nothing until it builds"]
 pub struct ClientBuilder {
     endpoints: Vec<String>,
@@ -63,14 +63,14 @@ impl Default for ClientBuilder {
 }
 
 impl ClientBuilder {
-    /// The nodes to use, as "host:port"; at least one. Any node of the cluster serves any request. Of a name
-    /// with several addresses, all are tried: the next one soon after one is silent.
+    /// The nodes to use, as "host:port"; at least one. Any node serves any request. If a name has
+    /// several addresses, all are tried, with a short delay between them.
     pub fn endpoints<T: Into<String>>(mut self, endpoints: impl IntoIterator<Item = T>) -> Self {
         self.endpoints = endpoints.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Speaks TLS; plaintext by default.
+    /// Enables TLS; plaintext by default.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.connection.tls = Some(tls);
         self
@@ -101,17 +101,17 @@ impl ClientBuilder {
         self
     }
 
-    /// Whether writes go through a session, so that the client may send one again whose answer did not
-    /// come, and it still happens once; true by default. The first write of a connection opens the
-    /// session, which is a write of its own; after that the cluster keeps the answer of each write
-    /// for a while. Without it such a write ends with `OutcomeUnknown` at once.
+    /// Whether writes use a session, so that a retried write is applied only once; true by default.
+    /// The first write on a connection opens the session, which costs one extra write. The cluster
+    /// then keeps each write's reply for a while. If false, a write whose reply is lost fails with
+    /// `OutcomeUnknown` immediately.
     pub fn exactly_once(mut self, exactly_once: bool) -> Self {
         self.exactly_once = exactly_once;
         self
     }
 
-    /// Whether a call goes on trying while no node takes a connection, for as long as its time lasts; true by default. Otherwise
-    /// it ends when each endpoint was tried once: for who wants to know whether a node is there.
+    /// Whether a call retries until its timeout while no node accepts a connection; true by
+    /// default. If false, it fails after one attempt per endpoint, which suits health checks.
     pub fn patient(mut self, patient: bool) -> Self {
         self.patient = patient;
         self
@@ -123,15 +123,14 @@ impl ClientBuilder {
         self
     }
 
-    /// Over how many connections calls are spread; 1 by default, at most 1,024. Each picks its
-    /// node by itself, so that several connections use several nodes.
+    /// The number of connections that calls are spread over; 1 by default, at most 1,024. Each
+    /// picks its own node, so several connections use several nodes.
     pub fn connections(mut self, count: usize) -> Self {
         self.connections = count;
         self
     }
 
-    /// Bounds of each connection; TLS, login and cluster in it are replaced by those set above
-    /// only when set after this.
+    /// Options for each connection. Overwrites any TLS, login and cluster settings made earlier.
     pub fn connection_options(mut self, options: ConnectionOptions) -> Self {
         self.connection = options;
         self
@@ -143,7 +142,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Randomness for the choice of nodes and for waiting times; the system's by default.
+    /// Randomness for node selection and backoff jitter; seeded by the OS by default.
     pub fn rng(mut self, rng: Arc<dyn Rng>) -> Self {
         self.rng = Some(rng);
         self
@@ -209,7 +208,7 @@ impl ClientBuilder {
     }
 }
 
-/// Choices and waiting times need randomness, not secrets: one number of the system is enough.
+/// Node selection and jitter need no cryptographic randomness, so one seed from the OS is enough.
 fn seeded_by_system() -> Result<Arc<dyn Rng>, ClientError> {
     let system = OsRng::open().map_err(|error| ClientError::Configuration {
         problem: format!("no randomness: {error}"),

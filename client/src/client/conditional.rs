@@ -1,4 +1,4 @@
-//! Writes that depend on what is there, and several operations that happen at once.
+//! Conditional writes, increments, batches and transactions.
 
 use std::str;
 
@@ -12,64 +12,64 @@ use crate::options::RequestOptions;
 use crate::transaction::Transaction;
 use crate::{Condition, Operation};
 
-/// What a conditional write did.
+/// The result of a conditional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Swapped {
     /// The condition held; the key was written or removed.
     Done(Written),
     /// The condition did not hold; nothing was changed.
     NotMet {
-        /// Revision of the key as it is; 0 when it is absent.
+        /// The key's current revision; 0 if it is absent.
         revision: Revision,
     },
 }
 
-/// What an increment did.
+/// The result of an increment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Incremented {
-    /// The sum, which is what the key holds now.
+    /// The key's new value.
     pub value: i64,
     /// Revision that the key has now.
     pub revision: Revision,
 }
 
-/// What a transaction did.
+/// The result of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transacted {
     /// Whether all comparisons held, and so which operations were executed.
     pub succeeded: bool,
-    /// What each of them did, in order.
+    /// The result of each executed operation, in order.
     pub results: Vec<Outcome>,
-    /// Revision of everything that was written; none when the transaction could only read.
+    /// The revision of all its writes; `None` for a read-only transaction.
     pub revision: Option<Revision>,
 }
 
-/// What one operation of a transaction did.
+/// The result of one operation in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The key was set.
     Put,
-    /// What the key held.
+    /// The result of a get.
     Found(Option<Record>),
-    /// Whether there was something to delete.
+    /// The result of a delete.
     Deleted {
         /// Whether the key existed.
         existed: bool,
     },
-    /// Whether there was a key whose deadline could be set.
+    /// The result of setting an expiry.
     Expired {
         /// Whether the key existed.
         existed: bool,
     },
-    /// How many keys the range had.
+    /// The result of a range delete.
     RangeDeleted {
-        /// The count.
+        /// The number of keys deleted.
         keys: u32,
     },
 }
 
 impl Client {
-    /// Sets a key if `condition` holds of it.
+    /// Sets a key if `condition` holds.
     ///
     /// # Errors
     /// See [`ClientError`]; after `OutcomeUnknown` the write may have happened.
@@ -84,7 +84,7 @@ impl Client {
             .await
     }
 
-    /// Removes a key if `condition` holds of it. One that is absent anyway counts as removed.
+    /// Removes a key if `condition` holds. An already absent key counts as removed.
     ///
     /// # Errors
     /// See [`ClientError`]; after `OutcomeUnknown` the key may be gone.
@@ -97,7 +97,7 @@ impl Client {
         self.swap(key.as_ref(), condition, None, &options).await
     }
 
-    /// Sets a key, or with no value removes it, if `condition` holds of it.
+    /// If `condition` holds, sets a key, or removes it when `value` is `None`.
     ///
     /// # Errors
     /// See [`ClientError`]; after `OutcomeUnknown` it may have happened.
@@ -125,7 +125,7 @@ impl Client {
         }
     }
 
-    /// Adds to the whole number that a key holds in decimal digits; an absent key counts as 0.
+    /// Adds to the decimal integer stored in a key; an absent key counts as 0.
     ///
     /// # Errors
     /// `Refused` when the key holds something else, or the sum does not fit 64 bits; otherwise see
@@ -160,7 +160,7 @@ impl Client {
         }
     }
 
-    /// Executes puts and deletes, all of them or none, under one revision.
+    /// Executes puts and deletes atomically, under one revision.
     ///
     /// # Errors
     /// See [`ClientError`]; after `OutcomeUnknown` all of them may have happened.
@@ -192,8 +192,8 @@ impl Client {
         }
     }
 
-    /// Compares keys and executes one of two lists of operations, whole or not at all. One that
-    /// only reads costs no write.
+    /// Compares keys and atomically executes one of two lists of operations. A read-only
+    /// transaction costs no write.
     ///
     /// # Errors
     /// See [`ClientError`]; after `OutcomeUnknown` it may have happened.

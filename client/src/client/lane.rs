@@ -1,10 +1,9 @@
 //! A lane: one connection in use at a time, to whichever endpoint works.
 //!
-//! Callers share the connection. One that finds its node refusing passes on to the next endpoint
-//! and keeps the connection for a while, because a cluster without leader refuses everywhere for a
-//! moment and dialling anew on each turn would be a storm. One that finds the connection lost or
-//! slow leaves it for good. Callers that still wait on the old connection keep it until they are
-//! done.
+//! Callers share the connection. After a refusal the lane moves to the next endpoint but keeps the
+//! connection for a while: without a leader all nodes refuse, and redialling each time would cause
+//! a connection storm. A lost or slow connection is dropped; callers that still wait on it keep it
+//! open until they finish.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,12 +14,12 @@ use super::builder::Settings;
 use super::session::LaneSession;
 use crate::connection::{ConnectError, Connection};
 
-/// How long a connection that was passed on from may be used again: longer than an election, and
-/// short enough that the machine behind it is most likely still there.
+/// How long a connection stays reusable after a refusal: longer than an election, and short enough
+/// that its host is probably still up.
 const PASSED_KEPT: Duration = Duration::from_secs(5);
 
 pub(super) struct Lane {
-    /// Numbers the writes that go this way.
+    /// Assigns sequence numbers to this lane's writes.
     pub(super) session: LaneSession,
     state: Mutex<State>,
     /// Held while dialling, so that one caller dials and the others wait for the result.
@@ -28,7 +27,7 @@ pub(super) struct Lane {
 }
 
 struct State {
-    /// One place per endpoint.
+    /// One entry per endpoint.
     places: Vec<Option<Place>>,
     endpoint: usize,
 }
@@ -43,7 +42,7 @@ impl State {
         self.endpoint = (self.endpoint + 1) % self.places.len();
     }
 
-    /// The place in use, if it holds this connection.
+    /// The current endpoint's entry, if it holds this connection.
     fn in_use(&mut self, connection: &Connection) -> Option<&mut Option<Place>> {
         let place = &mut self.places[self.endpoint];
         place
@@ -52,7 +51,7 @@ impl State {
             .then_some(place)
     }
 
-    /// The connection in use, unless it has ended or rested for too long.
+    /// The connection in use, unless it is closed or was set aside for too long.
     fn current(&mut self) -> Option<Connection> {
         let place = self.places[self.endpoint].as_mut()?;
         let rested = place

@@ -1,8 +1,7 @@
-//! Numbers the writes of a lane, so that one which is sent again happens once.
+//! Assigns sequence numbers to a lane's writes, so that a retried write is applied once.
 //!
-//! The cluster remembers the answers of a session from its floor on: the lowest number that is still
-//! waited for. It refuses numbers too far above that, so a write waits here while an older one
-//! holds the floor down.
+//! The floor of a session is its lowest sequence number in flight. The cluster keeps the replies
+//! from the floor up and refuses numbers too far above it, so a write may wait for an older one.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,14 +11,14 @@ use tokio::sync::Notify;
 
 use crate::error::ClientError;
 
-/// How many numbers the cluster takes from the floor on.
+/// How many sequence numbers the cluster accepts, counting from the floor.
 const WINDOW: u64 = 1_024;
 
 /// The session of a lane, opened by its first write.
 #[derive(Default)]
 pub(super) struct LaneSession {
     state: Mutex<State>,
-    /// Rung whenever a write is over, and whenever the opening of a session is.
+    /// Notified when a write finishes, and when opening a session succeeds or fails.
     ended: Notify,
 }
 
@@ -30,11 +29,11 @@ struct State {
     /// Why the session is not open yet.
     delay: Option<String>,
     last: u64,
-    /// The numbers that are waited for.
+    /// The sequence numbers in flight.
     open: BTreeSet<u64>,
 }
 
-/// How far the lane is with its next session.
+/// Progress of opening the next session.
 #[derive(Default)]
 enum Opening {
     #[default]
@@ -43,10 +42,10 @@ enum Opening {
     Failed(ClientError),
 }
 
-/// What a write finds that wants its number.
+/// The result of requesting a sequence number.
 pub(super) enum Next<'a> {
     Number(Numbered<'a>),
-    /// There is no session: the caller is to have one opened.
+    /// There is no session: the caller must open one.
     OpenSession,
 }
 
@@ -56,7 +55,7 @@ impl State {
     }
 }
 
-/// A write with its number, which is waited for until this is dropped.
+/// A write's sequence number, which is in flight until this is dropped.
 pub(super) struct Numbered<'a> {
     lane: &'a LaneSession,
     session: SessionId,
@@ -68,7 +67,7 @@ impl LaneSession {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The end of what [`Next::OpenSession`] asked for.
+    /// Records the result of the open requested by [`Next::OpenSession`].
     pub(super) fn opened(&self, result: Result<SessionId, ClientError>) {
         *self.lock() = match result {
             Ok(session) => State {
@@ -88,12 +87,12 @@ impl LaneSession {
         self.lock().delay = Some(reason.to_owned());
     }
 
-    /// What keeps the session from being opened, if that is known.
+    /// Why the session is not open yet, if known.
     pub(super) fn delay(&self) -> Option<String> {
         self.lock().delay.clone()
     }
 
-    /// Gives the next number, once there is a session and room in it.
+    /// Returns the next sequence number, once a session is open and its window is not full.
     ///
     /// # Errors
     /// The session that this write waited for could not be opened.
@@ -129,7 +128,7 @@ impl LaneSession {
 }
 
 impl Numbered<'_> {
-    /// What the request says of itself.
+    /// The session option to send with the request.
     pub(super) fn option(&self) -> Session {
         let state = self.lane.lock();
         let floor = if state.session == Some(self.session) {
@@ -144,7 +143,7 @@ impl Numbered<'_> {
         }
     }
 
-    /// The cluster has forgotten the session.
+    /// Discards the session after the cluster reported it as expired.
     pub(super) fn expired(&self) {
         let mut state = self.lane.lock();
         if state.session == Some(self.session) {

@@ -1,4 +1,4 @@
-//! The one task of a connection: writes what callers queued, reads replies, watches the clock.
+//! The task of a connection: writes queued requests, reads replies and enforces timeouts.
 //!
 //! A poll reads until the socket is empty, then writes, then sets the alarm. Before it takes a new
 //! batch it yields once to the other ready tasks: those that were just woken by replies mostly send
@@ -40,7 +40,7 @@ pub(super) struct Driver {
     needs_flush: bool,
     /// Whether this poll follows a yield, so that a batch may be taken now.
     has_yielded: bool,
-    /// Whether the socket refused bytes since the last sign of life.
+    /// Whether a write has blocked since the node's last activity.
     was_blocked: bool,
     alarm: Pin<Box<Sleep>>,
     vigil: Vigil,
@@ -93,7 +93,7 @@ impl Driver {
         }
     }
 
-    /// Hands every whole frame in the read buffer to its caller.
+    /// Delivers every complete frame in the read buffer to its caller.
     fn deliver(&mut self) -> Result<(), CloseReason> {
         let incoming = &mut self.incoming;
         self.shared.accept_all(&mut self.wakers, |inbox| {
@@ -136,7 +136,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Takes the frames that wait, unless there are none or the other tasks shall run first.
+    /// Takes the queued frames. Returns false if there are none or other tasks should run first.
     fn next_batch(&mut self, context: &mut Context<'_>) -> bool {
         self.written = 0;
         self.writing.clear();
@@ -170,7 +170,7 @@ impl Driver {
         Ok(())
     }
 
-    /// When to look at the clock next; `None` while the node owes nothing.
+    /// The time of the next timeout check; `None` while no reply is pending.
     fn next_alarm(&self) -> Option<Instant> {
         let watch = self.shared.watch();
         let quiet = watch.owes_since.map(|since| self.vigil.next_look(since));
@@ -206,7 +206,7 @@ impl Future for Driver {
             Ok(()) => Poll::Pending,
             Err(reason) => {
                 self.shared.close(&reason, self.handed);
-                // A farewell for TLS; whoever cannot take it at once does not get it.
+                // Sends TLS `close_notify` if that does not block.
                 let _farewell = Pin::new(&mut self.stream).poll_shutdown(context);
                 Poll::Ready(())
             }
@@ -215,7 +215,7 @@ impl Future for Driver {
 }
 
 impl Drop for Driver {
-    /// The runtime may end before the connection does: nobody may wait for ever.
+    /// Fails the pending calls if the runtime shuts down first, so that no caller hangs.
     fn drop(&mut self) {
         self.shared.close(&CloseReason::Dropped, self.handed);
     }
@@ -229,7 +229,7 @@ fn failed(error: &std::io::Error) -> CloseReason {
     }
 }
 
-/// Hands the first frame of the buffer to its caller; false when it is not whole yet.
+/// Delivers the first frame in the buffer to its caller. Returns false if it is incomplete.
 fn deliver_one(incoming: &mut BytesMut, inbox: &mut Inbox<'_>) -> Result<bool, CloseReason> {
     let limits = FrameLimits::FULL;
     let decoded = decode_response(incoming, &limits).map_err(CloseReason::BadFrame)?;

@@ -1,4 +1,4 @@
-//! From an address to a connection that may be used: dial, TLS, hello.
+//! Opens a connection: dial, TLS, hello.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use super::{About, CallError, ConnectError, Connection, ConnectionOptions, Handl
 use crate::race::first_of;
 use crate::transport::{BoxStream, Transport};
 
-/// Opens a connection to the first node that answers under this address. A host may take connections and
-/// never answer, so the addresses of a name are tried up to the hello, not only up to the socket.
+/// Connects to the first node that responds at this address. A host may accept connections and
+/// never respond, so an address counts as working only after the hello.
 pub(super) async fn open(
     transport: &dyn Transport,
     address: &str,
@@ -25,7 +25,7 @@ pub(super) async fn open(
     let found = if address.parse::<SocketAddr>().is_ok() {
         Vec::new()
     } else {
-        // What cannot be looked up, the dial says in its own words.
+        // If name resolution fails, the dial below reports the error.
         let resolved = timeout_at(deadline, transport.resolve(address)).await;
         resolved.ok().and_then(Result::ok).unwrap_or_default()
     };
@@ -103,7 +103,7 @@ async fn say_hello(
         .await
 }
 
-/// What the answer to hello means; a refusal is a status and its reason.
+/// Validates the hello reply. A refusal is returned as a status and a message.
 fn judge(reply: &Reply, options: &ConnectionOptions) -> Result<HelloReply, (Status, String)> {
     if reply.status != Status::Ok {
         return Err((reply.status, reply.error_text()));

@@ -26,7 +26,7 @@ use super::{CallError, CloseReason};
 /// A reply in several frames may grow to this: a scan page is at most 4 MiB beyond one entry.
 const REPLY_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// More slots than this would only be memory: the node's own window is far smaller.
+/// More slots would waste memory: the node's own window is far smaller.
 const SLOTS_MAX: usize = 65_536;
 
 /// Position of a slot in the table.
@@ -45,7 +45,7 @@ impl SlotIndex {
     }
 }
 
-/// A request that the node owes a reply to.
+/// A request that the node has not answered yet.
 #[derive(Debug)]
 pub(super) struct Owed {
     pub(super) opcode: Opcode,
@@ -85,8 +85,9 @@ struct Slot {
 
 /// All slots of a connection.
 ///
-/// Invariants: `owed_count` slots have an `owed`; `owed_bytes` is the sum of their frames; `free`
-/// holds exactly the slots without `owed` and without caller.
+/// Invariants:
+/// - `owed_count` slots have an `owed`, and their frames add up to `owed_bytes`.
+/// - `free` holds exactly the slots with neither an `owed` nor a caller.
 #[derive(Debug)]
 pub(super) struct InFlight {
     slots: Vec<Slot>,
@@ -109,7 +110,7 @@ impl InFlight {
         }
     }
 
-    /// Whether another request may be sent. The byte limit may be passed by the last one.
+    /// Whether another request may be sent. The last one admitted may exceed the byte limit.
     pub(super) fn has_room(&self) -> bool {
         let slots_used = self.slots.len() - self.free.len();
         slots_used < self.slots_max
@@ -145,7 +146,7 @@ impl InFlight {
         }
     }
 
-    /// Hands the result to the caller, or remembers whom to wake.
+    /// Returns the result, or registers the caller's waker.
     pub(super) fn poll(
         &mut self,
         index: SlotIndex,
@@ -181,7 +182,7 @@ impl InFlight {
         }
     }
 
-    /// Takes in one frame of a reply. `own` makes the value of a whole reply the caller's.
+    /// Processes one reply frame. `own` converts the value of a single-frame reply to owned bytes.
     pub(super) fn accept(
         &mut self,
         response: &Response<'_>,
@@ -214,7 +215,7 @@ impl InFlight {
         Ok(())
     }
 
-    /// The node owes nothing for this slot any more.
+    /// Completes the slot's request with `result`.
     fn settle(
         &mut self,
         index: SlotIndex,
@@ -230,7 +231,7 @@ impl InFlight {
         self.release_if_done(index);
     }
 
-    /// Tells callers whose deadline has passed; the node still owes their replies.
+    /// Fails the calls whose deadline has passed. Their slots stay in use until the node replies.
     pub(super) fn expire(&mut self, now: Instant, handed: u64, wakers: &mut Vec<Waker>) -> Expiry {
         let mut expiry = Expiry::default();
         for slot in &mut self.slots {
@@ -253,7 +254,7 @@ impl InFlight {
         expiry
     }
 
-    /// The connection has ended after `handed` bytes: nobody will answer.
+    /// Fails all requests: the connection closed after `handed` bytes were sent.
     pub(super) fn fail_all(&mut self, reason: &CloseReason, handed: u64, wakers: &mut Vec<Waker>) {
         for index in 0..self.slots.len() {
             let Some(owed) = &self.slots[index].owed else {
@@ -268,12 +269,12 @@ impl InFlight {
     }
 }
 
-/// What [`InFlight::expire`] found.
+/// The result of [`InFlight::expire`].
 #[derive(Debug, Default)]
 pub(super) struct Expiry {
     /// The earliest deadline that is still ahead.
     pub(super) next: Option<Instant>,
-    /// A request timed out whose frame has not gone out whole. It was reported as not executed, so
+    /// A request timed out before its frame was fully sent. It was reported as not executed, so
     /// nothing more may be written on this connection.
     pub(super) unsent: bool,
 }

@@ -9,20 +9,20 @@ use kelp_wire::{NodeId, Response, Revision, SessionToken, Status};
 /// that a program keeps must not keep a whole read buffer alive.
 pub(super) const VALUE_COPY_BYTES_MAX: usize = 4 * 1024;
 
-/// What a node answered.
+/// A node's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// What happened.
+    /// The status code.
     pub status: Status,
     /// Revision of the write or of the record read.
     pub revision: Option<Revision>,
-    /// Who leads, with some refusals.
+    /// The current leader, sent with some refusals.
     pub leader: Option<LeaderAddress>,
     /// How long to wait before another attempt, with some refusals.
     pub retry_after: Option<Duration>,
-    /// What the reply has seen of the log.
+    /// The log position that the request observed.
     pub token: Option<SessionToken>,
-    /// How long the record that was read has still to live, if it has a deadline.
+    /// The remaining TTL of the record read, if it has one.
     pub time_left: Option<Duration>,
     /// In a scan: the cursor of the next page, empty when complete.
     pub cursor: Bytes,
@@ -31,7 +31,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Takes over a response; `value` is its value, owned by the caller's choice.
+    /// Converts a response. `value` is the owned form of its value.
     pub(super) fn new(response: &Response<'_>, value: Bytes) -> Self {
         let fields = &response.fields;
         Self {
@@ -55,7 +55,7 @@ impl Reply {
     }
 }
 
-/// Who leads, as far as the answering node knew.
+/// The leader, as far as the replying node knew.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderAddress {
     /// Node id of the leader.

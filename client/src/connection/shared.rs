@@ -1,5 +1,4 @@
-//! What callers and the driver of a connection share: one short lock over the frames to send and
-//! the requests in flight, and the wake-ups that follow from it.
+//! State shared by callers and the driver, under one lock: queued frames and requests in flight.
 //!
 //! Wakers are called after the lock is released. No lock is held across an await.
 
@@ -19,7 +18,7 @@ use kelp_wire::Executed;
 /// Id of pings. No slot has it: slots are at most 65,536.
 pub(super) const PING_ID: RequestId = RequestId::new(u32::MAX);
 
-/// Whether a request went in.
+/// Whether a request was admitted.
 pub(super) enum Entry {
     Entered(SlotIndex),
     Full,
@@ -40,17 +39,17 @@ struct State {
     driver: Option<Waker>,
     /// No deadline in flight is earlier. May be too early, never too late.
     deadline_min: Option<Instant>,
-    /// When the node last began to owe something after owing nothing.
+    /// When the number of pending replies last rose from zero.
     owes_since: Instant,
-    /// Callers waiting for room.
+    /// Callers waiting for capacity.
     waiting_count: usize,
     closed: Option<CloseReason>,
 }
 
-/// What the driver needs to know to set its alarm.
+/// The times from which the driver sets its timer.
 pub(super) struct Watch {
     pub(super) deadline_min: Option<Instant>,
-    /// Since when the node owes something, if it does.
+    /// Since when replies have been pending, if any are.
     pub(super) owes_since: Option<Instant>,
 }
 
@@ -71,8 +70,7 @@ impl Shared {
         }
     }
 
-    /// A panic while the lock is held leaves no state half changed that a later holder could
-    /// misread as sound for long: the driver of a poisoned connection ends with its own panic.
+    /// Ignores poisoning: a panicking driver closes the connection, so broken state is short-lived.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -81,7 +79,7 @@ impl Shared {
         self.lock().closed.clone()
     }
 
-    /// Encodes a request and takes a slot for it, if there is room.
+    /// Encodes a request and assigns it a slot, unless the in-flight limit is reached.
     pub(super) fn enter(
         &self,
         request: &Request<'_>,
@@ -142,13 +140,13 @@ impl Shared {
         self.announce_room(state);
     }
 
-    // Room: callers beyond the limits wait here, first come first served.
+    // Backpressure: callers beyond the limits wait here, in FIFO order.
 
     pub(super) fn room(&self) -> &Notify {
         &self.room
     }
 
-    /// Counts the caller among those that wait, until the guard is dropped.
+    /// Counts the caller as a waiter until the guard is dropped.
     pub(super) fn wait_for_room(self: &Arc<Self>) -> WaitingForRoom {
         self.lock().waiting_count += 1;
         WaitingForRoom {
@@ -156,7 +154,7 @@ impl Shared {
         }
     }
 
-    /// A caller that waited went in: there may be room for the next one too.
+    /// Called after a waiter was admitted: there may be capacity for the next one too.
     pub(super) fn pass_room_on(&self) {
         self.announce_room(self.lock());
     }
@@ -169,7 +167,7 @@ impl Shared {
         }
     }
 
-    // What follows is called by the driver only.
+    // Only the driver calls the methods below.
 
     /// Whether frames wait to be taken.
     pub(super) fn has_output(&self) -> bool {
@@ -201,7 +199,7 @@ impl Shared {
         }
     }
 
-    /// Sends an empty echo whose reply is only a sign of life.
+    /// Sends an empty echo as a liveness probe.
     pub(super) fn ping(&self) {
         let mut state = self.lock();
         let before = state.outgoing.len();
@@ -211,7 +209,7 @@ impl Shared {
         state.queued += u64::try_from(frame_bytes).expect("an empty echo is short");
     }
 
-    /// Takes in the frames that `next` yields, then wakes their callers.
+    /// Runs `deliver` under the lock, then wakes the callers that got a reply.
     pub(super) fn accept_all(
         &self,
         wakers: &mut Vec<Waker>,
@@ -227,7 +225,7 @@ impl Shared {
         result
     }
 
-    /// Tells callers whose deadline has passed.
+    /// Fails the calls whose deadline has passed.
     ///
     /// # Errors
     /// The connection must end: a request that timed out still waits to be written.
@@ -248,8 +246,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Ends the connection: fails everything in flight and everybody who waits. The first reason
-    /// counts. `handed` is how many bytes went to the socket.
+    /// Closes the connection and fails all requests and waiters. The first reason is kept. `handed`
+    /// is the number of bytes written to the socket.
     pub(super) fn close(&self, reason: &CloseReason, handed: u64) {
         let mut wakers = Vec::new();
         let mut state = self.lock();
@@ -276,7 +274,7 @@ pub(super) struct Inbox<'a> {
 }
 
 impl Inbox<'_> {
-    /// Takes in one frame; `own` makes its value the caller's.
+    /// Processes one frame; `own` converts its value to owned bytes.
     pub(super) fn accept(
         &mut self,
         response: &Response<'_>,
@@ -286,7 +284,7 @@ impl Inbox<'_> {
     }
 }
 
-/// Keeps a caller counted among those that wait for room.
+/// Guard that counts a caller as waiting for capacity.
 pub(super) struct WaitingForRoom {
     shared: Arc<Shared>,
 }

@@ -1,7 +1,7 @@
-//! Whether a node that owes replies is still there.
+//! Detects a dead node while replies are pending.
 //!
-//! A node whose network is gone does not close its connections; without this watch a caller would
-//! wait for the retransmission timeout of TCP, a quarter of an hour. Pure: time is handed in.
+//! A node that loses its network does not close its connections. Without this check a caller would
+//! wait for the TCP retransmission timeout, about 15 minutes. Time is passed in.
 
 #[cfg(test)]
 mod tests;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Watches the signs of life of one node.
+/// Tracks the last activity of one node.
 #[derive(Debug)]
 pub(super) struct Vigil {
     alive_at: Instant,
@@ -19,14 +19,14 @@ pub(super) struct Vigil {
     dead_after: Duration,
 }
 
-/// What a look at the clock found.
+/// The result of a liveness check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
-    /// Nothing to do before the next look.
+    /// Nothing to do until the next check.
     Well,
-    /// The node has been quiet: ask it for a sign of life. Found once per silence.
+    /// The node has been silent: ping it. Returned once per period of silence.
     Doubtful,
-    /// The node did not even answer that.
+    /// The node did not answer the ping.
     Dead,
 }
 
@@ -45,7 +45,7 @@ impl Vigil {
         self.has_asked = false;
     }
 
-    /// When to look next at a node that has owed something since `owes_since`.
+    /// The time of the next check, if replies have been pending since `owes_since`.
     pub(super) fn next_look(&self, owes_since: Instant) -> Instant {
         let patience = if self.has_asked {
             self.dead_after

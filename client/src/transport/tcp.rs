@@ -1,8 +1,8 @@
 //! TCP and UDP of the operating system, through tokio.
 //!
-//! Every stream has `TCP_NODELAY` set: both sides gather frames into large writes themselves, and
-//! the last small segment of a batch must not wait for an acknowledgement. Keepalive probes find
-//! out that the other machine is gone, on a connection that has nothing to say.
+//! Every stream has `TCP_NODELAY` set: both sides batch frames themselves, and the last small
+//! segment of a batch must not wait for an ACK. Keepalive detects a dead peer on an idle
+//! connection.
 
 use std::io;
 use std::net::SocketAddr;
@@ -62,7 +62,7 @@ impl Transport for TokioTransport {
 
     fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         async move {
-            // The system knows no brackets, and the standard library takes no names of interfaces in them.
+            // The OS resolver rejects brackets, and std rejects interface names inside them.
             let bare = address.rsplit_once("]:").and_then(|(host, port)| {
                 let host = host.strip_prefix('[').filter(|host| host.contains('%'))?;
                 Some((host, port.parse::<u16>().ok()?))
@@ -89,7 +89,7 @@ async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     TcpStream::connect(address).await
 }
 
-/// Sets what every stream needs, dialled or accepted.
+/// Sets the socket options of a dialled or accepted stream.
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new()

@@ -1,4 +1,4 @@
-//! What the calls of a client return.
+//! Return values of the client's calls.
 
 use std::time::Duration;
 

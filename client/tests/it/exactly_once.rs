@@ -1,4 +1,4 @@
-//! A write of a session is sent again when its answer does not come, and is known by its number.
+//! A write without a reply is retried with the same session and sequence number.
 
 use kelp_client::{Client, ClientError};
 use kelp_wire::{Opcode, Status};
@@ -28,7 +28,7 @@ async fn open_session(peer: &mut Peer) {
     peer.answer(&asked, b"").await;
 }
 
-/// What a write says of its session.
+/// The session option of a write.
 fn number(asked: &Asked) -> &str {
     let start = asked.text.find("Some(Session ").expect("it has a number");
     let end = asked.text[start..].find(" }").expect("it ends");

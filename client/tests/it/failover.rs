@@ -1,4 +1,4 @@
-//! Which failures a client heals by itself, and which it must not.
+//! Which failures the client retries, and which it must not.
 
 use std::time::Duration;
 
@@ -310,8 +310,8 @@ async fn a_refusal_in_words_outweighs_nodes_that_cannot_be_reached() {
     assert!(reason.starts_with("no_leader"), "{reason}");
 }
 
-/// A node notices a deadline some time after it has passed. A refused write must not come into doubt because one
-/// more attempt was made that had no time for an answer.
+/// A node detects a timeout with some delay. A last attempt that has no time for a reply must not
+/// turn a refused write into an unknown outcome.
 #[tokio::test(start_paused = true)]
 async fn a_refused_write_is_not_tried_again_when_there_is_no_time_for_an_answer() {
     for timeout in (3_000..3_200).step_by(7).map(Duration::from_millis) {

@@ -1,4 +1,4 @@
-//! The first exchange: who may become a connection.
+//! The hello handshake and its refusals.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a connection keeps in flight at most, and who waits for room.
+//! In-flight limits and backpressure on a connection.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The client against scripted nodes on an in-memory network, with paused time.
 //!
-//! A test owns the node's end of each connection and says what the node does, so every order of
-//! events is chosen, not hoped for. `network` is the harness; the other modules are tests.
+//! A test scripts the node's end of each connection, so the order of events is deterministic.
+//! `network` is the harness; the other modules are tests.
 
 mod calls;
 mod connection;

@@ -30,10 +30,10 @@ use tokio_rustls::TlsAcceptor;
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::new([0xCE; 16]);
 
-/// What a connection holds in each direction unless a test wants less.
+/// The default buffer size of a connection, per direction.
 const STREAM_BYTES: usize = 64 * 1024;
 
-/// How long a test waits for what must happen; time is paused, so it costs nothing.
+/// Timeout for expected events. Time is paused, so a long one costs nothing.
 const PATIENCE: Duration = Duration::from_mins(10);
 
 /// A network on which some addresses have a node.
@@ -66,7 +66,7 @@ impl Network {
         names.insert(name.to_owned(), addresses);
     }
 
-    /// A node whose streams take only so many bytes that are not read yet.
+    /// A node whose streams buffer at most `stream_bytes` unread bytes.
     pub(crate) fn node_with_buffer(&self, address: &str, stream_bytes: usize) -> Node {
         let (sender, arrivals) = mpsc::unbounded_channel();
         let door = Door {
@@ -152,7 +152,7 @@ impl AsyncWrite for CountedStream {
     }
 }
 
-/// A node: it only accepts; what it says is up to the test.
+/// A mock node. It accepts connections, and the test scripts its replies.
 pub(crate) struct Node {
     arrivals: mpsc::UnboundedReceiver<DuplexStream>,
 }
@@ -286,7 +286,7 @@ impl Peer {
         all
     }
 
-    /// Reads what is there, without looking at it; how much.
+    /// Reads the available bytes without parsing them, and returns their count.
     pub(crate) async fn take_some(&mut self) -> usize {
         self.buffer.reserve(STREAM_BYTES);
         let read = self.stream.read_buf(&mut self.buffer).await;
@@ -294,7 +294,7 @@ impl Peer {
     }
 
     pub(crate) async fn send_bytes(&mut self, bytes: &[u8]) {
-        // The client may have gone, which is then the point of the test.
+        // Some tests close the client on purpose.
         let _sent = self.write_and_flush(bytes).await;
     }
 
@@ -411,8 +411,7 @@ pub(crate) async fn connected_with_buffer(
     (connection.expect("the node accepts"), peer, network)
 }
 
-/// A client that begins with the first endpoint.
-/// A client without sessions, so that the first request of a write is the write.
+/// Starts at the first endpoint and uses no session, so a write sends only one request.
 pub(crate) fn builder(network: &Arc<Network>, endpoints: &[&str]) -> ClientBuilder {
     Client::builder()
         .endpoints(endpoints.iter().copied())

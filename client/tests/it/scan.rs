@@ -1,4 +1,4 @@
-//! Scans: pages, cursors, limits, and pages that make no sense.
+//! Scans: pages, cursors, limits and invalid pages.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::TryStreamExt;

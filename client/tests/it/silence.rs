@@ -1,4 +1,4 @@
-//! Nodes that are connected and yet not there.
+//! Nodes that stay connected but stop responding.
 
 use std::time::Duration;
 

@@ -100,7 +100,7 @@ async fn node_of_another_name_is_refused() {
     }
 }
 
-/// Refuses whoever dials, as long as somebody does.
+/// Expects the TLS handshake of every incoming connection to fail.
 async fn refuse_all(mut node: Node, acceptor: TlsAcceptor) {
     loop {
         assert!(node.accept_tls(&acceptor).await.is_err());

@@ -1,4 +1,4 @@
-//! The changes in the value of a watch response, one behind the other.
+//! The sequence of changes in the value of a watch response.
 //!
 //! Change: kind u8 (0 gone, 1 written), then an entry as in a scan page.
 
@@ -9,7 +9,7 @@ use crate::{ScanEntries, ScanEntry, ScanFault};
 const GONE: u8 = 0;
 const WRITTEN: u8 = 1;
 
-/// What became of a key.
+/// A change to one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatchChange<'a> {
     /// Whether it is gone; the value is empty then.
@@ -34,7 +34,7 @@ impl WatchChange<'_> {
     }
 }
 
-/// Reads the changes of a response; one that is cut yields one error and then ends.
+/// Iterates over the changes of a response. Truncated input yields one error and then ends.
 #[derive(Clone, Debug)]
 pub struct WatchChanges<'a> {
     rest: &'a [u8],

@@ -1,4 +1,4 @@
-//! What must hold of a key before a conditional request changes anything.
+//! Conditions for compare-and-swap and transactions.
 
 use bytes::{BufMut, BytesMut};
 
@@ -10,7 +10,7 @@ const VALUE: u8 = 2;
 const EXISTS: u8 = 3;
 const ABSENT: u8 = 4;
 
-/// What must hold of a key.
+/// A condition on a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition<'a> {
     /// It was last written at this revision; 0: it is absent.
@@ -47,7 +47,7 @@ impl<'a> Condition<'a> {
         out.put_slice(bytes);
     }
 
-    /// Reads what [`Condition::encode`] wrote, and returns what stands behind it.
+    /// Decodes the output of [`Condition::encode`], and also returns the remaining bytes.
     pub(crate) fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (&[kind], rest) = bytes.split_first_chunk()?;
         let (operand_bytes, rest) = rest.split_first_chunk()?;
@@ -70,7 +70,7 @@ impl<'a> Condition<'a> {
     }
 }
 
-/// The operand of a condition as it travels.
+/// The wire form of a condition's operand.
 pub(crate) enum Operand<'a> {
     Number([u8; 8]),
     Bytes(&'a [u8]),
@@ -93,12 +93,12 @@ impl<'a> Operand<'a> {
     }
 }
 
-/// A condition and the key of which it must hold.
+/// A key and a condition on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Comparison<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// What must hold of it.
+    /// The condition.
     pub condition: Condition<'a>,
 }
 

@@ -1,4 +1,4 @@
-//! Datagrams: what travels over UDP, each behind the same four bytes.
+//! UDP datagrams and their common four-byte header.
 //!
 //! ```text
 //! magic 0xA1 | opcode u8 | length u16 BE of what follows | body
@@ -15,17 +15,17 @@ use crate::MAGIC;
 /// Length of the header of a datagram.
 pub const DATAGRAM_HEADER_BYTES: usize = 4;
 
-/// The longest datagram, header included: with the headers of IPv6 and UDP it still passes every
-/// network in one piece (1,280 bytes is the smallest that IPv6 allows).
+/// The maximum datagram length, header included. With IPv6 and UDP headers it fits the minimum IPv6
+/// MTU of 1,280 bytes, so it is not fragmented.
 pub const DATAGRAM_BYTES_MAX: usize = 1_200;
 
-/// What a datagram is for.
+/// The type of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum DatagramOpcode {
-    /// Measured values of whoever sends them: `name=value` pairs.
+    /// The sender's measurements, as `name=value` pairs.
     Telemetry = 0x05,
-    /// A node's sign of life to a peer.
+    /// A node's heartbeat to a peer.
     Heartbeat = 0x06,
 }
 
@@ -41,10 +41,10 @@ impl DatagramOpcode {
     }
 }
 
-/// The first four bytes of a datagram, read but not yet judged.
+/// The first four bytes of a datagram, not yet validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DatagramHeader {
-    /// First byte; [`MAGIC`] in a sound datagram.
+    /// First byte; [`MAGIC`] in a valid datagram.
     pub magic: u8,
     /// Opcode byte.
     pub opcode: u8,
@@ -78,10 +78,10 @@ impl DatagramHeader {
     }
 }
 
-/// A datagram whose header is sound; what its body says is still to be judged.
+/// A datagram with a valid header. Its body is not yet validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Datagram<'a> {
-    /// What it is for.
+    /// The datagram's type.
     pub opcode: DatagramOpcode,
     /// All of it, header included.
     pub bytes: &'a [u8],
@@ -105,14 +105,14 @@ impl<'a> Datagram<'a> {
         Err(fault_of(bytes))
     }
 
-    /// What follows the header.
+    /// The bytes after the header.
     #[inline]
     pub fn body(&self) -> &'a [u8] {
         self.bytes.get(DATAGRAM_HEADER_BYTES..).unwrap_or_default()
     }
 }
 
-/// What is wrong with bytes that are no datagram; apart, so that the way of the sound ones is short.
+/// Diagnoses an invalid datagram. Kept out of line so that the hot path stays short.
 #[cold]
 fn fault_of(bytes: &[u8]) -> DatagramFault {
     let Some(header) = bytes.first_chunk().map(DatagramHeader::decode) else {
@@ -131,7 +131,7 @@ fn fault_of(bytes: &[u8]) -> DatagramFault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum DatagramFault {
-    /// There is not even a header.
+    /// The datagram is shorter than a header.
     #[error("datagram is shorter than its header")]
     Short,
     /// The first byte is not the magic of the protocol.
@@ -143,7 +143,7 @@ pub enum DatagramFault {
     /// The length in the header is not that of the datagram, or over the limit.
     #[error("datagram of {got} bytes is not as long as it says, or over the limit")]
     BadLength {
-        /// Bytes that arrived; what was cut off is not among them.
+        /// Bytes received, after any truncation.
         got: usize,
     },
     /// The opcode is not one of a datagram.

@@ -1,4 +1,4 @@
-//! What can be wrong with bytes, sorted by what the reader must do about it.
+//! Decoding errors, grouped by how the reader must react.
 
 use bytes::BytesMut;
 use thiserror::Error;
@@ -18,12 +18,12 @@ pub struct FrameError {
     pub id: RequestId,
     /// The opcode byte that the header named; [`Opcode::UNKNOWN`] when the magic was wrong.
     pub opcode: u8,
-    /// What is wrong.
+    /// The cause.
     pub fault: FrameFault,
 }
 
 impl FrameError {
-    /// An error about a stream whose header cannot be believed at all.
+    /// An error for a frame without a usable header.
     pub(crate) fn without_header(fault: FrameFault) -> Self {
         Self {
             id: RequestId::new(0),
@@ -117,7 +117,7 @@ pub enum FrameFault {
     BadField {
         /// Tag of the field.
         tag: u8,
-        /// What is wrong with it.
+        /// The cause.
         fault: OptionFault,
     },
     /// A part of a response is over its limit or has the wrong shape for its opcode.
@@ -125,7 +125,7 @@ pub enum FrameFault {
     BadBody,
 }
 
-/// One well-framed request cannot be served; the connection goes on.
+/// A correctly framed request is invalid. The connection stays usable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RequestError {
@@ -169,16 +169,16 @@ pub enum RequestError {
     BadOption {
         /// Tag of the option; 0 when the list ends inside an option.
         tag: u8,
-        /// What is wrong with it.
+        /// The cause.
         fault: OptionFault,
     },
-    /// A time to live or a deadline that nobody means.
+    /// A TTL or expiry time is out of range.
     #[error(
         "{millis} ms is no time to live or deadline; those are 1 ms to {EXPIRY_MILLIS_MAX} ms, a \
          thousand years"
     )]
     ExpiryOutOfRange {
-        /// What was asked for.
+        /// The requested value.
         millis: i64,
     },
     /// The opcode is reserved or unknown.
@@ -234,7 +234,7 @@ impl RequestError {
     }
 }
 
-/// What is wrong with a typed option of a request, or a typed field of a response.
+/// Why a typed request option or response field is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OptionFault {

@@ -1,4 +1,4 @@
-//! When a key ceases to exist by itself.
+//! Key expiry: a TTL or an absolute time.
 
 use std::time::Duration;
 
@@ -11,25 +11,24 @@ const AT: u8 = 2;
 /// Bytes of an expiry as the value of an operation.
 pub(crate) const EXPIRY_BYTES: usize = 1 + 8;
 
-/// What a write makes of the deadline of its key.
+/// How a write sets the expiry of its key.
 ///
-/// Time is the cluster's, which a majority of its nodes' clocks have passed; the clock of whoever asks
-/// does not matter.
+/// Expiry uses cluster time, which a majority of node clocks have passed, not the client's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Expiry {
     /// The key stays until it is removed.
     #[default]
     Never,
-    /// So long after it is written; whole milliseconds on the wire, rounded up.
+    /// A TTL counted from the write; whole milliseconds on the wire, rounded up.
     After(Duration),
-    /// At this time, in milliseconds since 1970 (UTC). One that has passed removes the key.
+    /// A Unix time in milliseconds. A time in the past removes the key.
     At(u64),
-    /// When it would have anyway.
+    /// Keep the key's current expiry.
     Keep,
 }
 
 impl Expiry {
-    /// The milliseconds that travel, if there are any.
+    /// The wire value in milliseconds, if any.
     fn millis(self) -> Option<u64> {
         match self {
             Self::Never | Self::Keep => None,
@@ -41,7 +40,7 @@ impl Expiry {
         }
     }
 
-    /// Refuses times that nobody means.
+    /// Rejects times that are out of range.
     pub(crate) fn check(self) -> Result<(), RequestError> {
         match self.millis() {
             Some(millis) if !(1..=EXPIRY_MILLIS_MAX).contains(&millis) => {
@@ -53,7 +52,7 @@ impl Expiry {
         }
     }
 
-    /// As the value of an operation.
+    /// Encodes the expiry as the value of an operation.
     pub(crate) fn to_operand(self) -> [u8; EXPIRY_BYTES] {
         let kind = match self {
             Self::Never | Self::Keep => NEVER,
@@ -77,7 +76,7 @@ impl Expiry {
         }
     }
 
-    /// The milliseconds as an option has them.
+    /// The milliseconds, encoded as an option value.
     pub(crate) fn to_bytes(self) -> [u8; 8] {
         self.millis().unwrap_or(0).to_be_bytes()
     }

@@ -1,7 +1,7 @@
 //! The typed fields of responses.
 //!
-//! Unlike options, a field that the reader does not know is skipped: a newer node may say more,
-//! and nothing in a field changes what the status says.
+//! Unknown fields are skipped, unlike unknown options: a newer node may add fields, and no field
+//! changes the meaning of the status.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const RETRY_AFTER: u8 = 0x03;
 const TOKEN: u8 = 0x04;
 const TIME_LEFT: u8 = 0x05;
 
-/// Who leads, as far as the answering node knows. A hint: any node takes any request.
+/// The leader, as far as the replying node knows. Only a hint: any node accepts any request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderHint<'a> {
     /// Node id of the leader.
@@ -28,19 +28,18 @@ pub struct LeaderHint<'a> {
     pub address: &'a str,
 }
 
-/// What a reply says besides its status, key and value.
+/// The optional fields of a reply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseFields<'a> {
     /// Revision of the write, or of the record read.
     pub revision: Option<Revision>,
-    /// The leader, with refusals that another node may not have to make.
+    /// The leader, sent with a refusal when another node might accept the request.
     pub leader: Option<LeaderHint<'a>>,
     /// How long to wait before another attempt; whole milliseconds on the wire, rounded up.
     pub retry_after: Option<Duration>,
-    /// What this reply has seen of the log.
+    /// The log position that the request observed.
     pub token: Option<SessionToken>,
-    /// How long the record that was read has still to live, if it has a deadline; whole milliseconds on
-    /// the wire, rounded up.
+    /// The remaining TTL of the record read, if any; whole milliseconds on the wire, rounded up.
     pub time_left: Option<Duration>,
 }
 

@@ -8,10 +8,10 @@ pub const MAGIC: u8 = 0xA1;
 /// Length of a header, of requests and responses alike.
 pub const HEADER_BYTES: usize = 16;
 
-/// A request header, read but not yet judged.
+/// A request header, not yet validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// First byte; [`MAGIC`] in a sound stream.
+    /// First byte; [`MAGIC`] in a valid stream.
     pub magic: u8,
     /// Opcode byte, without the response bit.
     pub opcode: u8,
@@ -63,10 +63,10 @@ impl RequestHeader {
     }
 }
 
-/// A response header, read but not yet judged.
+/// A response header, not yet validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResponseHeader {
-    /// First byte; [`MAGIC`] in a sound stream.
+    /// First byte; [`MAGIC`] in a valid stream.
     pub magic: u8,
     /// Opcode byte, with the response bit.
     pub opcode: u8,
@@ -145,8 +145,8 @@ fn pack(
     ]
 }
 
-// The header is read as one 128-bit word and its fields are cut out by shift and mask: the
-// compiler makes two loads of it. Cutting off the upper bits is the purpose of these three.
+// The header is read as one 128-bit word (two loads), and its fields are extracted by shifts. These
+// three functions truncate on purpose.
 
 #[expect(clippy::cast_possible_truncation, reason = "takes the low 8 bits")]
 const fn byte(word: u128) -> u8 {

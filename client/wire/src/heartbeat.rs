@@ -1,14 +1,14 @@
-//! Heartbeats: what a node tells each peer ten times a second over UDP.
+//! UDP heartbeats, which a node sends to each peer ten times a second.
 //!
 //! ```text
 //! bytes -> Datagram -> SealedHeartbeat --(the MAC is right)--> Heartbeat
 //! ```
 //!
-//! Anybody can send a datagram, so a [`SealedHeartbeat`] tells only what is needed to find the key;
-//! the rest comes out of [`SealedHeartbeat::open`], which demands a verdict about the MAC. This
-//! module knows where the MAC stands and what it covers, and refuses to know how it is made.
-//! Version 1 is big endian; the bytes are drawn in `docs/formats/heartbeat.md`. Fields may be added
-//! before the MAC without a new version: a reader skips those that it does not know.
+//! Datagrams can be forged, so a [`SealedHeartbeat`] exposes only the fields needed to find the
+//! key. [`SealedHeartbeat::open`] returns the rest once the MAC is verified. This module defines
+//! the MAC's position and coverage; the caller computes it. Version 1 is big endian; see
+//! `docs/formats/heartbeat.md`. Fields may be added before the MAC without a new version, because
+//! readers skip unknown fields.
 
 use bytes::{BufMut, BytesMut};
 
@@ -41,8 +41,7 @@ pub const HEARTBEAT_BYTES_MAX: usize =
 
 const _: () = assert!(HEARTBEAT_BYTES_MAX <= DATAGRAM_BYTES_MAX);
 
-/// Names the key that a heartbeat is sealed with: eight bytes that both ends of a connection derive
-/// from it.
+/// Identifies a heartbeat's MAC key. Both ends of a connection derive the same eight bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HeartbeatKeyId([u8; 8]);
 
@@ -58,11 +57,11 @@ impl HeartbeatKeyId {
     }
 }
 
-/// The part that the sender plays in its group.
+/// The sender's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum HeartbeatRole {
-    /// One that this version does not know.
+    /// A role unknown to this version.
     Other = 0,
     /// Leads.
     Leader = 1,
@@ -86,36 +85,36 @@ impl HeartbeatRole {
     }
 }
 
-/// A moment on the two clocks of one node.
+/// An instant, read from both clocks of one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeartbeatStamp {
-    /// Nanoseconds of the clock that never goes back; comparable only within one boot of one node.
+    /// Monotonic clock in nanoseconds; comparable only within one boot of one node.
     pub monotonic_nanos: u64,
     /// Unix time in milliseconds, which may jump.
     pub wall_millis: u64,
 }
 
-/// The newest heartbeat of the addressee that the sender has seen, so that the addressee can
-/// measure round trip, clock offset and what of its own gets lost.
+/// Echoes the recipient's latest heartbeat, so that the recipient can measure round-trip time,
+/// clock offset and the loss of its own heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeartbeatEcho {
-    /// The addressee's boot in which it was sent.
+    /// The recipient's boot in which it was sent.
     pub boot: u64,
     /// Its sequence.
     pub sequence: u64,
-    /// When it was sent, by the addressee's clocks: T1.
+    /// When it was sent, by the recipient's clocks: T1.
     pub sent: HeartbeatStamp,
     /// When it arrived, by the sender's wall clock in Unix milliseconds: T2.
     pub received_wall_millis: u64,
     /// Nanoseconds between its arrival and this heartbeat: T3 - T2 by the sender's clock.
     pub held_nanos: u64,
-    /// How many of the last `window` heartbeats of the addressee have arrived.
+    /// How many of the recipient's last `window` heartbeats arrived.
     pub received: u16,
     /// How many of them the sender knows to have been sent, or should have seen by now.
     pub window: u16,
 }
 
-/// What a node tells a peer.
+/// The contents of a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heartbeat<'a> {
     /// The cluster that the sender belongs to.
@@ -124,11 +123,11 @@ pub struct Heartbeat<'a> {
     pub group: u32,
     /// The sender.
     pub node: NodeId,
-    /// The part that it plays.
+    /// The sender's Raft role.
     pub role: HeartbeatRole,
     /// The key that the heartbeat is sealed with.
     pub key: HeartbeatKeyId,
-    /// Counts the starts of the sender.
+    /// The sender's boot counter.
     pub boot: u64,
     /// Counts the heartbeats to this peer from 1 in each boot.
     pub sequence: u64,
@@ -144,19 +143,19 @@ pub struct Heartbeat<'a> {
     pub applied: Option<u64>,
     /// Milliseconds since its last sync of the disk ended, or since the running one began.
     pub sync_age_millis: Option<u32>,
-    /// Microseconds within which 99 of 100 of its recent syncs ended.
+    /// The p99 latency of its recent syncs, in microseconds.
     pub sync_p99_micros: Option<u32>,
     /// Bytes free on the disk of its data directory.
     pub disk_free_bytes: Option<u64>,
     /// Resident memory of its process.
     pub memory_bytes: Option<u64>,
-    /// The newest heartbeat that it had from the addressee.
+    /// The latest heartbeat that it received from the recipient.
     pub echo: Option<HeartbeatEcho>,
     /// The version of its software; UTF-8, at most [`SOFTWARE_VERSION_BYTES_MAX`] bytes.
     pub software_version: &'a str,
 }
 
-/// A heartbeat as it arrived: nothing in it may be believed until its MAC has been checked.
+/// A received heartbeat, untrusted until its MAC is verified.
 #[derive(Clone, Copy, Debug)]
 pub struct SealedHeartbeat<'a> {
     heartbeat: Heartbeat<'a>,
@@ -168,7 +167,7 @@ impl<'a> SealedHeartbeat<'a> {
     /// Reads a datagram whose opcode is [`DatagramOpcode::Heartbeat`]. Allocates nothing.
     ///
     /// # Errors
-    /// It is no heartbeat of a known version.
+    /// The heartbeat is malformed or has an unknown version.
     pub fn decode(datagram: &Datagram<'a>) -> Result<Self, DatagramFault> {
         let signed = datagram.bytes.split_last_chunk();
         let (signed, mac) = signed.ok_or(DatagramFault::BadBody)?;
@@ -187,7 +186,7 @@ impl<'a> SealedHeartbeat<'a> {
         })
     }
 
-    /// Who claims to have sent it.
+    /// The claimed sender.
     pub fn node(&self) -> NodeId {
         self.heartbeat.node
     }
@@ -202,7 +201,7 @@ impl<'a> SealedHeartbeat<'a> {
         self.heartbeat.key
     }
 
-    /// The heartbeat, if `is_genuine` says so of what is signed and of the MAC.
+    /// Returns the heartbeat if `is_genuine` accepts the signed bytes and the MAC.
     pub fn open(
         self,
         is_genuine: impl FnOnce(&[u8], &[u8; HEARTBEAT_MAC_BYTES]) -> bool,
@@ -212,8 +211,8 @@ impl<'a> SealedHeartbeat<'a> {
 }
 
 impl Heartbeat<'_> {
-    /// Appends the datagram, sealed with the MAC that `sign` makes of all bytes before it. A
-    /// software version over its limit is cut.
+    /// Appends the datagram and the MAC that `sign` computes over all preceding bytes. Truncates a
+    /// software version that is over its limit.
     pub fn encode(
         &self,
         out: &mut BytesMut,

@@ -1,4 +1,4 @@
-//! The first exchange on a connection: which version, which cluster, who.
+//! The connection handshake: protocol version, cluster id and login.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ pub const HELLO_VERSION: u8 = 1;
 
 const REPLY_BYTES: usize = 1 + 4 + 16 + 2;
 
-/// What a client says first.
+/// The client's first request on a connection.
 ///
 /// Invariants of a decoded hello: `version_min <= version_max`.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,9 +20,9 @@ pub struct Hello<'a> {
     pub version_min: u8,
     /// Highest version that the client speaks.
     pub version_max: u8,
-    /// Optional abilities of the client, one bit each; none is defined.
+    /// Feature bits of the client; none is defined.
     pub features: u32,
-    /// The cluster that the client means; `None` is any.
+    /// The cluster that the client expects; `None` accepts any.
     pub cluster: Option<ClusterId>,
     /// Login name; empty without login. At most 255 bytes.
     pub user: &'a str,
@@ -31,7 +31,7 @@ pub struct Hello<'a> {
 }
 
 impl Default for Hello<'_> {
-    /// Version 1, any cluster, no login: what an empty value means.
+    /// Version 1, any cluster, no login. An empty value decodes to this.
     fn default() -> Self {
         Self {
             version_min: HELLO_VERSION,
@@ -110,12 +110,12 @@ impl<'a> Hello<'a> {
     }
 }
 
-/// What a node answers to an accepted hello; it travels as the value of an `ok` response.
+/// The reply to an accepted hello, sent as the value of an `ok` response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HelloReply {
     /// The version that both sides use from here on.
     pub version: u8,
-    /// Abilities that both sides have.
+    /// Features that both sides support.
     pub features: u32,
     /// The cluster that this node belongs to.
     pub cluster: ClusterId,
@@ -134,7 +134,7 @@ impl HelloReply {
         value
     }
 
-    /// Reads the value of the response. Bytes behind the known ones are a newer node's and skipped.
+    /// Decodes the response value. Trailing bytes from a newer node are ignored.
     pub fn decode(value: &[u8]) -> Result<Self, FrameFault> {
         Self::decode_layout(value).ok_or(FrameFault::BadBody)
     }

@@ -1,8 +1,8 @@
-//! The numbers that travel in frames, one type each, so that none is taken for another.
+//! Newtypes for the identifiers in frames, so that they cannot be mixed up.
 
 use std::fmt;
 
-/// Names one request on one connection; the reply repeats it.
+/// Identifies a request on one connection; the reply repeats it.
 ///
 /// The client chooses it; a node only echoes it. Ids may repeat once the earlier request of that
 /// id has been answered.
@@ -15,7 +15,7 @@ impl RequestId {
         Self(id)
     }
 
-    /// The number as it stands in the header.
+    /// The id as a number.
     pub const fn get(self) -> u32 {
         self.0
     }
@@ -99,27 +99,26 @@ impl fmt::Debug for ClusterId {
     }
 }
 
-/// A session, in which a client's writes are remembered so that a retried one happens once. Nodes give
-/// the names; none is ever given twice.
+/// Identifies a session, which deduplicates retried writes. Assigned by nodes and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SessionId(u64);
 
 impl SessionId {
-    /// Wraps the name of a session.
+    /// Wraps a session id.
     pub const fn new(id: u64) -> Self {
         Self(id)
     }
 
-    /// The name as a number.
+    /// The id as a number.
     pub const fn get(self) -> u64 {
         self.0
     }
 }
 
-/// What a reply has seen of the log; a later read that carries it sees at least as much.
+/// The log position that a reply observed. A read that carries it sees at least that position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionToken {
-    /// Epoch of the history in which the index counts.
+    /// The epoch that the index belongs to.
     pub epoch: u64,
     /// Log index of the entry seen; 0 is a real index.
     pub index: u64,

@@ -1,4 +1,4 @@
-//! The shape that operations and comparisons share, one behind the other in the value of a request.
+//! The list encoding shared by operations and comparisons in a request value.
 //!
 //! ```text
 //! count u16 | items
@@ -9,7 +9,6 @@ use bytes::{BufMut, BytesMut};
 
 use crate::{ITEM_COUNT_MAX, KEY_BYTES_MAX, RequestError};
 
-/// What an item costs besides its key and value.
 const ITEM_HEADER_BYTES: usize = 1 + 2 + 4;
 
 /// One entry of a list; the kind says what key and value mean.
@@ -20,7 +19,7 @@ pub(crate) struct Item<'a> {
     pub(crate) value: &'a [u8],
 }
 
-/// A whole list, whose items have been looked at.
+/// A complete list whose framing has been validated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Items<'a> {
     count: u16,
@@ -28,7 +27,7 @@ pub(crate) struct Items<'a> {
 }
 
 impl<'a> Items<'a> {
-    /// Splits a list off the start of `bytes`; `None` when it is not whole.
+    /// Splits a list off the start of `bytes`; `None` if it is truncated.
     pub(crate) fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (count, bytes) = bytes.split_first_chunk()?;
         let count = u16::from_be_bytes(*count);

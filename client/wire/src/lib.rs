@@ -1,4 +1,4 @@
-//! What clients and nodes say to each other: the binary protocol of the client port, and RESP.
+//! Kelp's wire protocols: the binary protocol of the client port, and RESP.
 //!
 //! Bytes in, borrowed values out, and the reverse; no sockets, no clock, no tokio. A node feeds its
 //! read buffer to [`decode_request`] and answers with [`encode_response`]; a client does the
@@ -7,12 +7,12 @@
 //! [`Telemetry`]. The byte tables are drawn once, in `docs/formats/wire.md`, `docs/formats/resp.md`
 //! and `docs/formats/heartbeat.md`.
 //!
-//! What holds everywhere in this crate:
-//! - Decoding a request or a datagram allocates nothing: every key and value borrows from the buffer.
-//! - Lengths are checked against [`FrameLimits`] as soon as the 16-byte header is there, before a
+//! Invariants:
+//! - Decoding a request or a datagram allocates nothing: keys and values borrow from the buffer.
+//! - Lengths are checked against [`FrameLimits`] as soon as the 16-byte header arrives, before a
 //!   caller could reserve memory for the body.
-//! - A [`FrameError`] means that the stream can no longer be trusted: send its one error frame,
-//!   close. A [`RequestError`] concerns one well-framed request: answer it, go on.
+//! - After a [`FrameError`] the stream is unusable: send the error frame and close. A
+//!   [`RequestError`] affects only one request: reply and continue.
 //! - No input makes a decoder panic.
 
 mod change;

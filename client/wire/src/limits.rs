@@ -1,8 +1,7 @@
-//! How long things may be, each with its reason.
+//! Size limits and the reasons for them.
 //!
-//! The data limits are those of the data model; the frame limits follow from them. A node hands a
-//! [`FrameLimits`] to the decoder: the narrow one until the connection has said hello, then the
-//! full one.
+//! The data limits come from the data model, and the frame limits follow from them. A node decodes
+//! with small [`FrameLimits`] before the hello and with the full ones after it.
 
 /// The longest user key. Longer keys would not fit an engine key once escaped inside a collection.
 pub const KEY_BYTES_MAX: usize = 32 * 1024;
@@ -14,15 +13,14 @@ pub const VALUE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// on every node, while others wait.
 pub const ITEM_COUNT_MAX: usize = 1_024;
 
-/// The latest time at which a key may cease to exist, and the longest it may have until then: a thousand
-/// years, in milliseconds. More is a mistake, such as microseconds or a negative number.
+/// The largest TTL or expiry time: a thousand years, in milliseconds. A larger value is a mistake,
+/// such as microseconds or a negative number.
 pub const EXPIRY_MILLIS_MAX: u64 = 1_000 * 365 * 24 * 60 * 60 * 1_000;
 
 /// The most bytes of typed options in a frame: all options known today need under 200.
 pub const EXTRA_BYTES_MAX: usize = 4 * 1024;
 
-/// The longest scan cursor: a key, with room for its position, group and epoch. It travels in the
-/// key field, whose length is a u16.
+/// The longest scan cursor: a key plus position, group and epoch. Must fit the u16 key length.
 pub const CURSOR_BYTES_MAX: usize = KEY_BYTES_MAX + 64;
 
 /// The longest frame in either direction. One MiB above the longest value, so that a value which
@@ -30,25 +28,25 @@ pub const CURSOR_BYTES_MAX: usize = KEY_BYTES_MAX + 64;
 /// scan reply can hold one entry of the greatest key and value.
 pub const FRAME_BYTES_MAX: usize = VALUE_BYTES_MAX + 1024 * 1024;
 
-/// The longest frame before hello: whoever has not said who they are gets no large buffers.
+/// The longest frame before hello, so that unauthenticated connections get no large buffers.
 pub const FRAME_BYTES_MAX_BEFORE_HELLO: usize = 64 * 1024;
 
 /// The longest value of a response; the rest of the frame is for header, extra and key.
 pub const RESPONSE_VALUE_BYTES_MAX: usize = FRAME_BYTES_MAX - 256 * 1024;
 
-/// The longest text in an error frame; more would be a log, not a message.
+/// The longest text in an error frame.
 pub const ERROR_TEXT_BYTES_MAX: usize = 1024;
 
 /// The longest leader address: a DNS name of 253 bytes, a colon, and a port of 5 digits.
 pub const LEADER_ADDRESS_BYTES_MAX: usize = 259;
 
-/// Entries in a scan page when the request does not say.
+/// The default number of entries in a scan page.
 pub const SCAN_PAGE_ENTRIES_DEFAULT: u32 = 1_000;
 
 /// The most entries in a scan page, whatever the request says: bounds the work for tiny entries.
 pub const SCAN_PAGE_ENTRIES_MAX: u32 = 10_000;
 
-/// Bytes of a scan page when the request does not say.
+/// The default size of a scan page.
 pub const SCAN_PAGE_BYTES_DEFAULT: u32 = 1024 * 1024;
 
 /// The most bytes of a scan page, whatever the request says: bounds what one reply holds in
@@ -68,7 +66,7 @@ const _: () = assert!(
     "the largest response must fit a frame"
 );
 
-/// What a decoder accepts.
+/// The size limits of a decoder.
 ///
 /// A frame over `frame_bytes_max` breaks the connection; a part over its own limit, inside an
 /// acceptable frame, is refused by a reply.

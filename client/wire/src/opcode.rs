@@ -1,4 +1,4 @@
-//! What a request asks for, as one byte.
+//! Request opcodes.
 
 /// The opcodes that this version serves. A reply carries the same byte with the high bit set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -14,31 +14,31 @@ pub enum Opcode {
     Delete = 0x04,
     /// Read a range of keys in order, by pages.
     Scan = 0x07,
-    /// Say who speaks and which version; the first frame of a connection.
+    /// Send the login and protocol version; the first frame of a connection.
     Hello = 0x08,
-    /// Write or remove a key if a condition holds of it.
+    /// Write or remove a key if a condition holds.
     Cas = 0x09,
-    /// Write and remove several keys at once.
+    /// Write and remove several keys atomically.
     Batch = 0x0A,
-    /// Compare keys, then do one of two lists of operations at once.
+    /// Compare keys, then run one of two lists of operations atomically.
     Txn = 0x0B,
-    /// Set or clear the deadline of a key.
+    /// Set or clear the expiry of a key.
     Expire = 0x0C,
     /// Add to the integer in a key.
     Incr = 0x0D,
-    /// Wait for changes of a key, or of keys that begin alike.
+    /// Wait for changes to a key or a prefix.
     Watch = 0x0E,
     /// Open or close a session, in which retried writes happen once.
     Session = 0x0F,
     /// Describe the cluster as this node sees it, in JSON.
     Status = 0x10,
-    /// Change who belongs to the cluster, or who leads it.
+    /// Change the membership or transfer leadership.
     Members = 0x11,
-    /// Tell the newest requests that took long, in JSON.
+    /// Return the most recent slow requests, in JSON.
     SlowLog = 0x12,
     /// Copy the node's data, step by step.
     Backup = 0x13,
-    /// Tell the node's metrics, in the text format of Prometheus.
+    /// Return the node's metrics, in Prometheus text format.
     Metrics = 0x14,
 }
 

@@ -1,4 +1,4 @@
-//! The single steps of a batch or a transaction.
+//! The operations of a batch or a transaction.
 
 use bytes::BytesMut;
 
@@ -12,7 +12,7 @@ const DELETE: u8 = 0x04;
 const EXPIRE: u8 = 0x0C;
 const DELETE_RANGE: u8 = 0x12;
 
-/// One step. A batch takes puts and deletes, a transaction all of them.
+/// One operation. A batch allows only puts and deletes; a transaction allows all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation<'a> {
     /// Sets a key.
@@ -22,7 +22,7 @@ pub enum Operation<'a> {
         /// Its new value.
         value: &'a [u8],
     },
-    /// Reads a key, as the steps before have left it.
+    /// Reads a key, including the effects of earlier operations.
     Get {
         /// The key.
         key: &'a [u8],
@@ -32,11 +32,11 @@ pub enum Operation<'a> {
         /// The key.
         key: &'a [u8],
     },
-    /// Sets or clears the deadline of a key, if it exists.
+    /// Sets or clears the expiry of a key, if it exists.
     Expire {
         /// The key.
         key: &'a [u8],
-        /// When it ceases to exist; [`Expiry::Keep`] means [`Expiry::Never`] here.
+        /// The new expiry; [`Expiry::Keep`] means [`Expiry::Never`] here.
         expiry: Expiry,
     },
     /// Removes the keys of a range.
@@ -68,7 +68,7 @@ impl<'a> Operation<'a> {
         Self::Delete { key: key.as_ref() }
     }
 
-    /// Sets or clears the deadline of a key, if it exists.
+    /// Sets or clears the expiry of a key, if it exists.
     pub fn expire(key: &'a (impl AsRef<[u8]> + ?Sized), expiry: Expiry) -> Self {
         let key = key.as_ref();
         Self::Expire { key, expiry }
@@ -83,7 +83,7 @@ impl<'a> Operation<'a> {
         Self::DeleteRange { start, end }
     }
 
-    /// What the value of an item is that cannot be borrowed.
+    /// The encoded expiry, which is the only item value that cannot be borrowed.
     fn operand(&self) -> [u8; EXPIRY_BYTES] {
         match self {
             Self::Expire { expiry, .. } => expiry.to_operand(),
@@ -132,7 +132,7 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// Steps in order, as they travel. Invariant: each of them can be read.
+/// An encoded list of operations. Invariant: every operation decodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operations<'a> {
     bytes: &'a [u8],
@@ -146,7 +146,7 @@ impl<'a> Operations<'a> {
         rest.is_empty().then_some(operations)
     }
 
-    /// Appends a list of these steps.
+    /// Appends the encoded list of `operations`.
     ///
     /// # Errors
     /// There are more than [`ITEM_COUNT_MAX`](crate::ITEM_COUNT_MAX), or a key is too long.
@@ -159,17 +159,17 @@ impl<'a> Operations<'a> {
         )
     }
 
-    /// The list as it travels.
+    /// The encoded list.
     pub fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// How many steps there are.
+    /// The number of operations.
     pub fn count(&self) -> usize {
         self.items.count()
     }
 
-    /// The steps.
+    /// The operations, in order.
     pub fn iter(&self) -> impl Iterator<Item = Operation<'a>> + use<'a> {
         self.items.iter().filter_map(Operation::read)
     }

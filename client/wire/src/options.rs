@@ -1,7 +1,7 @@
 //! The typed options of requests: what they mean, and which opcode takes which.
 //!
-//! Every option is optional and has a default that is the safe choice. An option that a node does
-//! not know is refused, never skipped: it might be the one that makes the request harmless.
+//! Every option has a safe default. A node rejects unknown options instead of skipping them,
+//! because the request might be unsafe without them.
 
 use std::time::Duration;
 
@@ -66,8 +66,8 @@ pub struct WriteOptions {
     pub deadline: Option<Duration>,
     /// Identity for exactly-once retries; without it the write is not deduplicated.
     pub session: Option<Session>,
-    /// When the key that is written ceases to exist. An incr gives it only to a key that it creates;
-    /// deletes, batches and transactions have no use for it.
+    /// When the written key expires. An incr applies it only to a key that it creates; deletes,
+    /// batches and transactions ignore it.
     pub expiry: Expiry,
 }
 
@@ -78,7 +78,7 @@ pub struct ReadOptions {
     pub deadline: Option<Duration>,
     /// How fresh the answer must be.
     pub consistency: Consistency,
-    /// Lowest point of the log that the answer must include; for reads that may be stale.
+    /// The minimum log position that a stale read must include.
     pub token: Option<SessionToken>,
 }
 
@@ -277,7 +277,7 @@ const fn allowed_tags(opcode: Opcode) -> u32 {
     }
 }
 
-/// Whole milliseconds, rounded up so that a short wait does not become none; capped at 49 days.
+/// Whole milliseconds, rounded up so that a short wait does not become zero; capped at 49 days.
 pub(crate) fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX)
 }

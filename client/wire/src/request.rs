@@ -1,4 +1,4 @@
-//! What a client may ask of a node.
+//! Request types.
 //!
 //! The types borrow their bytes: on the node from the read buffer, in the client from the caller.
 //! `decode` and `encode` turn them from and into frames, `check` holds the limits of both.
@@ -20,7 +20,7 @@ use crate::{
 pub use decode::{Decode, decode_request};
 pub use encode::encode_request;
 
-/// Behind the condition of a cas: the new value follows, or the key is to be removed.
+/// The byte after the condition of a cas: put (the value follows) or delete.
 const CAS_PUT: u8 = 1;
 const CAS_DELETE: u8 = 2;
 
@@ -28,10 +28,10 @@ const CAS_DELETE: u8 = 2;
 const SESSION_OPEN: u8 = 1;
 const SESSION_CLOSE: u8 = 2;
 
-/// What a client asks; everything borrows from the frame.
+/// A client request. All data borrows from the frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request<'a> {
-    /// Says who speaks; the first frame of a connection.
+    /// The handshake; the first frame of a connection.
     Hello(Hello<'a>),
     /// Asks for the same bytes back.
     Echo {
@@ -55,7 +55,7 @@ pub enum Request<'a> {
         database: u8,
         /// The key.
         key: &'a [u8],
-        /// Whether only the revision and the deadline are wanted.
+        /// Whether to return only the revision and the TTL.
         without_value: bool,
         /// Further options.
         options: ReadOptions,
@@ -69,13 +69,13 @@ pub enum Request<'a> {
         /// Further options.
         options: WriteOptions,
     },
-    /// Writes or removes a key if a condition holds of it; nothing is changed otherwise.
+    /// Writes or removes a key only if a condition holds.
     Cas {
         /// Number of the logical database.
         database: u8,
         /// The key.
         key: &'a [u8],
-        /// What must hold of it.
+        /// The condition on the key.
         condition: Condition<'a>,
         /// Its new value; `None` removes the key.
         value: Option<&'a [u8]>,
@@ -91,7 +91,7 @@ pub enum Request<'a> {
         /// Further options.
         options: WriteOptions,
     },
-    /// Compares keys and executes one of two lists of operations, whole or not at all.
+    /// Compares keys and atomically executes one of two lists of operations.
     Txn {
         /// Number of the logical database.
         database: u8,
@@ -106,18 +106,18 @@ pub enum Request<'a> {
         database: u8,
         /// The key.
         key: &'a [u8],
-        /// What is added.
+        /// The amount to add.
         delta: i64,
         /// Further options.
         options: WriteOptions,
     },
-    /// Sets the deadline of a key that exists, or clears it.
+    /// Sets or clears the expiry of an existing key.
     Expire {
         /// Number of the logical database.
         database: u8,
         /// The key.
         key: &'a [u8],
-        /// Further options; they say when the key ceases to exist.
+        /// Further options, including the expiry.
         options: WriteOptions,
     },
     /// Reads one page of a range.
@@ -126,21 +126,21 @@ pub enum Request<'a> {
     Watch(Watch<'a>),
     /// Opens or closes a session.
     Session {
-        /// Whether a new one or which one.
+        /// Open or close.
         action: SessionAction,
         /// How long, from now, the sender waits.
         deadline: Option<Duration>,
     },
     /// Asks for the node's view of the cluster; the reply's value is a JSON object.
     Status,
-    /// Changes who belongs to the cluster, or who leads it.
+    /// Changes the membership or transfers leadership.
     Members {
         /// A JSON object that says what to change; the reply's value is one, too.
         change: &'a [u8],
         /// How long, from now, the sender waits.
         deadline: Option<Duration>,
     },
-    /// Asks for the node's newest requests that took long; the reply's value is a JSON array.
+    /// Asks for the node's most recent slow requests; the reply's value is a JSON array.
     SlowLog,
     /// Asks for the node's metrics; the reply's value is in the text format of Prometheus.
     Metrics,
@@ -194,7 +194,7 @@ impl Request<'_> {
             | Self::Get { .. }
             | Self::Scan(_)
             | Self::Watch(_)
-            // A session too many does no harm.
+            // An extra session is harmless.
             | Self::Session { .. }
             | Self::Status
             | Self::SlowLog
@@ -203,14 +203,12 @@ impl Request<'_> {
         }
     }
 
-    /// Whether the cluster can know the request by its number in a session, so that it may be sent
-    /// again.
+    /// Whether a session can deduplicate the request, which makes retries safe.
     pub fn takes_session(&self) -> bool {
         self.is_write() && !matches!(self, Self::Members { .. })
     }
 
-    /// The same request, telling the node that the sender waits for `deadline`. Requests without
-    /// options stay as they are.
+    /// Sets how long the sender will wait. Requests without options are unchanged.
     #[must_use]
     pub fn with_deadline(mut self, deadline: Duration) -> Self {
         match &mut self {
@@ -236,7 +234,7 @@ impl Request<'_> {
         self
     }
 
-    /// The key that the request is about; of a scan or watch the one that its range begins with.
+    /// The request's key; for a scan or watch, its prefix or start key.
     pub fn key(&self) -> &[u8] {
         match self {
             Self::Put { key, .. }
@@ -256,7 +254,7 @@ impl Request<'_> {
 }
 
 impl Request<'_> {
-    /// The same read, if it may be stale and names no token itself: it is to see at least this.
+    /// Adds `token` to a stale read that has none. Other requests are unchanged.
     #[must_use]
     pub fn with_token(mut self, token: SessionToken) -> Self {
         let options = match &mut self {
@@ -270,7 +268,7 @@ impl Request<'_> {
         self
     }
 
-    /// The same write, as one of a session. Requests that change nothing stay as they are.
+    /// Adds `session` to a write. Read-only requests are unchanged.
     #[must_use]
     pub fn in_session(mut self, session: Session) -> Self {
         if self.is_write()
@@ -288,57 +286,57 @@ impl Request<'_> {
     }
 }
 
-/// What is to become of a session.
+/// The action of a session request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionAction {
-    /// A new one is opened; the revision in the response is its name.
+    /// Opens a session. The revision in the response is its id.
     Open,
-    /// It is forgotten, with all that it remembers.
+    /// Closes the session and drops its stored replies.
     Close(SessionId),
 }
 
-/// What changes are waited for.
+/// A request for changes to a key or a prefix.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Watch<'a> {
     /// Number of the logical database.
     pub database: u8,
-    /// The key, or what the keys begin with; empty means all keys then.
+    /// The key or prefix. An empty prefix matches all keys.
     pub key: &'a [u8],
-    /// Whether all keys count that begin so.
+    /// Whether `key` is a prefix.
     pub is_prefix: bool,
-    /// The revision up to which all changes are known; without it, only what comes from now on counts.
+    /// Return the changes after this revision; `None` starts from now.
     pub after: Option<Revision>,
-    /// About how many bytes of changes are wanted at once.
+    /// The approximate size limit of the response.
     pub bytes: Option<u32>,
     /// How long to wait when nothing changes.
     pub deadline: Option<Duration>,
 }
 
 impl Watch<'_> {
-    /// Bytes that a response may have: what the request says within what the protocol allows.
+    /// The response size limit: the requested one, capped by the protocol.
     pub fn page_bytes_max(&self) -> usize {
         let bytes = self.bytes.unwrap_or(SCAN_PAGE_BYTES_DEFAULT);
         to_usize(bytes.min(SCAN_PAGE_BYTES_MAX))
     }
 }
 
-/// Where the keys of a scan end.
+/// The upper bound of a scan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ScanBound<'a> {
-    /// With the database.
+    /// The end of the database.
     #[default]
     Unbounded,
     /// Before this key; not empty.
     Before(&'a [u8]),
-    /// With the last key that begins with these bytes; they are not empty.
+    /// The last key with this prefix; not empty.
     Prefix(&'a [u8]),
 }
 
 /// A page of keys in order.
 ///
-/// The range is `start <= key`, limited by `bound`, whatever the direction; `reverse` only turns
-/// the order around. Invariants: a cursor stands in for the end from which the scan comes, so with
-/// one `start` is empty, or in reverse `bound` is [`ScanBound::Unbounded`].
+/// The range is `start <= key`, limited by `bound`, in either direction. Invariant: a cursor
+/// replaces the bound at which the scan started, so with a cursor `start` is empty or, in reverse,
+/// `bound` is [`ScanBound::Unbounded`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Scan<'a> {
     /// Number of the logical database.
@@ -357,20 +355,20 @@ pub struct Scan<'a> {
     pub reverse: bool,
     /// Without values.
     pub keys_only: bool,
-    /// All pages show the moment of the first.
+    /// Read all pages from one snapshot.
     pub snapshot: bool,
     /// Further options.
     pub options: ReadOptions,
 }
 
 impl Scan<'_> {
-    /// Entries that a page may have: what the request says within what the protocol allows.
+    /// The page's entry limit: the requested one, capped by the protocol.
     pub fn page_entries_max(&self) -> usize {
         let entries = self.limit.unwrap_or(SCAN_PAGE_ENTRIES_DEFAULT);
         to_usize(entries.clamp(1, SCAN_PAGE_ENTRIES_MAX))
     }
 
-    /// Bytes that a page may have: what the request says within what the protocol allows.
+    /// The page's size limit: the requested one, capped by the protocol.
     pub fn page_bytes_max(&self) -> usize {
         let bytes = self.bytes.unwrap_or(SCAN_PAGE_BYTES_DEFAULT);
         to_usize(bytes.min(SCAN_PAGE_BYTES_MAX))

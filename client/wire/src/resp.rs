@@ -5,13 +5,13 @@
 //! bytes of a connection <- RespEncoder <------------------------- its reply
 //! ```
 //!
-//! A client sends each command as an array of bulk strings, or as one line of text; both versions
-//! do so. A node answers in the version that the connection has agreed on. Layouts, limits and
-//! faults are drawn in `docs/formats/resp.md`. What a command means is not known here.
+//! A client sends each command as an array of bulk strings or as an inline line. A node replies in
+//! the negotiated version. See `docs/formats/resp.md`. This module does not interpret commands.
 //!
-//! What holds: arguments borrow from the connection's buffer; a length is judged as soon as it is
-//! read, before anybody could reserve memory for it; a command that comes in pieces is never looked
-//! at twice from the start; no input makes the parser panic.
+//! Invariants:
+//! - Arguments borrow from the connection's buffer, and no input makes the parser panic.
+//! - A length is checked as soon as it is read, before memory could be reserved for it.
+//! - A command that arrives in pieces is never parsed again from the start.
 
 mod encoder;
 mod error;

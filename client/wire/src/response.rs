@@ -1,7 +1,6 @@
 //! Responses: values to bytes on the node, bytes to borrowed values in the client.
 //!
-//! A client trusts a node less than a node's own code does: encoding asserts its limits, decoding
-//! checks them and calls whatever breaks them a [`FrameError`].
+//! Encoding asserts the limits. Decoding distrusts its input and returns a [`FrameError`].
 
 #[cfg(test)]
 mod tests;
@@ -22,7 +21,7 @@ pub struct Response<'a> {
     /// Opcode byte of that request, without the response bit; [`Opcode::UNKNOWN`] when the node
     /// did not know it.
     pub opcode: u8,
-    /// What happened.
+    /// The status code.
     pub status: Status,
     /// More frames follow for the same request.
     pub more: bool,
@@ -111,15 +110,15 @@ pub fn encode_error(
     encode_response(out, &response);
 }
 
-/// How far [`decode_response`] came.
+/// The result of [`decode_response`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DecodeResponse<'a> {
     /// The buffer ends inside a frame.
     Incomplete {
-        /// Bytes that the buffer needs from its start before another call makes sense.
+        /// The total buffer length needed for progress.
         needed: usize,
     },
-    /// One whole frame stands at the start of the buffer.
+    /// The buffer starts with a complete frame.
     Frame {
         /// Length of the frame, to be dropped from the buffer.
         consumed: usize,
@@ -174,7 +173,7 @@ pub fn decode_response<'a>(
     })
 }
 
-/// Judges the header before its body arrives; returns the status and the length of the frame.
+/// Validates the header before the body arrives; returns the status and the frame length.
 fn check_header(
     header: &ResponseHeader,
     limits: &FrameLimits,

@@ -1,4 +1,4 @@
-//! The entries of a scan page, one behind the other in the value of the response.
+//! The sequence of entries in the value of a scan response.
 //!
 //! Entry: key length u16, value length u32, revision u64, key, value. A keys-only scan has value
 //! length 0. The list has no count: it ends with the value.
@@ -7,8 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::{Revision, ScanFault};
 
-/// The first key that sorts behind every key with `prefix`; `None` when no key does, because the
-/// prefix is empty or all 0xFF.
+/// The first key after all keys with `prefix`; `None` if the prefix is empty or all 0xFF.
 pub fn key_after_prefix(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut key = prefix.get(..=last)?.to_vec();
@@ -16,7 +15,7 @@ pub fn key_after_prefix(prefix: &[u8]) -> Option<Bytes> {
     Some(key.into())
 }
 
-/// What an entry costs besides its key and value.
+/// The encoded size of an entry without its key and value.
 pub const SCAN_ENTRY_HEADER_BYTES: usize = 2 + 4 + 8;
 
 /// One record of a page.
@@ -49,7 +48,7 @@ impl ScanEntry<'_> {
     }
 }
 
-/// Reads the entries of a page; a cut page yields one error and then ends.
+/// Iterates over the entries of a page. A truncated page yields one error and then ends.
 #[derive(Clone, Debug)]
 pub struct ScanEntries<'a> {
     rest: &'a [u8],
@@ -61,7 +60,7 @@ impl<'a> ScanEntries<'a> {
         Self { rest: value }
     }
 
-    /// What has not been read yet.
+    /// The unread bytes.
     pub(crate) fn rest(&self) -> &'a [u8] {
         self.rest
     }

@@ -1,11 +1,11 @@
-//! What a reply says, and above all whether the request has been executed.
+//! Reply status codes, and whether each means that the request was executed.
 
 /// Whether the request that got an answer has taken effect.
 ///
-/// A caller may send a request again without thought only after `No`.
+/// Only `No` makes it always safe to resend a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Executed {
-    /// Surely not, and it will not be later.
+    /// Not executed, now or later.
     No,
     /// It may have been, or may still be.
     Unknown,
@@ -31,19 +31,19 @@ pub enum Status {
     Unavailable = 18,
     /// The request may or may not have been executed, or may still be.
     OutcomeUnknown = 32,
-    /// The request was executed, but what it answered is no longer known.
+    /// The request was executed, but its reply is no longer stored.
     AnswerLost = 33,
     /// The request is malformed.
     BadRequest = 48,
     /// A key, value, option list or frame is over its limit.
     TooLarge = 49,
-    /// Identity or rights do not allow it, or hello has not been said.
+    /// Authentication or authorization failed, or no hello was sent.
     Refused = 50,
     /// The client asked for another cluster.
     WrongCluster = 51,
     /// The node does not know this opcode, option or protocol version.
     Unsupported = 52,
-    /// The session is forgotten; this attempt was not executed, an earlier one may have been.
+    /// The session has expired. This attempt was not executed; an earlier one may have been.
     SessionExpired = 53,
     /// The revision asked for is no longer kept.
     RevisionGone = 54,

@@ -1,12 +1,12 @@
-//! Telemetry datagrams: measured values that a program beside a node hands over without waiting.
+//! Telemetry datagrams: fire-and-forget measurements that other programs send to a node.
 //!
 //! ```text
 //! name=value [\n name=value] ...
 //! ```
 //!
 //! A name is a letter or `_`, then letters, digits, `_` and `.`, up to [`TELEMETRY_NAME_BYTES_MAX`]
-//! bytes; a value is a finite decimal number. A pair that is neither is told as such, and the
-//! others still count: who measures does not wait for an answer that would say which one was wrong.
+//! bytes; a value is a finite decimal number. An invalid pair yields an error and the others still
+//! count, because the sender gets no reply.
 
 use std::fmt::Write;
 
@@ -26,7 +26,7 @@ pub const TELEMETRY_VALUE_BYTES_MAX: usize = 32;
 /// One measured value.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Reading<'a> {
-    /// What was measured.
+    /// The name of the measurement.
     pub name: &'a str,
     /// The value; finite.
     pub value: f64,
@@ -54,7 +54,7 @@ impl<'a> Telemetry<'a> {
     }
 }
 
-/// Why a pair is none.
+/// Why a pair is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ReadingFault {
@@ -133,7 +133,7 @@ fn is_name(name: &[u8]) -> bool {
     starts && name.len() <= TELEMETRY_NAME_BYTES_MAX && name.iter().all(goes_on)
 }
 
-/// Words like `inf` are numbers to the standard library and none here.
+/// Rejects words like `inf`, which the standard library would parse.
 fn decode_value(value: &[u8]) -> Option<f64> {
     let plain =
         |byte: &u8| byte.is_ascii_digit() || matches!(byte, b'+' | b'-' | b'.' | b'e' | b'E');

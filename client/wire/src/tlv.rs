@@ -6,7 +6,7 @@ use bytes::{BufMut, BytesMut};
 
 use crate::OptionFault;
 
-/// Reads the list from front to back; a cut list yields one error and then ends.
+/// Iterates over the list. A truncated list yields one error and then ends.
 pub(crate) struct TlvReader<'a> {
     rest: &'a [u8],
 }
@@ -52,7 +52,7 @@ pub(crate) fn fixed<const N: usize>(value: &[u8]) -> Result<[u8; N], OptionFault
     value.try_into().map_err(|_| OptionFault::BadValue)
 }
 
-/// Requires a value without content: the tag alone says it.
+/// Requires an empty value, for tags that are flags.
 pub(crate) fn empty(value: &[u8]) -> Result<(), OptionFault> {
     fixed::<0>(value).map(|_| ())
 }

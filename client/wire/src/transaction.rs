@@ -1,4 +1,4 @@
-//! Comparisons, and what to do when all of them hold or one does not.
+//! The wire format of transactions and their replies.
 //!
 //! ```text
 //! request : comparisons | operations | operations otherwise      (three lists of items)
@@ -14,14 +14,14 @@ use crate::{Operation, Operations, RequestError, Revision, Status};
 const OTHERWISE: u8 = 0;
 const THEN: u8 = 1;
 
-/// A transaction as it travels. Invariant: all of it can be read.
+/// An encoded transaction. Invariant: all of it decodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transaction<'a> {
     bytes: &'a [u8],
     comparisons: Items<'a>,
-    /// What is done when all comparisons hold.
+    /// The operations to run if all comparisons hold.
     pub then: Operations<'a>,
-    /// What is done when one does not.
+    /// The operations to run if any comparison fails.
     pub otherwise: Operations<'a>,
 }
 
@@ -67,12 +67,12 @@ impl<'a> Transaction<'a> {
         Operations::encode(otherwise, out)
     }
 
-    /// The transaction as it travels.
+    /// The encoded transaction.
     pub fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// What must hold.
+    /// The comparisons.
     pub fn comparisons(&self) -> impl Iterator<Item = Comparison<'a>> + use<'a> {
         self.comparisons.iter().filter_map(Comparison::read)
     }
@@ -82,21 +82,21 @@ impl<'a> Transaction<'a> {
         self.comparisons.count()
     }
 
-    /// Whether it changes nothing, whatever holds.
+    /// Whether both branches only read.
     pub fn is_read_only(&self) -> bool {
         let mut operations = self.then.iter().chain(self.otherwise.iter());
         operations.all(|operation| matches!(operation, Operation::Get { .. }))
     }
 }
 
-/// What one operation of a transaction did.
+/// The result of one operation in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OperationResult<'a> {
     /// [`Status::Ok`], or [`Status::NotFound`] for a key that was not there.
     pub status: Status,
-    /// Revision of the key written or read; 0 when there is none to tell.
+    /// Revision of the key written or read; 0 if there is none.
     pub revision: Revision,
-    /// What a get found; the count of removed keys, a u32, for a range.
+    /// The value for a get; the number of removed keys, as a u32, for a range delete.
     pub value: &'a [u8],
 }
 

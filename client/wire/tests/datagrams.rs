@@ -1,4 +1,4 @@
-//! Datagrams: the exact bytes of version 1, what comes back, and what is refused.
+//! Datagrams: golden bytes of version 1, round trips and rejected input.
 
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 /// Each line is a name and a datagram in hexadecimal, kept for ever.
 const GOLDEN: &str = include_str!("../testdata/v1/datagrams.txt");
 
-/// Stands in for the MAC, which is the caller's business: the length of what is signed, repeated.
+/// A fake MAC: the length of the signed bytes, repeated.
 fn mac(signed: &[u8]) -> [u8; HEARTBEAT_MAC_BYTES] {
     [u8::try_from(signed.len()).expect("heartbeats are short"); HEARTBEAT_MAC_BYTES]
 }
@@ -71,7 +71,7 @@ fn full() -> Heartbeat<'static> {
     }
 }
 
-/// The first heartbeat of a node that has nothing to tell yet.
+/// A node's first heartbeat, without optional fields.
 fn bare() -> Heartbeat<'static> {
     Heartbeat {
         role: HeartbeatRole::Follower,

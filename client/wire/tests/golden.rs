@@ -29,7 +29,7 @@ fn unhex(text: &str) -> Vec<u8> {
         .collect()
 }
 
-/// Bytes for as long as the test runs, because requests only borrow.
+/// Leaks the encoded bytes, because requests only borrow.
 fn kept(encode: impl FnOnce(&mut BytesMut) -> Result<(), RequestError>) -> &'static [u8] {
     let mut out = BytesMut::new();
     encode(&mut out).expect("it is within the limits");
@@ -123,7 +123,7 @@ fn requests() -> Vec<(&'static str, Request<'static>)> {
     ]
 }
 
-/// Writes that depend on something, or belong together.
+/// Conditional and multi-key writes.
 fn composed_requests() -> Vec<(&'static str, Request<'static>)> {
     let key = b"key";
     let options = WriteOptions::default();
@@ -184,7 +184,7 @@ fn composed_requests() -> Vec<(&'static str, Request<'static>)> {
     ]
 }
 
-/// What came later.
+/// Requests that were added to the protocol later.
 fn later_requests() -> Vec<(&'static str, Request<'static>)> {
     let key = b"key";
     let put = |expiry| Request::Put {

@@ -341,7 +341,7 @@ proptest! {
     }
 }
 
-/// Calls every decoder; whatever it says is right, as long as it says it.
+/// Calls every decoder. Any result is acceptable except a panic.
 fn decode_everything(bytes: &[u8]) {
     for limits in [FrameLimits::FULL, FrameLimits::BEFORE_HELLO] {
         match decode_request(bytes, &limits) {

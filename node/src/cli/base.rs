@@ -1,4 +1,4 @@
-//! What all commands share: connections, exit codes, output, and the files that people name.
+//! Code shared by all commands: connections, exit codes, output and local files.
 
 pub(crate) mod connection;
 pub(crate) mod console;
@@ -12,7 +12,7 @@ pub(crate) mod text;
 pub use connection::{ClientArgs, OutputFormat};
 pub use failure::{Exit, Failure};
 
-/// Looks a variable of the environment up.
+/// Looks up an environment variable.
 pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// A runtime for commands that talk to a cluster. One thread serves all their connections.

@@ -1,10 +1,8 @@
-//! `kelp bench`: measures how fast a cluster answers.
+//! `kelp bench`: measures throughput and latency.
 //!
-//! Each client is one connection with a fixed number of requests under way. All of them run on one
-//! thread, so that the program itself takes as little as it can of a machine that it may share
-//! with the cluster. Without `--rate` the loop is closed: a slow cluster is asked less. With it, a
-//! request is timed from when it should have been sent, so that a stall is seen by all that it
-//! delayed.
+//! Each client is one connection with a fixed number of requests in flight. All run on one thread,
+//! because the cluster may share the machine. Without `--rate` the load is closed-loop. With it,
+//! latency counts from the scheduled send time, which avoids coordinated omission.
 
 use std::time::Duration;
 
@@ -33,7 +31,7 @@ use workload::{Distribution, WorkloadOptions};
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct BenchArgs {
-    /// Connections, spread over the endpoints in turn
+    /// Number of connections, spread evenly over the endpoints
     #[arg(
         long,
         value_name = "N",
@@ -41,7 +39,7 @@ pub(super) struct BenchArgs {
         value_parser = clap::value_parser!(u16).range(1..=1024),
     )]
     clients: u16,
-    /// Requests under way on each connection
+    /// Requests in flight per connection
     #[arg(
         long,
         value_name = "N",
@@ -49,10 +47,10 @@ pub(super) struct BenchArgs {
         value_parser = clap::value_parser!(u16).range(1..=1024),
     )]
     pipeline: u16,
-    /// Size of values, as in 100 or 4KiB
+    /// Value size, such as 100 or 4KiB
     #[arg(long, value_name = "SIZE", default_value = "100", value_parser = parse_bytes)]
     value_bytes: u64,
-    /// How many keys there are
+    /// Number of distinct keys
     #[arg(
         long,
         value_name = "N",
@@ -63,7 +61,7 @@ pub(super) struct BenchArgs {
     /// How keys are chosen
     #[arg(long, value_enum, default_value_t = Distribution::Uniform)]
     distribution: Distribution,
-    /// How many of a hundred requests are reads; what is neither a read nor a transaction is a write
+    /// Percentage of reads; requests that are neither reads nor transactions are writes
     #[arg(
         long,
         value_name = "PERCENT",
@@ -71,7 +69,7 @@ pub(super) struct BenchArgs {
         value_parser = clap::value_parser!(u8).range(0..=100),
     )]
     reads: u8,
-    /// How many of a hundred requests are transactions: if a key exists, write it and another one
+    /// Percentage of transactions; each writes a key, and a second one if the first existed
     #[arg(
         long,
         value_name = "PERCENT",
@@ -79,7 +77,7 @@ pub(super) struct BenchArgs {
         value_parser = clap::value_parser!(u8).range(0..=100),
     )]
     txns: u8,
-    /// How many connections more watch every key meanwhile
+    /// Number of extra connections that watch all benchmark keys
     #[arg(
         long,
         value_name = "N",
@@ -87,7 +85,7 @@ pub(super) struct BenchArgs {
         value_parser = clap::value_parser!(u16).range(0..=1024),
     )]
     watchers: u16,
-    /// How long to measure
+    /// How long to measure, such as 30s or 5m
     #[arg(
         long,
         value_name = "DURATION",
@@ -96,22 +94,22 @@ pub(super) struct BenchArgs {
         conflicts_with = "operations",
     )]
     duration: Duration,
-    /// Measure so many requests instead
+    /// Measure N requests instead of a fixed duration
     #[arg(long, value_name = "N")]
     operations: Option<u64>,
-    /// Run so long before measuring
+    /// How long to run before measuring
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     warm_up: Duration,
-    /// Send so many requests a second, however fast the answers come
+    /// Send at a fixed rate of N requests per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rate: Option<u64>,
-    /// Write every key once before, so that reads find them
+    /// Write every key first, so that reads find them
     #[arg(long)]
     load: bool,
-    /// What keys begin with
+    /// Key prefix
     #[arg(long, value_name = "TEXT", default_value = "bench:")]
     prefix: String,
-    /// Two runs with one seed send the same requests
+    /// Random seed; runs with the same seed send the same requests
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
@@ -119,15 +117,15 @@ pub(super) struct BenchArgs {
 }
 
 const EXAMPLES: &str = "\
-Writes are durable on a majority before they count. The keys stay: use --prefix to keep them
-apart from yours.
+A write counts once it is durable on a majority. The keys are not deleted afterwards: use
+--prefix to separate them from your data.
 
 Examples:
-  kelp bench                                              64 writes under way for 10 s
+  kelp bench                                              64 writes in flight for 10 s
   kelp bench --clients 8 --pipeline 32 --value-bytes 1KiB
-  kelp bench --reads 95 --distribution zipf --load        mostly reads, few keys often
+  kelp bench --reads 95 --distribution zipf --load        mostly reads, a few hot keys
   kelp bench --txns 50 --watchers 100                     half transactions, all of them watched
-  kelp bench --rate 5000 -o json                          at a steady pace, for a program";
+  kelp bench --rate 5000 -o json                          fixed rate, JSON output";
 
 pub(super) fn run(
     args: &BenchArgs,

@@ -1,4 +1,4 @@
-//! Commands that show a cluster, or change who belongs to it.
+//! Commands that inspect a cluster or change its membership.
 
 pub(crate) mod doctor;
 pub(crate) mod leader;

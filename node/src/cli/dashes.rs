@@ -1,8 +1,8 @@
-//! Keys and values that begin with a dash, which the parser takes for options.
+//! Handles keys and values that begin with a dash, which clap would parse as options.
 //!
-//! What cannot be an option, as `-----BEGIN CERTIFICATE-----` or `- a line`, is taken as it stands. What could
-//! be one wants `--` before it, and the error says so. `kelp put KEY --help` is an error, too: it would look
-//! like a write.
+//! Text that cannot be an option, such as `-----BEGIN CERTIFICATE-----` or `- a line`, is accepted
+//! as is. Text that could be one needs `--` before it. `kelp put KEY --help` is also an error,
+//! because exit code 0 would look like a successful write.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
@@ -22,7 +22,7 @@ const HINT: &str =
 /// A command line that was not understood, or a request for help.
 pub(super) struct Refusal {
     pub(super) error: clap::Error,
-    /// What may have been meant.
+    /// Advice to append to the error.
     pub(super) hint: Option<&'static str>,
 }
 
@@ -32,7 +32,7 @@ impl From<clap::Error> for Refusal {
     }
 }
 
-/// Reads a command line, with the name of the program before it.
+/// Parses a command line whose first argument is the binary's name.
 pub(super) fn parse(grammar: &Command, arguments: &[OsString]) -> Result<ArgMatches, Refusal> {
     let error = match grammar.clone().try_get_matches_from(arguments) {
         Ok(matches) => return Ok(matches),
@@ -73,7 +73,8 @@ pub(super) fn parse(grammar: &Command, arguments: &[OsString]) -> Result<ArgMatc
     Err(Refusal { error, hint })
 }
 
-/// The grammar in which keys and values may begin with a dash, `--help` included. `as_text`: whatever type they are of.
+/// A grammar in which positionals may begin with a dash, even `--help`. `as_text` also disables
+/// their type checks.
 fn taking_dashes(grammar: &Command, as_text: bool) -> Command {
     COMMANDS.iter().fold(grammar.clone(), |grammar, name| {
         grammar.mut_subcommand(name, |command| {
@@ -120,7 +121,7 @@ fn has_impossible_option(arguments: &[OsString]) -> bool {
     dashed.any(|text| !is_like_option(text))
 }
 
-/// Whether a text could be an option that was mistyped: a dash or two, a letter, and a name up to an equals sign.
+/// Whether `text` looks like an option: one or two dashes, then a name, up to any `=`.
 fn is_like_option(text: &OsStr) -> bool {
     let Some(name) = text.as_bytes().strip_prefix(b"-") else {
         return false;

@@ -1,4 +1,4 @@
-//! `kelp dev`: a cluster of processes on one machine, and what one asks of it.
+//! `kelp dev`: runs and controls a cluster of processes on one machine.
 //!
 //! ```text
 //! kelp dev ──┬─ pipe ─> kelp start (node 1)      cluster.json: who runs where
@@ -6,9 +6,9 @@
 //!            └─ pipe ─> kelp start (node 3)      control/: requests and replies
 //! ```
 //!
-//! - A child ends when its end of the pipe closes: however the parent ends, no child outlives it.
-//! - The parent waits for every child.
-//! - A process is signalled only by who started it, or by its number and start time together.
+//! Invariants:
+//! - A child exits when its pipe closes, so none outlives the parent. The parent reaps every child.
+//! - A process is signalled only by its parent, or after checking both its pid and start time.
 
 pub(crate) mod child;
 pub(crate) mod cluster;
@@ -39,29 +39,29 @@ use growth::add_node;
 pub(super) struct DevArgs {
     #[command(subcommand)]
     command: Option<DevCommand>,
-    /// How many nodes [default: 3, or what DIR holds]
+    /// Number of nodes [default: 3, or as many as DIR holds]
     #[arg(
         long,
         value_name = "N",
         value_parser = value_parser!(u16).range(1..=i64::from(NODES_MAX)),
     )]
     nodes: Option<u16>,
-    /// Where the cluster lives; an existing one is resumed [default: a temporary directory, removed
-    /// at the end]
+    /// Cluster directory; an existing cluster is resumed [default: a temporary directory, removed
+    /// on exit]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// First port: node 1 uses PORT for clients, PORT+1 for peers, PORT+2 for HTTP, each further node
-    /// 10 more; 0 takes any free ones [default: 4800]
+    /// First port: node 1 uses PORT for clients, PORT+1 for peers and PORT+2 for HTTP; node 2
+    /// starts at PORT+10, and so on; 0 picks free ports [default: 4800]
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
-    /// First Redis port: node 1 uses PORT, each further node 1 more; 0 takes any free ones [default:
-    /// 6379, or any free ones with --base-port 0]
+    /// First Redis port: node 1 uses PORT, node 2 uses PORT+1, and so on; 0 picks free ports
+    /// [default: 6379, or free ports with --base-port 0]
     #[arg(long, value_name = "PORT")]
     resp_port: Option<u16>,
-    /// Keep the temporary directory at the end
+    /// Keep the temporary directory on exit
     #[arg(long)]
     keep: bool,
-    /// Start a node again within a second when it was killed
+    /// Restart a killed node within a second
     #[arg(long)]
     restart: bool,
 }
@@ -72,7 +72,7 @@ like a real one. DIR/cluster.json names addresses, process ids and log files. Ct
 nodes.
 
 Examples:
-  kelp dev                                  three nodes on ports 4800 to 4822, nothing left behind
+  kelp dev                                  three nodes on ports 4800-4822 (Redis: 6379-6381)
   kelp dev --dir ./demo                     the same, kept in ./demo and resumed the next time
   kelp dev --nodes 5 --base-port 0          five nodes on any free ports
   kelp dev node kill 2 --dir ./demo         kill -9 node 2; see what `kelp status` says
@@ -81,7 +81,7 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 enum DevCommand {
-    /// Start, stop or kill one node of a running development cluster
+    /// Start, stop, kill or add a node in a running development cluster
     Node {
         #[command(subcommand)]
         action: NodeAction,
@@ -96,7 +96,7 @@ enum NodeAction {
     Stop(NodeArgs),
     /// Kill a node as `kill -9` does; it stays down unless the cluster runs with --restart
     Kill(NodeArgs),
-    /// Add a node: it copies the data, then it votes; `kelp member remove` takes one away
+    /// Add a node, which becomes a voter once it has caught up; `kelp member remove` removes one
     Add(AddArgs),
 }
 
@@ -109,7 +109,7 @@ struct AddArgs {
 
 #[derive(Debug, Args)]
 struct NodeArgs {
-    /// The node, from 1
+    /// Node id, starting at 1
     #[arg(value_name = "N")]
     node: u16,
     /// The directory of the running cluster, as `kelp dev` printed it
@@ -118,8 +118,7 @@ struct NodeArgs {
 }
 
 pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
-    // The supervisor's children die with the thread that started them: it is the main thread, which
-    // lives longest.
+    // Children die with the thread that spawned them, so spawn them on the main thread.
     let runtime = client_runtime()?;
     match args.command {
         Some(DevCommand::Node { action }) => {

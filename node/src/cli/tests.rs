@@ -1,4 +1,4 @@
-//! The grammar of the command line, and what is said when it is not kept.
+//! The command line grammar and its usage errors.
 
 use super::*;
 

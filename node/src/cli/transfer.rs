@@ -1,4 +1,4 @@
-//! Commands that bring data in and out: files of records, and backups.
+//! The import, export and backup commands.
 
 pub(crate) mod backup;
 pub(crate) mod export;

@@ -9,7 +9,7 @@ use super::options::{OPTIONS, OptionSpec, Shape};
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// Nobody gave one.
+    /// The built-in default.
     Default,
     /// The TOML file at this path.
     File(PathBuf),
@@ -35,11 +35,11 @@ impl fmt::Display for Origin {
 pub struct Value {
     /// As given; the items of a list are joined by the option's separator.
     pub text: String,
-    /// Who gave it.
+    /// The layer that set it.
     pub origin: Origin,
 }
 
-/// A configuration file that cannot be understood at all.
+/// An error in a configuration file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FileError {
     /// Not TOML.
@@ -47,10 +47,10 @@ pub enum FileError {
     Syntax {
         /// The file.
         path: PathBuf,
-        /// What the parser says, with line and column.
+        /// The parser's message, with line and column.
         message: String,
     },
-    /// A key that is no option.
+    /// An unknown key.
     #[error("{path}: unknown key '{key}'{hint}", path = path.display())]
     UnknownKey {
         /// The file.
@@ -67,12 +67,12 @@ pub enum FileError {
         path: PathBuf,
         /// The key.
         key: String,
-        /// What would do.
+        /// The expected type.
         expected: &'static str,
     },
 }
 
-/// What was given, layer by layer, before it is merged.
+/// The values of each layer, before merging.
 #[derive(Debug, Default)]
 pub struct Layers {
     flags: BTreeMap<&'static str, String>,
@@ -90,7 +90,7 @@ impl Layers {
         }
     }
 
-    /// Adds the environment, asked variable by variable. An empty variable counts as not given.
+    /// Adds the environment variables. An empty variable counts as unset.
     pub fn add_environment(&mut self, lookup: &dyn Fn(&str) -> Option<String>) {
         for spec in OPTIONS {
             if let Some(text) = lookup(&spec.variable()).filter(|text| !text.is_empty()) {
@@ -99,7 +99,7 @@ impl Layers {
         }
     }
 
-    /// Adds the text of the TOML file that lies at `path`, and returns every fault in it.
+    /// Adds `text`, the contents of the TOML file at `path`, and returns all errors in it.
     pub fn add_file(&mut self, path: &Path, text: &str) -> Vec<FileError> {
         path.clone_into(&mut self.path);
         let table = match text.parse::<toml::Table>() {

@@ -1,18 +1,17 @@
-//! The first members of a cluster, as `--join` and `--member` name them: parsed, and checked
-//! against each other and against the node's own listeners.
+//! Parses the initial members from `--join` and `--member`, and checks them against each other and
+//! against the node's own listeners.
 //!
-//! Every member is told the whole list, so that any of them can found the cluster with it. What one
-//! host says of itself must therefore be what all others are told.
+//! Any member may bootstrap the cluster from the list, so it must match each node's own options.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-/// The most first members: a larger quorum costs more than it protects.
+/// The most initial members: a larger quorum costs more than it protects.
 const MEMBERS_MAX: usize = 9;
-/// Names stand in tables and metric labels; a DNS label is as long.
+/// The length of a DNS label. Names appear in tables and metric labels.
 const NAME_BYTES_MAX: usize = 63;
 
-/// One member of the first configuration of the cluster.
+/// One initial member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberSettings {
     /// The node id, from 1.
@@ -100,7 +99,7 @@ impl MemberSettings {
         [&self.client, &self.peer, &self.http]
     }
 
-    /// Where others are sent although this node does not listen there.
+    /// The listed addresses that do not match this node's listeners.
     pub(super) fn differences(
         &self,
         client: SocketAddr,
@@ -117,7 +116,7 @@ impl MemberSettings {
     }
 }
 
-/// Whether a name may stand in tables and labels.
+/// Checks that a name is safe for tables and metric labels.
 pub(super) fn check_name(name: &str) -> Result<(), String> {
     let is_fine = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_fine) {
@@ -128,7 +127,7 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
     ))
 }
 
-/// What is wrong with the members taken together.
+/// Checks the list for too many members, duplicates and address conflicts.
 pub(super) fn problems_between(members: &[MemberSettings]) -> Vec<String> {
     let mut problems = Vec::new();
     if members.len() > MEMBERS_MAX {
@@ -156,7 +155,7 @@ pub(super) fn problems_between(members: &[MemberSettings]) -> Vec<String> {
     problems
 }
 
-/// How two members are in each other's way.
+/// Describes an address conflict between two members, if any.
 fn clash(one: &MemberSettings, other: &MemberSettings) -> Option<String> {
     if one.peer == other.peer {
         return Some(format!("address {} is given twice", one.peer));
@@ -166,7 +165,7 @@ fn clash(one: &MemberSettings, other: &MemberSettings) -> Option<String> {
         .addresses()
         .into_iter()
         .find(|address| taken.contains(address))?;
-    // Metrics that only the host itself reads lie on the same loopback port everywhere.
+    // Different hosts may use the same loopback address for HTTP.
     if shared == one.http && shared == other.http && is_loopback(shared) {
         return None;
     }
@@ -188,7 +187,7 @@ fn clash_within(member: &MemberSettings) -> Option<String> {
     ))
 }
 
-/// Whether a connection to `told` reaches the listener, as far as the texts say.
+/// Whether a connection to `told` would reach the listener, without resolving names.
 fn reaches(told: &str, listener: SocketAddr) -> bool {
     let Ok((host, port)) = host_and_port(told) else {
         return false;
@@ -198,7 +197,7 @@ fn reaches(told: &str, listener: SocketAddr) -> bool {
         None if host == "localhost" => {
             listener.ip().is_unspecified() || listener.ip().is_loopback()
         }
-        // What other hosts call this one is no name of its loopback.
+        // Other host names are assumed not to resolve to loopback.
         None => !listener.ip().is_loopback(),
     };
     host_fits && (listener.port() == 0 || listener.port() == port)
@@ -230,7 +229,7 @@ fn host_and_port(text: &str) -> Result<(&str, u16), String> {
         })
 }
 
-/// Whether a text can be a name or an address; the last part of an address of version 6 is no port.
+/// Whether `text` can be a host name or IP address. Rejects a truncated IPv6 address.
 fn is_host(text: &str) -> bool {
     let is_name = !text.is_empty() && !text.contains([':', '/', '@']);
     is_name || text.starts_with('[') || ip_of(text).is_some()

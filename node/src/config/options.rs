@@ -1,14 +1,13 @@
 //! The table of all options of a node.
 
-/// What the text of an option means before it is parsed.
+/// The kind of value that an option takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// One value.
     Single,
     /// Yes or no: a flag without a value, `true` or `false` elsewhere.
     Switch,
-    /// Several values, separated by this character where they stand in one text; a list in the TOML
-    /// file.
+    /// Several values, separated by this character; an array in the TOML file.
     List(char),
 }
 
@@ -17,11 +16,11 @@ pub enum Shape {
 pub struct OptionSpec {
     /// The flag without its dashes, like `election-min`.
     pub name: &'static str,
-    /// What stands for the value in help texts.
+    /// The value's placeholder in help texts.
     pub value: &'static str,
-    /// What it does, for someone who has never seen Kelp.
+    /// The help text, written for new users.
     pub help: &'static str,
-    /// The value when nobody gives one.
+    /// The default value.
     pub default: Option<&'static str>,
     /// How many values, of what kind.
     pub shape: Shape,
@@ -56,42 +55,41 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "certs",
         value: "DIR",
-        help: "Certificate bundle of this node, made by `kelp certs issue`; it also says \
-               which node of which cluster this is",
+        help: "This node's certificate bundle from `kelp certs issue`; it sets the node id and \
+               cluster id",
         default: None,
         shape: Shape::Single,
     },
     OptionSpec {
         name: "name",
         value: "NAME",
-        help: "Name of this node; refused when the list of members calls it otherwise",
+        help: "Name of this node; must match its name in the member list",
         default: None,
         shape: Shape::Single,
     },
     OptionSpec {
         name: "join",
         value: "[NAME=]PEER,...",
-        help: "For a new cluster the peer addresses of all first members, the same list on every \
-               node: the first is node 1, the second node 2, ..., called n1, n2, ... unless named. \
-               Client and HTTP ports are taken to be one below and one above the peer port. The own \
-               address alone founds a cluster of one. For a node that `kelp member add` let in, the \
-               peer addresses of any members",
+        help: "Peer addresses. For a new cluster, list all initial members in the same order on \
+               every node: they get ids 1, 2, ... and default names n1, n2, ... Their client port \
+               is the peer port - 1, their HTTP port the peer port + 1. Listing only this node \
+               creates a single-node cluster. After `kelp member add`, list any existing members",
         default: None,
         shape: Shape::List(','),
     },
     OptionSpec {
         name: "member",
         value: "id=N,peer=ADDR,...",
-        help: "One first member in full: \
-               id=1,peer=HOST:PORT[,name=NAME][,client=HOST:PORT][,http=HOST:PORT]; repeat \
-               for each, instead of --join",
+        help: "One initial member: \
+               id=1,peer=HOST:PORT[,name=NAME][,client=HOST:PORT][,http=HOST:PORT]; repeat for \
+               each, instead of --join",
         default: None,
         shape: Shape::List(';'),
     },
     OptionSpec {
         name: "client",
         value: "ADDR",
-        help: "Address for clients; beyond loopback it wants TLS and a client certificate",
+        help: "Address for clients; requires TLS and a client certificate except on loopback",
         default: Some("127.0.0.1:4800"),
         shape: Shape::Single,
     },
@@ -105,24 +103,24 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "http",
         value: "ADDR",
-        help: "Address for /metrics, /livez and /readyz; beyond loopback it wants TLS and a \
-               client certificate",
+        help: "Address for /metrics, /livez and /readyz; requires TLS and a client certificate \
+               except on loopback",
         default: Some("127.0.0.1:4802"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "health",
         value: "ADDR",
-        help: "Address for /livez and /readyz alone, in plaintext for everyone: a kubelet or load \
-               balancer needs no certificate there. None without it; the usual one is 0.0.0.0:4799",
+        help: "Plaintext address for /livez and /readyz only, for a kubelet or load balancer \
+               without a certificate. Disabled by default; usually 0.0.0.0:4799",
         default: None,
         shape: Shape::Single,
     },
     OptionSpec {
         name: "resp",
         value: "ADDR",
-        help: "Address for Redis clients; beyond loopback it wants TLS and a client certificate. \
-               None without it; the usual one is 127.0.0.1:6379",
+        help: "Address for Redis clients; requires TLS and a client certificate except on \
+               loopback. Disabled by default; usually 127.0.0.1:6379",
         default: None,
         shape: Shape::Single,
     },
@@ -136,75 +134,74 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "heartbeat",
         value: "DURATION",
-        help: "How often the leader shows that it is alive; the same on all nodes",
+        help: "The leader's heartbeat interval; use the same value on all nodes",
         default: Some("100ms"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "election-min",
         value: "DURATION",
-        help: "Shortest silence of the leader after which a node stands for election; at \
-               least twice the heartbeat",
+        help: "Minimum election timeout; at least twice --heartbeat",
         default: Some("250ms"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "election-max",
         value: "DURATION",
-        help: "Longest such silence; raise all three together on slow disks or wide networks",
+        help: "Maximum election timeout; on slow disks or networks, raise it together with \
+               --election-min and --heartbeat",
         default: Some("500ms"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "telemetry",
         value: "FROM",
-        help: "From where telemetry datagrams to the peer port are kept and shown in /metrics: \
-               off, local (this machine only), any",
+        help: "Accept telemetry datagrams on the peer port and show them in /metrics: off, local \
+               (from this machine only) or any",
         default: Some("off"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "stop-grace",
         value: "DURATION",
-        help: "How long a stopping node may take to hand over leadership and finish requests",
+        help: "How long a stopping node may take to transfer leadership and finish requests",
         default: Some("5s"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "disk-free",
         value: "BYTES",
-        help: "Take no writes that add data while less is free on the disk of the data directory, \
-               so that there is room to delete some; off for never",
+        help: "Refuse writes that add data when free disk space is below this, so that deletes \
+               still work; off disables the check",
         default: Some("256MiB"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "scrub-interval",
         value: "DURATION",
-        help: "How often all files are read again to find what the disk has damaged, from one \
-               beginning to the next; off for never",
+        help: "Time between the starts of two scrubs, which read all files to detect corruption; \
+               off disables them",
         default: Some("24h"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "scrub-rate",
         value: "BYTES",
-        help: "How much of that is read in a second, as in 16MiB",
+        help: "Maximum bytes per second that a scrub reads",
         default: Some("16MiB"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "snapshot-rate",
         value: "BYTES",
-        help: "How much of its data a node sends in a second to those that lack it, all together, \
-               as in 64MiB",
+        help: "Maximum bytes per second for sending snapshots, to all nodes combined",
         default: Some("64MiB"),
         shape: Shape::Single,
     },
     OptionSpec {
         name: "log",
         value: "FILTER",
-        help: "What to log to standard error: error, warn, info, debug, trace, or a filter \
+        help: "Level of the log on standard error: error, warn, info, debug, trace, or a filter \
                like info,kelp_raft=debug",
         default: Some("info"),
         shape: Shape::Single,
@@ -212,7 +209,7 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "log-format",
         value: "FORMAT",
-        help: "text for people, json for machines",
+        help: "Log format: text or json",
         default: Some("text"),
         shape: Shape::Single,
     },

@@ -11,12 +11,12 @@ pub enum QuantityError {
     /// The unit is missing or unknown.
     #[error("'{text}' needs a unit: {units}")]
     Unit {
-        /// What was given.
+        /// The input.
         text: String,
-        /// What would do.
+        /// The accepted units.
         units: &'static str,
     },
-    /// Too large for what it measures.
+    /// The value overflows.
     #[error("'{0}' is too large")]
     TooLarge(String),
 }
@@ -44,7 +44,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, QuantityError> {
         .ok_or_else(|| QuantityError::TooLarge(text.to_owned()))
 }
 
-/// Reads a size in bytes: a whole number and nothing, `KiB`, `MiB` or `GiB`.
+/// Reads a size in bytes: a whole number and optionally `B`, `KiB`, `MiB` or `GiB`.
 pub fn parse_bytes(text: &str) -> Result<u64, QuantityError> {
     let (number, unit) = split(text)?;
     let bytes_each: u64 = match unit {

@@ -12,12 +12,12 @@ use super::quantity::{parse_bytes, parse_duration};
 use crate::node::TelemetryMode;
 use crate::observe::logs::{self, LogFormat};
 
-/// One thing that is wrong with the configuration.
+/// One configuration error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The option, as a flag without dashes.
     pub option: &'static str,
-    /// What is wrong and what would do.
+    /// The error and how to fix it.
     pub message: String,
 }
 
@@ -27,7 +27,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Everything that is wrong with the configuration.
+/// All errors in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
 pub struct Problems(pub Vec<Problem>);
@@ -49,29 +49,29 @@ pub struct NodeSettings {
     pub http: SocketAddr,
     /// The listener for the Redis protocol, if one is asked for.
     pub resp: Option<SocketAddr>,
-    /// The first members; empty when none were given.
+    /// The initial members; empty if none were given.
     pub members: Vec<MemberSettings>,
     /// The peer addresses of `--join`, which may also be those of a running cluster.
     pub seeds: Vec<String>,
     /// Plaintext on addresses that other hosts can reach is allowed.
     pub insecure: bool,
-    /// Time between two signs of life of the leader.
+    /// The leader's heartbeat interval.
     pub heartbeat: Duration,
     /// Shortest election timeout.
     pub election_min: Duration,
     /// Longest election timeout.
     pub election_max: Duration,
-    /// From where telemetry is taken.
+    /// The sources from which telemetry is accepted.
     pub telemetry: TelemetryMode,
     /// Time for a graceful stop.
     pub stop_grace: Duration,
-    /// Below how many free bytes on the disk no data is added; 0 for never.
+    /// Writes that add data are refused below this many free bytes; 0 disables the check.
     pub disk_free: u64,
-    /// How often all files are read again; never if none.
+    /// The interval between scrubs; `None` disables them.
     pub scrub_interval: Option<Duration>,
-    /// How many bytes of that in a second.
+    /// The scrub's read rate, in bytes per second.
     pub scrub_rate: u64,
-    /// How many bytes of snapshots are sent in a second.
+    /// The snapshot send rate, in bytes per second.
     pub snapshot_rate: u64,
     /// The log filter.
     pub log: String,
@@ -83,7 +83,7 @@ pub struct NodeSettings {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StartSettings {
-    /// Those of the node.
+    /// The node's settings.
     pub node: NodeSettings,
     /// The listener that answers `/livez` and `/readyz` without a certificate, if one is asked for.
     pub health: Option<SocketAddr>,
@@ -94,9 +94,9 @@ const HEARTBEAT_MIN: Duration = Duration::from_millis(10);
 /// The longest election timeout: above it, an operator would take the cluster for dead.
 const ELECTION_MAX: Duration = Duration::from_mins(1);
 
-/// The shortest time between two beginnings of a scrub: below it, a node would do little else.
+/// The shortest scrub interval: below it, a node would do little else.
 const SCRUB_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// The fewest bytes to keep free: a flush and a compaction need as much to delete anything for good.
+/// The smallest disk reserve: a flush and a compaction need this much to reclaim space.
 const DISK_FREE_MIN: u64 = 32 << 20;
 /// The lowest rate of a scrub: below it, a gigabyte would take more than four hours.
 const SCRUB_RATE_MIN: u64 = 64 << 10;
@@ -134,20 +134,20 @@ impl NodeSettings {
         StartSettings::check(merged).map(|settings| settings.node)
     }
 
-    /// Whether a listener may speak plaintext without a login: only where other hosts cannot reach
-    /// it, or by consent. Elsewhere it wants TLS and a client certificate.
+    /// Whether a listener allows unauthenticated plaintext: on loopback, or with `--insecure`.
+    /// Otherwise it requires TLS and a client certificate.
     pub fn allows_plaintext(&self, listener: SocketAddr) -> bool {
         self.insecure || listener.ip().is_loopback()
     }
 
-    /// Whether this node listens where others are told that `member` is.
+    /// Whether this node listens on the addresses of `member`.
     pub fn listens_as(&self, member: &MemberSettings) -> bool {
         member
             .differences(self.client, self.peer, self.http)
             .is_empty()
     }
 
-    /// What the list of members says of this node and its own options deny; empty when they agree.
+    /// The differences between this node's entry in the member list and its own options.
     pub fn differences(&self, own: &MemberSettings) -> Vec<String> {
         let mut differences = own.differences(self.client, self.peer, self.http);
         if let Some(name) = self.name.as_ref().filter(|name| **name != own.name) {
@@ -271,7 +271,7 @@ impl Reader<'_> {
         }
     }
 
-    /// None for what cannot be read, and for never within.
+    /// `None` if invalid; `Some(None)` for `off`.
     #[expect(
         clippy::option_option,
         reason = "whether it is known, and whether it ever comes"
@@ -288,7 +288,7 @@ impl Reader<'_> {
         Some(Some(interval))
     }
 
-    /// 0 for never.
+    /// 0 for `off`.
     fn disk_free(&mut self) -> Option<u64> {
         let text = self.text("disk-free")?;
         if text == "off" {

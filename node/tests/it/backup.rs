@@ -1,4 +1,4 @@
-//! Backups that are taken while the cluster serves, and the cluster that begins with one.
+//! Online backups, and restoring a new cluster from one.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ fn a_backup_has_all_that_was_acknowledged_and_begins_a_new_cluster() -> Result<(
         Ok::<_, ClientError>(())
     })?;
 
-    // Whoever joins copies it.
+    // A joining node receives the restored data.
     cluster.empty_directory(1);
     let newcomer = cluster.newcomer(2);
     assert_eq!(add(&cluster, 0, newcomer).id, 2);

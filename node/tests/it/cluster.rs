@@ -28,28 +28,27 @@ use tokio::runtime::Runtime;
 use crate::limited_fs::LimitedFs;
 use crate::links::TestTransport;
 
-/// Far longer than anything here takes; only a hang meets it.
+/// Long enough that only a hang reaches it.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A node on a runtime of its own, so that it can be killed whole.
+/// A node on its own runtime, so that all its tasks can be killed together.
 pub(crate) struct TestNode {
     pub(crate) id: NodeId,
     pub(crate) member: Member,
     pub(crate) transport: TestTransport,
-    /// Where Redis clients are listened for.
+    /// The Redis address.
     pub(crate) resp: String,
-    /// What the cluster tells clients of where it is, if not the truth.
+    /// Overrides the advertised client address.
     told_client: Option<String>,
-    /// Where it looks for the others, if it is not told who the first members are.
+    /// Seed addresses, used instead of a list of initial members.
     seeds: Option<Vec<String>>,
-    /// Its disk.
     pub(crate) disk: LimitedFs,
     runtime: Option<Runtime>,
     node: Option<Node>,
 }
 
 impl TestNode {
-    /// What the cluster knows of it.
+    /// The member entry that it advertises.
     fn told(&self) -> Member {
         let client = self.told_client.as_ref().unwrap_or(&self.member.client);
         Member {
@@ -59,7 +58,7 @@ impl TestNode {
     }
 }
 
-/// Three nodes that form a cluster; the directory goes with it.
+/// A cluster of test nodes. Its directory is removed on drop.
 pub(crate) struct TestCluster {
     pub(crate) nodes: Vec<TestNode>,
     directory: TempDir,
@@ -68,20 +67,20 @@ pub(crate) struct TestCluster {
     options: ClusterOptions,
 }
 
-/// What a test wants other than usual.
+/// Per-test overrides.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClusterOptions {
     pub(crate) limits: NodeLimits,
     /// The client ports speak nothing but TLS.
     pub(crate) tls_only: bool,
-    /// No datagram of any node reaches another from the start.
+    /// Drops all datagrams from the start.
     pub(crate) udp_blocked: bool,
     pub(crate) telemetry: TelemetryMode,
-    /// What is written goes to tables soon, and their blocks are read from the disk each time.
+    /// Flushes early, and reads table blocks from disk every time.
     pub(crate) small_tables: bool,
-    /// How often all that the replicas hold is compared, if not as usual.
+    /// Overrides the interval of the replica consistency check.
     pub(crate) compared_every: Option<Duration>,
-    /// The node of which clients are told an address where they do not reach it.
+    /// The node that advertises an unreachable client address.
     pub(crate) hidden: Option<u16>,
 }
 
@@ -102,11 +101,10 @@ impl ClusterOptions {
 /// The one Raft group.
 const GROUP: GroupId = GroupId::new(0);
 
-/// How much the nodes want to be free on their disks.
+/// The nodes' disk reserve.
 pub(crate) const DISK_FREE_MIN: u64 = 1 << 20;
 
-/// A port that nobody listens on. It lies below those that the kernel gives to outgoing connections, and no two calls
-/// return the same, so that it is still free when the node listens.
+/// A free port. It is below the ephemeral range and never returned twice, so it stays free.
 #[expect(
     clippy::disallowed_methods,
     reason = "the members must know their ports before they start"
@@ -222,8 +220,7 @@ impl TestCluster {
         self.nodes.len() - 1
     }
 
-    /// Makes a node of any id, with a certificate and a directory of its own, that joins at the first
-    /// one. It does not run yet.
+    /// Prepares a new node with its own certificate and directory, seeded with the first node.
     pub(crate) fn newcomer(&mut self, id: u16) -> usize {
         self.newcomer_at(id, 0)
     }
@@ -235,7 +232,7 @@ impl TestCluster {
         self.equip(id, member, Some(seeds))
     }
 
-    /// Gives a node that does not run other ports; it is told nothing but where to look.
+    /// Moves a stopped node to new ports. It gets only seeds, not the member list.
     pub(crate) fn move_to_other_ports(&mut self, at: usize, seeds: Vec<String>) {
         let node = &mut self.nodes[at];
         let name = node.member.name.clone();
@@ -244,7 +241,7 @@ impl TestCluster {
         node.seeds = Some(seeds);
     }
 
-    /// Makes certificates that those of the others do not trust.
+    /// Switches to a new CA, which the existing nodes do not trust.
     pub(crate) fn change_authority(&mut self) {
         let cluster = ClusterId::new([8; 16]);
         let authority = Authority::generate(cluster, &SystemClock::new(), &rng());
@@ -271,7 +268,7 @@ impl TestCluster {
         }
     }
 
-    /// Why a running node ends by itself; it is gone then.
+    /// Waits for a node to fail, shuts it down and returns the reason.
     pub(crate) fn wait_for_failure(&mut self, at: usize) -> String {
         let node = &mut self.nodes[at];
         let runtime = node.runtime.take().expect("the node runs");
@@ -299,7 +296,7 @@ impl TestCluster {
         self.directory.path().join(&self.nodes[at].member.name)
     }
 
-    /// How many sorted tables lie in the data directory of a node.
+    /// The number of table files in a node's data directory.
     #[expect(
         clippy::disallowed_methods,
         reason = "what an operator sees of the files of a node"
@@ -328,15 +325,13 @@ impl TestCluster {
         names.filter(is_table).collect()
     }
 
-    /// Flips a bit in the first block of a table of a node, if it is there and has one; another
-    /// time puts it right again.
+    /// Flips a bit in the first block of a node's table, if any. A second call undoes it.
     pub(crate) fn flip_bit(&self, at: usize, name: &str) -> bool {
         let directory = self.directory.path().join(&self.nodes[at].member.name);
         flip_bit(&directory.join(name))
     }
 
-    /// Makes the data directory of a node that is not running out of a backup, as the first of a new
-    /// cluster.
+    /// Restores a backup into a stopped node's directory, as the first node of a new cluster.
     pub(crate) fn restore(&self, at: usize, backup: &BackupFolder) -> Result<(), RestoreError> {
         self.empty_directory(at);
         let node = &self.nodes[at];
@@ -361,7 +356,7 @@ impl TestCluster {
         Some(node.damage()?.file_name())
     }
 
-    /// The first deadline of a key that the state of a running node knows.
+    /// The earliest key expiry in a running node's state.
     pub(crate) fn first_deadline(&self, at: usize) -> Option<Deadline> {
         let node = self.nodes[at].node.as_ref().expect("the node runs");
         let view = node.raft().state().view();
@@ -369,7 +364,7 @@ impl TestCluster {
             .expect("the state can be read")
     }
 
-    /// Makes the marker go, as an operator does after mending a disk.
+    /// Removes the quarantine marker, as an operator does after repairing a disk.
     #[expect(
         clippy::disallowed_methods,
         reason = "what an operator does to the files of a node"
@@ -379,7 +374,7 @@ impl TestCluster {
         std::fs::remove_file(directory.join("QUARANTINE")).expect("it is there");
     }
 
-    /// Writes to the state of a node behind the back of the others, as a bug or bad memory would.
+    /// Writes directly to one replica's state, bypassing Raft, as a bug or bad memory would.
     pub(crate) fn falsify(&self, at: usize, key: &str) {
         let node = self.nodes[at].node.as_ref().expect("it runs");
         let keyspace = node
@@ -395,13 +390,13 @@ impl TestCluster {
         keyspace.write(batch).expect("it is written");
     }
 
-    /// The directory of a quarantined node, ready to lose its data.
+    /// Prepares to reset the directory of a quarantined node.
     pub(crate) fn renewal(&self, at: usize) -> Renewal {
         let directory = self.directory.path().join(&self.nodes[at].member.name);
         Renewal::prepare(&directory, seams(self.nodes[at].disk.clone())).expect("it is quarantined")
     }
 
-    /// Makes a node that is not running the only member, as an operator does who has lost the others.
+    /// Makes a stopped node the only member, as `kelp recover --unsafe` does.
     pub(crate) fn recover(&self, at: usize) -> Survivor {
         let database = self.open_database(at);
         let survivor = kelp_raft::survivor(&database, GROUP).expect("it was a member");
@@ -481,7 +476,7 @@ impl TestCluster {
         }
     }
 
-    /// Ends a node without a word, like a kill.
+    /// Stops a node abruptly.
     pub(crate) fn kill(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         if let Some(runtime) = node.runtime.take() {
@@ -517,13 +512,13 @@ impl TestCluster {
             .expect("valid endpoints")
     }
 
-    /// What a node says of itself.
+    /// A node's status report.
     pub(crate) async fn report(&self, at: usize) -> Result<StatusReport, ClientError> {
         let text = self.client(at).status().await?;
         Ok(StatusReport::decode(text.as_bytes()).expect("a node's report is valid"))
     }
 
-    /// The place of the leader, once every running node names it.
+    /// The index of the leader, once all running nodes agree on it.
     pub(crate) fn wait_for_leader(&self) -> usize {
         let runtime = Runtime::new().expect("a runtime can be made");
         let leader = runtime.block_on(eventually(async || {
@@ -542,7 +537,7 @@ impl TestCluster {
     }
 }
 
-/// Asks again and again until there is an answer.
+/// Polls until `ask` returns `Some`.
 pub(crate) async fn eventually<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let asked = async {
         loop {
@@ -557,7 +552,7 @@ pub(crate) async fn eventually<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T 
         .expect("it happens within the time")
 }
 
-/// What the asynchronous part of a test runs on; nodes bring their own.
+/// A runtime for the test itself; nodes have their own.
 pub(crate) fn runtime() -> Runtime {
     Runtime::new().expect("a runtime can be made")
 }

@@ -1,4 +1,4 @@
-//! What is no longer in memory is read from the disk, and answered the same.
+//! Flushed data is read back correctly from disk.
 
 use bytes::Bytes;
 use futures_util::future::join_all;

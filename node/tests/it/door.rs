@@ -1,4 +1,4 @@
-//! Who gets in, who is told why not, and how much those inside may hold.
+//! Client admission: connection limits, refusal messages and memory budgets.
 
 use kelp_node::node::NodeLimits;
 use kelp_wire::Status;

@@ -1,4 +1,4 @@
-//! A node whose data directory was emptied forgets its votes: it is not let in again.
+//! A node with an emptied data directory has lost its votes, so the cluster refuses it.
 
 use crate::cluster::{TestCluster, patient};
 

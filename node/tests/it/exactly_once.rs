@@ -1,4 +1,4 @@
-//! Writes that a client sends again happen once, whatever became of the first attempts.
+//! Retried writes are applied once, regardless of the outcome of earlier attempts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

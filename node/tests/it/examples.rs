@@ -4,7 +4,7 @@ use kelp_client::Client;
 
 use crate::cluster::{TestCluster, runtime};
 
-/// The programs as they are; their `main` is for people.
+/// The unmodified examples; their `main` is not called.
 #[path = "../../../client/examples/election.rs"]
 #[expect(dead_code, reason = "main is for people")]
 mod election;

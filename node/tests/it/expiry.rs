@@ -1,4 +1,4 @@
-//! Keys with a deadline, on a cluster that does nothing else.
+//! Key expiry on an otherwise idle cluster.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use crate::cluster::{TestCluster, eventually, runtime};
 
 const TTL: Duration = Duration::from_millis(700);
 
-/// What the cluster may take to notice: a look every 100 ms, and a write on a busy machine.
+/// Time allowed for an expiry: a check every 100 ms, plus a write on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 async fn record(client: &Client, key: &str) -> Option<Record> {
     client.get(key).await.expect("served")
 }
 
-/// Asks until the key is gone, and tells how long that took.
+/// Polls until the key is gone, and returns the elapsed time.
 async fn lifetime(client: &Client, key: &str, since: Instant) -> Duration {
     while record(client, key).await.is_some() {
         assert!(since.elapsed() < PATIENCE, "{key} is still there");

@@ -1,4 +1,4 @@
-//! Malformed frames: one error that names the fault, then the end; the node lives.
+//! A malformed frame gets one error and closes its connection; the node keeps serving.
 
 use bytes::BytesMut;
 use kelp_wire::{Hello, Request, Status};

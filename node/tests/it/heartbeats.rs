@@ -9,7 +9,7 @@ use kelp_node::status_report::{ReportedHeartbeat, ReportedRole};
 
 use crate::cluster::{ClusterOptions, TestCluster, eventually, patient, runtime};
 
-/// Waits until all that a node says of the heartbeats of the others is as wanted.
+/// Waits until all peer heartbeats in a node's report match the predicate.
 async fn heard(
     cluster: &TestCluster,
     at: usize,
@@ -68,7 +68,7 @@ fn three_nodes_hear_each_other_and_say_so() {
         let name = format!("kelp_heartbeat_{name}{{peer=\"{other}\"}}");
         assert!(metric(&page, &name).is_some(), "{name}");
     }
-    // A node that comes back has another boot and other connections.
+    // A restarted node has a new boot and new connections.
     cluster.kill((leader + 1) % 3);
     runtime.block_on(eventually(async || {
         let heartbeats = cluster.report(leader).await.ok()?.heartbeats;

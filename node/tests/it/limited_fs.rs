@@ -1,4 +1,4 @@
-//! The real disk, which says of itself that so much is free as a test wants.
+//! The real file system, with the reported free space set by the test.
 
 use std::io;
 use std::path::Path;
@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kelp_storage::{RealFs, Vfs, VfsFile, VfsLock};
 
-/// Stands for a length that the disk does not tell.
+/// Sentinel for unknown free space.
 const UNKNOWN: u64 = u64::MAX - 1;
 
-/// See the module. Clones are the same disk.
+/// Clones share the free space setting.
 #[derive(Clone)]
 pub(crate) struct LimitedFs {
     free: Arc<AtomicU64>,
@@ -25,12 +25,12 @@ impl Default for LimitedFs {
 }
 
 impl LimitedFs {
-    /// Says from now on that it does not know how much is free.
+    /// Reports the free space as unknown from now on.
     pub(crate) fn hide_free(&self) {
         self.set_free(UNKNOWN);
     }
 
-    /// Says from now on that so many bytes are free.
+    /// Sets the reported free space.
     pub(crate) fn set_free(&self, bytes: u64) {
         self.free.store(bytes, Ordering::Relaxed);
     }

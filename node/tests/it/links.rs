@@ -1,5 +1,4 @@
-//! A transport whose outbound connections can be made to fall silent or break, by target address,
-//! and whose datagrams can be made to reach nobody.
+//! A transport that can stall or break outbound connections per target, and drop datagrams.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,7 +12,7 @@ use futures_util::future::BoxFuture;
 use kelp_client::{BoxStream, Datagrams, Listener, TokioTransport, Transport};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What happens to the connections to one address.
+/// The faults injected for one address.
 #[derive(Default)]
 struct Link {
     /// Replies are held back.
@@ -26,7 +25,7 @@ struct Link {
     wakers: Vec<Waker>,
 }
 
-/// One node's way to the others.
+/// The transport of one node.
 #[derive(Clone, Default)]
 pub(crate) struct TestTransport {
     links: Arc<Mutex<HashMap<String, Link>>>,
@@ -57,7 +56,7 @@ impl TestTransport {
         });
     }
 
-    /// From now on this node's datagrams reach nobody, or they do again.
+    /// Starts or stops dropping this node's datagrams.
     pub(crate) fn block_udp(&self, is_blocked: bool) {
         self.udp_blocked.store(is_blocked, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! Nodes that come, go and move while the others serve.
+//! Adding, removing and moving nodes while the cluster serves.
 
 use kelp_node::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 
@@ -38,7 +38,7 @@ pub(crate) fn add(cluster: &TestCluster, at: usize, newcomer: usize) -> ChangeDo
     change(cluster, at, added).expect("it is let in")
 }
 
-/// Waits until the node at `at` knows `count` voters and no change is under way.
+/// Waits until the node at `at` knows `count` voters and no change is in progress.
 pub(crate) fn wait_for_voters(cluster: &TestCluster, at: usize, count: usize) {
     runtime().block_on(eventually(async || {
         let report = cluster.report(at).await.ok()?;
@@ -63,7 +63,7 @@ fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
     let runtime = runtime();
     runtime.block_on(put(&cluster, 0, "before"));
     let newcomer = cluster.newcomer(4);
-    // Through any node, whoever leads.
+    // Any node accepts the request, not only the leader.
     for (through, other) in [(0, 1), (1, 2)] {
         let unknown = RequestedChange::Promote { id: 9 };
         let refused = change(&cluster, through, unknown).unwrap_err();
@@ -90,7 +90,7 @@ fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
     wait_for_voters(&cluster, newcomer, 3);
     runtime.block_on(eventually(async || {
         let metrics = cluster.client(newcomer).metrics().await.ok()?;
-        // No alert can fire about what is not exported any more.
+        // The removed peer's metrics disappear, so that they cannot trigger alerts.
         (!metrics.contains(&format!("peer=\"{id}\""))).then_some(())
     }));
     runtime.block_on(put(&cluster, newcomer, "after"));
@@ -121,7 +121,7 @@ fn nodes_that_have_all_moved_find_each_other_and_tell_the_cluster() {
     for at in 0..3 {
         cluster.stop(at);
     }
-    // One address is enough, and nobody needs to know whose it is.
+    // One seed address is enough, without its node id.
     cluster.move_to_other_ports(1, Vec::new());
     let seed = vec![cluster.nodes[1].member.peer.clone()];
     cluster.move_to_other_ports(0, seed.clone());

@@ -1,5 +1,4 @@
-//! A node whose disk gives back wrong bytes ends its part at once, the others know why, and nobody
-//! starts it again by mistake.
+//! A node that reads corrupt data stops immediately, notifies its peers and refuses to restart.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,11 +19,10 @@ fn cluster() -> TestCluster {
     cluster
 }
 
-/// Longer than a lookup takes on a busy machine, most often.
+/// Usually longer than a lookup on a busy machine.
 const LOOK_TIME: Duration = Duration::from_millis(500);
 
-/// Damages every table of a node and lets them be read; answers their names and the one that was
-/// found first.
+/// Corrupts and reads all tables of a node. Returns their names and the first one detected.
 async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) {
     let client = cluster.client(at);
     let keys: Vec<String> = (0..20).map(|number| format!("key{number}")).collect();
@@ -34,14 +32,14 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) 
     }
     let mut damaged = BTreeSet::new();
     let found = eventually(async || {
-        // What was written comes to tables one by one.
+        // New tables appear as the writes are flushed.
         for table in cluster.tables(at) {
             if !damaged.contains(&table) && cluster.flip_bit(at, &table) {
                 damaged.insert(table);
             }
         }
         for key in &keys {
-            // A node that ends leaves the client to try in vain.
+            // Once the node stops, the client would keep retrying.
             tokio::select! {
                 _ = client.get(key) => {}
                 () = tokio::time::sleep(LOOK_TIME) => {}
@@ -108,7 +106,7 @@ fn a_member_that_is_back_on_a_whole_directory_ends_the_alarm() {
         knows(&cluster, 0, true).await;
         knows(&cluster, 1, true).await;
     });
-    // One that was not there hears of it from the others.
+    // A restarted node learns of the quarantine from its peers.
     cluster.stop(1);
     cluster.start_node(1);
     runtime.block_on(knows(&cluster, 1, true));
@@ -167,7 +165,7 @@ fn a_replica_that_holds_something_else_is_found_and_begins_anew() {
         let refused = change_at(&cluster, leader, renewed(directory, 0))
             .await
             .unwrap_err();
-        // The leader has heard of it a moment ago.
+        // Retry while the leader still considers the node recently active.
         (!refused.contains("a moment ago")).then_some(refused)
     }));
     assert!(copy.contains("has run since this copy"), "{copy}");

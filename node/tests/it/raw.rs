@@ -8,7 +8,7 @@ use kelp_wire::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Small, so that the node soon notices that nobody reads.
+/// Small, so that the node soon sees backpressure.
 const RECEIVE_BUFFER_BYTES: u32 = 16 << 10;
 
 /// One request as bytes.
@@ -35,7 +35,7 @@ pub(crate) fn get(id: u32, key: &[u8]) -> BytesMut {
     request(id, &get)
 }
 
-/// A response, as far as tests look at it.
+/// The parts of a response that tests check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RawReply {
     pub(crate) id: u32,
@@ -78,12 +78,12 @@ impl RawConnection {
         self.stream.write_all(bytes).await.expect("the node reads");
     }
 
-    /// Sends no more, but goes on reading.
+    /// Shuts down the write side and keeps reading.
     pub(crate) async fn end_sending(&mut self) {
         self.stream.shutdown().await.expect("the node is there");
     }
 
-    /// The next response; `None` when the node has closed the connection in order.
+    /// The next response; `None` after the node closed the connection cleanly.
     pub(crate) async fn next(&mut self) -> Option<RawReply> {
         loop {
             match decode_response(&self.input, &FrameLimits::FULL).expect("a sound frame") {

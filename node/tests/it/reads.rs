@@ -1,4 +1,4 @@
-//! Reads that may be stale, reads that must have seen something, and scans of one moment.
+//! Stale reads, session tokens and snapshot scans.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ fn a_stale_read_needs_no_majority_while_it_is_fresh_enough() {
     runtime().block_on(async {
         let client = cluster.client(0);
         client.put("k", "old").await.expect("executed");
-        // A round proves what node 0 has.
+        // A linearizable read confirms that node 0 is up to date.
         assert_eq!(
             value(&client, &RequestOptions::default()).await.as_deref(),
             Some("old")
@@ -70,7 +70,7 @@ fn a_stale_read_sees_what_its_client_has_written_whichever_node_it_asks() {
             let number = number.to_string();
             let written = client.put("k", &number).await.expect("executed");
             assert_eq!(value(&client, &options).await, Some(number.clone()));
-            // Another program that was told of it.
+            // Another client that was given the token.
             let other = cluster.client(1);
             let told = RequestOptions {
                 token: written.token,

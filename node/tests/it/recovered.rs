@@ -1,4 +1,4 @@
-//! A cluster that goes on with one node after the others were lost for good.
+//! Recovery from one node after the permanent loss of the others.
 
 use crate::cluster::{TestCluster, patient, runtime};
 use crate::membership::{add, wait_for_voters};
@@ -39,7 +39,7 @@ fn a_survivor_goes_on_alone_and_the_lost_are_not_let_in_again() {
             "the lost may have given away lower ones"
         );
     });
-    // One of the lost comes back with its old data and finds the survivor.
+    // A lost node returns with its old data and contacts the survivor.
     let reason = cluster.start_refused(0);
     assert!(reason.contains("node 1 is not a member"), "{reason}");
 

@@ -1,4 +1,4 @@
-//! What a node says of itself reaches operators who only reach another one.
+//! A node's reports can be fetched through another node.
 
 use std::path::Path;
 use std::process::Command;
@@ -58,7 +58,7 @@ fn the_leader_names_who_answers_it_and_each_node_whom_it_reaches() {
     }));
 }
 
-/// What the program prints about a cluster of which it is told one node, or what went wrong.
+/// Runs the CLI against one endpoint, and returns its output or its error.
 #[expect(clippy::disallowed_methods, reason = "operators use the program")]
 fn operator_sees(cluster: &TestCluster, folder: &Path, line: &str) -> Result<String, String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));

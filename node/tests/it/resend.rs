@@ -1,5 +1,4 @@
-//! A write through a follower is executed once, and its outcome is told, whatever becomes of the
-//! leader's answer.
+//! A forwarded write is applied once and answered, even if the leader's reply is lost.
 
 use kelp_client::{ClientError, Deleted};
 use tokio::runtime::Runtime;
@@ -7,8 +6,8 @@ use tokio::task::JoinHandle;
 
 use crate::cluster::{TestCluster, eventually, patient, runtime};
 
-/// A delete that the leader has executed, and whose answer does not reach the follower that was asked.
-/// It has to say that the key existed: a second execution would find it gone.
+/// A delete that the leader executed, but whose reply does not reach the forwarding follower. It
+/// must report that the key existed; a second execution would not.
 struct Delete {
     cluster: TestCluster,
     runtime: Runtime,
@@ -18,7 +17,7 @@ struct Delete {
 }
 
 impl Delete {
-    /// `applies` says whether the follower goes on receiving the log.
+    /// `applies` says whether the follower keeps receiving the log.
     fn start(applies: bool) -> Self {
         let cluster = TestCluster::start(3);
         let runtime = runtime();
@@ -36,7 +35,7 @@ impl Delete {
         }
         let transport = &cluster.nodes[follower].transport;
         transport.hold_replies(leader_address);
-        // The nodes are to send it again, not the client.
+        // The node must resend it, not the client.
         let client = cluster.client_of([follower], false);
         let outcome = runtime.spawn(async move { client.delete_with("k", &patient()).await });
         runtime.block_on(eventually(async || {

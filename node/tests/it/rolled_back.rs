@@ -1,4 +1,4 @@
-//! A node whose volume went back to a snapshot has forgotten what it acknowledged: the others know.
+//! Peers detect a node whose volume was rolled back, and which therefore lost acknowledged data.
 
 #![expect(
     clippy::disallowed_methods,
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::cluster::{TestCluster, eventually, patient, runtime};
 
-/// Tells the directory from a copy of it; a volume that goes back keeps it.
+/// The file that detects a copied directory; a volume rollback preserves it.
 const ORIGIN: &str = "ORIGIN";
 
 fn copy_files(from: &Path, to: &Path) {
@@ -42,7 +42,7 @@ fn roll_back(directory: &Path, snapshot: &TempDir) {
     copy_files(snapshot.path(), directory);
 }
 
-/// The highest count of starts of the node at `of` that the one at `at` remembers: docs/formats/peers.md.
+/// The highest boot of node `of` that node `at` has recorded; see docs/formats/peers.md.
 fn remembered_starts(cluster: &TestCluster, at: usize, of: usize) -> Option<u64> {
     let file = fs::read(cluster.directory(at).join("PEERS")).ok()?;
     let node = cluster.nodes[of].id.get().to_le_bytes();
@@ -74,7 +74,7 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
     let starts = remembered_starts(&cluster, 1, 2);
     cluster.start_node(2);
     cluster.wait_for_leader();
-    // A node that was busy hears of the start a moment later.
+    // A busy peer may record the new boot with some delay.
     runtime().block_on(eventually(async || {
         (remembered_starts(&cluster, 1, 2) > starts).then_some(())
     }));

@@ -1,4 +1,4 @@
-//! Disks that fill up: data is refused before nothing works any more, and taken again by itself.
+//! New data is refused before the disks are full, and accepted again once there is space.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use kelp_client::{Client, ClientError, Executed, RequestOptions};
 
 use crate::cluster::{TestCluster, eventually, patient, runtime};
 
-/// Long enough for one attempt, short enough to ask again and again.
+/// A timeout long enough for one attempt and short enough for polling.
 fn hasty() -> RequestOptions {
     RequestOptions {
         timeout: Some(Duration::from_millis(300)),
@@ -14,7 +14,7 @@ fn hasty() -> RequestOptions {
     }
 }
 
-/// Waits until a write is refused for want of room; answers with the words.
+/// Waits until a write is refused for lack of disk space, and returns the message.
 async fn refusal(client: &Client) -> String {
     eventually(
         async || match client.put_with("more", "v", &hasty()).await {
@@ -39,7 +39,7 @@ fn a_node_with_a_full_disk_takes_data_that_the_others_have_space_for() {
     let full = cluster.wait_for_leader();
     cluster.nodes[full].disk.set_free(0);
     runtime().block_on(async {
-        // Another node leads then, whose log has space.
+        // Leadership moves to a node that has disk space.
         eventually(async || {
             let report = cluster.report(full).await.ok()?;
             let leader = report.leader?;
@@ -93,7 +93,7 @@ fn a_disk_that_does_not_say_how_full_it_is_counts_as_one_with_space() {
         cluster.nodes[at].disk.set_free(0);
     }
     runtime().block_on(async {
-        // It leads then, and speaks for the others as well.
+        // It becomes the leader and reports the other nodes' full disks.
         let client = cluster.client(0);
         let text = refusal(&client).await;
         assert!(text.contains("the disks of n2, n3 are full"), "{text}");

@@ -146,7 +146,7 @@ async fn ask_until_leaderless(address: String, frame: BytesMut) {
     }
 }
 
-/// Reads may wait for writes that are on their way, and those have no end without a majority.
+/// Reads may wait for writes in flight, which never complete without a majority.
 #[test]
 fn reads_beside_writes_are_refused_long_before_their_deadline_without_a_majority() {
     const READERS: usize = 8;
@@ -198,7 +198,7 @@ fn a_leader_hands_over_before_it_stops() {
     let leader = cluster.wait_for_leader();
     let other = 1 - leader;
     cluster.stop(leader);
-    // It needed the vote of the one that is gone, so nobody can have elected it since.
+    // An election needs the stopped node's vote, so the transfer happened before it stopped.
     let report = runtime().block_on(cluster.report(other));
     assert_eq!(report.expect("it runs").role, ReportedRole::Leader);
 }

@@ -11,7 +11,7 @@ use kelp_client::{
 
 use crate::cluster::{TestCluster, eventually, patient, runtime};
 
-/// The next changes, past marks of progress and past nodes that are gone.
+/// The next non-empty batch of changes, retrying on errors.
 async fn changes(watch: &mut Watch) -> Vec<Change> {
     eventually(async || {
         let next = watch.next().await.ok()?;
@@ -35,7 +35,7 @@ fn gone(key: &str, revision: Revision) -> Change {
     }
 }
 
-/// A watch that has begun: what is written from now on is told.
+/// A started watch, which reports every later write.
 async fn begun(client: &Client, options: WatchOptions) -> Watch {
     let mut watch = client.watch(options);
     let first = watch.next().await.expect("served");

@@ -1,4 +1,4 @@
-//! A write that never left its node is not executed, and its client hears just that.
+//! A write that never left its node is reported as not executed.
 
 use std::time::Duration;
 

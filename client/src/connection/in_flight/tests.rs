@@ -1,5 +1,4 @@
-//! The table against a simple model: whatever happens, no slot is lost, none is used twice, and
-//! every caller gets exactly one result.
+//! Model test: no slot is lost or used twice, and every caller gets exactly one result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +32,7 @@ fn steps() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the model knows of a used slot.
+/// The model of a used slot.
 #[derive(Clone, Copy, Debug, Default)]
 struct Model {
     is_owed: bool,

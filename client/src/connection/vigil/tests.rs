@@ -1,4 +1,4 @@
-//! Silence, step by step.
+//! Tests of the liveness state machine.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The fields of a heartbeat behind its version byte, in the order in which they travel.
+//! The heartbeat fields after the version byte, in wire order.
 
 use bytes::{BufMut, BytesMut};
 
@@ -8,8 +8,7 @@ use super::{
 };
 use crate::{ClusterId, NodeId};
 
-/// Bits of the byte that tells which optional fields have a value. The fields of the others are
-/// zeros; bits without a name are a later version's and are skipped.
+/// Presence bits of the optional fields. Absent fields are zero; unknown bits are ignored.
 const COMMITTED: u8 = 0x01;
 const APPLIED: u8 = 0x02;
 const SYNC_AGE: u8 = 0x04;
@@ -18,7 +17,7 @@ const DISK_FREE: u8 = 0x10;
 const MEMORY: u8 = 0x20;
 const ECHO: u8 = 0x40;
 
-/// Reads fields from the front of what is left.
+/// A cursor over the unread bytes.
 pub(super) struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -26,7 +25,7 @@ impl<'a> Fields<'a> {
         Self(bytes)
     }
 
-    /// All fields; `None` when the bytes end before them or the name of the version is not text.
+    /// Decodes all fields; `None` if they are truncated or the software version is invalid.
     pub(super) fn heartbeat(mut self) -> Option<Heartbeat<'a>> {
         let present = self.byte()?;
         let has = |bit| present & bit != 0;

@@ -1,4 +1,4 @@
-//! The limits of keys, values and bounds, by what they mean for each opcode.
+//! Per-opcode limit checks on keys, values and bounds.
 //!
 //! Used in both directions, so that a client never sends what a node would refuse.
 
@@ -9,7 +9,7 @@ use crate::{
     RequestError, Transaction,
 };
 
-/// Judges the lengths of key and value.
+/// Checks the lengths of key and value.
 pub(super) fn check_parts(
     opcode: Opcode,
     options: &RawOptions,
@@ -18,7 +18,7 @@ pub(super) fn check_parts(
     limits: &FrameLimits,
 ) -> Result<(), RequestError> {
     match opcode {
-        // What is in the values of most of these is judged once they are read.
+        // The contents of structured values are checked after decoding.
         Opcode::Put | Opcode::Cas | Opcode::Incr => {
             check_key(key, limits)?;
             check_value(value, limits)
@@ -53,7 +53,7 @@ pub(super) fn check_parts(
     }
 }
 
-/// Judges the parts of a batch or transaction that has been read.
+/// Checks the expiry, operations and comparisons of a decoded request.
 pub(super) fn check_request(
     request: &Request<'_>,
     limits: &FrameLimits,
@@ -103,7 +103,7 @@ fn check_operations(operations: &Operations<'_>, limits: &FrameLimits) -> Result
         if let Operation::DeleteRange { start, end } = operation {
             check_key_length(start, limits.key_bytes_max)?;
             check_key_length(end, limits.key_bytes_max)?;
-            // An empty end is that of the database; an empty range is none to complain about.
+            // An empty end means the end of the database. An empty range is allowed.
             if !end.is_empty() && end < start {
                 return Err(RequestError::EndBeforeStart);
             }

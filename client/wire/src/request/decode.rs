@@ -1,7 +1,7 @@
 //! Bytes to requests, on the node.
 //!
-//! Two stages. The header decides whether the stream is sound and the frame whole; only then is the
-//! body judged, and whatever is wrong with it concerns this request alone. Allocates nothing.
+//! The header is validated first; an error there breaks the stream. The body is validated once the
+//! frame is complete; an error there affects only this request. Allocates nothing.
 
 use super::check::{check_parts, check_request};
 use super::{
@@ -14,16 +14,16 @@ use crate::{
     Operations, OptionFault, RequestError, RequestHeader, RequestId, SessionId, Transaction,
 };
 
-/// How far [`decode_request`] came.
+/// The result of [`decode_request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decode<'a> {
     /// The buffer ends inside a frame.
     Incomplete {
-        /// Bytes that the buffer needs from its start before another call makes sense. Within the
-        /// frame limit, but what was promised, not received: grow with what arrives.
+        /// The total buffer length needed for progress. It is within the frame limit but only
+        /// claimed by the peer, so grow the buffer as data arrives.
         needed: usize,
     },
-    /// One whole frame stands at the start of the buffer.
+    /// The buffer starts with a complete frame.
     Frame {
         /// Length of the frame, to be dropped from the buffer.
         consumed: usize,
@@ -31,7 +31,7 @@ pub enum Decode<'a> {
         id: RequestId,
         /// The opcode byte of the frame, also when it is unknown.
         opcode: u8,
-        /// The request, or what to answer instead.
+        /// The request, or the error to reply with.
         request: Result<Request<'a>, RequestError>,
     },
 }
@@ -70,7 +70,7 @@ pub fn decode_request<'a>(
     })
 }
 
-/// Judges the header and returns the length of the frame.
+/// Validates the header and returns the length of the frame.
 fn check_header(header: &RequestHeader, limits: &FrameLimits) -> Result<usize, FrameError> {
     let bytes = header.frame_bytes();
     let fault = if header.flags != 0 {
@@ -233,7 +233,7 @@ fn decode_session(value: &[u8]) -> Option<SessionAction> {
 
 fn scan_of<'a>(options: &RawOptions, key: &'a [u8], value: &'a [u8]) -> Scan<'a> {
     let reverse = options.has(tag::REVERSE);
-    // The cursor stands in for the end of the range from which the scan comes.
+    // The cursor replaces the bound at which the scan started.
     let (cursor, start, end): (_, &[u8], &[u8]) = match (options.has(tag::CURSOR), reverse) {
         (false, _) => (None, key, value),
         (true, false) => (Some(key), &[], value),

@@ -61,7 +61,7 @@ fn parts_of<'a>(request: &Request<'a>) -> Parts<'a> {
             options.switch(tag::KEYS_ONLY, without_value);
             Parts::of_key(options, key)
         }
-        // What some of these put into the value is not there yet; see `encode_value`.
+        // `encode_value` builds the value of some of these later.
         Request::Cas {
             database,
             key,
@@ -136,7 +136,7 @@ fn raw_write(database: u8, options: WriteOptions) -> RawOptions {
     }
 }
 
-/// The options of a write that leaves a key behind.
+/// The options of a write that can set an expiry.
 fn raw_lasting(database: u8, options: WriteOptions) -> RawOptions {
     RawOptions {
         expiry: options.expiry,
@@ -194,7 +194,7 @@ fn scan_parts<'a>(scan: &Scan<'a>) -> Parts<'a> {
     }
 }
 
-/// Appends the value part: `value` itself, or what the request puts together there.
+/// Appends the value part: `value` itself, or the request's structured value.
 fn encode_value(
     request: &Request<'_>,
     value: &[u8],

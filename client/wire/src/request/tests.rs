@@ -1,4 +1,4 @@
-//! What the decoder makes of sound, broken and hostile requests.
+//! Decoding of valid, malformed and hostile requests.
 
 use std::time::Duration;
 
@@ -338,7 +338,7 @@ fn refused_request_leaves_the_buffer_as_it_was() {
     }
 }
 
-/// A list of as many gets.
+/// An encoded list of `count` gets.
 fn gets(count: u16) -> Vec<u8> {
     let mut list = count.to_be_bytes().to_vec();
     for _ in 0..count {

@@ -2,13 +2,13 @@
 
 use bytes::{BufMut, BytesMut};
 
-/// The version that a connection has agreed on; it begins with 2.
+/// The negotiated RESP version of a connection; initially 2.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RespVersion {
     /// Strings, integers, errors and arrays.
     #[default]
     V2,
-    /// With maps, sets, nulls and annotated text of their own.
+    /// Adds types for maps, sets, nulls and verbatim strings.
     V3,
 }
 
@@ -43,7 +43,7 @@ impl<'a> RespEncoder<'a> {
         Self { out, version }
     }
 
-    /// A short text, such as `OK`. Line ends in it become spaces.
+    /// A simple string, such as `OK`. Line breaks become spaces.
     pub fn simple(&mut self, text: &str) {
         self.line(b'+', text);
     }
@@ -53,7 +53,7 @@ impl<'a> RespEncoder<'a> {
         self.line(b'-', text);
     }
 
-    /// A whole number.
+    /// An integer.
     pub fn integer(&mut self, value: i64) {
         self.out.put_u8(b':');
         if value < 0 {
@@ -63,12 +63,12 @@ impl<'a> RespEncoder<'a> {
         self.out.put_slice(b"\r\n");
     }
 
-    /// A count of things in memory.
+    /// An integer from a `usize`.
     pub fn count(&mut self, count: usize) {
         self.head(b':', number(count));
     }
 
-    /// Bytes.
+    /// A bulk string.
     pub fn bulk(&mut self, value: &[u8]) {
         self.out.reserve(value.len() + 16);
         self.head(b'$', number(value.len()));
@@ -76,7 +76,7 @@ impl<'a> RespEncoder<'a> {
         self.out.put_slice(b"\r\n");
     }
 
-    /// Text for people, in version 3 marked as such.
+    /// A verbatim string; in version 2 a bulk string.
     pub fn verbatim(&mut self, text: &str) {
         if self.version == RespVersion::V2 {
             return self.bulk(text.as_bytes());
@@ -87,7 +87,7 @@ impl<'a> RespEncoder<'a> {
         self.out.put_slice(b"\r\n");
     }
 
-    /// Nothing, where a value could be.
+    /// A null.
     pub fn null(&mut self) {
         self.out.put_slice(match self.version {
             RespVersion::V2 => b"$-1\r\n",
@@ -95,12 +95,12 @@ impl<'a> RespEncoder<'a> {
         });
     }
 
-    /// The head of so many values in order.
+    /// The header of an array of `count` values.
     pub fn array(&mut self, count: usize) {
         self.head(b'*', number(count));
     }
 
-    /// The head of so many pairs of a key and a value; in version 2 an array of them all.
+    /// The header of a map of `count` pairs; in version 2 a flat array.
     pub fn map(&mut self, count: usize) {
         match self.version {
             RespVersion::V2 => self.head(b'*', number(count) * 2),
@@ -108,7 +108,7 @@ impl<'a> RespEncoder<'a> {
         }
     }
 
-    /// The head of so many values without order; in version 2 an array.
+    /// The header of a set of `count` values; in version 2 an array.
     pub fn set(&mut self, count: usize) {
         match self.version {
             RespVersion::V2 => self.head(b'*', number(count)),

@@ -1,36 +1,36 @@
-//! What makes a RESP stream unreadable.
+//! RESP protocol errors.
 
-/// A connection that sent this cannot be read on: send the text as an error reply, then close.
+/// A fatal protocol error: send its text as an error reply, then close the connection.
 ///
 /// The texts are those of Redis where Redis has one, because clients and their tests compare them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RespError {
-    /// The number of arguments is no number, or over the limit.
+    /// The argument count is not a number, or is over the limit.
     #[error("Protocol error: invalid multibulk length")]
     ArgumentCount,
-    /// The line with the number of arguments does not end.
+    /// The argument count line is too long.
     #[error("Protocol error: too big mbulk count string")]
     ArgumentCountLine,
-    /// An argument does not begin like one.
+    /// An argument does not start with `$`.
     #[error("Protocol error: expected '$', got '{}'", .found.escape_ascii())]
     NoBulk {
         /// The byte in its place.
         found: u8,
     },
-    /// The length of an argument is no number, or over the limit.
+    /// An argument length is not a number, or is over the limit.
     #[error("Protocol error: invalid bulk length")]
     BulkLength,
-    /// The line with the length of an argument does not end.
+    /// An argument length line is too long.
     #[error("Protocol error: too big bulk count string")]
     BulkLengthLine,
     /// An argument is not followed by the end of a line.
     #[error("Protocol error: expected CRLF after a bulk string")]
     BulkEnd,
-    /// A command in one line does not end.
+    /// An inline command is too long.
     #[error("Protocol error: too big inline request")]
     InlineTooLong,
-    /// A command in one line has a quote without its partner.
+    /// An inline command has unbalanced quotes.
     #[error("Protocol error: unbalanced quotes in request")]
     Quotes,
     /// The arguments of one command are too long together.

@@ -1,13 +1,13 @@
-//! Splitting a command that was typed as one line.
+//! Splits an inline command into arguments.
 //!
-//! Words are parted by white space. Double quotes take `\n`, `\r`, `\t`, `\b`, `\a`, `\xHH` and any
-//! other byte behind a backslash; single quotes take only `\'`. A closing quote must be followed by
-//! white space or by the end of the line.
+//! White space separates words. Double quotes allow `\n`, `\r`, `\t`, `\b`, `\a`, `\xHH` and any
+//! other escaped byte; single quotes allow only `\'`. A closing quote must be followed by white
+//! space or the end of the line.
 
 use super::error::RespError;
 use super::parser::Span;
 
-/// Appends the words of `line`, unescaped, to `text`, and where each of them stands to `spans`.
+/// Appends the unescaped words of `line` to `text`, and their positions to `spans`.
 pub(super) fn split(
     line: &[u8],
     text: &mut Vec<u8>,
@@ -22,7 +22,7 @@ pub(super) fn split(
     Ok(())
 }
 
-/// Appends the word at the start of `rest` and returns what stands behind it.
+/// Appends the first word of `rest` and returns the remainder.
 fn word<'a>(mut rest: &'a [u8], text: &mut Vec<u8>) -> Result<&'a [u8], RespError> {
     while let [byte, behind @ ..] = rest {
         match byte {

@@ -12,23 +12,22 @@ use super::error::RespError;
 use super::inline;
 use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// The longest line that holds a number: its mark, its digits and the end of the line, with room.
+/// The longest number line: type marker, digits and CRLF, plus a margin.
 const NUMBER_LINE_BYTES_MAX: usize = 32;
 
-/// Spans kept for the next command; a larger list is given back.
+/// Span capacity kept between commands; the excess is freed.
 const SPANS_KEPT: usize = 1_024;
 
-/// What a parser accepts.
+/// The size limits of a parser.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RespLimits {
     /// The most arguments of a command, its name included.
     pub argument_count_max: usize,
     /// The longest argument.
     pub bulk_bytes_max: usize,
-    /// The longest command as it is sent, marks and lengths included: all that a connection has to
-    /// buffer.
+    /// The longest encoded command, which is the most that a connection must buffer.
     pub command_bytes_max: usize,
-    /// The longest command in one line.
+    /// The longest inline command.
     pub inline_bytes_max: usize,
 }
 
@@ -54,7 +53,7 @@ const _: () = assert!(
     "spans are numbers of 32 bits"
 );
 
-/// Where an argument stands, in the input or in the unescaped text of a line.
+/// The position of an argument, in the input or in the unescaped text of an inline command.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) start: u32,
@@ -89,20 +88,19 @@ enum State {
     Inline,
 }
 
-/// What a parser has made of the input.
+/// The result of one parse call.
 #[derive(Debug)]
 pub enum RespStep<'a> {
     /// One command, which took up the first `consumed` bytes of the input.
     Command {
-        /// Bytes to take away before the next call.
+        /// Bytes to remove before the next call.
         consumed: usize,
-        /// The name and the arguments; empty for an empty line and for an array of nothing, which
-        /// are to be passed over.
+        /// The name and arguments. Empty for a blank line or an empty array, which callers skip.
         arguments: RespArguments<'a>,
     },
-    /// The command is not there yet.
+    /// The command is incomplete.
     Incomplete {
-        /// Bytes that the input must have before it can be; more than it has.
+        /// The minimum input length for progress; greater than the current length.
         needed: usize,
     },
 }
@@ -115,7 +113,7 @@ pub struct RespArguments<'a> {
 }
 
 impl<'a> RespArguments<'a> {
-    /// How many there are.
+    /// The number of arguments, including the name.
     pub fn len(&self) -> usize {
         self.spans.len()
     }
@@ -138,10 +136,11 @@ impl<'a> RespArguments<'a> {
     }
 }
 
-/// Takes commands off a stream of bytes, in however many pieces they come.
+/// An incremental parser of RESP commands.
 ///
-/// Invariants: `position` bytes of the current command have been understood, and are not looked at
-/// again; `spans` lie within them, or within `text` for a command in one line.
+/// Invariants:
+/// - The first `position` bytes of the current command are parsed and are not read again.
+/// - `spans` point into those bytes, or into `text` for an inline command.
 #[derive(Debug)]
 pub struct RespParser {
     limits: RespLimits,
@@ -163,18 +162,18 @@ impl RespParser {
         }
     }
 
-    /// Bytes of memory beside the input.
+    /// Bytes allocated by the parser itself.
     pub fn allocated(&self) -> usize {
         self.spans.capacity() * size_of::<Span>() + self.text.capacity()
     }
 
     /// Looks for one command at the start of `input`.
     ///
-    /// After [`RespStep::Incomplete`] the next call must be given the same bytes and more behind
-    /// them; after a command, what stood behind that.
+    /// After [`RespStep::Incomplete`], pass the same bytes with more appended. After a command,
+    /// pass the bytes that follow it.
     ///
     /// # Errors
-    /// The stream is of no use any more, and nor is the parser.
+    /// The stream and the parser are no longer usable.
     pub fn parse<'a>(&'a mut self, input: &'a [u8]) -> Result<RespStep<'a>, RespError> {
         loop {
             let needed = match self.state {
@@ -194,7 +193,7 @@ impl RespParser {
         }
     }
 
-    /// Each of these takes one step, or says how many bytes it would need.
+    /// Each state handler advances one step, or returns the input length that it needs.
     fn begin(&mut self, input: &[u8]) -> Option<usize> {
         self.position = 0;
         self.spans.clear();
@@ -265,7 +264,7 @@ impl RespParser {
         Ok(None)
     }
 
-    /// Splits a command in one line; `position` is where its end is looked for.
+    /// Splits an inline command. The search for its end resumes at `position`.
     fn line(&mut self, input: &[u8]) -> Result<Option<usize>, RespError> {
         let searched = &input[self.position..input.len().min(self.limits.inline_bytes_max)];
         let Some(at) = searched.iter().position(|byte| *byte == b'\n') else {
@@ -296,7 +295,7 @@ impl RespParser {
     }
 }
 
-/// The number behind the mark at `start`, and where its line ends; `None` while that is not there.
+/// The digits after the marker at `start`, and the end of their line; `None` if incomplete.
 fn number_line(
     input: &[u8],
     start: usize,

@@ -1,4 +1,4 @@
-//! What the parser makes of sound, split, broken and hostile streams, and what the encoder writes.
+//! Parsing of valid, split, malformed and hostile streams, and encoder output.
 
 mod encoding;
 mod faults;

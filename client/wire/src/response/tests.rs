@@ -1,4 +1,4 @@
-//! What a client makes of sound, broken and hostile responses.
+//! Decoding of valid, malformed and hostile responses.
 
 use std::time::Duration;
 

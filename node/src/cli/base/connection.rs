@@ -1,5 +1,4 @@
-//! How commands reach a cluster: endpoints, TLS, timeouts, and what a failed call means for the
-//! exit code.
+//! Connection options (endpoints, TLS, timeouts) and the exit codes of failed calls.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -20,7 +19,7 @@ use super::Failure;
 use super::files;
 use crate::config::quantity::parse_duration;
 
-/// Where a cluster started with defaults answers.
+/// The client address of a node with default settings.
 const ENDPOINT_DEFAULT: &str = "127.0.0.1:4800";
 /// How long a call may take, all attempts together.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
@@ -31,8 +30,7 @@ const STALE_DEFAULT: Duration = Duration::from_secs(1);
 /// Far above any certificate or key.
 const PEM_BYTES_MAX: u64 = 1 << 20;
 
-/// Options of every command that talks to a cluster; they may stand before or behind the command's
-/// name.
+/// Options of all commands that connect to a cluster; valid before or after the command name.
 #[derive(Clone, Debug, Default, Args)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help texts")]
 #[command(next_help_heading = "Connection")]
@@ -41,24 +39,23 @@ pub struct ClientArgs {
     /// KELP_ENDPOINTS]
     #[arg(long, value_name = "ADDRS")]
     endpoints: Option<String>,
-    /// Speak TLS and trust this authority's certificate [env: KELP_CA]
+    /// Use TLS and trust this CA certificate [env: KELP_CA]
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// Show this client certificate [env: KELP_CERT]
+    /// Client certificate [env: KELP_CERT]
     #[arg(long, value_name = "FILE")]
     cert: Option<PathBuf>,
-    /// The key of that certificate [env: KELP_KEY]
+    /// Private key of the client certificate [env: KELP_KEY]
     #[arg(id = "key-file", long = "key", value_name = "FILE")]
     key: Option<PathBuf>,
-    /// How long a request may take, as in 500ms or 5s, all attempts together [default: 5s] [env:
-    /// KELP_TIMEOUT]
+    /// Request timeout including retries, such as 500ms or 5s [default: 5s] [env: KELP_TIMEOUT]
     #[arg(long, value_name = "DURATION")]
     timeout: Option<String>,
-    /// How fresh reads are: linearizable, or stale[:MS] to accept data up to MS milliseconds old
-    /// [default: linearizable]
+    /// Read consistency: linearizable, or stale[:MS] to accept data up to MS milliseconds old (1000
+    /// if omitted) [default: linearizable] [env: KELP_CONSISTENCY]
     #[arg(long, value_name = "LEVEL")]
     consistency: Option<String>,
-    /// How to print: table for people, json for programs, raw for the bytes alone [default: table]
+    /// Output format [default: table]
     #[arg(short, long, value_enum, value_name = "FORMAT")]
     output: Option<OutputFormat>,
 }
@@ -66,12 +63,12 @@ pub struct ClientArgs {
 /// How results are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// For people
+    /// Human-readable text
     #[default]
     Table,
-    /// For programs
+    /// JSON, for scripts
     Json,
-    /// The bytes alone
+    /// Only the bytes
     Raw,
 }
 
@@ -80,20 +77,16 @@ pub enum OutputFormat {
 pub(crate) struct Target {
     /// At least one "host:port".
     pub(crate) endpoints: Vec<String>,
-    /// For calls, all attempts together.
+    /// The timeout of a call, including retries.
     pub(crate) timeout: Duration,
-    /// Whether the user gave that time.
     pub(crate) is_timeout_given: bool,
-    /// TLS, if it is spoken.
     pub(crate) tls: Option<Tls>,
-    /// For reads.
     pub(crate) consistency: Consistency,
-    /// How to print.
     pub(crate) output: OutputFormat,
 }
 
 impl ClientArgs {
-    /// Takes `--key` out, which without a certificate beside it means something else.
+    /// Removes and returns `--key` if there is no `--cert`: it then names a column.
     pub(crate) fn take_key_without_certificate(&mut self) -> Result<Option<String>, Failure> {
         if self.cert.is_some() {
             return Ok(None);
@@ -103,8 +96,8 @@ impl ClientArgs {
         key.map_err(|_| Failure::usage("--key: the name of a column is text"))
     }
 
-    /// Takes what was given behind the command's name over what was given before it, over the
-    /// environment, over the defaults, and checks it.
+    /// Merges and validates the options. Precedence: after the command name, before it,
+    /// environment, defaults.
     pub(crate) fn resolve(
         self,
         above: Self,
@@ -152,7 +145,7 @@ impl ClientArgs {
 }
 
 impl Target {
-    /// The same for calls that must end sooner.
+    /// A copy with the timeout capped at `time`.
     pub(crate) fn within(&self, time: Duration) -> Self {
         Self {
             timeout: self.timeout.min(time),
@@ -170,7 +163,7 @@ impl Target {
         build(self.builder().endpoints([endpoint]))
     }
 
-    /// The same for a node that may well be down: then a call ends at once.
+    /// A client for one node, which fails immediately if that node is down.
     pub(crate) fn client_if_up(&self, endpoint: &str) -> Result<Client, Failure> {
         // There is one attempt, which a busy host may answer late.
         let connect = self.timeout.min(CONNECT_TIME_MAX);
@@ -184,7 +177,7 @@ impl Target {
         build(builder.connections(connections))
     }
 
-    /// What every read is sent with.
+    /// The options for every read.
     pub(crate) fn request_options(&self) -> RequestOptions {
         RequestOptions {
             consistency: self.consistency,
@@ -193,7 +186,7 @@ impl Target {
     }
 
     fn builder(&self) -> ClientBuilder {
-        // A command is over with its answer: a session would cost more than it saves.
+        // A command exits after its reply, so a session would cost more than it saves.
         let builder = Client::builder().timeout(self.timeout).exactly_once(false);
         match &self.tls {
             Some(tls) => builder.tls(tls.clone()),
@@ -344,7 +337,7 @@ impl From<&ClientError> for Failure {
                 };
                 let failure = Self::new(exit, error.to_string());
                 match status {
-                    // A node that says so itself needs no help.
+                    // Skip the hint if the node's message already contains it.
                     Status::Refused if !failure.message.contains("--ca") => {
                         failure.hint("see --ca, --cert and --key")
                     }

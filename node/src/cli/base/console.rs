@@ -1,5 +1,4 @@
-//! Where a command's words go: data to standard output, everything said to a person to standard
-//! error.
+//! Console output: data goes to standard output, messages to standard error.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
@@ -9,10 +8,10 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::failure::Failure;
 
-/// How soon it is noticed that nobody reads standard output any more.
+/// How often to check whether standard output is closed.
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Says one line to the person at the terminal. A closed standard error silences it.
+/// Prints one line to standard error, ignoring write errors.
 pub(crate) fn message(line: impl Display) {
     drop(writeln!(io::stderr().lock(), "kelp: {line}"));
 }
@@ -26,7 +25,7 @@ pub(crate) fn data(bytes: &[u8]) -> Result<(), Failure> {
         .map_err(|error| Failure::output(&error))
 }
 
-/// Resolves when nobody can read standard output any more, as behind `| head`. Files always take more.
+/// Resolves when the reader of standard output exits, as with `| head`. Never resolves for files.
 pub(crate) async fn reader_gone() {
     let mut interval = tokio::time::interval(READER_CHECK_INTERVAL);
     while !is_reader_gone() {
@@ -34,7 +33,7 @@ pub(crate) async fn reader_gone() {
     }
 }
 
-/// Errors and a closed other end are told without being asked for.
+/// `poll` reports errors and hangups even with no events requested.
 fn is_reader_gone() -> bool {
     let output = io::stdout();
     let mut polled = [PollFd::new(&output, PollFlags::empty())];

@@ -1,8 +1,8 @@
-//! Writing to a path that a person has named, whatever is there.
+//! Writes output to a user-supplied path: a file, link, pipe or device.
 //!
-//! A regular file is replaced whole or not at all: the output goes to `FILE.part` beside it, which takes
-//! its place when it is complete. Links stay links, and the file keeps its owner and mode. A pipe, a device
-//! and an open descriptor (`/dev/stdout`, `>(program)`) receive the output as it comes.
+//! A regular file is replaced atomically: output goes to `FILE.part`, which is renamed when
+//! complete. Links, owner and mode are preserved. Output to a pipe, a device or an open descriptor
+//! (`/dev/stdout`, `>(program)`) is streamed.
 #![expect(
     clippy::disallowed_methods,
     reason = "the command line's door to local files, as `files`"
@@ -16,10 +16,10 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
-/// Links in a row that are followed, as Linux does.
+/// The longest chain of symbolic links to follow, as in Linux.
 const LINKS_MAX: usize = 40;
 
-/// What lies at a path, links followed.
+/// The target of a path, after following links.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     /// Standard output, by whatever name.
@@ -39,7 +39,7 @@ impl Place {
             let parent = path.parent().filter(|path| !path.as_os_str().is_empty());
             let folder = fs::canonicalize(parent.unwrap_or(Path::new(".")))?;
             let found = folder.join(name);
-            // A descriptor is no path: what it is open on may have no name, or have lost it.
+            // Do not resolve a descriptor further: its target may be unnamed or deleted.
             if folder.starts_with("/proc") && folder.ends_with("fd") {
                 let is_own = folder.starts_with(format!("/proc/{}", std::process::id()));
                 return Ok(if is_own && name == "1" {
@@ -63,13 +63,10 @@ impl Place {
 /// Where output goes.
 #[derive(Debug)]
 pub(crate) enum Destination {
-    /// Standard output.
     StandardOutput,
-    /// Something that takes bytes as they come.
+    /// A pipe, device or descriptor.
     Stream {
-        /// Its path.
         path: PathBuf,
-        /// It, open.
         output: File,
     },
     /// A regular file.
@@ -77,13 +74,13 @@ pub(crate) enum Destination {
 }
 
 impl Destination {
-    /// Opens what lies at `place`. A file begins anew, or behind what an earlier attempt has staged. A pipe is
-    /// waited for until somebody reads it.
+    /// Opens `place`. With `resumes`, appends to the staged file of an earlier attempt. Opening a
+    /// pipe blocks until it has a reader.
     pub(crate) fn open(place: Place, resumes: bool) -> io::Result<Self> {
         match place {
             Place::StandardOutput => Ok(Self::StandardOutput),
             Place::Stream(path) => {
-                // The descriptor of a file may have written to it before; a device has no end.
+                // Append to a file behind a descriptor, which may already have output.
                 let is_file = fs::metadata(&path)?.is_file();
                 let output = OpenOptions::new().write(true).append(is_file).open(&path)?;
                 Ok(Self::Stream { path, output })
@@ -92,7 +89,7 @@ impl Destination {
         }
     }
 
-    /// What takes the bytes; buffered.
+    /// A buffered writer.
     pub(crate) fn writer(&self) -> Box<dyn Write + '_> {
         match self {
             Self::StandardOutput => Box::new(BufWriter::new(io::stdout().lock())),
@@ -102,7 +99,7 @@ impl Destination {
     }
 }
 
-/// A file that is written beside its place, or among temporary files where nothing may be made there.
+/// Output staged next to its target, or in the temp directory if that folder is not writable.
 #[derive(Debug)]
 pub(crate) struct StagedFile {
     part: PathBuf,
@@ -112,7 +109,7 @@ pub(crate) struct StagedFile {
 }
 
 impl StagedFile {
-    /// Where the output for `file` waits until it is complete.
+    /// The staging path for `file`.
     pub(crate) fn part_of(file: &Path) -> PathBuf {
         let mut name = file.as_os_str().to_owned();
         name.push(".part");
@@ -135,8 +132,8 @@ impl StagedFile {
             opened => opened?,
         };
         if let Ok(there) = fs::metadata(&file) {
-            // Whoever must not read the file must not read the part either. An owner that this user cannot give
-            // away stays with the file: see `complete`.
+            // The staged file must be as protected as the target. If `fchown` fails, `complete`
+            // overwrites in place to preserve the owner.
             drop(fchown(&output, Some(there.uid()), Some(there.gid())));
             output.set_permissions(PermissionsExt::from_mode(there.mode()))?;
         }
@@ -148,8 +145,7 @@ impl StagedFile {
         })
     }
 
-    /// Stages the output for a file that may be written, in a folder that may not, as a mounted file in a
-    /// container.
+    /// Stages in the temp directory, for a writable file in a read-only folder (a bind mount).
     fn open_elsewhere(file: PathBuf) -> io::Result<Self> {
         let name = format!("kelp-export-{}.part", std::process::id());
         let part = std::env::temp_dir().join(name);
@@ -167,11 +163,11 @@ impl StagedFile {
         })
     }
 
-    /// Keeps what was staged for a later attempt, which looks for it beside the file; elsewhere it is removed, and
-    /// this is false.
+    /// Keeps the staged file for resuming. One in the temp directory cannot be resumed: it is
+    /// removed, and false is returned.
     pub(crate) fn keep(&self) -> bool {
         if !self.is_beside {
-            // A temporary file that stays does no harm.
+            // A leftover temporary file is harmless.
             drop(fs::remove_file(&self.part));
         }
         self.is_beside
@@ -182,15 +178,15 @@ impl StagedFile {
         &self.part
     }
 
-    /// The file that it becomes.
+    /// The target file.
     pub(crate) fn file(&self) -> &Path {
         &self.file
     }
 
-    /// Puts the output in the place of the file, durably. After an error the part has all of it.
+    /// Durably replaces the target. After an error the staged file still has all the output.
     ///
-    /// Where the file cannot be replaced (a bind mount, another name of the same file, an owner that this
-    /// user cannot give), its contents are: then there is a moment at which it has some of them.
+    /// If a rename is not possible (a bind mount, a hard link, an owner that this user cannot set),
+    /// the target is overwritten in place, which is not atomic.
     pub(crate) fn complete(&self) -> io::Result<()> {
         self.output.sync_all()?;
         let is_replaced = match fs::metadata(&self.file) {
@@ -214,7 +210,7 @@ impl StagedFile {
         let mut part = File::open(&self.part)?;
         let length = part.metadata()?.len();
         let file = OpenOptions::new().write(true).open(&self.file)?;
-        // A full disk is found out before anything is overwritten. File systems that cannot reserve say so.
+        // Detect a full disk before overwriting anything. Ignore a lack of `fallocate` support.
         let reserved = fallocate(&file, FallocateFlags::KEEP_SIZE, 0, length);
         if let Err(error @ (Errno::NOSPC | Errno::DQUOT | Errno::FBIG)) = reserved {
             return Err(error.into());
@@ -225,7 +221,7 @@ impl StagedFile {
     }
 }
 
-/// Whether nothing can be made in a folder.
+/// Whether the error means that the folder is not writable.
 fn is_closed(error: &io::Error) -> bool {
     let kinds = [
         io::ErrorKind::PermissionDenied,
@@ -238,7 +234,7 @@ fn is_writable(file: &Path) -> bool {
     OpenOptions::new().write(true).open(file).is_ok()
 }
 
-/// Whether a file in the place of another one looks like it to everybody.
+/// Whether a rename would preserve owner, group and mode, and break no hard link.
 fn is_like(part: &Metadata, there: &Metadata) -> bool {
     let identity = |data: &Metadata| (data.uid(), data.gid(), data.mode());
     identity(part) == identity(there) && there.nlink() == 1

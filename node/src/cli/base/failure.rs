@@ -1,5 +1,4 @@
-//! How a command ends: exit codes that scripts may rely on, and one line for the person who reads
-//! it.
+//! Stable exit codes and one-line error messages.
 
 use std::io;
 use std::process::ExitCode;
@@ -9,7 +8,7 @@ use std::process::ExitCode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Exit {
-    /// All that was asked is done.
+    /// Success.
     Done = 0,
     /// The key is absent or the condition did not hold.
     Negative = 1,
@@ -17,11 +16,11 @@ pub enum Exit {
     Usage = 2,
     /// The cluster could not be reached or had no leader; nothing was executed.
     Unavailable = 3,
-    /// Nobody can tell whether the write was executed.
+    /// It is unknown whether the write was executed.
     Unknown = 4,
-    /// Refused for good: identity, rights, limits, a foreign data directory, another cluster.
+    /// Permanently refused: identity, permissions, limits, a foreign data directory or cluster.
     Refused = 5,
-    /// A node ended by itself, because its disk or the program failed. A new start may help.
+    /// A node exited after a disk failure or an internal error. A restart may help.
     Failed = 6,
     /// Ended by Ctrl-C.
     Interrupted = 130,
@@ -35,7 +34,7 @@ impl Exit {
         self as u8
     }
 
-    /// The exit code that a child of this program returned, for a parent that passes it on.
+    /// Converts the exit code of a child `kelp` process.
     pub fn from_code(code: i32) -> Option<Self> {
         Some(match code {
             0 => Self::Done,
@@ -58,10 +57,9 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Why a command did not do what was asked: an exit code and one line that says what to do next.
+/// A failed command: an exit code and one line that says what to do next.
 ///
-/// The line may be empty when the command has already said everything, as `get` of an absent key
-/// does.
+/// The line is empty if there is nothing more to report, as for `get` of an absent key.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{message}")]
 pub struct Failure {
@@ -72,7 +70,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// A failure with its line.
+    /// A failure with a message.
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
         let message: String = message.into();
         Self {
@@ -86,7 +84,7 @@ impl Failure {
         Self::new(Exit::Usage, message)
     }
 
-    /// An exit code without a word.
+    /// An exit code without a message.
     pub fn silent(exit: Exit) -> Self {
         Self::new(exit, "")
     }
@@ -106,7 +104,7 @@ impl Failure {
         Self::new(exit, message)
     }
 
-    /// The same failure, saying also what to do.
+    /// Appends advice to the message.
     #[must_use]
     pub fn hint(mut self, hint: impl AsRef<str>) -> Self {
         self.message = format!("{}; {}", self.message, one_line(hint.as_ref()));
@@ -118,13 +116,12 @@ impl Failure {
         Self::new(exit, format!("{}: {}", path.display(), plain(error)))
     }
 
-    /// A directory that cannot be used, with what helps.
+    /// An unusable directory, with advice.
     pub fn directory(path: &std::path::Path, error: &io::Error) -> Self {
         Self::file(Exit::Refused, path, error).hint(directory_hint(error.kind()))
     }
 
-    /// A failure to write to standard output. A reader that went away, like `head`, is no failure
-    /// worth a word.
+    /// A failed write to standard output. A broken pipe, as with `head`, is a silent success.
     pub fn output(error: &io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             Self::silent(Exit::Done)
@@ -134,7 +131,7 @@ impl Failure {
     }
 }
 
-/// What helps when the directory of `--dir` cannot be used.
+/// Advice for an unusable `--dir`.
 pub(crate) fn directory_hint(kind: io::ErrorKind) -> &'static str {
     match kind {
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
@@ -146,12 +143,12 @@ pub(crate) fn directory_hint(kind: io::ErrorKind) -> &'static str {
     }
 }
 
-/// The text of an I/O error in lower case and without the number of the operating system.
+/// The text of an I/O error, starting in lower case and without the OS error code.
 pub(crate) fn plain(error: &io::Error) -> String {
     lower_first(&without_number(&error.to_string()))
 }
 
-/// Takes the numbers of the operating system out, as in "(os error 13)".
+/// Removes OS error codes such as "(os error 13)".
 fn without_number(text: &str) -> String {
     let mut parts = text.split(" (os error ");
     let mut plain = parts.next().unwrap_or_default().to_owned();

@@ -1,8 +1,7 @@
 //! The files of the command line: configuration, certificates handed in by path, `cluster.json`,
 //! imports, exports and the logs of child processes.
 //!
-//! This is the door between the `kelp` program and the file system of the person who runs it. The
-//! data of a node never passes here: it goes through `kelp_storage::Vfs`.
+//! The CLI's interface to the local file system. Node data uses `kelp_storage::Vfs` instead.
 #![expect(
     clippy::disallowed_methods,
     reason = "the command line's door to local files; node data goes through kelp_storage::Vfs"
@@ -16,7 +15,7 @@ use std::time::SystemTime;
 
 use kelp_storage::{RealFs, Vfs};
 
-/// Data, logs and keys are nobody else's to read.
+/// Only the owner may read data, logs and keys.
 const MODE_PRIVATE: u32 = 0o700;
 
 /// Reads a whole file of at most `bytes_max` bytes.
@@ -44,12 +43,11 @@ pub(crate) fn read_tail(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Opens a file for streaming reads.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-/// Creates an empty file, or empties the one that is there.
+/// Creates or truncates a file.
 pub(crate) fn create(path: &Path) -> io::Result<File> {
     File::create(path)
 }
@@ -59,8 +57,7 @@ pub(crate) fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
-/// Replaces `path` with `contents` so that a reader sees the old file or the new one, whole, also
-/// after a power cut.
+/// Atomically and durably replaces `path` with `contents`.
 pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
@@ -72,7 +69,7 @@ pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
     sync_directory_of(path)
 }
 
-/// Makes the name of `path` as durable as its contents.
+/// Makes the directory entry of `path` durable.
 pub(crate) fn sync_directory_of(path: &Path) -> io::Result<()> {
     let parent = path
         .parent()
@@ -80,7 +77,7 @@ pub(crate) fn sync_directory_of(path: &Path) -> io::Result<()> {
     File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }
 
-/// Creates a directory and those above it, for this user alone.
+/// Creates a directory and its parents, accessible only to the owner.
 pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new()
         .recursive(true)
@@ -88,13 +85,12 @@ pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
         .create(path)
 }
 
-/// Creates a directory that was not there before, for this user alone; fails with `AlreadyExists`
-/// otherwise.
+/// Creates a private directory; fails with `AlreadyExists` if it exists.
 pub(crate) fn create_new_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(MODE_PRIVATE).create(path)
 }
 
-/// The same, but takes a directory that is there and empty, as a mounted one is.
+/// Like `create_new_directory`, but accepts an existing empty one, such as a mount point.
 pub(crate) fn create_empty_directory(path: &Path) -> io::Result<()> {
     match create_new_directory(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && list(path)?.is_empty() => {
@@ -104,12 +100,12 @@ pub(crate) fn create_empty_directory(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Removes a directory with all that is in it.
+/// Removes a directory recursively.
 pub(crate) fn remove_directory(path: &Path) -> io::Result<()> {
     fs::remove_dir_all(path)
 }
 
-/// Removes a file; a file that is not there is no error.
+/// Removes a file if it exists.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -117,17 +113,15 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether something lies at `path`.
 pub(crate) fn exists(path: &Path) -> bool {
     path.exists()
 }
 
-/// The length of the file at `path`.
 pub(crate) fn length(path: &Path) -> io::Result<u64> {
     Ok(fs::metadata(path)?.len())
 }
 
-/// When the file at `path` was made; `None` where the file system does not know.
+/// The creation time of a file; `None` if the file system does not record it.
 pub(crate) fn born(path: &Path) -> io::Result<Option<SystemTime>> {
     match fs::metadata(path)?.created() {
         Ok(born) => Ok(Some(born)),
@@ -136,7 +130,7 @@ pub(crate) fn born(path: &Path) -> io::Result<Option<SystemTime>> {
     }
 }
 
-/// Writes `contents` into the empty `file` at `path`; they are there after a power cut, too.
+/// Writes `contents` to the empty `file` at `path`, then syncs the file and its directory.
 pub(crate) fn write_durably(mut file: &File, path: &Path, contents: &[u8]) -> io::Result<()> {
     file.write_all(contents)?;
     file.sync_all()?;
@@ -153,13 +147,12 @@ pub(crate) fn list(path: &Path) -> io::Result<Vec<String>> {
     RealFs.list(path)
 }
 
-/// The path from the root, with links resolved.
+/// The canonical path, with links resolved.
 pub(crate) fn absolute(path: &Path) -> io::Result<PathBuf> {
     fs::canonicalize(path)
 }
 
-/// Takes the lock file at `path` for as long as the returned file lives; `None` when another
-/// process holds it.
+/// Locks `path` until the returned file is dropped; `None` if another process holds the lock.
 pub(crate) fn lock(path: &Path) -> io::Result<Option<File>> {
     let file = OpenOptions::new()
         .create(true)

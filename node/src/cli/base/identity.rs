@@ -1,5 +1,4 @@
-//! Which process a number stands for. A pid alone may by now belong to a stranger; with its start
-//! time it cannot.
+//! Identifies a process by pid and start time, because pids are reused.
 
 use std::io;
 use std::path::Path;
@@ -28,8 +27,7 @@ impl ProcessIdentity {
         Self::of(pid)?.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
     }
 
-    /// The process that now has this number; `None` when there is none, or only the remains of one
-    /// (a zombie).
+    /// The process that now has this pid; `None` if there is none or it is a zombie.
     pub fn of(pid: u32) -> io::Result<Option<Self>> {
         let path = format!("/proc/{pid}/stat");
         match files::read(Path::new(&path), STAT_BYTES_MAX) {
@@ -37,7 +35,7 @@ impl ProcessIdentity {
                 .filter(|(state, _)| *state != 'Z' && *state != 'X')
                 .map(|(_, started)| Self { pid, started })),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            // The process ended between opening and reading its file.
+            // The process exited between the open and the read.
             Err(error) if error.raw_os_error() == Some(rustix::io::Errno::SRCH.raw_os_error()) => {
                 Ok(None)
             }
@@ -60,8 +58,7 @@ impl ProcessIdentity {
     }
 }
 
-/// Sends a signal to a child that was not yet waited for, whose number can therefore not have been
-/// given away.
+/// Signals a child that has not been reaped, so its pid cannot have been reused.
 pub(crate) fn send(pid: u32, signal: Signal) -> io::Result<()> {
     let pid = i32::try_from(pid)
         .ok()
@@ -70,12 +67,10 @@ pub(crate) fn send(pid: u32, signal: Signal) -> io::Result<()> {
     Ok(rustix::process::kill_process(pid, signal)?)
 }
 
-/// Linux counts the times in `/proc` in hundredths of a second on every architecture that Kelp runs
-/// on.
+/// The tick rate of `/proc` on every architecture that Kelp runs on.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Processor time that this process has used, in user and system mode; 0 when the system does not
-/// say.
+/// User plus system CPU time of this process; 0 if unavailable.
 pub(crate) fn cpu_seconds() -> f64 {
     let stat = files::read(Path::new("/proc/self/stat"), STAT_BYTES_MAX).unwrap_or_default();
     parse_cpu_ticks(&String::from_utf8_lossy(&stat)).map_or(0.0, |ticks| ticks / TICKS_PER_SECOND)
@@ -90,8 +85,8 @@ fn parse_cpu_ticks(line: &str) -> Option<f64> {
     Some(f64::from(user) + f64::from(system))
 }
 
-/// State and start time from a line of `/proc/PID/stat`. The second field, the name, may itself
-/// hold blanks and brackets, so counting starts behind its last bracket.
+/// State and start time from `/proc/PID/stat`. The name (field 2) may contain spaces and
+/// parentheses, so counting starts after the last `)`.
 fn parse_stat(line: &str) -> Option<(char, u64)> {
     let (_, behind_name) = line.rsplit_once(')')?;
     let mut fields = behind_name.split_whitespace();

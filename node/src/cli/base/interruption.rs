@@ -1,4 +1,4 @@
-//! Ctrl-C and SIGTERM, for commands that say how far they came before they end.
+//! Ctrl-C and SIGTERM handling, for commands that report their progress before they exit.
 
 use std::sync::Arc;
 
@@ -8,14 +8,14 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::Exit;
 use super::Failure;
 
-/// Both signals, from when it is made.
+/// Receives SIGINT and SIGTERM from its creation on.
 pub(crate) struct Interruption {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Interruption {
-    /// Takes the signals over from the system, which would end the process at once.
+    /// Installs the handlers, so that the signals no longer kill the process.
     pub(crate) fn new() -> Result<Self, Failure> {
         let listen = |kind| {
             signal(kind)
@@ -27,7 +27,7 @@ impl Interruption {
         })
     }
 
-    /// Waits for one of them.
+    /// Waits for either signal.
     pub(crate) async fn next(&mut self) -> Failure {
         tokio::select! {
             _ = self.interrupt.recv() => Failure::new(Exit::Interrupted, "interrupted"),
@@ -36,7 +36,7 @@ impl Interruption {
     }
 }
 
-/// Threads for what may block for long, as writing into a full pipe does: signals are still heard meanwhile.
+/// Threads for blocking work, such as writing to a full pipe, so that signals are still handled.
 pub(crate) struct Apart(ThreadExecutor);
 
 impl Apart {
@@ -44,7 +44,7 @@ impl Apart {
         Self(ThreadExecutor::new(Arc::new(SystemClock::new())))
     }
 
-    /// Runs `work` there and waits for it.
+    /// Runs `work` on another thread and waits for it.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,

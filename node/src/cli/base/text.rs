@@ -1,11 +1,11 @@
-//! Text as people save it, as UTF-8: what imports, scripts and configuration files are read through.
+//! Decompresses and decodes imports, scripts and configuration files to UTF-8.
 //!
 //! ```text
 //! bytes ─> unpacked (gzip, zstd) ─> UTF-8 (from UTF-16 or a named encoding) ─> reader of the format
 //! ```
 //!
-//! What a file is, its first bytes say, not its name. Memory is bounded whatever the length. A byte order
-//! mark stays, so that places in the text are those in a file of UTF-8; [`without_mark`] takes it off.
+//! The format is detected from the first bytes, not the file name. Memory use is bounded. A byte
+//! order mark is kept, so that offsets match those of a UTF-8 file; [`without_mark`] strips it.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -23,28 +23,25 @@ mod unpacked;
 use encoding::{Recoded, encoding_of};
 use unpacked::{Packing, ZstdFrames};
 
-/// What text is read from.
 pub(crate) type Input = Box<dyn BufRead + Send>;
 
-/// What is looked at to find out what a text is: its first line, up to this.
+/// Format detection reads the first line, up to this length.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// What is read at once.
 const BUFFER_BYTES: usize = 64 << 10;
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Text as UTF-8. `fill_buf` gives the whole first line before anything is taken, if it is not longer than
-/// 64 KiB.
+/// UTF-8 text. The first `fill_buf` returns the complete first line, up to 64 KiB.
 pub(crate) struct Text {
     pub(crate) input: Input,
-    /// Whether places in the text are places in the file.
+    /// Whether text offsets equal file offsets.
     pub(crate) is_as_saved: bool,
 }
 
 impl Text {
-    /// Finds out what `input` is. An encoding that was named wins over what the first bytes suggest.
+    /// Detects compression and encoding. A `named` encoding overrides detection.
     ///
     /// # Errors
-    /// `InvalidData` with the cause when it is no text, or could be two things.
+    /// `InvalidData` if the input is not text or its encoding is ambiguous.
     pub(crate) fn open(input: Input, named: Option<&'static Encoding>) -> io::Result<Self> {
         let (head, input) = peek(input)?;
         let packing = Packing::of(&head)?;
@@ -74,7 +71,7 @@ fn buffered(input: impl Read + Send + 'static) -> Input {
     Box::new(BufReader::with_capacity(BUFFER_BYTES, input))
 }
 
-/// Looks at the first line without taking it.
+/// Returns the first line without consuming it.
 fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
     let mut head = Vec::new();
     // In UTF-16 a line feed may be the first or the second byte of two.

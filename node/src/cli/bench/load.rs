@@ -1,4 +1,4 @@
-//! The load itself: connections, requests under way, and what became of each.
+//! The load generator: sends requests and records their outcomes.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -20,10 +20,9 @@ use crate::cli::base::connection::Target;
 use crate::cli::base::identity::cpu_seconds;
 use crate::cli::base::{Exit, Failure};
 
-/// How long to wait before a lost connection is opened anew.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long, how fast.
+/// The rate and duration of a run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
     pub(super) rate: Option<u64>,
@@ -38,14 +37,14 @@ pub(super) enum Span {
     Operations(u64),
 }
 
-/// What to run against which cluster.
+/// A workload and its target cluster.
 pub(super) struct Load<'a> {
     pub(super) target: &'a Target,
     pub(super) pipeline: u16,
     pub(super) workload: WorkloadOptions,
 }
 
-/// One client's connection, opened anew when it is lost.
+/// One client's connection, which reconnects when it is lost.
 pub(super) struct Link<'a> {
     target: &'a Target,
     current: RefCell<Connection>,
@@ -54,7 +53,7 @@ pub(super) struct Link<'a> {
 }
 
 impl<'a> Load<'a> {
-    /// Opens so many connections, each to the next endpoint in turn.
+    /// Opens `count` connections, round-robin over the endpoints.
     pub(super) async fn connect(&self, count: u16) -> Result<Vec<Link<'a>>, Failure> {
         let mut links = Vec::new();
         for index in 0..usize::from(count) {
@@ -106,8 +105,7 @@ impl<'a> Load<'a> {
         }
     }
 
-    /// Runs the workload while every link of `watchers` watches its keys, and counts what falls behind
-    /// the warm-up.
+    /// Runs the workload while `watchers` watch its keys. Counts only results after the warm-up.
     pub(super) async fn measure(
         &self,
         links: &[Link<'_>],
@@ -168,7 +166,7 @@ impl<'a> Load<'a> {
         }
     }
 
-    /// One worker for each request that may be under way.
+    /// One worker per request in flight.
     fn workers<'l>(
         &self,
         links: &'l [Link<'a>],
@@ -189,7 +187,7 @@ struct Course {
 }
 
 impl Course {
-    /// When the next request was due, once it is; `None` when the measurement is over.
+    /// Waits until the next request is due and returns that time; `None` when the run is over.
     async fn next(&self) -> Option<Instant> {
         let due = match self.interval {
             None => Instant::now(),
@@ -216,7 +214,7 @@ impl Link<'_> {
         self.call(request).await.map(drop)
     }
 
-    /// Sends one request and waits for its answer, which is a good one.
+    /// Sends one request. Any status other than `Ok` or `NotFound` is an error.
     pub(super) async fn call(&self, request: Request<'_>) -> Result<Reply, Executed> {
         let connection = self.current.borrow().clone();
         let deadline = Instant::now() + self.target.timeout;
@@ -235,7 +233,7 @@ impl Link<'_> {
         }
     }
 
-    /// Opens the connection anew, unless another worker just did.
+    /// Reconnects, unless another worker already did.
     async fn reopen(&self, lost: &Connection) {
         let _reopening = self.reopening.lock().await;
         if !self.current.borrow().is_same(lost) {

@@ -1,5 +1,4 @@
-//! What a benchmark found: percentiles, errors, throughput; as a table for people and JSON for
-//! programs.
+//! Benchmark results (percentiles, errors, throughput) as a table or JSON.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -11,27 +10,25 @@ use serde::Serialize;
 use super::workload::Operation;
 use crate::cli::base::{Exit, Failure};
 
-/// Latencies above are counted as this: no request lives longer.
+/// Higher latencies are recorded as this value.
 const LATENCY_MAX: Duration = Duration::from_mins(2);
-/// Three digits are kept: more than a shared machine can tell apart.
+/// Significant digits of the histogram: more than a shared machine can resolve.
 const DIGITS: u8 = 3;
 
 /// The latencies of one kind of request, in nanoseconds.
 struct Latencies(Histogram<u64>);
 
 impl Latencies {
-    /// No request yet.
     fn new() -> Self {
         let histogram = Histogram::new_with_bounds(1, nanoseconds(LATENCY_MAX), DIGITS);
         Self(histogram.expect("the bounds are constants within the library's"))
     }
 
-    /// Adds one request.
     fn record(&mut self, latency: Duration) {
         self.0.saturating_record(nanoseconds(latency).max(1));
     }
 
-    /// These requests and those of `other`.
+    /// Merges the two histograms into a new one.
     fn joined(&self, other: &Self) -> Self {
         let mut joined = self.0.clone();
         joined
@@ -55,17 +52,15 @@ impl Latencies {
     }
 }
 
-/// Requests that did not succeed, by what is known of them.
+/// Failed requests, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ErrorCounts {
-    /// Surely not executed.
     not_executed: u64,
-    /// Perhaps executed.
+    /// May have been executed.
     unknown: u64,
 }
 
 impl ErrorCounts {
-    /// Counts one failed request.
     fn count(&mut self, executed: Executed) {
         match executed {
             Executed::Unknown => self.unknown += 1,
@@ -74,7 +69,7 @@ impl ErrorCounts {
     }
 }
 
-/// What was seen within a measurement.
+/// The counters and latencies of a run.
 pub(crate) struct Tally {
     reads: Latencies,
     writes: Latencies,
@@ -85,7 +80,6 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Nothing yet.
     pub(crate) fn new() -> Self {
         Self {
             reads: Latencies::new(),
@@ -97,7 +91,7 @@ impl Tally {
         }
     }
 
-    /// Adds one request and what became of it.
+    /// Records the outcome of one request.
     pub(crate) fn count(
         &mut self,
         operation: &Operation,
@@ -112,7 +106,7 @@ impl Tally {
         }
     }
 
-    /// Adds what a watcher was told: changes, or that some were missed.
+    /// Records a watcher's result: a number of changes, or a gap.
     pub(crate) fn count_watched(&mut self, seen: Result<u64, Executed>) {
         match seen {
             Ok(changes) => self.watched += changes,
@@ -121,13 +115,12 @@ impl Tally {
     }
 }
 
-/// A whole measurement.
+/// A completed run.
 pub(crate) struct Measured {
     /// From the end of the warm-up to the last answer.
     pub(crate) elapsed: Duration,
-    /// Processor time of this program in between, in user and system mode.
+    /// User plus system CPU time of this process during `elapsed`.
     pub(crate) cpu_seconds: f64,
-    /// What was seen.
     pub(crate) tally: Tally,
 }
 
@@ -143,7 +136,7 @@ struct LatencySummary {
     max: f64,
 }
 
-/// What was asked for, as the report repeats it.
+/// The benchmark parameters, repeated in the report.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Setup {
     pub(crate) endpoints: Vec<String>,
@@ -182,7 +175,6 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Sums a measurement up.
     pub(crate) fn new(setup: Setup, measured: &Measured) -> Self {
         let tally = &measured.tally;
         let all = tally.reads.joined(&tally.writes).joined(&tally.txns);
@@ -207,7 +199,7 @@ impl Report {
         }
     }
 
-    /// A benchmark in which nothing succeeded has failed itself.
+    /// Fails if every request failed.
     pub(crate) fn verdict(&self) -> Result<Exit, Failure> {
         if self.operations > 0 || self.errors == 0 {
             return Ok(Exit::Done);
@@ -229,7 +221,6 @@ impl Report {
         format!("{text}\n")
     }
 
-    /// Lines for people.
     pub(crate) fn table(&self) -> String {
         let setup = &self.setup;
         let rate = setup
@@ -298,13 +289,13 @@ fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// A rate, to one digit.
+/// A rate, rounded to one decimal place.
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^53")]
 fn per_second(count: u64, seconds: f64) -> f64 {
     (count as f64 / seconds.max(f64::EPSILON) * 10.0).round() / 10.0
 }
 
-/// A thousandth of a number, to one digit.
+/// `number / 1000`, rounded to one decimal place.
 #[expect(
     clippy::cast_precision_loss,
     reason = "latencies are far below 2^53 ns"

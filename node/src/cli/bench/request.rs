@@ -1,4 +1,4 @@
-//! Operations of a workload as they travel.
+//! Converts workload operations to wire requests.
 
 use bytes::{Bytes, BytesMut};
 use kelp_client::wire::{

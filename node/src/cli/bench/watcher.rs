@@ -1,4 +1,4 @@
-//! One who watches the keys of a benchmark while they are written.
+//! Watches the benchmark's keys while they are written.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use tokio::time::sleep;
 
 use super::load::Link;
 
-/// How long to wait after an answer that was none.
+/// The delay after a failed watch request.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A position in the history of the keys with one prefix.
 pub(super) struct Watcher<'a> {
     prefix: &'a str,
-    /// Everything up to here was seen; `None` before the first answer, and when changes were missed.
+    /// The last revision seen; `None` before the first reply and after an error.
     after: Option<Revision>,
 }
 
 impl<'a> Watcher<'a> {
-    /// Watches from the first answer on.
+    /// Starts watching at the first reply.
     pub(super) fn new(prefix: &'a str) -> Self {
         Self {
             prefix,

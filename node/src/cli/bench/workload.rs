@@ -1,5 +1,4 @@
-//! What a benchmark asks for: which key next, read or write, which value. Pure and seeded, so that
-//! two runs of one seed send the same requests.
+//! Generates a benchmark's requests, deterministically from a seed.
 
 use bytes::Bytes;
 use clap::ValueEnum;
@@ -10,7 +9,7 @@ use kelp_seams::{Rng, SeededRng};
 pub(crate) enum Distribution {
     /// Every key equally often
     Uniform,
-    /// Few keys often, most keys seldom, as in caches (Zipf, exponent 0.99)
+    /// A few hot keys and many cold ones (Zipf, exponent 0.99)
     Zipf,
 }
 
@@ -26,18 +25,16 @@ impl Distribution {
 
 /// The exponent that YCSB uses, so that figures compare.
 const ZIPF_EXPONENT: f64 = 0.99;
-/// Values are windows into a random block longer than a value by this, so that they differ and do
-/// not compress.
+/// Values are slices of a random block this much longer, so they differ and do not compress.
 const VALUE_SLACK_BYTES: usize = 64 << 10;
 
-/// The shape of a workload.
 #[derive(Clone, Debug)]
 pub(crate) struct WorkloadOptions {
     pub(crate) seed: u64,
     pub(crate) keys: u64,
     pub(crate) distribution: Distribution,
     pub(crate) read_percent: u8,
-    /// Of all requests; what is neither a read nor a transaction is a write.
+    /// Requests that are neither reads nor transactions are writes.
     pub(crate) txn_percent: u8,
     pub(crate) value_bytes: usize,
     pub(crate) prefix: String,
@@ -93,7 +90,6 @@ impl Workload {
         }
     }
 
-    /// The next request.
     pub(crate) fn next(&mut self) -> Operation {
         let key = self.next_key();
         let kind = self.rng.next_u64() % 100;
@@ -114,7 +110,7 @@ impl Workload {
         let random = self.rng.next_u64();
         let number = match &self.zipf {
             None => random,
-            // The popular keys lie scattered over the key space, as they do in life.
+            // Scatter the hot keys over the key space, as in real workloads.
             Some(zipf) => mix(zipf.rank(fraction(random))),
         };
         self.key(number % self.options.keys)

@@ -1,4 +1,4 @@
-//! `kelp doctor`: everything that helps somebody else to see what is wrong, and nothing of what users keep.
+//! `kelp doctor`: collects diagnostics for a bug report, without user data.
 
 use std::path::{Path, PathBuf};
 
@@ -20,14 +20,14 @@ values or certificates. The logs of the nodes are not in it: they are where thei
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The directory has addresses and names of nodes, and no keys, values or certificates. Look through
-it and send it along with a report of a problem.
+The output contains node names and addresses, but no keys, values or certificates. Review it and
+attach it to your bug report.
 
 Examples:
   kelp doctor                  into a new directory kelp-doctor-...
   kelp doctor --out findings")]
 pub(crate) struct DoctorArgs {
-    /// The directory to make [default: kelp-doctor- and the time]
+    /// Output directory, new or empty [default: kelp-doctor-TIMESTAMP]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -81,7 +81,7 @@ async fn collect(target: &Target) -> Result<Findings, Failure> {
     Ok(Findings { summary, files })
 }
 
-/// What one node says, or why it says nothing.
+/// One node's status and metrics files, which hold the error if it did not answer.
 fn of_node(answer: &Answer) -> impl Iterator<Item = (String, String)> {
     let node = answer.member.id;
     let kinds = ["json", "metrics"].into_iter().enumerate();

@@ -1,4 +1,4 @@
-//! `kelp leader`: who orders the writes, and handing that over.
+//! `kelp leader`: shows the leader or transfers leadership.
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -19,9 +19,9 @@ pub(crate) struct LeaderArgs {
 
 #[derive(Debug, Subcommand)]
 enum LeaderCommand {
-    /// Show which node leads
+    /// Show the current leader
     Show(ShowArgs),
-    /// Hand the leadership to another node; no write is lost, and a few wait for some milliseconds
+    /// Transfer leadership to another node; writes pause for a few milliseconds and none is lost
     Move(MoveArgs),
 }
 
@@ -33,14 +33,13 @@ struct ShowArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A node that is stopped gracefully hands over by itself: this is for a host that is to be relieved
-while it runs.
+Use this to take load off a running node. A graceful stop transfers leadership automatically.
 
 Examples:
   kelp leader move       to the node with the longest log
   kelp leader move 2     to node 2")]
 struct MoveArgs {
-    /// To which node [default: the one with the longest log]
+    /// Id of the new leader [default: the node with the longest log]
     #[arg(value_name = "N")]
     node: Option<u16>,
     #[command(flatten)]

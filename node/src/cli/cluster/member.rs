@@ -1,4 +1,4 @@
-//! `kelp member`: who belongs to the cluster, and changes of that.
+//! `kelp member`: lists and changes the cluster's members.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::config::MemberSettings;
 use crate::config::quantity::parse_duration;
 use crate::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 
-/// Changing the voters takes two rounds through the log, and a leader that leaves hands over first.
+/// A change of voters takes two log rounds, plus a leadership transfer if the leader is removed.
 const CHANGE_TIMEOUT_MIN: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
@@ -28,20 +28,20 @@ pub(crate) struct MemberArgs {
 
 #[derive(Debug, Subcommand)]
 enum MemberCommand {
-    /// Show who belongs to the cluster
+    /// List the members
     List(ListArgs),
-    /// Let a new node in
+    /// Add a node
     Add(AddArgs),
-    /// Give a node that only learns a vote
+    /// Promote a learner to voter
     Promote(NodeArgs),
-    /// Let a node go for good
+    /// Remove a node permanently
     Remove(RemoveArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-SINCE is the log entry that made them the members; `--expect` of the other commands takes it, so that
-a change is made only if nobody made another one in the meantime.
+SINCE is the log index of the current membership. Pass it to `--expect` of the other commands to
+guard against concurrent changes.
 
 Examples:
   kelp member list
@@ -53,30 +53,30 @@ struct ListArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The cluster gives the node an id that no other ever had. The node first copies the data, and gets its
-vote by itself once it has caught up. What to do next is printed: certificates, then the start.
+The cluster assigns a new node id. The node copies the data and becomes a voter once it has
+caught up. The command prints the next steps: issue certificates, then start the node.
 
 Examples:
   kelp member add 10.0.0.4:4801
   kelp member add west=10.0.0.4:4801 --learner       copy the data, never vote
-  kelp member add 10.0.0.4:4801 --join-within 1h     forget it if it is not started in time")]
+  kelp member add 10.0.0.4:4801 --join-within 1h     remove it if it is not started in time")]
 struct AddArgs {
-    /// Where the other nodes will reach it, with a name if it is to have one
+    /// Peer address of the new node, with an optional name
     #[arg(value_name = "[NAME=]HOST:PORT")]
     peer: String,
-    /// Where clients will reach it [default: the port below]
+    /// Client address [default: the peer port - 1]
     #[arg(id = "client-address", long = "client", value_name = "HOST:PORT")]
     client_address: Option<String>,
-    /// Where its metrics will be [default: the port above]
+    /// HTTP address for metrics and health [default: the peer port + 1]
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
-    /// Its id, if that was decided before; no node may ever have had it
+    /// Use this node id, which must never have been used before
     #[arg(long, value_name = "N")]
     id: Option<u16>,
-    /// Let it learn without ever giving it a vote; `kelp member promote` gives it one
+    /// Keep the node a non-voting learner until `kelp member promote`
     #[arg(long)]
     learner: bool,
-    /// How long the node may take to be started before it is forgotten, as in 1h; or `never`
+    /// Remove the node if it has not started within this time, such as 1h, or `never`
     #[arg(long, value_name = "DURATION", default_value = "24h")]
     join_within: String,
     #[command(flatten)]
@@ -85,7 +85,7 @@ struct AddArgs {
 
 #[derive(Debug, Args)]
 struct NodeArgs {
-    /// The node, as `kelp member list` numbers it
+    /// Node id, as shown by `kelp member list`
     #[arg(value_name = "N")]
     node: u16,
     #[command(flatten)]
@@ -94,23 +94,22 @@ struct NodeArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The node stops by itself as soon as it hears of it, and its directory can be deleted. One that leads
-hands over first. Add the replacement before you remove a node that still works.
+The node exits when it learns of its removal, and its directory can then be deleted. A leader
+transfers leadership first. Add the replacement before you remove a working node.
 
 Examples:
   kelp member remove 3")]
 struct RemoveArgs {
     #[command(flatten)]
     node: NodeArgs,
-    /// Remove it although too few of the others answer: the cluster then takes no writes until enough
-    /// of them are back
+    /// Remove it even if too few other nodes are up; writes then stop until enough are back
     #[arg(long)]
     force: bool,
 }
 
 #[derive(Debug, Args)]
 struct ChangeArgs {
-    /// Change nothing unless the members are those since this log entry, as `kelp member list` shows
+    /// Apply the change only if `kelp member list` still shows this SINCE value
     #[arg(long, value_name = "SINCE")]
     expect: Option<u64>,
     #[command(flatten)]
@@ -167,7 +166,7 @@ pub(crate) fn run(
 
 impl AddArgs {
     fn member(&self) -> Result<RequestedMember, Failure> {
-        // The id only makes the name of a node that is given none; the leader does that here.
+        // The id is used only for the default name, which here the leader assigns.
         let told = MemberSettings::of_join(0, &self.peer).map_err(Failure::usage)?;
         let name = if self.peer.contains('=') {
             told.name
@@ -200,7 +199,7 @@ impl AddArgs {
     }
 }
 
-/// What is to be done before the new node runs.
+/// Instructions for starting the new node.
 fn next_steps(id: u16, member: &RequestedMember, target: &Target) -> String {
     let RequestedMember {
         peer, client, http, ..
@@ -225,7 +224,7 @@ fn next_steps(id: u16, member: &RequestedMember, target: &Target) -> String {
     )
 }
 
-/// Has the cluster make a change.
+/// Requests a membership change.
 fn apply(
     args: ChangeArgs,
     change: RequestedChange,
@@ -254,7 +253,7 @@ pub(crate) fn request_change(
         let client = target.client()?;
         let reply = client.change_members(&request.encode(), &options).await;
         reply.map_err(|error| match error {
-            // The cluster says why; it is not about rights.
+            // This refusal is not about permissions, so omit the certificate hint.
             ClientError::Refused {
                 status: Status::Refused,
                 message,

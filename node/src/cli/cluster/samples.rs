@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// What a node counted, at one moment.
+/// One scrape of a node's metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Samples {
-    /// Values by name and labels, as they stand before the value.
+    /// Values by series: the name and labels as they appear in the text.
     values: BTreeMap<String, f64>,
 }
 
 impl Samples {
-    /// Reads what a node said; lines that are something else are passed over.
+    /// Parses the text, skipping lines that are not samples.
     pub(crate) fn parse(text: &str) -> Self {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let values = lines.filter_map(|line| {
@@ -23,7 +23,7 @@ impl Samples {
         }
     }
 
-    /// The sum of a family over all series whose labels `wanted` takes.
+    /// The sum of a family over all series whose labels match `wanted`.
     pub(crate) fn sum(&self, family: &str, wanted: impl Fn(&str) -> bool) -> f64 {
         let series = self.series(family);
         series
@@ -37,7 +37,7 @@ impl Samples {
         self.values.get(family).copied()
     }
 
-    /// What was counted since `before`. A node that has started anew counts from 0.
+    /// The increase since `before`. A restarted node counts from 0.
     pub(crate) fn since(&self, before: &Self) -> Self {
         let values = self.values.iter().map(|(series, value)| {
             let before = before.value(series).unwrap_or_default();
@@ -53,14 +53,14 @@ impl Samples {
         }
     }
 
-    /// The smallest bound that this part of what a histogram counted lies below; `None` when it counted
-    /// nothing, and infinity above its last bound.
+    /// The upper bound of the bucket that holds quantile `part`: infinity for the last bucket,
+    /// `None` for an empty histogram.
     pub(crate) fn quantile(&self, family: &str, part: f64) -> Option<f64> {
         let mut buckets: BTreeMap<u64, f64> = BTreeMap::new();
         for (labels, count) in self.series(&format!("{family}_bucket")) {
             let bound = label(labels, "le")?;
             let bound: f64 = bound.parse().ok()?;
-            // Positive numbers are in the order of their bits.
+            // Positive floats sort in the same order as their bits.
             *buckets.entry(bound.to_bits()).or_default() += count;
         }
         let total = *buckets.values().next_back()?;

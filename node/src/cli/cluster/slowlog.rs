@@ -1,4 +1,4 @@
-//! `kelp slowlog`: shows which requests took long.
+//! `kelp slowlog`: shows recent slow requests.
 
 use std::fmt::Write;
 
@@ -13,9 +13,9 @@ use crate::observe::reports::ReportKind;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each node keeps its newest 128 requests that took 100 ms or more, of Redis clients too, and as many that
-changed the cluster or deleted many keys. Times are from when the node had read a request to when its
-answer was ready; the way to the client is not in them.
+Each node keeps its last 128 requests that took 100 ms or more, including Redis commands, and
+the last 128 that changed the cluster or deleted many keys. Times run from reading the request
+until the reply is ready, and exclude the network.
 
 Examples:
   kelp slowlog
@@ -25,7 +25,7 @@ pub(crate) struct SlowlogArgs {
     client: ClientArgs,
 }
 
-/// One slow request, as its node tells it.
+/// One slow request, as reported by its node.
 #[derive(Debug, Serialize, Deserialize)]
 struct SlowRequest {
     #[serde(default)]
@@ -36,7 +36,7 @@ struct SlowRequest {
     status: String,
     request_bytes: u64,
     key: String,
-    /// Who asked; older nodes do not say.
+    /// The client that sent it; older nodes omit this.
     #[serde(default)]
     client: String,
 }

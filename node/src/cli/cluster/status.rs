@@ -1,4 +1,4 @@
-//! `kelp status`: asks every node and shows the cluster as they together describe it.
+//! `kelp status`: queries every node and shows the combined view of the cluster.
 
 use std::time::Duration;
 
@@ -27,10 +27,11 @@ pub(crate) struct StatusArgs {
 }
 
 const EXAMPLES: &str = "\
-Finds all nodes from any one that answers, then asks each of them: directly, or through one that answers.
-LAG is how many log entries a node has still to apply, SERVES what clients get through it. `can lose N more`
-counts nodes that may go down while writes go on. Exit codes: 0 every node is well; 1 degraded, it serves;
-2 no quorum, writes are refused; 3 no node answered.
+Discovers all nodes from any endpoint and queries each, directly or through another node. LAG is
+the number of log entries not yet applied. SERVES shows which requests the node can serve.
+`can lose N more` is the number of nodes that can fail without stopping writes.
+Exit codes: 0 healthy; 1 degraded but serving; 2 no quorum, writes are refused; 3 no node
+answered.
 
 Examples:
   kelp status
@@ -54,8 +55,7 @@ pub(crate) fn run(
     Ok(view.health().exit())
 }
 
-/// The cluster as it is now. One without a leader is looked at twice: an election is over in a moment, and writes wait
-/// for it.
+/// Queries the cluster. Retries once without a quorum: elections are short, and writes wait.
 async fn look(target: &Target) -> Result<ClusterView, Failure> {
     let end = Instant::now() + target.timeout;
     let view = look_once(target).await?;
@@ -76,7 +76,7 @@ async fn look_once(target: &Target) -> Result<ClusterView, Failure> {
     Ok(ClusterView::new(first.cluster_id, &answers))
 }
 
-/// What `kelp status` would print of these answers: for people, and as JSON.
+/// The output of `kelp status` for these answers, as a table and as JSON.
 pub(crate) fn texts(first: &StatusReport, answers: &[Answer]) -> (String, String) {
     let view = ClusterView::new(first.cluster_id.clone(), answers);
     (view.table(), view.json())

@@ -1,4 +1,4 @@
-//! `kelp top`: what each node does right now.
+//! `kelp top`: shows the live activity of each node.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
@@ -21,33 +21,33 @@ use crate::cli::base::{
 use crate::config::quantity::parse_duration;
 use crate::observe::reports::ReportKind;
 
-/// Clears a terminal and goes to its first corner.
+/// Clears the terminal and moves the cursor to the top left.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
-/// A shorter look costs the nodes more than it tells.
+/// Faster polling loads the nodes for little benefit.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Shows what each node that answers has done since the last look, until Ctrl-C. P99: 99 of 100
-requests took at most so long. SYNC: the same for writing its log to disk. REDIS/S counts the
-commands of Redis clients; WRITES/S and READS/S do not.
+Shows each reachable node's activity per interval, until Ctrl-C. P99 is the 99th percentile of
+request latency, and SYNC that of log syncs. Redis commands count in REDIS/S, not in WRITES/S or
+READS/S.
 
 Examples:
   kelp top
-  kelp top --every 10s --times 6 -o json     a minute, for a program")]
+  kelp top --every 10s --times 6 -o json     one minute, as JSON")]
 pub(crate) struct TopArgs {
-    /// How often to look
+    /// Refresh interval, at least 200ms
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_duration)]
     every: Duration,
-    /// End after so many looks [default: never]
+    /// Exit after N refreshes [default: never]
     #[arg(long, value_name = "N")]
     times: Option<u64>,
     #[command(flatten)]
     client: ClientArgs,
 }
 
-/// What a node did in a while.
+/// A node's activity in one interval.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct Activity {
     node: u16,
@@ -108,7 +108,7 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
 
 type Looked = BTreeMap<u16, (Answer, Samples)>;
 
-/// Asks all nodes that answer.
+/// Fetches the metrics of all nodes that answer.
 async fn look(target: &Target) -> Result<Looked, Failure> {
     let (_, answers) = ask_members_for(target, &[ReportKind::Metrics]).await?;
     let looked = answers.into_iter().filter_map(|answer| {

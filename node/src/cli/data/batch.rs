@@ -1,4 +1,4 @@
-//! `kelp batch`: several puts and deletes at once.
+//! `kelp batch`: applies several puts and deletes atomically.
 
 use std::path::PathBuf;
 
@@ -13,8 +13,8 @@ use crate::cli::base::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-All lines take effect at once, or none. At most 1,024 of them, and 8 MiB. A word with blanks stands in
-double quotes; \\t \\n \\r \\\\ and \\xHH are known in both.
+All lines are applied atomically. Limits: 1,024 lines and 8 MiB.
+Put words with spaces in double quotes. Any word may use \\t \\n \\r \\\\ and \\xHH.
 
 Examples:
   printf 'put colour blue\\ndel shape\\n' | kelp batch

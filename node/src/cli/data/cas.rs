@@ -1,4 +1,4 @@
-//! `kelp cas`: writes or deletes a key if it is as expected.
+//! `kelp cas`: writes or deletes a key if a condition holds.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -21,7 +21,7 @@ pub(crate) struct CasArgs {
     /// The key
     #[arg(allow_negative_numbers = true)]
     key: OsString,
-    /// What the key must hold, unless an option says it, and its new value
+    /// The expected value (unless an option sets the condition) and the new value
     #[arg(value_name = "OLD] [NEW", num_args = 0..=2, allow_negative_numbers = true)]
     values: Vec<OsString>,
     /// Instead of OLD: the key was last written at this revision
@@ -43,8 +43,8 @@ pub(crate) struct CasArgs {
 }
 
 const EXAMPLES: &str = "\
-Compare and set: the key is written only if it is as expected, and nobody can come in between.
-Exit code 1: it was not, and nothing was changed. `kelp get KEY -o json` tells a revision.
+Compare and set: checks the condition and writes the key atomically. Exit code 1: the condition
+failed and nothing changed. `kelp get KEY -o json` shows the revision.
 
 Examples:
   kelp cas colour green blue            green becomes blue
@@ -106,7 +106,7 @@ struct Change {
 }
 
 impl Change {
-    /// Tells OLD and NEW apart by what the options have said already.
+    /// Assigns the positional values to OLD and NEW, depending on the options.
     fn of(args: CasArgs) -> Result<Self, Failure> {
         let mut values = args.values.into_iter().map(OsStringExt::into_vec);
         let missing = |what| Failure::usage(format!("{what} is missing; see kelp cas --help"));

@@ -13,8 +13,7 @@ use crate::cli::base::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit code 1: there was no such key. When it returns with 0 the key is gone on a majority of
-nodes, for good.
+Exit code 0: the deletion is durable on a majority of nodes. Exit code 1: no such key.
 
 Examples:
   kelp del greeting")]

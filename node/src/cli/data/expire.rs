@@ -1,4 +1,4 @@
-//! `kelp expire`: gives a key a deadline.
+//! `kelp expire`: sets a key's TTL.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -13,8 +13,8 @@ use crate::config::quantity::{QuantityError, parse_duration};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The time is the cluster's: the clock of this host does not matter, nor that of a single node. Exit
-code 1: no such key. `kelp ttl` tells what is left, `kelp persist` takes the deadline away.
+Expiry uses cluster time, not the clock of this host or of any single node.
+Exit code 1: no such key. `kelp ttl` shows the remaining time; `kelp persist` removes the TTL.
 
 Examples:
   kelp expire session:7 30m
@@ -23,7 +23,7 @@ pub(crate) struct ExpireArgs {
     /// The key
     #[arg(allow_negative_numbers = true)]
     key: OsString,
-    /// How long it has to live from now on, as in 1500ms, 5s or 30d
+    /// The TTL from now, such as 1500ms, 5s, 30m, 12h or 30d
     #[arg(value_parser = parse_ttl, allow_hyphen_values = true)]
     duration: Duration,
     #[command(flatten)]
@@ -33,7 +33,7 @@ pub(crate) struct ExpireArgs {
 /// The option of commands that write a key.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct TtlArgs {
-    /// Let the key disappear so long after this, as in 1500ms, 5s or 30d
+    /// Expire the key after this time, such as 1500ms, 5s, 30m, 12h or 30d
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
     ttl: Option<Duration>,
 }
@@ -44,7 +44,6 @@ impl TtlArgs {
     }
 }
 
-/// Why a time to live could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TtlError {
     #[error("a time to live is at least 1ms, and never negative")]
@@ -78,7 +77,7 @@ pub(crate) fn run(
     )
 }
 
-/// Sets or clears the deadline of a key.
+/// Sets or clears the expiry of a key.
 pub(crate) fn set(
     key: OsString,
     expiry: Expiry,

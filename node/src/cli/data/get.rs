@@ -24,14 +24,13 @@ pub(crate) struct GetArgs {
 }
 
 const EXAMPLES: &str = "\
-Prints exactly the bytes of the value and one line feed; -o raw leaves the line feed out. Exit
-code 1: no such key. The answer includes every write that was acknowledged before, whichever
-node is asked.
+Prints the exact bytes of the value and a line feed; -o raw omits the line feed.
+Exit code 1: no such key. By default the read sees every acknowledged write, on any node.
 
 Examples:
   kelp get greeting
   kelp get logo -o raw > logo.png
-  kelp get greeting -o json             key, value, revision and time to live";
+  kelp get greeting -o json             key, value, revision and TTL";
 
 pub(crate) fn run(
     args: GetArgs,
@@ -56,7 +55,7 @@ pub(crate) fn run(
     }
 }
 
-/// What is said of a key that is not there.
+/// The error for a missing key.
 pub(crate) fn absent(key: &[u8]) -> Failure {
     Failure::new(Exit::Negative, format!("no key '{}'", escape(key)))
 }

@@ -14,9 +14,8 @@ use crate::cli::base::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Prints the sum. The key holds a whole number of 64 bits in decimal digits; an absent key counts as
-0. Of two who add at once, both are counted. With --ttl a key that was absent disappears so long after
-it was created; one that exists keeps its time.
+Adds atomically and prints the new value. The key holds a signed 64-bit decimal integer; an
+absent key counts as 0. --ttl applies only if the key is created; an existing key keeps its TTL.
 
 Examples:
   kelp incr visitors
@@ -26,7 +25,7 @@ pub(crate) struct IncrArgs {
     /// The key
     #[arg(allow_negative_numbers = true)]
     key: OsString,
-    /// What to add; negative to take away
+    /// The amount to add; negative to subtract
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     by: i64,
     #[command(flatten)]

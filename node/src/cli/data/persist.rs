@@ -1,4 +1,4 @@
-//! `kelp persist`: takes the deadline of a key away.
+//! `kelp persist`: removes a key's TTL.
 
 use std::ffi::OsString;
 

@@ -20,7 +20,7 @@ pub(crate) struct PutArgs {
     /// The key, 1 byte to 32 KiB
     #[arg(allow_negative_numbers = true)]
     key: OsString,
-    /// The value, up to 8 MiB; - reads it from standard input, byte by byte as it is
+    /// The value, up to 8 MiB; - reads it unchanged from standard input
     #[arg(allow_negative_numbers = true)]
     value: OsString,
     #[command(flatten)]
@@ -65,8 +65,7 @@ pub(crate) fn run(
     Ok(Exit::Done)
 }
 
-/// Reads a value to its end, or one byte more than is allowed, which is then refused with its
-/// limit.
+/// Reads at most one byte over the limit, so that an oversized value gets the usual error.
 fn read_value(input: impl Read) -> Result<Vec<u8>, Failure> {
     let limit = u64::try_from(VALUE_BYTES_MAX + 1).expect("8 MiB fits");
     let mut value = Vec::new();

@@ -15,13 +15,13 @@ use crate::cli::transfer::record::{JsonBytes, escape};
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ScanArgs {
-    /// First key [default: the first of all]
+    /// Start key, inclusive [default: the first key]
     #[arg(allow_negative_numbers = true)]
     start: Option<OsString>,
-    /// Key to stop before; it is not listed itself [default: none]
+    /// End key, exclusive [default: none]
     #[arg(allow_negative_numbers = true)]
     end: Option<OsString>,
-    /// Only keys that begin with this
+    /// List only keys with this prefix
     #[arg(
         long,
         value_name = "TEXT",
@@ -29,16 +29,16 @@ pub(crate) struct ScanArgs {
         conflicts_with_all = ["start", "end"],
     )]
     prefix: Option<OsString>,
-    /// At most so many records
+    /// List at most N records
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
-    /// From the last key to the first
+    /// List in descending key order
     #[arg(long)]
     reverse: bool,
-    /// Keys without their values
+    /// Omit the values
     #[arg(long)]
     keys_only: bool,
-    /// Everything as it is at one moment; the scan then has one minute
+    /// Read from one consistent snapshot; the scan must finish within a minute
     #[arg(long)]
     snapshot: bool,
     #[command(flatten)]
@@ -46,10 +46,9 @@ pub(crate) struct ScanArgs {
 }
 
 const EXAMPLES: &str = "\
-Prints one record per line: key, tab, value, with \\t \\n \\r \\\\ and \\xHH for bytes that
-would break the line. -o json prints an object per line, -o raw the value alone and unescaped.
-Long scans are read in pages, so that they never hold the cluster up; a record written meanwhile
-may or may not be listed, unless you ask for a snapshot.
+Prints one record per line: key, tab, value, escaped with \\t \\n \\r \\\\ and \\xHH. -o json
+prints one object per line; -o raw prints only the unescaped values. Scans are read in pages, so
+they do not block the cluster. Without --snapshot, concurrent writes may or may not appear.
 
 Examples:
   kelp scan                              everything

@@ -1,4 +1,4 @@
-//! What `kelp batch` and `kelp txn` read: lines of words, or JSON.
+//! Parses the input of `kelp batch` and `kelp txn`: lines of words, or JSON.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ mod tests;
 /// More than any script within the limits needs: each byte may be written as four.
 const SCRIPT_BYTES_MAX: u64 = 64 << 20;
 
-/// What a script is for.
+/// The command that a script is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Puts and deletes.
@@ -25,7 +25,7 @@ pub(crate) enum Kind {
     Transaction,
 }
 
-/// All that was read.
+/// A parsed script.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Script {
     pub(crate) tests: Vec<Test>,
@@ -33,7 +33,7 @@ pub(crate) struct Script {
     pub(crate) otherwise: Vec<Step>,
 }
 
-/// What must hold of a key.
+/// A condition on a key.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Test {
     pub(crate) key: Vec<u8>,
@@ -81,7 +81,7 @@ impl Step {
     }
 }
 
-/// Why a line means nothing.
+/// A syntax error in one line.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum LineError {
     #[error("a word begins with a double quote and does not end with one")]
@@ -168,7 +168,7 @@ fn test(words: Vec<Vec<u8>>) -> Result<Test, LineError> {
     Ok(Test { key, expected })
 }
 
-/// `None` when the words mean nothing.
+/// `None` if the words are not a valid step.
 fn step(verb: &[u8], words: Vec<Vec<u8>>) -> Result<Option<Step>, TtlError> {
     let mut words = words.into_iter();
     let Some(first) = words.next() else {

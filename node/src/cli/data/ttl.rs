@@ -1,4 +1,4 @@
-//! `kelp ttl`: tells how long a key has to live.
+//! `kelp ttl`: shows a key's remaining TTL.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -19,7 +19,7 @@ Prints the milliseconds that are left, as in 4999ms, or `never`. Exit code 1: no
 
 Examples:
   kelp ttl session:7
-  kelp ttl session:7 -o json            ttl_ms is null for a key without deadline")]
+  kelp ttl session:7 -o json            ttl_ms is null for a key without a TTL")]
 pub(crate) struct TtlArgs {
     /// The key
     #[arg(allow_negative_numbers = true)]

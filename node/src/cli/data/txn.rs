@@ -1,4 +1,4 @@
-//! `kelp txn`: compares keys and does one of two things, whole or not at all.
+//! `kelp txn`: compares keys and atomically runs one of two branches.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ use crate::cli::transfer::record::{JsonBytes, RecordFormat, encode};
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct TxnArgs {
-    /// The file; - reads standard input
+    /// The transaction file; - reads standard input
     #[arg(default_value = "-")]
     file: PathBuf,
     #[command(flatten)]
@@ -24,17 +24,17 @@ pub(crate) struct TxnArgs {
 }
 
 const EXAMPLES: &str = "\
-One line for each thing that must hold, and for each that is done then, or else:
+Write one condition or operation per line:
   if KEY = VALUE | if KEY revision N | if KEY exists | if KEY absent
   then|else  put KEY VALUE | get KEY | del KEY | del-range START END
   then|else  expire KEY DURATION | persist KEY
-A word with blanks stands in double quotes; \\t \\n \\r \\\\ and \\xHH are known in both. Or JSON:
+Put words with spaces in double quotes. Any word may use \\t \\n \\r \\\\ and \\xHH. Or JSON:
   {\"if\":[{\"key\":\"a\",\"value\":\"1\"},{\"key\":\"b\",\"exists\":false}],
    \"then\":[{\"put\":[\"a\",\"2\"]},{\"get\":\"c\"}],\"else\":[{\"del\":\"a\"}]}
 
-All of it happens at once, or nothing. What a get found is printed as KEY TAB VALUE, as in an
-export; -o json tells everything. Exit code 1: something did not hold, and `else` was done. At most
-1,024 lines of each kind; a range may have 1,000 keys.
+The transaction is atomic. Each key found by a get is printed as KEY TAB VALUE, as in an export;
+-o json prints all results. Exit code 1: a condition failed and the `else` branch ran. Limits:
+1,024 lines of each kind, and 1,000 keys per range.
 
 Examples:
   printf 'if owner absent\\nthen put owner ann\\nelse get owner\\n' | kelp txn
@@ -87,7 +87,7 @@ fn transaction(script: &Script) -> Transaction<'_> {
     transaction
 }
 
-/// What the gets found, a line each.
+/// The records found by the gets, one per line.
 fn as_records(done: &Transacted, operations: &[Operation<'_>]) -> Vec<u8> {
     let mut lines = Vec::new();
     for (operation, outcome) in operations.iter().zip(&done.results) {

@@ -17,16 +17,16 @@ use crate::cli::transfer::record::{JsonBytes, escape};
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct WatchArgs {
-    /// The key; what keys begin with when --prefix is given
+    /// The key, or with --prefix the prefix
     #[arg(allow_negative_numbers = true, required_unless_present = "prefix")]
     key: Option<OsString>,
-    /// All keys that begin so, or all keys when KEY is left out
+    /// Treat KEY as a prefix; without KEY, watch all keys
     #[arg(long)]
     prefix: bool,
-    /// Begin behind this revision instead of now
+    /// Start after this revision instead of now
     #[arg(long, value_name = "N")]
     after: Option<u64>,
-    /// End after so many changes
+    /// Exit after N changes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
@@ -34,11 +34,11 @@ pub(crate) struct WatchArgs {
 }
 
 const EXAMPLES: &str = "\
-Prints a line for each change, in order, until you end it: `put KEY VALUE` or `del KEY` with tabs
-between, escaped as in `kelp scan`. -o json prints an object per line, with the revision; a value of
-null means that the key is gone. It goes on when nodes fail, and says at its end which --after N continues
-without a gap. Changes are kept for a while: after --after N of long ago it ends with exit code 5, and you
-read everything anew.
+Prints one line per change, in order, until interrupted: `put KEY VALUE` or `del KEY`,
+tab-separated and escaped as in `kelp scan`. -o json prints one object per line with the
+revision; a null value means a deletion. The watch survives node failures. When interrupted, it
+prints the --after N that resumes without a gap. History is limited: if N is too old, the exit
+code is 5 and you must read all keys again.
 
 Examples:
   kelp watch leader
@@ -81,7 +81,7 @@ pub(crate) fn run(
     })
 }
 
-/// Prints changes until there were enough. `printed` is the revision up to which all of them are.
+/// Prints up to `count` changes. `printed` tracks the revision to resume from.
 async fn print(
     watch: &mut Watch,
     printed: &mut Option<Revision>,
@@ -105,7 +105,7 @@ async fn print(
                 continue;
             }
             Err(error) => {
-                // Nothing continues behind what is not kept any more.
+                // The revision is no longer kept, so the watch cannot be resumed.
                 if let ClientError::Refused { status, .. } = &error
                     && *status == Status::RevisionGone
                 {

@@ -11,19 +11,17 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::cli::base::{files, identity};
 
-/// Variables that would name other members or another file than the supervisor's arguments do.
+/// Environment variables that would conflict with the supervisor's arguments.
 const VARIABLES_WITHHELD: [&str; 3] = ["KELP_CONFIG", "KELP_JOIN", "KELP_MEMBER"];
 
 /// A node that this process starts, signals and waits for.
 ///
-/// Invariants: a child is dropped only after it was waited for, so its number is never a
-/// stranger's.
+/// Invariant: `child` is cleared when it is reaped, so its pid never belongs to another process.
 pub(crate) struct NodeProcess {
-    /// The node id.
     pub(crate) id: u16,
-    /// The arguments behind `kelp start`.
+    /// The arguments of `kelp start`.
     pub(crate) arguments: Vec<String>,
-    /// Where its output goes.
+    /// The file for its standard output and error.
     pub(crate) log: PathBuf,
     child: Option<Child>,
 }
@@ -39,14 +37,13 @@ impl NodeProcess {
         }
     }
 
-    /// The number of the running process.
+    /// `None` unless the process is running.
     pub(crate) fn pid(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)
     }
 
-    /// Starts the process unless it runs. It gets a pipe as standard input that closes when this
-    /// process ends, a process group of its own so that Ctrl-C in the terminal reaches the
-    /// supervisor alone, and its log file.
+    /// Starts the process unless it is running. Its standard input is a pipe that closes when the
+    /// supervisor exits. It has its own process group, so Ctrl-C reaches only the supervisor.
     #[expect(
         clippy::disallowed_methods,
         reason = "the development supervisor starts nodes as child processes"
@@ -56,7 +53,7 @@ impl NodeProcess {
             return Ok(());
         }
         let log = files::append(&self.log)?;
-        // The running program itself, also after its file was replaced by a newer build.
+        // The running binary, even if a newer build has replaced its file.
         let mut command = Command::new("/proc/self/exe");
         command
             .arg0("kelp")
@@ -84,14 +81,14 @@ impl NodeProcess {
         }
     }
 
-    /// Closes the pipe to the process, which then ends as it does when its parent is gone.
+    /// Closes the child's pipe, which makes it exit as if its parent had died.
     pub(crate) fn release(&mut self) {
         if let Some(child) = &mut self.child {
             drop(child.stdin.take());
         }
     }
 
-    /// How the process ended, once, if it ended.
+    /// Returns the exit status once, if the process has exited.
     pub(crate) fn poll_exit(&mut self) -> io::Result<Option<ExitStatus>> {
         let Some(child) = &mut self.child else {
             return Ok(None);
@@ -103,7 +100,7 @@ impl NodeProcess {
         Ok(status)
     }
 
-    /// Waits until the process ended, kills it at `deadline`, and waits then too.
+    /// Waits for the process to exit, killing it at `deadline`.
     pub(crate) async fn wait_or_kill(&mut self, deadline: Instant) -> io::Result<()> {
         let Some(child) = &mut self.child else {
             return Ok(());
@@ -121,7 +118,6 @@ impl NodeProcess {
         self.wait_or_kill(Instant::now() + grace).await
     }
 
-    /// Ends the process at once.
     pub(crate) async fn kill(&mut self) -> io::Result<()> {
         self.signal(Signal::KILL)?;
         self.wait_or_kill(Instant::now()).await

@@ -1,5 +1,4 @@
-//! `kelp dev`: a cluster on one machine in one command. Makes or resumes the directory,
-//! certificates and ports, then hands over to the supervisor.
+//! Creates or resumes a development cluster (directory, certificates, ports) and supervises it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -28,23 +27,23 @@ use crate::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
 const READY_DEADLINE: Duration = Duration::from_mins(1);
 /// More nodes than a cluster of voters should have.
 pub(crate) const NODES_MAX: u16 = 9;
-/// The base port when none is asked for.
+/// The default base port.
 pub(crate) const BASE_PORT: u16 = 4800;
-/// The first Redis port when none is asked for.
+/// The default first Redis port.
 pub(crate) const RESP_PORT: u16 = 6379;
-/// How often free ports are looked for anew when another program took one in the meantime.
+/// Attempts with new free ports, in case another process takes one before the node binds it.
 const FREE_PORT_ATTEMPTS: u32 = 4;
-/// What the marker of a development directory says to whoever opens it.
+/// The contents of the marker file.
 const MARKER_TEXT: &[u8] = b"This directory belongs to `kelp dev`.\n";
 /// The name in the client certificate.
 const CLIENT_NAME: &str = "dev";
 
-/// What `kelp dev` was asked for.
+/// The options of `kelp dev`.
 #[derive(Clone, Debug)]
 pub struct DevOptions {
-    /// How many nodes; what an existing directory has, or three.
+    /// The number of nodes; by default that of the existing cluster, or three.
     pub nodes: Option<u16>,
-    /// Where the cluster lives; a temporary directory when absent.
+    /// The cluster directory; a temporary one if `None`.
     pub directory: Option<PathBuf>,
     /// The first port; 0 for any free ones.
     pub base_port: Option<u16>,
@@ -110,8 +109,8 @@ async fn run_in(
     }
 }
 
-/// Removes a cluster that never served, so that it can be made anew on other ports. The directories
-/// of its nodes were made, or were empty, when this process began.
+/// Removes a cluster that never served, to recreate it on other ports. Its node directories were
+/// new or empty when this process started.
 fn forget(layout: &Layout, count: usize) -> Result<(), Failure> {
     for id in (1..).take(count) {
         let path = layout.node(id);
@@ -120,7 +119,7 @@ fn forget(layout: &Layout, count: usize) -> Result<(), Failure> {
     files::remove(&layout.root().join(CLUSTER_FILE)).map_err(|error| broken(layout.root(), &error))
 }
 
-/// Why a cluster did not serve to its end.
+/// Why a cluster failed to start or run.
 struct Refusal {
     failure: Failure,
     port_taken: bool,
@@ -135,7 +134,7 @@ impl From<Failure> for Refusal {
     }
 }
 
-/// Starts the nodes, says that they are ready, obeys until a signal comes, and ends them.
+/// Starts the nodes, announces readiness, supervises them until a signal, then stops them.
 async fn supervise(
     layout: &Layout,
     options: &DevOptions,
@@ -167,7 +166,7 @@ async fn supervise(
     outcome
 }
 
-/// The directory of the cluster and who removes it.
+/// The cluster directory, which may be temporary.
 struct Home {
     layout: Layout,
     temporary: bool,
@@ -198,7 +197,7 @@ impl Home {
         })
     }
 
-    /// Removes a temporary directory unless it is to stay.
+    /// Removes a temporary directory unless `keep` is set.
     fn close(self, keep: bool) {
         if !self.temporary {
             return;
@@ -215,8 +214,8 @@ impl Home {
     }
 }
 
-/// Marks an empty directory as that of a development cluster, and refuses one that holds anything
-/// else than such a cluster: nothing of a stranger's may be taken over, let alone removed.
+/// Marks an empty directory as a development cluster. Refuses one with other contents, so that
+/// unrelated files are never reused or deleted.
 fn claim(layout: &Layout) -> Result<(), Failure> {
     let root = layout.root();
     if files::exists(&layout.marker()) || files::exists(&root.join(CLUSTER_FILE)) {
@@ -237,8 +236,8 @@ fn claim(layout: &Layout) -> Result<(), Failure> {
     files::write_atomically(&marker, MARKER_TEXT).map_err(|error| Failure::directory(root, &error))
 }
 
-/// Takes the cluster as it was: its members know each other by their addresses. The directory may have been
-/// renamed or copied with all that is in it.
+/// Resumes a cluster on its old ports, because its members know each other by address. The
+/// directory may have been renamed or copied.
 fn resume(
     layout: &Layout,
     mut cluster: ClusterFile,
@@ -312,8 +311,7 @@ fn give_resp_ports(
     Ok(())
 }
 
-/// Makes ports, certificates and directories. `cluster.json` comes last: a directory with it is
-/// complete.
+/// Allocates ports, certificates and directories. `cluster.json` is written last, as the commit.
 fn create(layout: &Layout, options: &DevOptions) -> Result<ClusterFile, Failure> {
     let count = options.nodes.unwrap_or(3);
     let rng = rng()?;
@@ -360,8 +358,8 @@ fn create(layout: &Layout, options: &DevOptions) -> Result<ClusterFile, Failure>
     Ok(cluster)
 }
 
-/// Makes the directory of a node. One that an interrupted earlier start left is empty; data without
-/// `cluster.json` is of a cluster that nobody can describe any more.
+/// Creates a node's directory, or accepts an empty one from an interrupted start. Refuses one with
+/// data, whose `cluster.json` must have been lost.
 fn create_empty(path: &Path) -> Result<(), Failure> {
     files::create_directory(path).map_err(|error| broken(path, &error))?;
     let names = files::list(path).map_err(|error| broken(path, &error))?;
@@ -378,9 +376,8 @@ fn create_empty(path: &Path) -> Result<(), Failure> {
     ))
 }
 
-/// Makes the authority, or takes the one that an interrupted earlier start left, and all bundles
-/// anew: nobody uses those of that start, because `cluster.json`, which completes the directory,
-/// is not there yet.
+/// Creates the CA, or reuses one from an interrupted start, and reissues all bundles. The old
+/// bundles are unused, because `cluster.json` does not exist yet.
 fn certify(layout: &Layout, count: u16, rng: &dyn Rng) -> Result<Authority, certs::CertsError> {
     let clock = SystemClock::new();
     let directory = layout.authority();
@@ -399,7 +396,7 @@ fn certify(layout: &Layout, count: u16, rng: &dyn Rng) -> Result<Authority, cert
     Ok(authority)
 }
 
-/// What the child gets behind `kelp start`.
+/// The child's arguments for `kelp start`.
 pub(crate) fn arguments(layout: &Layout, node: &ClusterNode, cluster: &ClusterFile) -> Vec<String> {
     let mut arguments = Vec::new();
     let mut add = |flag: &str, value: String| {
@@ -431,7 +428,7 @@ pub(crate) fn arguments(layout: &Layout, node: &ClusterNode, cluster: &ClusterFi
 fn announce(cluster: &ClusterFile, layout: &Layout, leader: u16) -> Result<(), Failure> {
     let text = announcement(cluster, layout, leader, &program());
     match console::data(text.as_bytes()) {
-        // Whoever read the first lines and went away still wants the cluster.
+        // Keep the cluster running even if the reader closed the pipe.
         Err(failure) if failure.exit == Exit::Done => Ok(()),
         other => other,
     }
@@ -477,7 +474,7 @@ fn announcement(cluster: &ClusterFile, layout: &Layout, leader: u16, program: &s
     lines.join("\n") + "\n"
 }
 
-/// How the person who started this program would start it again.
+/// The name under which this binary was invoked.
 fn program() -> String {
     let path = std::env::args_os().next().map(PathBuf::from);
     path.map_or_else(|| "kelp".to_owned(), |path| path.display().to_string())

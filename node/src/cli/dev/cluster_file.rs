@@ -1,5 +1,4 @@
-//! `cluster.json`: what `kelp dev` tells scripts about its cluster. The shape is fixed: scripts and
-//! tests read it.
+//! `cluster.json`: describes a `kelp dev` cluster. Scripts and tests rely on its format.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ use crate::cli::base::files;
 
 /// The name of the file in the directory of a development cluster.
 pub const CLUSTER_FILE: &str = "cluster.json";
-/// Far above what the file of the largest cluster needs; more is not ours.
+/// Far above the file size of the largest cluster.
 const CLUSTER_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The whole file.
@@ -29,7 +28,7 @@ pub struct ClusterNode {
     pub id: u16,
     /// Its name.
     pub name: String,
-    /// Its process; null while it is down.
+    /// Its process id; null while it is down.
     pub pid: Option<u32>,
     /// The port of the binary protocol.
     pub client: String,
@@ -58,8 +57,7 @@ impl ClusterFile {
         Ok(Some(serde_json::from_slice(&bytes)?))
     }
 
-    /// Replaces the file of the cluster in `directory`; a reader sees the old one or the new one,
-    /// whole.
+    /// Atomically replaces the cluster file in `directory`.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
         files::write_atomically(&directory.join(CLUSTER_FILE), self.encode().as_bytes())
     }

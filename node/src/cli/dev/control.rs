@@ -1,9 +1,8 @@
 //! How `kelp dev node start|stop|kill` reaches the supervisor: a request file, a signal, a reply
 //! file.
 //!
-//! Files work in any directory, however long its path, and leave a trace to read when something
-//! hangs; the signal only says "look now". A request is renamed into place, so that it is never
-//! seen half written.
+//! Files work with any path length and leave a trace when something hangs. The signal only wakes
+//! the supervisor. A request is renamed into place, so it is never seen half written.
 
 use std::io;
 use std::path::Path;
@@ -52,15 +51,13 @@ impl Action {
 const MESSAGE_BYTES_MAX: u64 = 4 << 10;
 /// Longer than a graceful stop may take.
 const REPLY_DEADLINE: Duration = Duration::from_secs(20);
-/// How often to look for the reply.
 const REPLY_POLL: Duration = Duration::from_millis(20);
-/// What request files end with.
+/// The suffix of request files.
 const REQUEST: &str = ".request";
-/// What reply files end with.
+/// The suffix of reply files.
 const REPLY: &str = ".reply";
 
-/// Asks the supervisor of the cluster in `directory` to do something to one of its nodes, and waits
-/// until that is done.
+/// Asks the supervisor in `directory` to apply `action` to a node, and waits for the result.
 ///
 /// # Errors
 /// `Unavailable` when no supervisor runs there, `Usage` when the cluster has no such node.
@@ -125,7 +122,7 @@ async fn wait_for_reply(path: &Path, supervisor: ProcessIdentity) -> Option<Stri
     let deadline = Instant::now() + REPLY_DEADLINE;
     loop {
         if let Ok(bytes) = files::read(path, MESSAGE_BYTES_MAX) {
-            // A reply that stays behind is swept away by the next supervisor.
+            // The next supervisor removes any leftover reply.
             drop(files::remove(path));
             return Some(String::from_utf8_lossy(&bytes).into_owned());
         }
@@ -160,7 +157,7 @@ fn read_supervisor(layout: &Layout) -> Option<ProcessIdentity> {
     identity.is_alive().then_some(identity)
 }
 
-/// The supervisor's end: announces itself, takes requests, answers them.
+/// The supervisor's side of the control protocol.
 pub(crate) struct ControlInbox {
     layout: Layout,
 }
@@ -168,13 +165,13 @@ pub(crate) struct ControlInbox {
 /// One request that waits for an answer.
 #[derive(Debug)]
 pub(crate) struct ControlRequest {
-    /// What to do; `None` when the request makes no sense.
+    /// The action and node id; `None` if the request is malformed.
     pub(crate) wish: Option<(Action, u16)>,
     name: String,
 }
 
 impl ControlInbox {
-    /// Sweeps what an earlier supervisor left and announces this process.
+    /// Removes an earlier supervisor's files and registers this process.
     pub(crate) fn open(layout: &Layout) -> io::Result<Self> {
         files::create_directory(&layout.control())?;
         for name in files::list(&layout.control())? {
@@ -187,7 +184,7 @@ impl ControlInbox {
         })
     }
 
-    /// Takes all requests that wait.
+    /// Takes all pending requests.
     pub(crate) fn take(&self) -> io::Result<Vec<ControlRequest>> {
         let mut requests = Vec::new();
         for file in files::list(&self.layout.control())? {
@@ -222,7 +219,7 @@ impl ControlInbox {
         files::write_atomically(&path, text.as_bytes())
     }
 
-    /// Takes the announcement back.
+    /// Unregisters this process.
     pub(crate) fn close(&self) -> io::Result<()> {
         files::remove(&self.layout.supervisor())
     }

@@ -1,5 +1,5 @@
-//! `kelp dev node add`: one more node for a running development cluster. The cluster lets it in, and
-//! the supervisor takes it over from the description that is left in its directory.
+//! `kelp dev node add`: adds a member to a running development cluster. The supervisor then starts
+//! it from a description file in the node's directory.
 
 use std::path::Path;
 
@@ -24,11 +24,10 @@ use crate::security::certs::{Authority, NodeRequest};
 /// A description is a few hundred bytes.
 const DESCRIPTION_BYTES_MAX: u64 = 64 << 10;
 
-/// Adds a node to the cluster in `directory` and starts it; returns when it runs. It copies the data
-/// and gets its vote by itself.
+/// Adds a node to the cluster in `directory` and starts it. It becomes a voter once caught up.
 ///
 /// # Errors
-/// `Unavailable` when no supervisor or no leader runs, `Refused` when the cluster says no.
+/// `Unavailable` without a supervisor or a leader; `Refused` if the cluster rejects the change.
 pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
     let layout = Layout::new(directory);
     let cluster = control::running_cluster(directory)?;
@@ -81,7 +80,7 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
     Ok(node)
 }
 
-/// Has the cluster give the new node an id.
+/// Adds the member to the cluster and returns its id.
 async fn let_in(cluster: &ClusterFile, member: RequestedMember) -> Result<u16, Failure> {
     let endpoints = cluster.nodes.iter().map(|node| node.client.as_str());
     let client = Client::builder().endpoints(endpoints).build();
@@ -103,7 +102,7 @@ async fn let_in(cluster: &ClusterFile, member: RequestedMember) -> Result<u16, F
         .map_err(|error| Failure::caused(Exit::Refused, &error))
 }
 
-/// Reads what was left for the supervisor.
+/// Reads the description of an added node.
 pub(crate) fn described(layout: &Layout, id: u16) -> Result<ClusterNode, String> {
     let bytes = files::read(&layout.description(id), DESCRIPTION_BYTES_MAX);
     let bytes = bytes.map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! Where things lie in the directory of a development cluster.
+//! The directory layout of a development cluster.
 //!
 //! ```text
 //! DIR/KELP_DEV  LOCK  cluster.json  supervisor.json  control/
@@ -19,20 +19,17 @@ pub(crate) struct Layout {
 }
 
 impl Layout {
-    /// The layout under `root`.
     pub(crate) fn new(root: &Path) -> Self {
         Self {
             root: root.to_owned(),
         }
     }
 
-    /// The directory itself.
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Says that the directory was made for a development cluster, so that everything in it may be
-    /// made anew.
+    /// Marks the directory as owned by `kelp dev`, which may recreate anything in it.
     pub(crate) fn marker(&self) -> PathBuf {
         self.root.join("KELP_DEV")
     }
@@ -77,12 +74,12 @@ impl Layout {
         self.node(id).join("kelp.log")
     }
 
-    /// What the supervisor is told of a node that was added.
+    /// The description of an added node, for the supervisor.
     pub(crate) fn description(&self, id: u16) -> PathBuf {
         self.node(id).join("node.json")
     }
 
-    /// What belongs to one node.
+    /// The directory of one node.
     pub(crate) fn node(&self, id: u16) -> PathBuf {
         self.root.join(format!("n{id}"))
     }

@@ -1,5 +1,4 @@
-//! Which ports the nodes of a development cluster use: fixed steps from a base port and from a first
-//! Redis port, or any free ones.
+//! Port assignment for a development cluster: fixed offsets from base ports, or any free ports.
 #![expect(
     clippy::disallowed_methods,
     reason = "ports are tried before a child process, not this one, listens on them"
@@ -15,10 +14,9 @@ use kelp_seams::Rng;
 const NODE_STEP: u16 = 10;
 /// Ports below belong to well-known programs.
 const FREE_PORT_MIN: u16 = 10_000;
-/// Linux hands out ports from 32768 for outgoing connections; below, nobody takes a port between
-/// trying and use except by name.
+/// Below Linux's ephemeral range (from 32768), so no outgoing connection takes a probed port.
 const FREE_PORT_MAX: u16 = 32_000;
-/// How many places to try before saying that there are no free ports.
+/// The number of random base ports to try.
 const FREE_TRIES_MAX: u32 = 200;
 
 /// The ports of one node on 127.0.0.1.
@@ -52,7 +50,7 @@ pub(crate) enum PortError {
          (0 takes any free ones)"
     )]
     Taken(u16),
-    /// The steps from the base port run over 65535.
+    /// The last port would exceed 65535.
     #[error("--{option} {base} leaves no room for all nodes below port 65536")]
     BeyondLast {
         /// The flag that named the first port.
@@ -60,13 +58,12 @@ pub(crate) enum PortError {
         /// The first port.
         base: u16,
     },
-    /// The Redis ports run into the others.
+    /// The Redis ports overlap other ports.
     #[error("--resp-port {base} makes a Redis port fall together with another port")]
     Overlap {
         /// The first Redis port.
         base: u16,
     },
-    /// Nothing free was found.
     #[error("found no free ports between {FREE_PORT_MIN} and {FREE_PORT_MAX}")]
     NoneFree,
 }
@@ -92,13 +89,13 @@ pub(crate) fn from_base(base: u16, count: u16) -> Result<Vec<NodePorts>, PortErr
         })
 }
 
-/// Gives the nodes Redis ports: `base + i`, or any free ones for 0.
+/// Assigns Redis ports: `base` to the first node, counting up; or any free ones if `base` is 0.
 pub(crate) fn add_resp(ports: &mut [NodePorts], base: u16, rng: &dyn Rng) -> Result<(), PortError> {
     if base != 0 {
         return set_resp(ports, base);
     }
     for _ in 0..FREE_TRIES_MAX {
-        // What was drawn may fall together with the ports that are given: then another is.
+        // Retry if the random ports collide with the assigned ones.
         if set_resp(ports, any_port(rng)).is_ok() && check_free(ports).is_ok() {
             return Ok(());
         }
@@ -121,12 +118,12 @@ fn set_resp(ports: &mut [NodePorts], base: u16) -> Result<(), PortError> {
     }
 }
 
-/// Whether free ports are to be looked for.
+/// Whether either option asks for free ports.
 pub(crate) fn are_any(base: Option<u16>, resp: Option<u16>) -> bool {
     base == Some(0) || resp == Some(0)
 }
 
-/// Whether `ports` are those that begin at the wanted ones; 0 and none want any.
+/// Whether `ports` start at the requested base ports; 0 and `None` match any.
 pub(crate) fn are_as_wanted(ports: &[NodePorts], base: Option<u16>, resp: Option<u16>) -> bool {
     let is = |wanted: Option<u16>, port: u16| wanted.is_none_or(|base| base == 0 || base == port);
     ports

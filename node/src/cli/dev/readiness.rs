@@ -8,12 +8,11 @@ use tokio::time::sleep;
 
 use crate::observe::status_report::{ReportedRole, StatusReport};
 
-/// How often the nodes are asked.
 const POLL: Duration = Duration::from_millis(50);
 /// A node that needs longer than this to answer is not ready.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits until every node at `endpoints` answers and all follow one leader, and returns who leads.
+/// Waits until all nodes at `endpoints` follow one leader, and returns its id.
 pub(crate) async fn wait(endpoints: Vec<String>) -> u16 {
     let clients: Result<Vec<Client>, ClientError> = endpoints
         .iter()

@@ -1,6 +1,6 @@
-//! The supervisor of a development cluster: starts its nodes, keeps `cluster.json` true, obeys
-//! `kelp dev node` and the signals of the terminal, and never leaves a child behind. A node whose
-//! data was found damaged is never started again; the others do without it.
+//! The supervisor of a development cluster: starts its nodes, keeps `cluster.json` current, handles
+//! `kelp dev node` and signals, and stops all children on exit. It never restarts a quarantined
+//! node.
 
 use std::io;
 use std::path::PathBuf;
@@ -23,20 +23,20 @@ use crate::cli::base::{console, files};
 use crate::cli::host::removal;
 use crate::cli::host::start::process::fenced;
 
-/// A node may take `--stop-grace` to stop; what takes longer than this is killed.
+/// A node that has not stopped after this time is killed. Longer than the default `--stop-grace`.
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(8);
-/// A killed node is started again after this; a second is promised.
+/// The delay before a killed node is restarted; `--restart` promises at most a second.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
-/// A node that ends again within this time of its start waits longer each time.
+/// Restarts back off if a node exits within this time of its start.
 const RESTART_SETTLED: Duration = Duration::from_secs(5);
-/// The longest wait between two starts of a node that keeps ending.
+/// The maximum restart backoff.
 const RESTART_DELAY_MAX: Duration = Duration::from_secs(10);
-/// Requests are announced by a signal; this often they are looked for without one.
+/// The polling interval for requests, in case their signal is missed.
 const CONTROL_POLL: Duration = Duration::from_secs(1);
 /// How much of a log's end is searched for the line to quote.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
 
-/// The signals that the supervisor obeys.
+/// The signals that the supervisor handles.
 pub(crate) struct Signals {
     interrupt: unix::Signal,
     terminate: unix::Signal,
@@ -45,19 +45,19 @@ pub(crate) struct Signals {
     control: unix::Signal,
 }
 
-/// What a signal asks for.
+/// The meaning of a received signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// End everything and return this.
+    /// Stop all nodes and exit with this code.
     End(Exit),
-    /// A child may have ended.
+    /// A child may have exited.
     Child,
     /// A request may have come.
     Control,
 }
 
 impl Signals {
-    /// Takes the signals over from their default actions.
+    /// Installs the signal handlers.
     pub(crate) fn new() -> io::Result<Self> {
         Ok(Self {
             interrupt: unix::signal(SignalKind::interrupt())?,
@@ -80,7 +80,7 @@ impl Signals {
     }
 }
 
-/// What is kept about a node besides its process.
+/// A node's process and restart state.
 struct Supervised {
     process: NodeProcess,
     data: PathBuf,
@@ -90,7 +90,7 @@ struct Supervised {
     restart_delay: Duration,
 }
 
-/// Starts, watches and ends the nodes of one cluster.
+/// Starts, monitors and stops the nodes of one cluster.
 pub(crate) struct Supervisor {
     nodes: Vec<Supervised>,
     cluster: ClusterFile,
@@ -120,17 +120,16 @@ impl Supervisor {
         })
     }
 
-    /// What `cluster.json` says now.
+    /// The current contents of `cluster.json`.
     pub(crate) fn cluster(&self) -> &ClusterFile {
         &self.cluster
     }
 
-    /// Starts all nodes but the fenced ones and waits until a leader is elected and every one of
-    /// them answers.
+    /// Starts all nodes that are not quarantined, and waits until they all follow one leader.
     ///
     /// # Errors
-    /// The code and the last log line of the first node that ended instead, `Refused` when too many
-    /// are fenced for a majority, `Unavailable` at the deadline.
+    /// The exit code and last log line of the first node that exits; `Refused` if too many are
+    /// quarantined for a majority; `Unavailable` at the deadline.
     pub(crate) async fn start_all(
         &mut self,
         signals: &mut Signals,
@@ -147,7 +146,7 @@ impl Supervisor {
                 event = signals.next() => match event {
                     Event::End(exit) => return Ok(Started::Ended(exit)),
                     Event::Child => match self.first_refusal() {
-                        // One that was removed while it was down has found that out.
+                        // A node that was removed while it was down has learned that and exited.
                         _ if self.forget_removed() => {
                             self.publish().map_err(|error| self.broken(&error))?;
                             ready.set(readiness::wait(self.started_endpoints()));
@@ -201,7 +200,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Obeys signals and requests until one says to end.
+    /// Handles signals and requests until a signal asks to exit.
     pub(crate) async fn run(&mut self, signals: &mut Signals) -> Result<Exit, Failure> {
         let mut poll = interval(CONTROL_POLL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -227,9 +226,8 @@ impl Supervisor {
         }
     }
 
-    /// Ends every node: gracefully, and with force at the deadline or when Ctrl-C is pressed again.
-    /// Nobody is left to take the leadership over, so the nodes are told by their pipes, not by a
-    /// signal: that spares them the handover.
+    /// Stops all nodes, and kills them at the deadline or on a second Ctrl-C. Closing their pipes
+    /// instead of signalling avoids waiting for a leadership transfer that no node could accept.
     pub(crate) async fn stop_all(&mut self, signals: &mut Signals) -> io::Result<()> {
         for node in &mut self.nodes {
             node.restart_at = None;
@@ -251,7 +249,7 @@ impl Supervisor {
         self.inbox.close()
     }
 
-    /// Writes the numbers of the running processes into `cluster.json`.
+    /// Writes the current pids to `cluster.json`.
     fn publish(&mut self) -> io::Result<()> {
         for (node, supervised) in self.cluster.nodes.iter_mut().zip(&self.nodes) {
             node.pid = supervised.process.pid();
@@ -259,7 +257,7 @@ impl Supervisor {
         self.cluster.write(self.layout.root())
     }
 
-    /// The failure of the first node that has ended, if one has.
+    /// The failure of the first node that has exited, if any.
     fn first_refusal(&mut self) -> Option<Failure> {
         for node in &mut self.nodes {
             if let Ok(Some(status)) = node.process.poll_exit() {
@@ -277,7 +275,7 @@ impl Supervisor {
         None
     }
 
-    /// Waits for ended children, says so, and plans their restart if that is wanted.
+    /// Reaps and reports exited children, and schedules their restart if enabled.
     fn notice_exits(&mut self) -> io::Result<()> {
         let mut changed = false;
         for node in &mut self.nodes {
@@ -293,7 +291,7 @@ impl Supervisor {
                 continue;
             }
             let had_settled = node.started.elapsed() >= RESTART_SETTLED;
-            // Refused right after its start, it would be refused again.
+            // A node that was refused at startup would be refused again.
             let refused = status.code() == Some(i32::from(Exit::Refused.code())) && !had_settled;
             let fenced = node.fenced();
             if self.restart && !refused && fenced.is_none() {
@@ -344,7 +342,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Takes over a node that the cluster has let in, and starts it.
+    /// Starts and supervises a newly added member.
     fn adopt(&mut self, id: u16) -> Result<(), String> {
         if self.nodes.iter().any(|node| node.process.id == id) {
             return Err(format!("node {id} is here already"));
@@ -359,7 +357,7 @@ impl Supervisor {
         started.map_err(|error| format!("node {id}: {error}"))
     }
 
-    /// Forgets the nodes that the cluster has removed; whether there were any.
+    /// Drops the nodes that were removed from the cluster. Returns whether there were any.
     fn forget_removed(&mut self) -> bool {
         let count = self.nodes.len();
         let has_ended = |node: &Supervised| node.process.pid().is_none();
@@ -404,17 +402,15 @@ impl Supervisor {
     }
 }
 
-/// How starting a cluster went.
+/// The outcome of starting a cluster.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Started {
-    /// It serves.
     Ready {
-        /// The node that leads.
         leader: u16,
     },
     /// A signal came first.
     Ended(Exit),
-    /// Another program took a port in the moment before a node would have.
+    /// Another process took a port just before a node could bind it.
     PortTaken(Failure),
 }
 
@@ -429,7 +425,7 @@ impl Supervised {
         }
     }
 
-    /// Why it must not be started, if its data was found damaged.
+    /// The reason not to start the node, if it is quarantined.
     fn fenced(&self) -> Option<Failure> {
         fenced(&self.data)
     }
@@ -445,7 +441,7 @@ fn cannot_start(id: u16, error: &io::Error) -> Failure {
     Failure::new(Exit::Refused, format!("cannot start node {id}: {error}"))
 }
 
-/// The last line of a log that says something.
+/// The last non-blank line of a log.
 fn last_line(log: &std::path::Path) -> Option<String> {
     let bytes = files::read_tail(log, LOG_TAIL_BYTES).ok()?;
     let text = String::from_utf8_lossy(&bytes).into_owned();

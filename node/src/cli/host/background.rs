@@ -1,16 +1,15 @@
-//! Background work gives way to requests.
+//! Runs background jobs at a lower CPU priority than requests.
 //!
-//! Flushing and compacting take as many cores as they get, and on a busy node they would take them
-//! from whoever waits for an answer. Their threads run at a lower priority: they still get a tenth
-//! of what a request's thread gets, and the engine makes writers wait if that is too little.
+//! Flushes and compactions would otherwise take CPU from requests on a busy node. Their threads
+//! still get a tenth of a request thread's share; the engine stalls writes if that is too little.
 
 use kelp_seams::{BlockingWork, Executor, Job, JobHandle, Step, ThreadExecutor};
 use rustix::process::{getpriority_process, setpriority_process};
 
-/// Jobs that nobody waits for.
+/// The names of the background jobs.
 const BACKGROUND: [&str; 4] = ["compaction", "flush", "remover", "scrub"];
 
-/// By how much, as `nice` counts: the higher, the less.
+/// The increase in their nice value.
 const NICER: i32 = 10;
 
 /// The lowest priority there is.
@@ -42,7 +41,7 @@ struct Background {
 impl Job for Background {
     fn step(&mut self) -> Step {
         if !std::mem::replace(&mut self.is_lowered, true) {
-            // On Linux a process without an id is the calling thread.
+            // On Linux, `None` selects the calling thread.
             let lowered = getpriority_process(None)
                 .and_then(|usual| setpriority_process(None, (usual + NICER).min(NICENESS_MAX)));
             if let Err(error) = lowered {

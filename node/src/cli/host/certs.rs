@@ -1,4 +1,4 @@
-//! `kelp certs`: the authority of a cluster and the certificates of its nodes and clients.
+//! `kelp certs`: creates a cluster's CA and issues node and client certificates.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,8 +21,8 @@ pub(crate) struct CertsArgs {
 }
 
 const EXAMPLES: &str = "\
-The authority is made once per cluster and its key never lies on a node. Each node gets a bundle
-of three files: its certificate, its key and the certificate of the authority.
+Create one certificate authority (CA) per cluster, and keep its key off the nodes. Each node
+gets a bundle of three files: its certificate, its key and the CA certificate.
 
 Examples:
   kelp certs init --ca-dir ca                      a new cluster: prints its id
@@ -31,25 +31,25 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 enum CertsCommand {
-    /// Make the authority of a new cluster and print the cluster id
+    /// Create the certificate authority (CA) of a new cluster and print the cluster id
     Init {
-        /// Where the authority's certificate and key are kept
+        /// Directory for the CA certificate and key
         #[arg(long, value_name = "DIR")]
         ca_dir: PathBuf,
     },
-    /// Issue the bundle of a node or of a client
+    /// Issue a certificate bundle for a node or a client
     Issue(IssueArgs),
 }
 
 #[derive(Debug, Args)]
 struct IssueArgs {
-    /// Where the authority is
+    /// Directory of the CA
     #[arg(long, value_name = "DIR")]
     ca_dir: PathBuf,
     /// Where to write the bundle; nothing is overwritten
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// The node that the certificate stands for, from 1
+    /// Issue for this node id, starting at 1
     #[arg(
         long,
         value_name = "N",
@@ -58,13 +58,13 @@ struct IssueArgs {
         required_unless_present = "client",
     )]
     node: Option<u16>,
-    /// The client that the certificate stands for: lower-case letters, digits and dashes
+    /// Issue for this client name: lower-case letters, digits and dashes
     #[arg(long, value_name = "NAME")]
     client: Option<String>,
     /// A DNS name or IP address by which clients reach the node; may be repeated
     #[arg(long, value_name = "HOST", requires = "node")]
     host: Vec<String>,
-    /// How long the certificate is valid
+    /// Validity in days
     #[arg(
         long,
         value_name = "DAYS",

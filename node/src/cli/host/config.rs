@@ -35,7 +35,7 @@ enum ConfigCommand {
     Show {
         #[command(flatten)]
         options: OptionArgs,
-        /// How to print
+        /// Output format
         #[arg(short, long, value_enum, default_value_t = ShowFormat::Table)]
         output: ShowFormat,
     },

@@ -1,4 +1,4 @@
-//! `kelp debug`: what the files of a data directory say.
+//! `kelp debug`: inspects the files of a data directory.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,15 +10,15 @@ use crate::cli::base::{Exit, Failure, console};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-For people who want to know what happened to a node. Nothing is changed. Stop the node first, or files may
-go while they are read. Keys are shown, and the lengths of values.
+These commands are read-only. Stop the node first, or it may delete files while they are read.
+The output shows keys and value lengths.
 
 Examples:
-  kelp debug verify /var/lib/kelp              is every table what was written?
-  kelp debug manifest /var/lib/kelp            which tables belong to the state
-  kelp debug sst /var/lib/kelp 000012.sst      what is in one of them
-  kelp debug wal /var/lib/kelp                 the log, record for record
-  kelp debug log /var/lib/kelp                 how far the Raft log goes")]
+  kelp debug verify /var/lib/kelp              check all tables for corruption
+  kelp debug manifest /var/lib/kelp            show which tables are live
+  kelp debug sst /var/lib/kelp 000012.sst      dump one table
+  kelp debug wal /var/lib/kelp                 dump the write-ahead log
+  kelp debug log /var/lib/kelp                 show the range of the Raft log")]
 pub(crate) struct DebugArgs {
     #[command(subcommand)]
     what: What,
@@ -26,21 +26,21 @@ pub(crate) struct DebugArgs {
 
 #[derive(Debug, Subcommand)]
 enum What {
-    /// Read all tables and compare them with what was written
+    /// Read all tables and check them for corruption
     Verify(Directory),
-    /// Print which tables each keyspace consists of, edit for edit
+    /// Print the manifest edits, which list the tables of each keyspace
     Manifest(Directory),
     /// Print the versions in a table
     Sst {
         #[command(flatten)]
         directory: Directory,
-        /// Its name, such as 000012.sst
+        /// Table file name, such as 000012.sst
         #[arg(value_name = "NAME")]
         name: String,
     },
     /// Print the records of the write-ahead log
     Wal(Directory),
-    /// Print how far each log goes
+    /// Print the range of entries in each Raft log
     Log(Directory),
 }
 

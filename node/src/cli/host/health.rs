@@ -1,4 +1,4 @@
-//! `kelp health`: whether the node of this host is ready, for supervisors of containers.
+//! `kelp health`: a readiness check of the local node, for container runtimes.
 
 pub(crate) mod question;
 
@@ -17,7 +17,7 @@ pub(crate) struct HealthArgs {
 
 const EXAMPLES: &str = "\
 Takes the same flags, KELP_* variables and TOML file as `kelp start`, and asks the node that they
-configure on its HTTP port. Exit codes: 0 ready; 1 it answers and is not ready; 3 no answer.
+configure on its HTTP port. Exit codes: 0 ready; 1 not ready; 3 no answer.
 
 Examples:
   kelp health --config /etc/kelp/kelp.toml

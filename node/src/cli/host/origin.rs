@@ -1,9 +1,9 @@
-//! Whether a data directory is where its node has always run, or a copy of it.
+//! Detects whether a data directory is a copy.
 //!
-//! Two nodes on copies of one directory vote twice, and one that starts on an old copy has forgotten what it
-//! acknowledged; either can lose writes. Every file has a time of birth that nobody can set (`stx_btime` of
-//! statx(2)), so a file that names its own tells a copy from the original. File systems that know no time of
-//! birth leave nothing to compare, and there a copy is not noticed.
+//! Two nodes on copies of one directory vote twice, and a node on an old copy has forgotten what it
+//! acknowledged. Both can lose writes. A file's birth time (`stx_btime` of statx(2)) cannot be set,
+//! so a file that records its own reveals a copy. On file systems without birth times, a copy goes
+//! undetected.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::base::files;
 
-/// Holds the time of its own birth, in nanoseconds since 1970, and a line feed.
+/// This file holds its own birth time in Unix nanoseconds, and a line feed.
 const FILE_NAME: &str = "ORIGIN";
 const LENGTH_MAX: u64 = 64;
 
@@ -38,7 +38,7 @@ pub(crate) fn refuse_copy(directory: &Path) -> Result<(), Failure> {
     )))
 }
 
-/// Notes that the node runs on `directory` from now on, unless that is known.
+/// Marks `directory` as the original, unless it is already marked.
 pub(crate) fn note(directory: &Path) -> io::Result<()> {
     let path = directory.join(FILE_NAME);
     if files::exists(&path) && files::length(&path)? > 0 {
@@ -51,12 +51,12 @@ pub(crate) fn note(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Forgets where the node ran, so that it starts wherever its directory is.
+/// Removes the marker, so that the node accepts a copied directory.
 pub(crate) fn forget(directory: &Path) -> io::Result<()> {
     files::remove(&directory.join(FILE_NAME))
 }
 
-/// A file without content was being written when the power went.
+/// An empty file is accepted: a power loss interrupted its write.
 fn is_original(named: &[u8], born: Option<SystemTime>) -> bool {
     named.is_empty() || born.is_none_or(|born| named == text(born).as_bytes())
 }
@@ -87,7 +87,7 @@ mod tests {
         let path = copy.path().join(FILE_NAME);
         let bytes = files::read(&original.path().join(FILE_NAME), LENGTH_MAX).unwrap();
         files::write_durably(&files::create(&path).unwrap(), &path, &bytes).unwrap();
-        // Some kernels count births in steps of milliseconds.
+        // Some kernels record birth times with millisecond granularity.
         while files::born(&path).unwrap().map(text)
             == Some(String::from_utf8(bytes.clone()).unwrap())
         {

@@ -1,4 +1,4 @@
-//! `kelp rebuild`: a node whose data cannot be trusted gets it anew from the others.
+//! `kelp rebuild`: discards a quarantined node's data, so that it resyncs from the other nodes.
 
 pub(crate) mod directory;
 
@@ -16,21 +16,19 @@ use directory::Rebuild;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A node that finds its data damaged, or other than that of the majority, stops for good and leaves a file
-QUARANTINE. This command runs on its host while the others serve. It throws the data away, keeps the
-identity and the votes of the node, and has the cluster take it back: started again, it copies the data from
-the others and gets its vote once it has caught up.
-
-Copy the directory before if you want to find out what happened.
+A node whose data is corrupt or differs from the majority's stops and writes a QUARANTINE file.
+Run this command on its host while the other nodes serve. It deletes the data, keeps the node's
+identity and votes, and readmits it to the cluster. When restarted, the node copies the data and
+becomes a voter once it has caught up. To investigate the cause, copy the directory first.
 
 Examples:
   kelp rebuild --dir /var/lib/kelp --endpoints 10.0.0.1:4800 \\
     --ca n3/ca.crt --cert n3/node.crt --key n3/node.key")]
 pub(crate) struct RebuildArgs {
-    /// The data directory of the node, which must not run
+    /// Data directory of the node, which must be stopped
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Where the other nodes reach it, if the cluster does not know that any more
+    /// The node's peer address, needed if it is no longer a member
     #[arg(long, value_name = "[NAME=]HOST:PORT")]
     peer: Option<String>,
     #[command(flatten)]
@@ -66,7 +64,7 @@ pub(crate) fn run(
     Ok(Exit::Done)
 }
 
-/// Where the node is found: as the cluster knows it, or as the operator says.
+/// The node's addresses, from the membership or else from `--peer`.
 fn member(
     target: &Target,
     rebuild: &Rebuild,

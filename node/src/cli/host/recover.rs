@@ -1,4 +1,4 @@
-//! `kelp recover`: the last resort when a majority is lost for good.
+//! `kelp recover`: the last resort after the permanent loss of a majority.
 
 mod survivor;
 
@@ -10,20 +10,18 @@ use crate::cli::base::{Exit, Failure, console};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Without a majority a cluster takes no writes, and waits for its nodes. Only if they will never come
-back, this lets it go on with what one of them has. Writes that the lost nodes had acknowledged may
-be gone.
-
-The node must not run. Without --unsafe the command only says what is there and what will be lost.
+Without a majority, a cluster accepts no writes. Use this command only if the missing nodes will
+never return: it continues from the data of one node, and acknowledged writes may be lost. Stop
+the node first. Without --unsafe, it only reports what the node has and what would be lost.
 
 Examples:
-  kelp recover --dir data            what this node knows; run it on every node that is left
-  kelp recover --dir data --unsafe   go on with this one alone")]
+  kelp recover --dir data            report only; run it on every surviving node
+  kelp recover --dir data --unsafe   make this node the only member")]
 pub(crate) struct RecoverArgs {
     /// The data directory of the node
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Make this node the only member, and give up what only the others had
+    /// Make this node the only member; writes that only the other nodes had are lost
     #[arg(long = "unsafe")]
     is_unsafe: bool,
 }

@@ -1,7 +1,6 @@
-//! What is left of a node that was removed from its cluster: a directory that no node runs on again.
+//! Marks the data directory of a removed node, so that it is not started again.
 //!
-//! The marker is for people and for `kelp dev`. A node without one that was removed finds out as soon
-//! as it asks the others.
+//! The marker is for operators and `kelp dev`. Without it, the node learns this from its peers.
 
 use std::io;
 use std::path::Path;
@@ -12,10 +11,10 @@ use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::base::files;
 use crate::node::Refusal;
 
-/// Stands in the data directory of a node that was removed.
+/// The marker's file name.
 const MARKER: &str = "REMOVED";
 
-/// What helps a node that has no place in its cluster.
+/// Advice for a node that the cluster refuses.
 pub(crate) fn help(refusal: &Refusal) -> &'static str {
     match refusal {
         Refusal::NotMember(_) => {
@@ -28,7 +27,7 @@ pub(crate) fn help(refusal: &Refusal) -> &'static str {
     }
 }
 
-/// Leaves the marker.
+/// Writes the marker.
 pub(crate) fn mark(directory: &Path, node: NodeId) -> io::Result<()> {
     let text = format!("node {node} was removed from its cluster; this directory can be deleted\n");
     files::write_atomically(&directory.join(MARKER), text.as_bytes())

@@ -1,4 +1,4 @@
-//! `kelp restore`: a backup as the beginning of a new cluster.
+//! `kelp restore`: creates a new cluster from a backup.
 
 mod directory;
 
@@ -11,11 +11,9 @@ use directory::Restoring;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Makes the data directory of the first node of a new cluster. The new cluster has an identity of
-its own, so it needs certificates of its own. Its revisions begin far above those of the old one.
-Sessions of clients, and the members of the old cluster, are not taken over.
-
-Then start the node, and let the others join: they copy the data from it.
+Creates the data directory for the first node of a new cluster. The cluster has a new id, so it
+needs new certificates. Its revisions start far above the old ones. Client sessions and the old
+membership are not restored. Then start the node and add the others, which copy its data.
 
 Examples:
   kelp certs init --ca-dir ca
@@ -23,18 +21,18 @@ Examples:
   kelp restore backup --dir data --certs certs
   kelp start --dir data --certs certs \\
       --client 10.0.0.1:4800 --peer 10.0.0.1:4801 --http 10.0.0.1:4802
-  kelp member add --help                          let the others in")]
+  kelp member add --help                          add the other nodes")]
 pub(crate) struct RestoreArgs {
-    /// The backup
+    /// Backup directory
     #[arg(value_name = "BACKUP")]
     backup: PathBuf,
-    /// The data directory to make; it must not exist, or be empty
+    /// Data directory to create; it must be absent or empty
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// The certificates of the first node of the new cluster
     #[arg(long, value_name = "DIR")]
     certs: PathBuf,
-    /// What to call the node [default: n and its id]
+    /// Node name [default: n followed by the node id]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
 }

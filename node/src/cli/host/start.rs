@@ -29,20 +29,20 @@ pub(crate) struct OptionArgs {
 pub(crate) struct StartArgs {
     #[command(flatten)]
     options: OptionArgs,
-    /// End when standard input closes or this process is gone; the development supervisor uses it
+    /// Exit when standard input closes or this parent process exits; used by `kelp dev`
     #[arg(long, value_name = "PID", hide = true)]
     parent: Option<u32>,
 }
 
 const EXAMPLES: &str = "\
-Options come from flags, then KELP_* variables, then the TOML file, then defaults; `kelp config
-show` prints each value with its origin. SIGTERM hands leadership over, finishes what is in
-flight and ends the process.
+Precedence: flags, KELP_* variables, the TOML file, defaults. `kelp config show` prints each
+value with its origin. A DURATION needs a unit: us, ms, s, m, h or d. On SIGTERM the node
+transfers leadership, finishes requests in flight and exits.
 
-The first start on an empty directory needs --join or --member; later ones do without. A host must
-listen where the list sends the others.
+The first start on an empty directory needs --join or --member; later starts do not. Each node
+must listen on the addresses that the member list gives for it.
 
-Examples (certificates first: `kelp certs --help`); of three hosts, on 10.0.0.1:
+Examples (certificates first: `kelp certs --help`); on 10.0.0.1, one of three hosts:
   kelp start --dir /var/lib/kelp --certs /etc/kelp/certs \\
       --client 10.0.0.1:4800 --peer 10.0.0.1:4801 --http 10.0.0.1:4802 \\
       --join 10.0.0.1:4801,10.0.0.2:4801,10.0.0.3:4801
@@ -55,7 +55,7 @@ impl OptionArgs {
     /// Merges all layers.
     ///
     /// # Errors
-    /// `Usage` with every fault of the file.
+    /// `Usage`, listing every error in the configuration file.
     pub(crate) fn merge(&self, environment: Environment<'_>) -> Result<Merged, Failure> {
         let mut layers = Layers::with_flags(self.flags.clone());
         layers.add_environment(environment);

@@ -1,4 +1,4 @@
-//! `kelp backup`: a copy of the data in a directory, taken while the cluster serves.
+//! `kelp backup`: an online backup into a directory.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,20 +20,19 @@ use crate::ports::backup::{TakeError, Taken, take};
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
     after_help = "\
-Copies the data of one node while it serves. The backup has every write that was acknowledged before
-the command began. A later one into the same directory copies only what is new, and replaces the one
-before it at once or not at all. It is smallest when the same node gives it: name that node with
---endpoints.
+Copies the data of one running node, including every write acknowledged before the command
+started. A later backup to the same directory is incremental and replaces the previous one
+atomically. It copies the least if it uses the same node: select that node with --endpoints.
 
 Examples:
-  kelp backup backup               make or renew a backup
+  kelp backup backup               create or update a backup
   kelp backup verify backup        read it again and check every byte
-  kelp restore --help              begin a new cluster with it"
+  kelp restore --help              create a new cluster from it"
 )]
 pub(crate) struct BackupArgs {
     #[command(subcommand)]
     command: Option<BackupCommand>,
-    /// Where the backup is, or is to be
+    /// Backup directory to create or update
     #[arg(value_name = "DIR", required = true)]
     directory: Option<PathBuf>,
     #[command(flatten)]
@@ -42,13 +41,13 @@ pub(crate) struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Read all files of a backup and check them; asks no node
+    /// Check all files of a backup, without contacting a node
     Verify(VerifyArgs),
 }
 
 #[derive(Debug, Args)]
 struct VerifyArgs {
-    /// Where the backup is
+    /// Backup directory
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     #[command(flatten)]
@@ -93,7 +92,7 @@ pub(crate) fn run(
     }
 }
 
-/// Takes the backup from the first node that gives one.
+/// Takes the backup from the first endpoint that works.
 async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, Failure> {
     let mut last = Failure::usage("no node is named");
     for endpoint in &target.endpoints {
@@ -107,7 +106,7 @@ async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, 
     Err(last)
 }
 
-/// What a person can do about a backup that does not work.
+/// Converts a backup error, adding advice.
 pub(crate) fn backup_failure(error: &BackupError) -> Failure {
     let failure = Failure::caused(Exit::Refused, error);
     match error {

@@ -33,20 +33,20 @@ use deadlines::Deadlines;
 pub(crate) struct ExportArgs {
     /// The file, pipe or device; standard output when absent or -
     file: Option<PathBuf>,
-    /// How to write records [default: jsonl for *.jsonl and *.json, else tsv]
+    /// Record format [default: jsonl for *.jsonl, *.ndjson and *.json, else tsv]
     #[arg(long, value_enum)]
     format: Option<RecordFormat>,
-    /// Only keys that begin with this
+    /// Export only keys with this prefix
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     prefix: Option<OsString>,
-    /// Also write when keys cease to exist
+    /// Also export the expiry times of keys
     #[arg(long)]
     deadlines: bool,
-    /// Go on with the interrupted export to FILE
+    /// Resume an interrupted export to FILE
     #[arg(long, requires = "file", conflicts_with = "resume_after")]
     resume: bool,
-    /// Start behind this key, as an interrupted export to standard output or a pipe printed it (\t \n
-    /// \r \\ \xHH)
+    /// Start after this key, as printed by an interrupted export to standard output or a pipe
+    /// (escapes: \t \n \r \\ \xHH)
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     resume_after: Option<String>,
     #[command(flatten)]
@@ -54,21 +54,20 @@ pub(crate) struct ExportArgs {
 }
 
 const EXAMPLES: &str = "\
-Records come in the order of their keys, in a canonical form: two exports of equal data are
-equal byte by byte, and `kelp import` reads them back. The export is read in pages: of records
-that change meanwhile it holds some old and some new. Without --deadlines, what is imported stays
-until it is deleted. FILE appears, or is replaced, when it is complete; until then the records are in
-FILE.part, and --resume goes on from there. Pipes and devices receive records as they come.
+Records are written in key order and in a canonical form, so exports of equal data are
+identical. `kelp import` reads them back. An export is not a snapshot: it may include only some
+concurrent writes. Without --deadlines, imported keys never expire. Output goes to FILE.part,
+which replaces FILE when complete; --resume continues it. Pipes and devices are streamed to.
 
 Examples:
   kelp export backup.tsv
   kelp export --prefix user: --format jsonl | gzip > users.jsonl.gz
   kelp export backup.tsv --resume";
 
-/// What a page may hold: few round trips, and little to lose.
+/// Large enough for few round trips, small enough to lose little on an interruption.
 const PAGE_BYTES: u32 = 1 << 20;
-/// How much of the end of a part file is searched for its last whole line. Lines are longer only
-/// for values of megabytes, after which an export starts anew.
+/// How much of a part file's tail is searched for its last complete line. If there is none, the
+/// export starts from scratch.
 const TAIL_BYTES_MAX: u64 = 64 << 20;
 
 pub(crate) fn run(
@@ -123,7 +122,7 @@ pub(crate) fn run(
     client_runtime()?.block_on(export.run(&target))
 }
 
-/// What the name of a file promises and the export does not keep.
+/// A warning if the file extension suggests a format that the export does not write.
 fn surprise(name: &str, has_format: bool) -> Option<String> {
     let plain = name.to_lowercase();
     let ends_with = |endings: &[&str]| endings.iter().any(|ending| plain.ends_with(ending));
@@ -151,7 +150,7 @@ fn range(prefix: Option<OsString>, after: Option<&[u8]>) -> ScanRange {
             ScanRange::Prefix(prefix.into())
         };
     };
-    // The first key behind another one is that key with a zero byte.
+    // A key's immediate successor is that key plus a zero byte.
     let start = [after, &[0]].concat();
     ScanRange::Between {
         start: start.into(),
@@ -159,7 +158,7 @@ fn range(prefix: Option<OsString>, after: Option<&[u8]>) -> ScanRange {
     }
 }
 
-/// The key of the last whole line of a part file, which is cut behind it; `None` to start anew.
+/// Truncates a part file after its last complete line and returns that key; `None` to restart.
 fn last_key(part: &Path, format: RecordFormat) -> Result<Option<Vec<u8>>, Failure> {
     let broken = |error: io::Error| Failure::file(Exit::Usage, part, &error);
     if !files::exists(part) {
@@ -188,7 +187,7 @@ fn last_key(part: &Path, format: RecordFormat) -> Result<Option<Vec<u8>>, Failur
     Ok(Some(record.key))
 }
 
-/// What is exported, and to where.
+/// The parameters of an export.
 struct Export {
     range: ScanRange,
     format: RecordFormat,
@@ -197,7 +196,7 @@ struct Export {
     apart: Apart,
 }
 
-/// How far an export came.
+/// The progress of an export.
 #[derive(Default)]
 struct Done {
     records: u64,
@@ -236,7 +235,7 @@ impl Export {
                 ));
                 Ok(Exit::Done)
             }
-            // Whoever read the output has seen enough.
+            // The reader closed the pipe.
             Err(failure) if failure.message.is_empty() => Err(failure),
             Err(failure) => Err(failure.hint(format!(
                 "written: {}; {}",
@@ -246,7 +245,7 @@ impl Export {
         }
     }
 
-    /// Writes page after page; what `done` says is flushed.
+    /// Writes all pages. The records counted in `done` are flushed.
     async fn pages(
         &self,
         mut scan: Scan,
@@ -300,7 +299,7 @@ fn encoded(format: RecordFormat, records: &[(ScanRecord, Option<u64>)]) -> Vec<u
 fn failed(destination: &Destination, error: &io::Error) -> Failure {
     match destination {
         Destination::StandardOutput => Failure::output(error),
-        // As with standard output.
+        // A closed pipe is not an error, as with standard output.
         Destination::Stream { .. } if error.kind() == io::ErrorKind::BrokenPipe => {
             Failure::silent(Exit::Done)
         }
@@ -309,7 +308,7 @@ fn failed(destination: &Destination, error: &io::Error) -> Failure {
     }
 }
 
-/// Makes a complete export appear under its name.
+/// Moves a finished export to its final name.
 fn complete(destination: &Destination) -> Result<(), Failure> {
     let Destination::File(staged) = destination else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `kelp import`: writes every record of a file, many at once, and says how far it came.
+//! `kelp import`: writes the records of a file concurrently, and reports where to resume.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::path::PathBuf;
@@ -36,19 +36,19 @@ use progress::{Progress, count};
 pub(crate) struct ImportArgs {
     /// The file; - reads standard input
     file: PathBuf,
-    /// How records are written in it [default: jsonl for *.jsonl and *.json, csv for *.csv, else tsv]
+    /// Record format [default: jsonl for *.jsonl and *.json, csv for *.csv, else tsv]
     #[arg(long, value_enum)]
     format: Option<ImportFormat>,
-    /// The column or field with the values. --key then names that with the keys
+    /// Column or field that holds the values; --key then names the one that holds the keys
     #[arg(long, value_name = "COLUMN", allow_hyphen_values = true)]
     value: Option<String>,
-    /// The column or field with the keys, where --key is the key of a certificate
+    /// Column or field that holds the keys; use this when --key names a TLS private key
     #[arg(long, value_name = "COLUMN", allow_hyphen_values = true)]
     key_column: Option<String>,
-    /// The encoding, as in windows-1252 [default: UTF-8, or UTF-16 where the file is that]
+    /// Text encoding, such as windows-1252 [default: UTF-8, or UTF-16 if detected]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
-    /// Skip so many bytes: the number that an interrupted import printed
+    /// Resume at this byte offset, as printed by an interrupted import
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     resume_from: u64,
     /// How many connections to use
@@ -63,7 +63,7 @@ pub(crate) struct ImportArgs {
     client: ClientArgs,
 }
 
-/// How records are written in a file that is imported.
+/// The format of an imported file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ImportFormat {
     /// KEY TAB VALUE, with \t \n \r \\ \xHH escapes; a table with a header if --value names a column
@@ -78,16 +78,16 @@ const EXAMPLES: &str = "\
 Formats:
   tsv     a record per line: KEY TAB VALUE; tab, line feed, carriage return and backslash
           are written \\t \\n \\r \\\\, any byte \\xHH
-  jsonl   {\"key\":\"..\",\"value\":\"..\"}, one behind the other or in an array;
+  jsonl   {\"key\":\"..\",\"value\":\"..\"}, in sequence or in an array;
           {\"b64\":\"..\"} instead of a string for bytes that are not UTF-8
   csv     a header, then a record per row; quotes as in spreadsheets
-Files packed with gzip or zstd are read as they are. The columns of a table, and the fields of JSON,
+Gzip and zstd files are decompressed automatically. The columns of a table, and the fields of JSON,
 are 'key' and 'value' unless --key and --value name others.
 
-Every acknowledged record is on the disks of a majority. After an error the import says how many
-records and bytes are surely written and how to continue from there; writing a record twice does
-no harm. Of several records with one key the last one stays. A record waits up to 30 s for a
-cluster that is electing, or for --timeout if that is longer.
+Every acknowledged record is durable on a majority. After an error, the import reports how many
+records and bytes were written and how to resume; importing a record twice is harmless. If a key
+appears more than once, the last record wins. During an election, a write waits up to 30 s, or
+for --timeout if that is longer.
 
 Examples:
   kelp import packages.tsv
@@ -96,10 +96,9 @@ Examples:
   jq -c '.[]' all.json | kelp import - --format jsonl
   kelp import packages.tsv --resume-from 1048576";
 
-/// What is read ahead, in batches; a batch is a megabyte, or one larger record.
+/// The number of batches read ahead; a batch is a megabyte, or one larger record.
 const BATCHES_AHEAD: usize = 4;
-/// How long an import waits for a cluster that is electing before it gives up, unless --timeout
-/// says more: an import of an hour should outlive a failover.
+/// The minimum timeout of a write, so that a long import survives a failover.
 const TIMEOUT_MIN: Duration = Duration::from_secs(30);
 
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
@@ -120,8 +119,7 @@ pub(crate) fn run(
 }
 
 impl ImportArgs {
-    /// The columns that were named. Behind `import`, and beside `--value`, `--key` names one, unless `--cert`
-    /// stands there, too.
+    /// The named columns. After `import`, with `--value` and no `--cert`, `--key` names a column.
     fn columns(&mut self) -> Result<Option<Columns>, Failure> {
         if self.value.is_some() && self.key_column.is_none() {
             self.key_column = self.client.take_key_without_certificate()?;
@@ -138,8 +136,7 @@ impl ImportArgs {
     }
 }
 
-/// How often a write with an unknown outcome is repeated: each time another node is asked, so a
-/// failover or two are survived.
+/// Retries after an unknown outcome. Each uses another node, to survive a failover or two.
 const REPEATS_MAX: u32 = 4;
 
 impl Sink for Client {
@@ -165,7 +162,7 @@ impl Sink for Client {
     }
 }
 
-/// What is imported.
+/// The input of an import.
 struct Source {
     reader: RecordReader<Input>,
     /// The length of the text, where it is known.
@@ -216,8 +213,8 @@ impl Source {
     }
 }
 
-/// The first line of a file without a named format is `key TAB value`. In tsv that is a record, as an export writes it,
-/// and worth a word; a file of another name may be either.
+/// Handles a first line of `key TAB value` when no format is given. In tsv it is a record and gets
+/// a warning; in a `.csv` file it is ambiguous and an error.
 fn header_or_record(name: &str) -> Result<(), Failure> {
     if name.to_lowercase().contains(".csv") {
         return Err(Failure::usage(format!(
@@ -230,12 +227,12 @@ fn header_or_record(name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Bytes of tsv that are no UTF-8 are taken as they are; they may be letters of another encoding.
+/// Warns about tsv that is not UTF-8: it is imported as raw bytes but may be in another encoding.
 fn tell_of_bytes(head: &[u8]) {
     let Err(error) = str::from_utf8(head) else {
         return;
     };
-    // Without a length, only the end of the head is missing.
+    // No error length means that `head` merely ends inside a character.
     if error.error_len().is_some() {
         let before = head.get(..error.valid_up_to()).unwrap_or_default();
         let line = before.split(|byte| *byte == b'\n').count();
@@ -263,16 +260,16 @@ async fn import(args: &ImportArgs, target: &Target, source: Source) -> Result<Ex
     conclude(args, stop, outcome, started.elapsed())
 }
 
-/// Reads batches on a thread of the executor, as fast as they are taken.
+/// Reads batches on an executor thread, with backpressure.
 fn read_ahead(mut reader: RecordReader<Input>) -> mpsc::Receiver<Result<Batch, ReadError>> {
     let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
     let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
-    // Nobody waits for its end; the channel says all.
+    // Detached: the channel carries all results.
     drop(blocking(&executor, move || {
         loop {
             let (batch, fault) = Batch::read(&mut reader);
             let at_end = batch.is_empty();
-            // A receiver that is gone has heard enough.
+            // Stop if the receiver was dropped.
             if !at_end && sender.blocking_send(Ok(batch)).is_err() {
                 return;
             }
@@ -288,7 +285,7 @@ fn read_ahead(mut reader: RecordReader<Input>) -> mpsc::Receiver<Result<Batch, R
     batches
 }
 
-/// Says how far it came, and how to go on.
+/// Reports the progress and, after a failure, how to resume.
 fn conclude(
     args: &ImportArgs,
     stop: Stop,

@@ -1,4 +1,4 @@
-//! Records as text: what `kelp import` reads and `kelp export` writes, one record per line.
+//! The text formats of `kelp import` and `kelp export`, with one record per line.
 //!
 //! `tsv` is key, tab, value; inside both, tab, line feed, carriage return and backslash are written
 //! `\t`, `\n`, `\r` and `\\`, and other control bytes and bytes that are not UTF-8 as `\xHH`.
@@ -6,7 +6,7 @@
 //! are not UTF-8. Encoding is canonical: equal records give equal lines, so two exports can be
 //! compared byte by byte. Both may end with `expires_ms`, when the key ceases to exist.
 //!
-//! What other programs write is read, too: tables with a header and arrays of JSON, see `reader`.
+//! `reader` also accepts tables with a header and JSON arrays.
 
 use std::fmt::Write as _;
 use std::str;
@@ -46,37 +46,36 @@ impl RecordFormat {
 pub(crate) struct Record {
     pub(crate) key: Vec<u8>,
     pub(crate) value: Vec<u8>,
-    /// When the key ceases to exist, in milliseconds since 1970 (UTC).
+    /// The key's expiry time, in Unix milliseconds.
     pub(crate) expires_ms: Option<u64>,
 }
 
-/// Why a line is no record.
+/// Why a line is not a valid record.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RecordError {
-    /// No tab.
     #[error("no tab between key and value")]
     NoTab,
     /// A tab or carriage return inside a value.
     #[error("a bare {0}: write it as an escape")]
     Bare(&'static str),
-    /// A backslash followed by something that means nothing.
+    /// An unknown escape sequence.
     #[error("unknown escape '{0}': \\t, \\n, \\r, \\\\ and \\xHH are known")]
     Escape(String),
-    /// Not the JSON that is wanted.
+    /// Invalid JSON, or JSON of the wrong shape.
     #[error("not a record: {0}")]
     Json(String),
     /// Base64 that does not decode.
     #[error("not base64: {0}")]
     Base64(String),
-    /// A row or a header of a table that does not fit.
+    /// An invalid table row or header.
     #[error("{0}")]
     Table(String),
-    /// No time.
+    /// An invalid expiry time.
     #[error("'{0}' is no time in milliseconds since 1970")]
     Time(String),
 }
 
-/// What stands before the deadline of a record in tsv.
+/// The prefix of the expiry field in tsv.
 const TSV_EXPIRES: &[u8] = b"expires_ms=";
 
 /// Appends the line of a record, with its line feed.
@@ -155,7 +154,7 @@ fn parse_time(text: &[u8]) -> Result<u64, RecordError> {
         .map_err(|_| RecordError::Time(text.into_owned()))
 }
 
-/// Bytes as tsv writes them.
+/// Escapes bytes for tsv.
 pub(crate) fn escape(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -180,7 +179,7 @@ fn escape_byte(byte: u32, text: &mut String) {
     write!(text, "\\x{byte:02x}").expect("a string takes every text");
 }
 
-/// The bytes that tsv wrote.
+/// The inverse of `escape`.
 pub(crate) fn unescape(text: &[u8]) -> Result<Vec<u8>, RecordError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text;
@@ -201,7 +200,7 @@ pub(crate) fn unescape(text: &[u8]) -> Result<Vec<u8>, RecordError> {
     Ok(bytes)
 }
 
-/// The byte that stands behind a backslash, and how long its name is.
+/// Decodes the escape after a backslash. Returns the byte and the length consumed.
 fn escaped(rest: &[u8]) -> Result<(u8, usize), RecordError> {
     match rest.first() {
         Some(b't') => Ok((b'\t', 1)),

@@ -1,4 +1,4 @@
-//! Which layer wins, and what a wrong file is told.
+//! Layer precedence, and errors in configuration files.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Which lists of members make sense, and when a node listens where others are sent.
+//! Validation of member lists, and of listeners against listed addresses.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What people write is read exactly, and nothing is guessed.
+//! Parsing of durations and sizes.
 
 use super::*;
 

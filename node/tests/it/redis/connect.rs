@@ -1,4 +1,4 @@
-//! What real clients send before the first command of their users.
+//! The handshakes of real Redis clients.
 
 use super::*;
 

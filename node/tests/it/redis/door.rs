@@ -1,4 +1,4 @@
-//! Who gets in, and what ends a connection.
+//! Admission to the Redis port, and the errors that close a connection.
 
 use kelp_node::node::NodeLimits;
 
@@ -218,7 +218,7 @@ fn clients_of_another_protocol_hear_that_and_are_counted() {
         assert_eq!(metric(&node.member.http, refused).await, 1);
         let hello = [0x16, 3, 1, 0, 5];
         assert_eq!(until_close(&node.resp, &hello).await, [""; 0]);
-        // The connection ends a moment before it is counted.
+        // The metric is updated shortly after the connection closes.
         eventually(async || (metric(&node.member.http, refused).await == 2).then_some(())).await;
         let request = b"GET / HTTP/1.1\r\nhost: node\r\n\r\n";
         let mut client = RawConnection::open(&node.member.client).await;

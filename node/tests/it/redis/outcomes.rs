@@ -1,11 +1,10 @@
-//! What a client hears of writes that no majority has confirmed.
+//! Replies to writes that no majority has confirmed.
 
 use super::wire::encode;
 use super::*;
 use crate::cluster::eventually;
 
-/// Adds 1 to a key, again while there is no leader, and returns the sum. Counts the answers that leave it open whether
-/// something was added.
+/// Increments a key, retrying without a leader, and returns the sum. Counts unknown outcomes.
 async fn increment(address: &str, in_doubt: &mut usize) -> usize {
     eventually(async || {
         let reply = Wire::open(address).await.ask("INCR n").await;
@@ -41,7 +40,7 @@ fn a_write_that_was_answered_as_not_executed_is_never_executed() {
         }
     });
     cluster.start_node(others[0]);
-    // Writes of one node are executed in their order, so this one is behind all of them.
+    // A node's writes execute in order, so this one follows all the others.
     let after = runtime.block_on(increment(&address, &mut in_doubt));
     assert!(
         (1..=1 + in_doubt).contains(&(after - before)),

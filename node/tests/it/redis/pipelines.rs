@@ -20,7 +20,7 @@ fn a_pipeline_may_be_longer_than_all_buffers_between_client_and_node() {
     let runtime = Runtime::new().expect("a runtime can be made");
     runtime.block_on(async {
         let mut wire = Wire::open(&cluster.nodes[(leader + 1) % 3].resp).await;
-        // Writes, behind them more bytes of replies than a node holds for one client, and writes again.
+        // Writes, then reads whose replies exceed the per-client budget, then writes again.
         let value = vec![b'v'; 100_000];
         let set = encode(&[b"SET", b"k", &value]);
         let get = encode(&[b"GET", b"k"]);

@@ -1,5 +1,4 @@
-//! SCAN returns every key that was there all the time, whatever else is written, and through
-//! whichever nodes it goes.
+//! SCAN returns every key that exists throughout, despite concurrent writes and node changes.
 
 use std::collections::BTreeSet;
 
@@ -84,7 +83,7 @@ fn a_scan_whose_node_is_gone_begins_again_and_misses_nothing() {
         assert_eq!(keys.first().map(String::as_str), Some("key:0000"));
         let (cursor, rest) = page(&mut wire, &format!("SCAN {cursor} COUNT 60")).await;
         assert_eq!((cursor.as_str(), keys.len() + rest.len()), ("0", KEYS));
-        // A cursor that never was is one that is gone.
+        // An unknown cursor is treated like an expired one.
         let (_, keys) = page(&mut wire, "SCAN 12345 COUNT 60").await;
         assert_eq!(keys.first().map(String::as_str), Some("key:0000"));
     });
@@ -113,7 +112,7 @@ fn patterns_types_and_databases_narrow_a_scan() {
         );
         let (cursor, keys) = page(&mut wire, "SCAN 0").await;
         assert_eq!(keys.len(), 10);
-        // A place in another database is none in this one.
+        // A cursor from another database is not valid in this one.
         assert_eq!(wire.ask("SELECT 1").await, "OK");
         assert_eq!(wire.ask("SET only v").await, "OK");
         let (cursor, keys) = page(&mut wire, &format!("SCAN {cursor}")).await;

@@ -1,4 +1,4 @@
-//! Three nodes: any of them takes any command, and a majority is needed.
+//! Three nodes: any of them accepts any command, and a majority is required.
 
 use super::*;
 use crate::cluster::eventually;

@@ -1,4 +1,4 @@
-//! A client of a few lines: sends words, reads values.
+//! A minimal RESP client.
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Numbers and text at their edges; every kind of reply has its golden bytes in `tests/golden.rs`.
+//! Edge cases of numbers and text. Golden bytes for each reply are in `tests/resp_golden.rs`.
 
 use bytes::BytesMut;
 

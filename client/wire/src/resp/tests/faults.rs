@@ -1,4 +1,4 @@
-//! Streams that are refused, and in which words.
+//! Rejected streams and their error messages.
 
 use super::*;
 

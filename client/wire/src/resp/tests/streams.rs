@@ -1,4 +1,4 @@
-//! Streams that mean something, and properties of all streams.
+//! Valid streams, and properties of all streams.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -76,7 +76,7 @@ fn memory_follows_what_came_and_is_given_back() {
     assert!(parser.allocated() <= 8_192);
 }
 
-/// Streams of sound commands, of RESP's own marks, and of damaged commands.
+/// Streams of valid commands, RESP type markers and damaged commands.
 fn streams() -> impl Strategy<Value = Vec<u8>> {
     let command = vec(vec(any::<u8>(), 0..12), 0..5).prop_map(|command| encode(&command));
     let line = "[ -~]{0,20}\r?\n".prop_map(String::into_bytes);

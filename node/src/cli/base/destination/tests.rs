@@ -1,4 +1,4 @@
-//! What was there stays what it was.
+//! Writing preserves the target's type, links and mode.
 
 use std::io::Read;
 use std::os::unix::fs::{FileTypeExt, symlink};
@@ -94,7 +94,7 @@ fn a_named_pipe_stays_one_and_its_reader_gets_everything() {
     let (_folder, path) = folder();
     let pipe = path.join("pipe");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::from_raw_mode(0o600), 0).unwrap();
-    // Open for both, a pipe waits for nobody.
+    // Opening a pipe for both reading and writing does not block.
     let both = OpenOptions::new().read(true).write(true).open(&pipe);
     let mut reader = both.unwrap();
     write(&pipe, b"line\n");

@@ -1,4 +1,4 @@
-//! The command line's files: bounded reads, whole replacement, exclusive locks.
+//! The command line's files: bounded reads, atomic replacement, exclusive locks.
 
 use super::*;
 

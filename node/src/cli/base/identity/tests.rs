@@ -1,4 +1,4 @@
-//! A process is known by number and start time together.
+//! A process is identified by pid and start time together.
 
 use super::*;
 

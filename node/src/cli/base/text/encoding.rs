@@ -1,4 +1,4 @@
-//! Encodings of text: which one it is, and UTF-8 out of it.
+//! Detects text encodings and converts them to UTF-8.
 
 use std::io::{self, BufRead, Read};
 
@@ -6,13 +6,13 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use super::invalid;
 
-/// What is decoded at once.
+/// The size of the decoder's output buffer.
 const TEXT_BYTES: usize = 32 << 10;
 
-/// The encoding of a text that begins so: UTF-16 where a mark or its line ends and tabs say so, else UTF-8.
+/// Detects UTF-16 from a byte order mark or from line ends and tabs; otherwise assumes UTF-8.
 ///
-/// A zero byte alone says nothing: records may have them. The first line of a text of two-byte units has its tabs and
-/// its end as units of their own, and no other control characters.
+/// A zero byte is not enough, because records may contain one. In UTF-16 the first line's tabs and
+/// line end are full code units, and it has no other control characters.
 pub(super) fn encoding_of(head: &[u8]) -> io::Result<&'static Encoding> {
     if head.starts_with(b"\xff\xfe\0\0") || head.starts_with(b"\0\0\xfe\xff") {
         return Err(invalid("text in UTF-32: save it as UTF-8"));
@@ -40,7 +40,7 @@ fn is_utf16(head: &[u8], unit: impl Fn([u8; 2]) -> u16) -> bool {
     let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
     let end = units.iter().position(|unit| *unit == 0x0a);
     let line = units.get(..end.unwrap_or(units.len())).unwrap_or_default();
-    // The last unit of a line whose end is not there may be the first half of a character.
+    // A truncated line may end in half of a surrogate pair.
     let whole = match line.split_last() {
         Some((_, whole)) if end.is_none() => whole,
         _ => line,
@@ -51,7 +51,7 @@ fn is_utf16(head: &[u8], unit: impl Fn([u8; 2]) -> u16) -> bool {
     let marks = line.iter().filter(|unit| is_mark(**unit)).count() + usize::from(end.is_some());
     let bytes = head.iter().take(2 * (line.len() + 1));
     let bytes = bytes.filter(|byte| is_mark(u16::from(**byte))).count();
-    // JSON may be one line without an end.
+    // JSON may be a single line without a line feed.
     let letters = line.iter().filter(|unit| **unit < 0x80).count();
     is_text && is_clean && (marks * 2 > bytes || (bytes == 0 && letters * 2 > line.len()))
 }

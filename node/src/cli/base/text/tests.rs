@@ -1,4 +1,4 @@
-//! The same text in every wrapping.
+//! The same text in every encoding and compression format.
 
 use std::io::Write as _;
 

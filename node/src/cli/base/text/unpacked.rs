@@ -1,4 +1,4 @@
-//! Packed files: which are read as they are, and which are refused by name.
+//! Compressed input: gzip and zstd are read; other known formats get a specific error.
 
 use std::io::{self, BufRead, Read};
 
@@ -7,7 +7,7 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 use super::invalid;
 
-/// How a file is packed.
+/// A file's compression format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Packing {
     None,
@@ -16,7 +16,7 @@ pub(super) enum Packing {
 }
 
 impl Packing {
-    /// Tells by the first bytes.
+    /// Detects the format from its magic bytes.
     pub(super) fn of(head: &[u8]) -> io::Result<Self> {
         let refused: [(&[u8], &str); 3] = [
             (
@@ -37,7 +37,7 @@ impl Packing {
             let what = "packed with bzip2: unpack it first, as in bzcat FILE | kelp import -";
             return Err(invalid(what));
         }
-        // A skippable frame of zstd, as parallel packers write first, begins with 0x50 to 0x5f.
+        // Parallel zstd compressors start with a skippable frame: first byte 0x50 to 0x5f.
         let is_zstd = matches!(
             head,
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]
@@ -50,9 +50,9 @@ impl Packing {
     }
 }
 
-/// All frames of a zstd file, one behind the other: the decoder itself knows one.
+/// Reads all frames of a zstd file; the decoder itself handles only one.
 ///
-/// A window may have 128 MiB, the default limit of the decoder and of `zstd -d`: that is what it holds in memory.
+/// Holds one window in memory: up to 128 MiB, the default limit of the decoder and of `zstd -d`.
 pub(super) struct ZstdFrames<R> {
     input: R,
     decoder: FrameDecoder,
@@ -68,7 +68,7 @@ impl<R: BufRead> ZstdFrames<R> {
         }
     }
 
-    /// Begins the next frame; false behind the last one.
+    /// Starts the next frame. Returns false after the last one.
     fn begin_frame(&mut self) -> io::Result<bool> {
         while !self.input.fill_buf()?.is_empty() {
             match self.decoder.reset(&mut self.input) {

@@ -1,7 +1,6 @@
-//! Asks every member how it is, within the time of the command.
+//! Queries the status of every member within the command's timeout.
 //!
-//! A host need not reach every address that the members advertise: those that do not answer are asked through
-//! one that does.
+//! A member that this host cannot reach is queried through another node.
 
 use std::time::Duration;
 
@@ -19,14 +18,13 @@ use crate::observe::status_report::{ReportedMember, StatusReport};
 /// A node that needs longer to answer counts as down, unless `--timeout` says otherwise.
 const NODE_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Once one of the given endpoints has answered, the others have so long: one of them may know the members
-/// better.
+/// The wait for other endpoints after the first reply; they may know a newer membership.
 const OTHERS_TIME_MAX: Duration = Duration::from_millis(200);
 
-/// How long a member is asked directly before another one is asked about it, too.
+/// The delay before a member is also queried through another node.
 const HEAD_START: Duration = Duration::from_millis(100);
 
-/// How long a request of this command may take, and when the command must be over.
+/// The command's deadline and the per-node timeout.
 #[derive(Clone, Copy)]
 struct Times {
     end: Instant,
@@ -46,24 +44,24 @@ impl Times {
         }
     }
 
-    /// When a request that begins now must have its answer.
+    /// The deadline of a request that starts now.
     fn deadline(self) -> Instant {
         self.end.min(Instant::now() + self.node)
     }
 }
 
-/// A node that has answered, and where.
+/// An endpoint that answered, and its report.
 struct Found {
     endpoint: String,
     report: StatusReport,
 }
 
-/// Asks every member how it is. The first report is that of the node that knows the members best.
+/// Queries every member. Also returns the report of the most up-to-date endpoint.
 pub(crate) async fn ask_members(target: &Target) -> Result<(StatusReport, Vec<Answer>), Failure> {
     ask_members_for(target, &[]).await
 }
 
-/// The same, and asks those that answer for `reports`, too.
+/// Like `ask_members`, and also fetches `reports` from the members that answer.
 pub(crate) async fn ask_members_for(
     target: &Target,
     reports: &[ReportKind],
@@ -79,7 +77,7 @@ pub(crate) async fn ask_members_for(
         members.push(lone_member(&best.report, target));
     }
     let cluster = &best.report.cluster_id;
-    // One after the other for each member, so that the command ends in time though some do not answer.
+    // Each member proceeds independently, so silent ones do not use up the others' time.
     let found = &found;
     let answers = join_all(members.into_iter().map(|member| async move {
         let answer = ask_member(target, times, found, cluster, &member).await;
@@ -99,7 +97,7 @@ pub(crate) async fn ask_members_for(
     Ok((best.report.clone(), answers.await))
 }
 
-/// Asks the endpoints that were given; there is at least one answer.
+/// Queries the given endpoints. Fails if none answers.
 async fn find(target: &Target, times: Times) -> Result<Vec<Found>, Failure> {
     let asked = target.endpoints.iter().map(|endpoint| async move {
         let report = ask(target, endpoint, times.deadline()).await?;
@@ -132,7 +130,7 @@ async fn find(target: &Target, times: Times) -> Result<Vec<Found>, Failure> {
     Ok(found)
 }
 
-/// Asks one member, directly and through those that were found.
+/// Queries one member, both directly and through the `found` nodes.
 async fn ask_member(
     target: &Target,
     times: Times,
@@ -164,7 +162,7 @@ async fn ask_member(
     }
 }
 
-/// Has one of the nodes that were found ask a member.
+/// Queries a member through one of the `found` nodes.
 async fn ask_through(
     target: &Target,
     found: &[Found],
@@ -187,12 +185,12 @@ async fn ask_through(
     Err(failure)
 }
 
-/// How a member is asked.
+/// The route to a member.
 #[derive(Clone, Debug)]
 enum Way {
     /// At this endpoint.
     Direct(String),
-    /// By another node, which is at `endpoint` and reaches it.
+    /// Through the node at `endpoint`.
     Through { endpoint: String, node: u16 },
 }
 
@@ -235,7 +233,7 @@ impl Way {
         };
         match timeout_at(deadline, asked).await {
             Ok(answer) => answer.map_err(|error| match error {
-                // What to do about a silent node depends on who asked for it.
+                // No hint here: the right advice depends on the caller.
                 ClientError::Unavailable { .. } => {
                     Failure::new(Exit::Unavailable, error.to_string())
                 }
@@ -262,7 +260,7 @@ fn decode(json: &str, endpoint: &str) -> Result<StatusReport, Failure> {
     })
 }
 
-/// What to say when no node answered: a refusal in words is more than that others are not there.
+/// Picks the error to report when no node answered, preferring a refusal to a connection error.
 fn no_answer(failures: Vec<Failure>, endpoints: &[String]) -> Failure {
     let refusal = failures
         .iter()
@@ -280,7 +278,7 @@ fn no_answer(failures: Vec<Failure>, endpoints: &[String]) -> Failure {
     })
 }
 
-/// A node that knows of no members yet still is one.
+/// The member entry for a node that does not know the membership yet.
 fn lone_member(report: &StatusReport, target: &Target) -> ReportedMember {
     ReportedMember {
         id: report.node,

@@ -1,4 +1,4 @@
-//! The cluster as its nodes together describe it, and how well it is.
+//! Combines the nodes' reports into one view of the cluster and its health.
 
 mod explain;
 mod judge;
@@ -15,27 +15,26 @@ use crate::observe::status_report::{
 
 use judge::{Judge, behind};
 
-/// What asking one member gave.
+/// The result of querying one member.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
-    /// Whom was asked.
     pub(crate) member: ReportedMember,
-    /// What it said; `None` when it did not answer.
+    /// `None` if the member did not answer.
     pub(crate) report: Option<StatusReport>,
     /// Why there is no answer.
     pub(crate) failure: Option<String>,
-    /// The further reports that it was asked for, in the order of the questions, or why there is none.
+    /// The additional reports or their errors, in request order.
     pub(crate) told: Vec<Result<String, String>>,
 }
 
-/// How each member is, in one word, in the order of the answers.
+/// The one-word state of each member, in the order of `answers`.
 pub(crate) fn states(answers: &[Answer]) -> Vec<&'static str> {
     let judge = Judge::new(answers);
     answers.iter().map(|answer| judge.state(answer)).collect()
 }
 
 impl Answer {
-    /// A member that has said how it is.
+    /// A member that answered.
     pub(super) fn heard(member: ReportedMember, report: StatusReport) -> Self {
         Self {
             member,
@@ -45,7 +44,7 @@ impl Answer {
         }
     }
 
-    /// A member that has not, for this reason.
+    /// A member that did not answer.
     pub(super) fn silent(member: ReportedMember, failure: String) -> Self {
         Self {
             member,
@@ -55,7 +54,7 @@ impl Answer {
         }
     }
 
-    /// The further report at this place among the questions, or why there is none.
+    /// The additional report at this index, or its error.
     pub(crate) fn told(&self, place: usize) -> Result<&str, &str> {
         match self.told.get(place) {
             Some(told) => told.as_deref().map_err(String::as_str),
@@ -63,7 +62,6 @@ impl Answer {
         }
     }
 
-    /// What the member does, in one word.
     pub(crate) fn role(&self) -> &'static str {
         match self.report.as_ref().map(|report| report.role) {
             Some(ReportedRole::Leader) => "leader",
@@ -108,11 +106,11 @@ struct NodeView {
     round_trip_us: Option<u64>,
     lost_permille: Option<u16>,
     clock_offset_ms: Option<i64>,
-    /// Whether linearizable reads through the node are answered; null if nobody can tell.
+    /// Whether the node serves linearizable reads; null if unknown.
     reads: Option<bool>,
     /// The same for writes that add data.
     writes: Option<bool>,
-    /// What is wrong with the node, in words.
+    /// A description of the node's problem, if any.
     problem: Option<String>,
 }
 
@@ -123,15 +121,14 @@ struct Blocked {
     at: u16,
 }
 
-/// Directions that are named in the table; a firewall blocks all of them alike.
+/// The most blocked directions to list; a firewall usually blocks all of them.
 const BLOCKED_NAMED_MAX: usize = 3;
 
-/// How well the cluster is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Health {
-    /// Every node is up, takes its part under one leader, and has applied what is committed.
+    /// Every node is up, has its expected role under one leader, and is caught up.
     Healthy,
-    /// It serves, and something is wrong.
+    /// The cluster serves requests but has a problem.
     Degraded,
     /// No leader with a majority: writes are refused.
     NoQuorum,
@@ -169,7 +166,7 @@ impl ClusterView {
         let nodes = with_quarantined(nodes, &quarantined);
         Self {
             cluster_id,
-            // Whom no majority follows does not lead.
+            // A leader without a majority is not reported.
             leader: leads,
             term: judge.term,
             nodes,
@@ -182,7 +179,6 @@ impl ClusterView {
         }
     }
 
-    /// How well the cluster is.
     pub(super) fn health(&self) -> Health {
         self.health
     }
@@ -193,7 +189,7 @@ impl ClusterView {
         format!("{text}\n")
     }
 
-    /// A table for people, with one line above that says it all.
+    /// A table with a one-line summary above it.
     pub(super) fn table(&self) -> String {
         let mut table = Table::new();
         table.load_style(presets::NOTHING).set_header([
@@ -234,7 +230,7 @@ impl ClusterView {
         format!("{}\n{notes}{}\n", self.headline(), lines.join("\n"))
     }
 
-    /// What an operator should look at although the cluster works; whole lines.
+    /// Warnings for the operator, one per line.
     fn notes(&self) -> String {
         let quarantined = self.quarantined.iter().map(|quarantined| {
             let ReportedQuarantine {
@@ -324,7 +320,7 @@ impl NodeView {
         }
     }
 
-    /// What clients get through the node.
+    /// The text of the SERVES column.
     fn serves(&self) -> &'static str {
         match (self.reads, self.writes) {
             (Some(true), Some(true)) => "reads, writes",
@@ -343,11 +339,10 @@ impl NodeView {
     }
 }
 
-/// The state of heartbeats in a report that do not get through.
+/// The reported state of heartbeats that do not arrive.
 const BLOCKED: &str = "blocked";
 
-/// How the heartbeats of `node` arrive at the leader; at another node when that one is the leader,
-/// or knows nothing of them.
+/// The heartbeats of `node` as seen by the leader, or by another node if the leader has no data.
 fn heartbeat_of<'a>(
     node: u16,
     leader: Option<u16>,
@@ -375,8 +370,7 @@ fn blocked(reports: &[&StatusReport]) -> Vec<Blocked> {
     reports.iter().flat_map(of).collect()
 }
 
-/// The members that damage has stopped, as any node that answers knows; one that answers itself is
-/// not among them.
+/// The members that any node reports as quarantined, except those that are running again.
 fn quarantined(reports: &[&StatusReport]) -> Vec<ReportedQuarantine> {
     let answers = |node| {
         reports
@@ -408,7 +402,7 @@ fn text_or_dash(text: Option<String>) -> String {
     text.unwrap_or_else(|| "-".to_owned())
 }
 
-/// Microseconds as milliseconds with two digits.
+/// Microseconds as milliseconds with two decimals.
 fn milliseconds(micros: u64) -> String {
     let hundredths = micros.saturating_add(5) / 10;
     format!("{}.{:02} ms", hundredths / 100, hundredths % 100)

@@ -1,4 +1,4 @@
-//! Which keys are meant, and how a record is printed.
+//! Range selection and output formats.
 
 use kelp_client::Revision;
 

@@ -22,7 +22,7 @@ struct JsonScript {
     otherwise: Vec<JsonStep>,
 }
 
-/// A key and one of the others.
+/// A key and exactly one of the other fields.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct JsonTest {

@@ -1,4 +1,4 @@
-//! Requests and replies pass through files; nobody waits for a supervisor that does not run.
+//! Requests and replies pass through files, and fail fast without a supervisor.
 
 use super::*;
 use crate::cli::dev::cluster_file::ClusterNode;

@@ -1,7 +1,7 @@
-//! Asks the node of this host whether it is ready, as whatever supervises it does.
+//! Probes the local node's `/readyz` endpoint.
 //!
-//! The question goes to the HTTP port that the node's own configuration names, with the node's own
-//! certificate where that port wants one. So an image needs no other program to check a node.
+//! Uses the HTTP port from the node's configuration, and the node's own certificate if that port
+//! requires one. A container image therefore needs no other tool for its health check.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -20,13 +20,13 @@ use crate::security::tls::{OwnTls, TlsMaterial};
 /// A node that needs longer is not ready.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Far above what `/readyz` ever says.
+/// Far above any `/readyz` response.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
 const REQUEST: &[u8] =
     b"GET /readyz?verbose HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
-/// What the node says of itself.
+/// The parsed `/readyz` response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Health {
     /// Whether it should get requests.
@@ -89,7 +89,7 @@ async fn exchange(mut stream: BoxStream) -> std::io::Result<String> {
     stream.write_all(REQUEST).await?;
     let mut answer = Vec::new();
     let read = stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await;
-    // A node that closes without a farewell in TLS has said everything all the same.
+    // Ignore a missing TLS `close_notify` once a response has arrived.
     if answer.is_empty() {
         read?;
     }

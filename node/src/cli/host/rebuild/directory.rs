@@ -1,4 +1,4 @@
-//! Letting a quarantined node begin anew on its own directory.
+//! Resets the data directory of a quarantined node.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use kelp_storage::{OpenError, Renewal};
 use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::host::start::process::{IDENTITY_FILE, seams};
 
-/// The data of a node that is to go, and whose it is. Nobody can start on it meanwhile.
+/// A directory that is about to be reset, and its owner. It stays locked meanwhile.
 pub(crate) struct Rebuild {
     renewal: Renewal,
     pub(crate) node: NodeId,
@@ -20,7 +20,7 @@ pub(crate) struct Rebuild {
 }
 
 impl Rebuild {
-    /// Changes nothing.
+    /// Locks and inspects the directory without changing it.
     pub(crate) fn prepare(directory: &Path) -> Result<Self, Failure> {
         let refused = |text: String| Failure::new(Exit::Refused, text);
         let shown = directory.display();
@@ -55,7 +55,7 @@ impl Rebuild {
         })
     }
 
-    /// Throws the data away.
+    /// Discards the data.
     pub(crate) fn finish(self) -> Result<(), Failure> {
         let finished = self.renewal.finish();
         finished.map_err(|error| {

@@ -1,4 +1,4 @@
-//! Letting a cluster go on with the data of one node, after the others were lost for good.
+//! Recovers a cluster from the data of one surviving node.
 
 use std::fmt::Write as _;
 use std::io;
@@ -15,8 +15,7 @@ use crate::cli::host::start::process::{IDENTITY_FILE, seams};
 use crate::node::GROUP;
 use crate::replica::features::readable_by_all;
 
-/// Tells what the data of a node knows; with `is_wanted` the node is then the only member. Answers with
-/// what a person has to know.
+/// Returns a report on the node's log and members. With `is_wanted`, makes it the only member.
 pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> {
     let vfs = RealFs;
     if !vfs.exists(&directory.join(IDENTITY_FILE)).unwrap_or(false) {
@@ -61,7 +60,7 @@ fn recover(
     record(vfs, database.directory(), &survivor, now, &known)
         .map_err(|error| Failure::directory(database.directory(), &error))?;
     kelp_raft::recover(database, GROUP, &survivor).map_err(|error| failure(&error))?;
-    // What is left of a cluster may well be a copy.
+    // The surviving directory may be a copy.
     origin::forget(database.directory())
         .map_err(|error| Failure::directory(database.directory(), &error))?;
     Ok(format!(
@@ -112,7 +111,7 @@ node {} go on alone: the same command with --unsafe.
     )
 }
 
-/// Leaves a note in the data directory: whoever wonders later about a lost write finds it there.
+/// Records the recovery in the data directory, to help explain lost writes later.
 fn record(
     vfs: &dyn Vfs,
     directory: &Path,

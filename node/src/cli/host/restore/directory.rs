@@ -1,4 +1,4 @@
-//! Making a data directory out of a backup.
+//! Builds a data directory from a backup.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,11 +15,10 @@ use crate::cli::transfer::backup::backup_failure;
 use crate::node::GROUP;
 use crate::replica::features::readable_by_all;
 
-/// The folder in the new data directory where the data is put together. The directory itself may be the root of a volume,
-/// which cannot be renamed.
+/// The staging folder. It is inside the data directory because a mount point cannot be renamed.
 const UNFINISHED: &str = "restoring";
 
-/// What is to be restored, and for whom.
+/// The parameters of a restore.
 pub(crate) struct Restoring<'a> {
     pub(crate) backup: &'a Path,
     pub(crate) directory: &'a Path,
@@ -34,17 +33,17 @@ pub(crate) struct Restored {
     pub(crate) revision: Revision,
 }
 
-/// Makes the data directory, whole or not at all.
+/// Creates the data directory, which becomes usable only once it is complete.
 pub(crate) fn run(restoring: &Restoring<'_>) -> Result<Restored, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let (_, node, cluster) = identity(restoring.certs, Arc::clone(&clock))?;
     let vfs: Arc<dyn Vfs> = Arc::new(RealFs);
-    // Without a slash at its end.
+    // Strip any trailing slash.
     let directory: PathBuf = restoring.directory.components().collect();
     let directory = &*directory;
     check_empty(&*vfs, directory)?;
     let folder = BackupFolder::new(Arc::clone(&vfs), restoring.backup);
-    // Before anything is written: most mistakes are in the name.
+    // Read the backup before writing anything: a wrong path is the most common mistake.
     let backup = folder.read().map_err(|error| backup_failure(&error))?;
     if backup.owner == cluster.get() {
         return Err(failure(&RestoreError::SameCluster(cluster)));
@@ -93,8 +92,8 @@ fn check_empty(vfs: &dyn Vfs, directory: &Path) -> Result<(), Failure> {
     Err(Failure::new(Exit::Refused, text))
 }
 
-/// Moves the files of a database that is closed from `unfinished` to `directory`. Its identity comes last: without it, a
-/// directory with files is refused by every start.
+/// Moves a closed database from `unfinished` to `directory`. The identity file moves last, because
+/// a node refuses a non-empty directory without it.
 fn move_into_place(vfs: &dyn Vfs, unfinished: &Path, directory: &Path) -> io::Result<()> {
     let move_file = |name: &str| vfs.rename(&unfinished.join(name), &directory.join(name));
     for name in vfs.list(unfinished)? {

@@ -1,4 +1,4 @@
-//! `kelp start`: one node, from checked settings to its graceful end.
+//! `kelp start`: runs one node, from validated settings to graceful shutdown.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -45,16 +45,16 @@ mod renewal;
 /// rest. More workers only wake each other: docs/benchmarks/etcd.md.
 const CORES_PER_WORKER: usize = 2;
 
-/// For what a failed node still has to close: a disk that hangs must not keep the process.
+/// The time a failed node gets to close its database, so that a hung disk cannot block the exit.
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
-/// A directory with it holds, or is about to hold, the data of a node.
+/// This file marks a directory that holds, or is about to hold, a node's data.
 pub(crate) const IDENTITY_FILE: &str = "IDENTITY";
-/// What a client may ask for in the TLS handshake of the client port.
+/// The ALPN protocols of the client port.
 const CLIENT_ALPN: &[&[u8]] = &[b"kelp/1"];
-/// What a browser or Prometheus asks for in the TLS handshake of the HTTP port.
+/// The ALPN protocols of the HTTP port.
 const HTTP_ALPN: &[&[u8]] = &[b"http/1.1"];
 
-/// Runs one node until a signal ends it, the parent goes away, or it fails.
+/// Runs one node until it is signalled, its parent exits, or it fails.
 ///
 /// # Errors
 /// `Usage` for unusable certificates or members, `Unavailable` for a taken port or an address that this
@@ -68,7 +68,7 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
     run_process(&settings, parent)
 }
 
-/// Like [`run`], with what the process has beside its node.
+/// Like [`run`], plus process-level settings such as the health port.
 pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Result<Exit, Failure> {
     let (settings, health) = (&settings.node, settings.health);
     if let Some(parent) = parent {
@@ -83,13 +83,13 @@ pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Resu
         .build()
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let end = runtime.block_on(serve(settings, health, parent.is_some()));
-    // A disk that hangs must not keep the process: what had to be closed is closed.
+    // Everything essential is closed. Do not let a hung disk block the exit.
     runtime.shutdown_background();
     end
 }
 
-/// Asks the kernel to kill this process when its parent ends: a process that a debugger or a test
-/// has halted cannot see its pipe close.
+/// Has the kernel kill this process when its parent exits. A process paused by a debugger or a test
+/// cannot see its pipe close.
 fn die_with(parent: u32) -> Result<(), Failure> {
     let refused = |error: io::Error| Failure::new(Exit::Refused, format!("--parent: {error}"));
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
@@ -131,7 +131,7 @@ async fn serve(
     if let Some(health) = &health {
         health.ask(running.readiness());
     }
-    // A full disk, for one, is no reason not to serve.
+    // A failure here, such as a full disk, must not stop the node.
     if let Err(error) = origin::note(&settings.directory) {
         tracing::warn!(%error, "a copy of this data directory would not be noticed");
     }
@@ -176,7 +176,7 @@ async fn serve(
     }
 }
 
-/// Opens the port that needs no certificate, if there is to be one.
+/// Opens the health port, which needs no certificate, if one is configured.
 async fn open_health(address: Option<SocketAddr>) -> Result<Option<HealthPort>, Failure> {
     let Some(address) = address else {
         return Ok(None);
@@ -199,7 +199,7 @@ pub(crate) fn seams(clock: Arc<dyn Clock>) -> Result<Seams, Failure> {
     })
 }
 
-/// Which node of which cluster the certificates in a directory are for.
+/// Loads the certificates in a directory, with the node and cluster ids that they name.
 pub(crate) fn identity(
     certs: &Path,
     clock: Arc<dyn Clock>,
@@ -218,7 +218,7 @@ pub(crate) fn identity(
     Ok((material, node, cluster))
 }
 
-/// What the node is given: the settings, and the identity that its certificate states.
+/// Builds the node's options from the settings and the identity in its certificate.
 fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOptions, Failure> {
     let (material, node, cluster) = identity(&settings.certs, clock)?;
     let company = company(settings, node, cluster)?;
@@ -251,7 +251,7 @@ fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOp
         telemetry: settings.telemetry,
         client_tls: port(settings.client, CLIENT_ALPN)?,
         http_tls: port(settings.http, HTTP_ALPN)?,
-        // Redis clients ask for no protocol. Without a listener the answer is never needed.
+        // Redis clients do not use ALPN. Without a Redis listener this value is unused.
         resp_tls: port(settings.resp.unwrap_or(settings.client), &[])?,
         limits: NodeLimits {
             connection_count_max: descriptors::prepare(NodeLimits::default().connection_count_max),
@@ -272,19 +272,19 @@ fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOp
     })
 }
 
-/// Whom a node is told of.
+/// The members and seeds that a node is configured with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Company {
-    /// The first members, this node among them.
+    /// The initial members, including this node.
     members: BTreeMap<NodeId, Member>,
-    /// What the cluster is to know of this node.
+    /// The name and addresses that this node advertises.
     own: Option<Member>,
-    /// Where other members may be.
+    /// Peer addresses for finding other members.
     seeds: Vec<String>,
 }
 
-/// Whom the options name. Only a node that has data already may go without: on an empty directory it
-/// would have to guess, and two that guess make two histories of one cluster.
+/// Derives members and seeds from the options. They may be omitted only if the node has data: empty
+/// nodes that guessed the membership could bootstrap two histories of one cluster.
 fn company(settings: &NodeSettings, node: NodeId, cluster: ClusterId) -> Result<Company, Failure> {
     let has_data = files::exists(&settings.directory.join(IDENTITY_FILE));
     if settings.members.is_empty() {
@@ -313,7 +313,7 @@ fn company(settings: &NodeSettings, node: NodeId, cluster: ClusterId) -> Result<
             seeds,
         });
     }
-    // Whoever joins a cluster, or comes back to it, has no place in the list of the first members.
+    // A node that joins or rejoins does not use the list of initial members.
     if !seeds.is_empty() && (own.is_none() || has_data) {
         let mut listed = settings.members.iter();
         let own = listed.find(|listed| settings.listens_as(listed));

@@ -1,4 +1,4 @@
-//! When exported keys cease to exist. Pages of a scan do not tell it, so each key is asked for.
+//! Fetches the expiry of each exported key separately, because scan pages do not include it.
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kelp_client::{Client, ClientError, RequestOptions, ScanRecord};
@@ -6,7 +6,7 @@ use kelp_seams::{Clock as _, SystemClock};
 
 use crate::cli::base::Failure;
 
-/// Keys that are asked for at once: enough to fill a connection.
+/// Concurrent lookups: enough to saturate a connection.
 const REQUESTS_MAX: usize = 256;
 
 pub(super) struct Deadlines {
@@ -24,8 +24,8 @@ impl Deadlines {
         }
     }
 
-    /// Adds to each record when it ceases to exist, in milliseconds since 1970 by the clock of this host. A record
-    /// that has changed since its page was read is the new one, and one that is gone is left out.
+    /// Adds each record's expiry, in Unix milliseconds by this host's clock. A record that changed
+    /// after the scan is read again, and a deleted one is omitted.
     pub(super) async fn of(
         &self,
         records: Vec<ScanRecord>,

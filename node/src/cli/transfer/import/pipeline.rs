@@ -1,8 +1,7 @@
-//! Many writes under way at once, acknowledged in the order of the file.
+//! Concurrent writes, acknowledged in file order.
 //!
-//! What counts as done is the longest run of records from the start that are all acknowledged. A
-//! record whose key is still being written waits, so that of two records with one key the later
-//! one stays, whichever connection or retry carries it.
+//! Progress is the longest prefix of acknowledged records. A record waits while a write to its key
+//! is in flight, so the later record wins regardless of connections and retries.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::BufRead;
@@ -15,23 +14,22 @@ use tokio::sync::mpsc;
 use crate::cli::base::Failure;
 use crate::cli::transfer::record::{ReadError, Record, RecordReader};
 
-/// Requests under way at once: enough to fill a proposal while another one is on its way.
+/// Requests in flight: enough to fill a proposal while another is being replicated.
 pub(super) const REQUESTS_MAX: usize = 256;
-/// Bytes under way at once; a larger record goes alone.
+/// Bytes in flight; a larger record is sent alone.
 pub(super) const BYTES_MAX: usize = 8 << 20;
-/// Records of one batch.
 const BATCH_RECORDS_MAX: usize = 256;
 /// Bytes of one batch; a larger record makes a batch of its own.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// Records with the offset behind each.
+/// Records, each with its end offset.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     records: Vec<(Record, u64)>,
 }
 
 impl Batch {
-    /// Reads up to a full batch, and what stopped reading if that was a fault.
+    /// Reads up to a full batch. Also returns the error that stopped reading, if any.
     pub(super) fn read<R: BufRead>(reader: &mut RecordReader<R>) -> (Self, Option<ReadError>) {
         let mut batch = Self::default();
         let mut bytes = 0;
@@ -48,18 +46,18 @@ impl Batch {
         (batch, None)
     }
 
-    /// Whether there is nothing in it, as behind the end of the input.
+    /// True at the end of the input.
     pub(super) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 }
 
-/// How far an import came.
+/// The progress of an import.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Outcome {
     /// Records acknowledged without a gap.
     pub(super) records: u64,
-    /// The offset behind the last of them.
+    /// The end offset of the last of them.
     pub(super) offset: u64,
 }
 
@@ -68,11 +66,11 @@ pub(super) struct Outcome {
 pub(super) enum Stop {
     /// All records are acknowledged.
     End,
-    /// A signal asked for its end.
+    /// A signal arrived.
     Interrupted(Failure),
     /// The input could not be read further.
     Input(ReadError),
-    /// A record has a key whose earlier write may still come through and undo this one.
+    /// An earlier write to this record's key may still be applied and overwrite it.
     Doubtful {
         /// The record, counted from 1 where this import began.
         record: u64,
@@ -81,18 +79,17 @@ pub(super) enum Stop {
     Refused {
         /// The record, counted from 1 where this import began.
         record: u64,
-        /// What the client says.
         error: ClientError,
     },
 }
 
-/// How sure it is that an acknowledged record will not be written again.
+/// Whether an acknowledged record might be applied again later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Certainty {
     /// It was sent once.
     Once,
-    /// It was repeated after an unknown outcome, which may still come through: harmless, unless
-    /// another value of the key was written meanwhile.
+    /// It was retried after an unknown outcome, and the first attempt may still be applied. That is
+    /// harmless unless the key gets another value in between.
     Perhaps,
 }
 
@@ -113,7 +110,7 @@ pub(super) struct Pipeline<'a> {
     done: Outcome,
 }
 
-/// What comes back from a write.
+/// The result of one write.
 struct Written {
     key: Vec<u8>,
     bytes: usize,
@@ -121,15 +118,13 @@ struct Written {
     result: Result<Certainty, ClientError>,
 }
 
-/// What the next step is about.
 enum Event {
     Written(Option<Written>),
     Batch(Option<Result<Batch, ReadError>>),
 }
 
 impl<'a> Pipeline<'a> {
-    /// A pipeline that writes to `sink`, starting at `offset` of the input, and tells `show` of
-    /// each step forward.
+    /// A pipeline that writes to `sink` from input `offset`, and reports progress to `show`.
     pub(super) fn new(sink: &'a dyn Sink, offset: u64, show: &'a dyn Fn(Outcome)) -> Self {
         Self {
             sink,
@@ -142,15 +137,15 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// How far it came.
+    /// The progress so far.
     pub(super) fn outcome(&self) -> Outcome {
         self.done
     }
 
-    /// Writes all batches. Dropping the future leaves what is under way unacknowledged.
+    /// Writes all batches. Dropping the future leaves the writes in flight unacknowledged.
     ///
-    /// After a fault of the input, what was read before it is still written; after a refused
-    /// record, what is under way is abandoned: the records before it count, those behind do not.
+    /// After an input error, the records before it are still written. After a failed write, the
+    /// writes in flight are abandoned and only the records before it count.
     pub(super) async fn run(
         &mut self,
         mut batches: mpsc::Receiver<Result<Batch, ReadError>>,
@@ -238,7 +233,7 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-/// What a record weighs while it is under way.
+/// The bytes that a record counts against the limits.
 fn weight(record: &Record) -> usize {
     record.key.len() + record.value.len()
 }

@@ -4,13 +4,13 @@ use indicatif::{HumanCount, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::cli::base::console;
 
-/// A number of records in words.
+/// Formats a count, as in "3 records".
 pub(crate) fn count(records: u64) -> String {
     let plural = if records == 1 { "" } else { "s" };
     format!("{} record{plural}", HumanCount(records))
 }
 
-/// A bar, or nothing where nobody would see it.
+/// A progress bar, hidden unless standard error is a terminal.
 pub(crate) struct Progress {
     bar: ProgressBar,
 }

@@ -1,4 +1,4 @@
-//! What a person is told when an import ends.
+//! The final messages of an import.
 
 use clap::FromArgMatches;
 

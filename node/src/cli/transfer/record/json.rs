@@ -1,4 +1,4 @@
-//! Records as objects of JSON, under whatever names.
+//! Records as JSON objects with configurable field names.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use super::Columns;
 use super::Record;
 use super::RecordError;
 
-/// Bytes in JSON: a string where they are UTF-8, `{"b64": ".."}` where not. A whole number is read as its digits.
+/// Bytes in JSON: a string if UTF-8, else `{"b64": ".."}`. An integer is read as its digits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub(crate) enum JsonBytes {
@@ -101,7 +101,7 @@ pub(super) fn decode(text: &[u8], columns: &Columns) -> Result<Record, RecordErr
     })
 }
 
-/// What is wrong, and where: lines are counted from the first one of the object.
+/// The error text, with a position relative to the start of the object.
 fn described(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let place = format!(" at line {} column {}", error.line(), error.column());

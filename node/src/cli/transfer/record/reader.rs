@@ -1,7 +1,6 @@
-//! Streaming reads of records, with the place of each.
+//! A streaming record reader that tracks offsets.
 //!
-//! One record at a time is in memory, whatever the length of the input. What the input as a whole is (how
-//! lines end, which columns a table has) is found out before the first record is given.
+//! Only one record is in memory at a time. Line endings and table columns are detected up front.
 
 use std::io::{self, BufRead};
 
@@ -30,26 +29,23 @@ pub(crate) enum ReadError {
     /// The input could not be read.
     #[error("line {line}: cannot read: {error}")]
     Input {
-        /// What was to be read.
         line: u64,
-        /// What the input says.
         error: io::Error,
     },
-    /// A line is no record.
+    /// A line is not a valid record.
     #[error("line {line}: {error}")]
     Line {
-        /// Where it begins.
+        /// The record's first line.
         line: u64,
-        /// What is wrong with it.
         error: RecordError,
     },
     /// A line is longer than any record within the limits.
     #[error("line {line}: longer than {LINE_BYTES_MAX} bytes")]
     TooLong {
-        /// Where it begins.
+        /// The record's first line.
         line: u64,
     },
-    /// The input has no line start where reading should resume.
+    /// The resume offset is not at the start of a line.
     #[error(
         "byte {0} is not the start of a line: resume from a number that an earlier import printed"
     )]
@@ -85,7 +81,7 @@ impl<R: BufRead> RecordReader<R> {
         Ok(Self { text, records })
     }
 
-    /// Skips to `offset`, behind a record.
+    /// Skips to `offset`, which must be the end of a record.
     pub(crate) fn skip(&mut self, offset: u64) -> Result<(), ReadError> {
         if offset == 0 {
             return Ok(());
@@ -105,7 +101,7 @@ impl<R: BufRead> RecordReader<R> {
         }
     }
 
-    /// The next record and the offset of the byte behind its line.
+    /// The next record and its end offset.
     pub(crate) fn next(&mut self) -> Result<Option<(Record, u64)>, ReadError> {
         let record = match &mut self.records {
             Records::Lines(line) => next_of_lines(&mut self.text, line)?,
@@ -135,7 +131,7 @@ fn next_of_lines<R: BufRead>(
     }
 }
 
-/// Whether a line has nothing in it: no words, and no key before a tab.
+/// Whether a line is only tabs, or only white space without a tab.
 fn is_blank(line: &[u8]) -> bool {
     line.iter().all(|byte| *byte == b'\t')
         || (line.trim_ascii().is_empty() && !line.contains(&b'\t'))

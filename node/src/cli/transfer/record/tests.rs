@@ -1,4 +1,4 @@
-//! Text and back, for every byte; wrong text is named.
+//! Round trips of all bytes, and errors for invalid text.
 
 use std::io::BufReader;
 

@@ -1,4 +1,4 @@
-//! What is said when no node answers.
+//! The error reported when no node answers.
 
 use super::*;
 

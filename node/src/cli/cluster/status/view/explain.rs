@@ -1,4 +1,4 @@
-//! What an operator would ask next: why nobody leads, who has no room, whose clock is wrong.
+//! Diagnostic notes for the operator: missing leader, full disks, clock skew.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +9,12 @@ use super::judge::unreached;
 use crate::observe::status_report::{ReportedTransfer, StatusReport};
 use crate::peer::heartbeat::odd_clocks;
 
-/// A certificate that expires within this time is worth a line.
+/// Warn about certificates that expire within this time.
 const CERTIFICATE_LEFT_MIN_S: i64 = 30 * DAY_S;
 
 const DAY_S: i64 = 86_400;
 
-/// One line for each thing that is worth a look.
+/// One line per finding.
 pub(super) fn notes(answers: &[Answer], judge: &Judge<'_>) -> Vec<String> {
     let leader = judge.leader.filter(|_| judge.has_quorum());
     let mut notes = Vec::new();
@@ -34,7 +34,7 @@ pub(super) fn notes(answers: &[Answer], judge: &Judge<'_>) -> Vec<String> {
     notes
 }
 
-/// What is wrong with one member while the others have a leader; it goes on behind its name.
+/// A member's problem while the cluster has a leader. The text follows "node N ".
 pub(super) fn problem(answer: &Answer, judge: &Judge<'_>) -> Option<String> {
     let id = answer.member.id;
     let Some(report) = &answer.report else {
@@ -69,7 +69,7 @@ pub(super) fn problem(answer: &Answer, judge: &Judge<'_>) -> Option<String> {
         .then(|| "has a full disk; the cluster takes data while a majority has space".to_owned())
 }
 
-/// Why a member that answers takes no part, as the leader knows, or else as it says itself.
+/// Why a reachable member is isolated, according to the leader or else the member itself.
 fn why_isolated(answer: &Answer, report: &StatusReport, judge: &Judge<'_>) -> String {
     let id = answer.member.id;
     let Some(leader) = judge.leader else {
@@ -88,7 +88,7 @@ fn why_isolated(answer: &Answer, report: &StatusReport, judge: &Judge<'_>) -> St
     }
 }
 
-/// Whose certificate ends soon.
+/// Notes on certificates that expire soon.
 fn certificates(answers: &[Answer]) -> Vec<String> {
     let left = answers.iter().filter_map(|answer| {
         let left = answer.report.as_ref()?.certificate_left_s?;
@@ -102,7 +102,7 @@ fn certificates(answers: &[Answer]) -> Vec<String> {
     .collect()
 }
 
-/// What each voter does about a leader: it is away, it voted for somebody, whose log is behind, who does not hear whom.
+/// Explains a missing leader per voter: reachability, vote, log lag and missing heartbeats.
 fn why_no_leader(answers: &[Answer]) -> Vec<String> {
     let voters = answers.iter().filter(|answer| answer.member.voter);
     let answering: BTreeSet<u16> = voters
@@ -148,7 +148,7 @@ fn why_no_leader(answers: &[Answer]) -> Vec<String> {
     voters.map(say).collect()
 }
 
-/// Who gets all data anew, and how far that is.
+/// The progress of snapshot transfers.
 fn transfers(answers: &[Answer]) -> Vec<String> {
     let reports = answers.iter().filter_map(|answer| answer.report.as_ref());
     let sending = reports.flat_map(|report| report.sending.iter().map(|sent| (report.node, sent)));
@@ -159,7 +159,7 @@ fn transfers(answers: &[Answer]) -> Vec<String> {
     sending.map(say).collect()
 }
 
-/// Each reason once, however many nodes give it.
+/// Notes on nodes that refuse new data, grouped by reason.
 fn no_room(answers: &[Answer]) -> Vec<String> {
     let mut refusals: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for answer in answers {
@@ -188,7 +188,7 @@ fn no_room(answers: &[Answer]) -> Vec<String> {
     refusals.into_iter().map(say).collect()
 }
 
-/// As the leader sees the clocks, or any other node when there is none.
+/// Notes on clock skew, as seen by the leader or else by the first node that answered.
 fn wrong_clocks(answers: &[Answer], leader: Option<u16>) -> Vec<String> {
     let mut reports = answers.iter().filter_map(|answer| answer.report.as_ref());
     let first = reports.clone().next();

@@ -1,23 +1,23 @@
-//! What each member is worth to the cluster and to its clients, and how many more may be lost.
+//! Assesses each member's health, and how many more failures the cluster tolerates.
 //!
-//! A node that answers the operator may still be cut off from the others. So nothing rests on its own word
-//! alone: it counts when the leader hears it, it hears the leader, and its disk takes what is written.
+//! A node that answers the CLI may still be cut off from its peers, so its own report is not
+//! enough. It counts only if it and the leader hear each other and its disk accepts writes.
 
 use super::Answer;
 use super::Health;
 use crate::observe::status_report::{ReportedMember, ReportedRole, StatusReport};
 
-/// A node that has more than this many committed entries still to apply lags. Under full load the
-/// nodes, which are asked one after the other, differ by a few hundred.
+/// A node lags if it has more committed entries than this left to apply. Under full load, reports
+/// taken at slightly different times differ by a few hundred.
 pub(super) const LAG_MAX: u64 = 1_000;
 
-/// A node of an older version that has not heard of its leader for so long is cut off.
+/// For nodes that do not report `hears_leader`: the silence after which they count as isolated.
 const LEADER_SILENCE_MAX_MS: u64 = 5_000;
 
-/// What all answers together say of the cluster.
+/// Evaluates the answers of all members together.
 pub(super) struct Judge<'a> {
     answers: &'a [Answer],
-    /// Who leads in the newest term, whether or not a majority follows.
+    /// The leader of the newest term, even if it has no majority.
     pub(super) leader: Option<u16>,
     pub(super) term: u64,
     pub(super) committed: Option<u64>,
@@ -39,7 +39,6 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// What the leader says, if it answers.
     pub(super) fn leading(&self) -> Option<&'a StatusReport> {
         self.leading
     }
@@ -67,7 +66,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// How the member is, in one word.
+    /// The member's state, in one word.
     pub(super) fn state(&self, answer: &Answer) -> &'static str {
         match &answer.report {
             Some(report) if report.stopping => "stopping",
@@ -78,7 +77,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Whether linearizable reads through the member are answered; `None` if nobody can tell.
+    /// Whether the member serves linearizable reads; `None` if unknown.
     pub(super) fn serves_reads(&self, answer: &Answer) -> Option<bool> {
         let Some(report) = &answer.report else {
             let is_heard = self.is_heard_by_leader(answer.member.id) == Some(true);
@@ -97,8 +96,8 @@ impl<'a> Judge<'a> {
             .map(|serves| serves && !is_refused)
     }
 
-    /// How many voters more may go down, whichever they are, while writes go on: those beyond a majority
-    /// that take what is written and all reach each other.
+    /// How many more voters, whichever they are, can fail without stopping writes: the number of
+    /// writable, fully connected voters beyond a majority.
     pub(super) fn can_lose(&self) -> usize {
         let counting = self.voters().filter(|answer| self.counts(answer));
         let connected = connected(counting.collect(), self.leader);
@@ -125,7 +124,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Whether the leader hears the member; `None` if no leader says.
+    /// Whether the leader hears the member; `None` if no leader reports it.
     pub(super) fn is_heard_by_leader(&self, node: u16) -> Option<bool> {
         let leading = self.leading?;
         let answering = leading.answering.as_ref()?;
@@ -154,7 +153,7 @@ impl<'a> Judge<'a> {
         report.applied.is_some() && self.committed.is_some_and(is_near)
     }
 
-    /// Whether the member takes its part, keeps up, and will go on doing so.
+    /// Whether the member has its expected role, is caught up and has no known problem.
     fn is_well(&self, answer: &Answer) -> bool {
         let Some(report) = &answer.report else {
             return false;
@@ -170,8 +169,8 @@ impl<'a> Judge<'a> {
     }
 }
 
-/// Who leads in the newest term: the node that says so of itself, or the one that others name while
-/// it does not answer. A node that is named and denies it was restarted and leads no more.
+/// The leader of the newest term: the node that claims it, or a silent node that others name. A
+/// named node that denies it has restarted and no longer leads.
 fn leader_of(reports: &[&StatusReport], term: u64) -> Option<u16> {
     let newest: Vec<_> = reports
         .iter()
@@ -186,7 +185,7 @@ fn leader_of(reports: &[&StatusReport], term: u64) -> Option<u16> {
     own.or_else(|| named.filter(|node| !answers(*node)))
 }
 
-/// Raft keeps the name of a leader until there is another one: what counts is whether it was heard of.
+/// Raft remembers a leader until there is a new one, so check for recent contact.
 fn hears_leader(report: &StatusReport) -> bool {
     report.hears_leader.unwrap_or_else(|| {
         let contact = report.leader_contact_ms;
@@ -202,7 +201,7 @@ fn takes_part(report: &StatusReport, member: &ReportedMember) -> bool {
     }
 }
 
-/// An older node says of its own disk only that it takes no data.
+/// Older nodes report a full disk only as refused writes.
 fn has_full_disk(report: &StatusReport) -> bool {
     report.disk_full || (report.hears_leader.is_none() && report.no_room.is_some())
 }
@@ -211,8 +210,7 @@ pub(super) fn has_expired(report: &StatusReport) -> bool {
     report.certificate_left_s.is_some_and(|left| left <= 0)
 }
 
-/// Why the node of this report cannot send anything to `peer`, if that is known. A connection that was not
-/// needed yet has no reason.
+/// The error of this node's link to `peer`, if it is down. An unused link has no error.
 pub(super) fn unreached(report: &StatusReport, peer: u16) -> Option<&str> {
     let link = report.links.iter().find(|link| link.peer == peer)?;
     link.error.as_deref().filter(|_| !link.reached)
@@ -222,8 +220,7 @@ fn reaches(report: &StatusReport, peer: u16) -> bool {
     unreached(report, peer).is_none()
 }
 
-/// How many committed entries a node has still to apply. Indexes start at 0, so "none yet" lies one
-/// below the first.
+/// The number of committed entries not yet applied. Indexes start at 0, so `None` counts as -1.
 pub(super) fn behind(committed: u64, report: &StatusReport) -> u64 {
     match report.applied {
         Some(applied) => committed.saturating_sub(applied),
@@ -231,8 +228,8 @@ pub(super) fn behind(committed: u64, report: &StatusReport) -> u64 {
     }
 }
 
-/// The size of a set of these voters in which everybody reaches everybody: any majority of them can elect
-/// a leader and go on. Who lacks the most connections is left out first, and the leader last.
+/// The size of a fully connected subset of `voters`, in which any majority can elect a leader.
+/// Greedily drops the voter with the most broken links; a tie keeps the leader.
 fn connected(mut voters: Vec<&Answer>, leader: Option<u16>) -> usize {
     let cut = |one: &Answer, other: &Answer| {
         let to = |from: &Answer, to: &Answer| {

@@ -1,4 +1,4 @@
-//! What ends a node from outside: signals, and the end of the process that started it.
+//! Shutdown triggers: signals, and the exit of the parent process.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -9,17 +9,17 @@ use tokio::signal::unix::{self, SignalKind};
 
 use crate::cli::base::failure::Exit;
 
-/// When the supervisor is gone nobody waits for a handover.
+/// The shorter grace period once the supervisor is gone: a leadership transfer is not needed.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_millis(500);
 
-/// What ends a node from outside.
+/// Waits for a shutdown trigger.
 pub(crate) struct Ends {
     terminate: unix::Signal,
     interrupt: unix::Signal,
     parent: Option<pipe::Receiver>,
 }
 
-/// Which of them it was.
+/// The reason for a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Terminated,
@@ -43,8 +43,7 @@ impl End {
     }
 }
 
-/// Signals that ask servers to read their files again, to reopen their logs or to print their state. By default they end
-/// a process.
+/// Signals commonly sent to reload, reopen logs or dump state. They must not kill the node.
 const HARMLESS: [SignalKind; 3] = [
     SignalKind::hangup(),
     SignalKind::user_defined1(),
@@ -54,7 +53,7 @@ const HARMLESS: [SignalKind; 3] = [
 impl Ends {
     pub(crate) fn new(has_parent: bool) -> io::Result<Self> {
         for kind in HARMLESS {
-            // tokio keeps its handler for as long as the process lives, also when nobody listens.
+            // tokio keeps the handler installed after the receiver is dropped.
             drop(unix::signal(kind)?);
         }
         let parent = if has_parent {
@@ -94,7 +93,7 @@ impl Ends {
     }
 }
 
-/// Waits until the other end of the pipe is gone; what comes through it means nothing.
+/// Waits until the other end of the pipe closes, discarding any data.
 async fn closed(pipe: &pipe::Receiver) {
     let mut bytes = [0; 64];
     loop {

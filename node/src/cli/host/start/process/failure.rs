@@ -1,4 +1,4 @@
-//! Why a node does not start: exit code, reason, and what helps.
+//! Maps startup errors to an exit code, a message and advice.
 
 use std::error::Error;
 use std::io;
@@ -10,8 +10,7 @@ use crate::cli::base::failure::{Exit, Failure, directory_hint};
 use crate::node::StartError;
 use crate::replica::quarantine::{REPLACEMENT_TEXT_UNKNOWN, replacement_text};
 
-/// Why a node must not be started on `directory`, when its data was found damaged and it was fenced.
-/// Whatever else is wrong there is left for the node to say.
+/// The startup failure for a quarantined `directory`. The node itself reports other problems.
 pub(crate) fn fenced(directory: &Path) -> Option<Failure> {
     let refused = Quarantine::refuse(&RealFs, directory).err()?;
     let OpenError::Quarantined { .. } = refused else {
@@ -23,7 +22,7 @@ pub(crate) fn fenced(directory: &Path) -> Option<Failure> {
     Some(failure)
 }
 
-/// The exit code and the next step for each way in which a node does not start.
+/// The exit code and advice for each startup error.
 pub(crate) fn start_failure(error: &StartError) -> Failure {
     match error {
         StartError::Listen { source, port, .. } => {
@@ -80,7 +79,7 @@ pub(crate) fn listen_failure(port: &str, kind: io::ErrorKind, error: &dyn Error)
             "stop the program that uses it, or choose another",
         ),
         io::ErrorKind::PermissionDenied => (Exit::Usage, "choose a port above 1023"),
-        // While a host starts, its addresses may come later than its services.
+        // During boot, services may start before the host has its addresses.
         io::ErrorKind::AddrNotAvailable => (
             Exit::Unavailable,
             "this host does not have the address (yet): choose another",
@@ -90,8 +89,7 @@ pub(crate) fn listen_failure(port: &str, kind: io::ErrorKind, error: &dyn Error)
     Failure::caused(exit, error).hint(format!("{hint} with --{port}"))
 }
 
-/// Rights, and paths that lead nowhere, stay as they are until somebody changes them. A disk that is full, or does
-/// not answer, may work after a while.
+/// Permission and path errors need an operator. A full or failing disk may recover by itself.
 fn exit_of(error: &io::Error) -> Exit {
     match error.kind() {
         io::ErrorKind::PermissionDenied

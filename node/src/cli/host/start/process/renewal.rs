@@ -1,4 +1,4 @@
-//! SIGHUP: the node reads its certificate files again.
+//! Reloads the node's certificate files on SIGHUP.
 
 use std::error::Error;
 use std::io;
@@ -18,7 +18,7 @@ pub(crate) struct Renewing {
 }
 
 impl Renewing {
-    /// Begins to wait; `certs` is the directory that `material` was read from.
+    /// Starts the task; `certs` is the directory that `material` was read from.
     pub(crate) fn start(
         certs: &Path,
         material: &TlsMaterial,
@@ -44,7 +44,7 @@ impl Renewing {
     }
 }
 
-/// Shows what the files hold from now on. Files that are wrong change nothing.
+/// Uses the reloaded certificate for new connections. Invalid files change nothing.
 fn renew(certs: &Path, material: &TlsMaterial) {
     let before = material.summary();
     let renewed = Bundle::read(certs, BundleKind::Node)

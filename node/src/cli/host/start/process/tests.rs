@@ -1,4 +1,4 @@
-//! How a node that does not start is explained, and who its members are.
+//! Startup error messages and the initial membership.
 
 use kelp_client::Transport;
 use kelp_seams::WallMillis;

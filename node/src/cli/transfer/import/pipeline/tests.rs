@@ -80,7 +80,7 @@ fn unknown() -> ClientError {
     }
 }
 
-/// Runs until nothing moves any more.
+/// Polls until there is no more progress.
 macro_rules! settle {
     ($run:expr) => {
         for _ in 0..20 {

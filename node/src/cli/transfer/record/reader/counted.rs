@@ -1,4 +1,4 @@
-//! Text with the place that was reached in it.
+//! A text reader that tracks its offset and line number.
 
 use std::io::{self, BufRead};
 
@@ -6,19 +6,18 @@ use super::LINE_BYTES_MAX;
 use super::ReadError;
 use crate::cli::base::text::without_mark;
 
-/// Counts bytes and lines as they are taken.
+/// Counts bytes and lines as they are consumed.
 pub(super) struct Counted<R> {
     input: R,
     offset: u64,
     line: u64,
     last: u8,
-    /// Line feed, also behind a carriage return; or a carriage return alone.
+    /// LF (also for CRLF), or CR.
     line_end: u8,
 }
 
 impl<R: BufRead> Counted<R> {
-    /// Begins behind the byte order mark, if there is one. Lines end with a carriage return alone when the first
-    /// part of the text has no line feed.
+    /// Skips any byte order mark. Uses CR as the line end if the first buffer has CR but no LF.
     pub(super) fn new(input: R) -> Result<Self, ReadError> {
         let mut text = Self {
             input,
@@ -29,7 +28,7 @@ impl<R: BufRead> Counted<R> {
         };
         let head = text.available()?;
         let mark = head.len() - without_mark(head).len();
-        // The last byte may be the first half of an end of two bytes.
+        // The last byte may be the CR of a CRLF.
         let (_, whole) = head.split_last().unwrap_or((&b'\n', &[]));
         if whole.contains(&b'\r') && !head.contains(&b'\n') {
             text.line_end = b'\r';
@@ -39,7 +38,7 @@ impl<R: BufRead> Counted<R> {
         Ok(text)
     }
 
-    /// Bytes taken so far.
+    /// Bytes consumed so far.
     pub(super) fn offset(&self) -> u64 {
         self.offset
     }
@@ -49,14 +48,14 @@ impl<R: BufRead> Counted<R> {
         self.line
     }
 
-    /// The byte before the next one.
+    /// The last byte consumed.
     pub(super) fn last(&self) -> u8 {
         self.last
     }
 
-    /// What can be taken; empty at the end.
+    /// The buffered bytes; empty at the end of the input.
     pub(super) fn available(&mut self) -> Result<&[u8], ReadError> {
-        // Twice, as the borrow of a buffer that is returned lasts for the whole loop.
+        // Calls `fill_buf` twice, because returning the buffer would borrow for the whole loop.
         loop {
             match self.input.fill_buf() {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -72,12 +71,11 @@ impl<R: BufRead> Counted<R> {
         available.map_err(|error| ReadError::Input { line, error })
     }
 
-    /// The next byte, which stays.
     pub(super) fn peek(&mut self) -> Result<Option<u8>, ReadError> {
         Ok(self.available()?.first().copied())
     }
 
-    /// Takes bytes that are available.
+    /// Consumes `count` buffered bytes.
     pub(super) fn take(&mut self, count: usize) -> Result<(), ReadError> {
         let (mut line, mut last) = (self.line, self.last);
         for byte in self.available()?.iter().take(count) {
@@ -92,7 +90,7 @@ impl<R: BufRead> Counted<R> {
         Ok(())
     }
 
-    /// Goes to `offset`; false when that is behind already, or behind the end.
+    /// Skips to `offset`. Returns false if it is already passed or beyond the end.
     pub(super) fn skip_to(&mut self, offset: u64) -> Result<bool, ReadError> {
         while self.offset < offset {
             let wanted = usize::try_from(offset - self.offset).unwrap_or(usize::MAX);
@@ -131,7 +129,7 @@ impl<R: BufRead> Counted<R> {
         }
     }
 
-    /// Takes blanks and line ends.
+    /// Skips white space, including line ends.
     pub(super) fn skip_blanks(&mut self) -> Result<(), ReadError> {
         while self.peek()?.is_some_and(|byte| byte.is_ascii_whitespace()) {
             self.take(1)?;
@@ -139,7 +137,6 @@ impl<R: BufRead> Counted<R> {
         Ok(())
     }
 
-    /// Takes the ends of lines.
     pub(super) fn skip_line_ends(&mut self) -> Result<(), ReadError> {
         while matches!(self.peek()?, Some(b'\r' | b'\n')) {
             self.take(1)?;
@@ -147,7 +144,7 @@ impl<R: BufRead> Counted<R> {
         Ok(())
     }
 
-    /// Takes blanks up to the end of the line, and that.
+    /// Skips trailing blanks and the line end.
     pub(super) fn end_line(&mut self) -> Result<(), ReadError> {
         while matches!(self.peek()?, Some(b' ' | b'\t')) {
             self.take(1)?;
@@ -162,7 +159,7 @@ impl<R: BufRead> Counted<R> {
         }
     }
 
-    /// Takes the line feed that belongs to a carriage return.
+    /// Skips the LF of a CRLF.
     pub(super) fn end_pair(&mut self) -> Result<(), ReadError> {
         if self.last == b'\r' && self.peek()? == Some(b'\n') {
             self.take(1)?;

@@ -1,4 +1,4 @@
-//! How the records of an input are laid out, by what the caller says, its name and its first line.
+//! Chooses the record layout from the options, the file name and the first line.
 
 use crate::cli::base::text::without_mark;
 
@@ -7,13 +7,12 @@ use crate::cli::base::text::without_mark;
 pub(crate) struct Columns {
     pub(crate) key: String,
     pub(crate) value: String,
-    /// Whether somebody has named them. Then the others are left out; else others are refused, as nobody has said
-    /// that they may be lost.
+    /// Whether the user named them. Only then are other columns ignored instead of refused.
     pub(crate) are_named: bool,
 }
 
 impl Columns {
-    /// When a key ceases to exist.
+    /// The column that holds the expiry time.
     pub(crate) const EXPIRES: &str = "expires_ms";
 }
 
@@ -27,25 +26,25 @@ impl Default for Columns {
     }
 }
 
-/// How records follow each other.
+/// The structure of the input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
     /// The lines of `kelp export` in tsv.
     Lines,
-    /// Objects of JSON, one behind the other or in an array.
+    /// JSON objects, in sequence or in an array.
     Objects(Columns),
     /// Rows below a header, separated by one of these.
     Table(Columns, &'static [u8]),
 }
 
-/// What spreadsheets put between columns.
+/// The column delimiters that spreadsheets use.
 const DELIMITERS: &[u8] = b",;\t|";
 
 impl Layout {
     /// The layout of a file of this name that begins with `head`, when no format was named.
     ///
-    /// Names count in any case, and before what says how a file is packed. Names that have always meant tsv go on to
-    /// do so where the file is tsv.
+    /// Ignores case and compression suffixes. For compatibility, names that used to mean tsv still
+    /// do if the content is tsv.
     pub(crate) fn of_file(name: &str, head: &[u8], columns: Option<Columns>) -> Self {
         let lower = name.to_lowercase();
         let packed = [".gz", ".gzip", ".zst", ".zstd"];
@@ -73,17 +72,17 @@ impl Layout {
         first.eq_ignore_ascii_case(b"key\tvalue")
     }
 
-    /// What `--format jsonl` means.
+    /// The layout for `--format jsonl`.
     pub(crate) fn json(columns: Option<Columns>) -> Self {
         Self::Objects(columns.unwrap_or_default())
     }
 
-    /// What `--format csv` means.
+    /// The layout for `--format csv`.
     pub(crate) fn csv(columns: Option<Columns>) -> Self {
         Self::Table(columns.unwrap_or_default(), DELIMITERS)
     }
 
-    /// What `--format tsv` means: a header there is only where columns are named.
+    /// The layout for `--format tsv`, which has a header only if columns are named.
     pub(crate) fn tsv(columns: Option<Columns>) -> Self {
         columns.map_or(Self::Lines, |columns| Self::Table(columns, b"\t"))
     }

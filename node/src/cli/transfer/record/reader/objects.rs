@@ -1,4 +1,4 @@
-//! Objects of JSON, one behind the other or in an array.
+//! Reads JSON objects, in sequence or in an array.
 
 use std::io::BufRead;
 
@@ -10,7 +10,6 @@ use super::RecordError;
 use super::counted::Counted;
 use crate::cli::transfer::record::json;
 
-/// Where reading is.
 pub(super) struct Objects {
     columns: Columns,
     place: Place,
@@ -21,9 +20,9 @@ pub(super) struct Objects {
 enum Place {
     /// There is no array.
     Outside,
-    /// Behind the bracket that opens it.
+    /// After the opening bracket.
     First,
-    /// Behind a record in it.
+    /// After a record in the array.
     Behind,
 }
 
@@ -93,7 +92,7 @@ impl Objects {
         Ok(Some(record))
     }
 
-    /// Reads up to the brace that closes the object; of something else its line, which tells what is wrong.
+    /// Reads up to the object's closing brace. For other input, reads one line for the error.
     fn read_object<R: BufRead>(&mut self, text: &mut Counted<R>) -> Result<(), ReadError> {
         if text.peek()? != Some(b'{') {
             text.read_line(&mut self.object)?;
@@ -128,7 +127,7 @@ struct Depth {
 }
 
 impl Depth {
-    /// Whether this byte closes the last one.
+    /// Whether this byte closes the outermost brace.
     fn ends_with(&mut self, byte: u8) -> bool {
         match byte {
             _ if self.is_escaped => self.is_escaped = false,

@@ -1,7 +1,7 @@
 //! Tables with a header, as spreadsheets and databases write them (RFC 4180).
 //!
-//! Fields are taken as they are. What `csv-core` would read somehow, as a quote that is never closed, is
-//! refused here: a guess could make one value of many rows.
+//! Fields are imported unchanged. Malformed input that `csv-core` tolerates, such as an unclosed
+//! quote, is refused because it could merge many rows into one value.
 
 use std::cmp::Reverse;
 use std::io::BufRead;
@@ -32,11 +32,11 @@ struct Header {
     expires: Option<usize>,
     /// Columns without a name, which must be empty unless the others were named.
     unnamed: Vec<usize>,
-    /// Whether names have a blank behind the separator: then it is not clear whose that of a field is.
+    /// Whether the header has blanks after delimiters, which makes leading blanks ambiguous.
     has_blanks: bool,
 }
 
-/// The fields of a row, one behind the other.
+/// The concatenated fields of a row.
 #[derive(Default)]
 struct Row {
     bytes: Vec<u8>,
@@ -53,7 +53,7 @@ impl Row {
 }
 
 impl Table {
-    /// Reads the header, and by it finds out which of `delimiters` separates the columns.
+    /// Reads the header and detects which of `delimiters` it uses.
     pub(super) fn open<R: BufRead>(
         text: &mut Counted<R>,
         columns: &Columns,
@@ -62,7 +62,7 @@ impl Table {
         let mut line = Vec::new();
         let mut number = text.line();
         while text.read_line(&mut line)? {
-            // The line that tells Excel what separates the columns.
+            // Excel's `sep=` line names the delimiter.
             if let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', _] = line[..] {
                 let told = delimiters.iter().position(|one| line.last() == Some(one));
                 delimiters = told.map_or(delimiters, |place| &delimiters[place..=place]);
@@ -75,7 +75,7 @@ impl Table {
             let names = names(&line, *delimiter);
             (Header::of(&names, columns), names.len(), *delimiter)
         });
-        // Of delimiters that all do not fit, the one that separates most tells best what is wrong.
+        // If no delimiter works, the one that yields most columns gives the best error.
         let best = found.min_by_key(|(header, count, _)| (header.is_err(), Reverse(*count)));
         let (header, _, delimiter) = best.expect("a layout names a delimiter");
         let header = header.map_err(|problem| ReadError::Line {
@@ -154,7 +154,7 @@ impl Table {
         let mut quotes = 0_usize;
         self.row.count = 0;
         loop {
-            // Room for one column more than there should be, and for the place behind the last.
+            // Capacity for one extra column and for the end position.
             self.row.ends.resize(self.header.columns + 2, 0);
             if length == self.row.bytes.len() {
                 let wanted = (length * 2).clamp(1 << 10, LINE_BYTES_MAX + 1);
@@ -198,7 +198,7 @@ impl Table {
 }
 
 impl Header {
-    /// Finds the columns, by their very names or else in any case and without blanks around.
+    /// Finds the columns by exact name, or else ignoring case and surrounding blanks.
     fn of(names: &[String], columns: &Columns) -> Result<Self, String> {
         let key = place_of(names, &columns.key)?;
         let value = place_of(names, &columns.value)?;
@@ -255,7 +255,7 @@ fn names(line: &[u8], delimiter: u8) -> Vec<String> {
     let mut reader = ReaderBuilder::new().delimiter(delimiter).build();
     let (mut bytes, mut ends) = (vec![0; line.len() + 1], vec![0; line.len() + 2]);
     let (_, _, written, ended) = reader.read_record(line, &mut bytes, &mut ends);
-    // The end of the input is told by an empty one.
+    // Empty input signals the end to `csv-core`.
     let rest = (&mut bytes[written..], &mut ends[ended..]);
     let (_, _, _, last) = reader.read_record(&[], rest.0, rest.1);
     let row = Row {

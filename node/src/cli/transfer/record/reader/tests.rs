@@ -6,9 +6,9 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The records as `key=value`, and what ended them.
+/// The records as `key=value`, and the final error, if any.
 fn read(layout: Layout, text: &str) -> (Vec<String>, Option<String>) {
-    // Lines that end with a carriage return alone are known by the first line, which callers give whole.
+    // Detecting CR line ends needs the complete first line, which real callers provide.
     let at_once = if text.contains('\n') { 7 } else { 1 << 10 };
     let input = BufReader::with_capacity(at_once, text.as_bytes());
     let mut reader = match RecordReader::new(input, layout) {
@@ -70,7 +70,7 @@ fn lines_end_in_every_way_and_may_be_blank() {
     ] {
         check(Layout::Lines, text, &expected);
     }
-    // Only a head without a line feed says that lines end without one.
+    // CR counts as the line end only if the first buffer has no LF.
     let mut reader = RecordReader::new(&b"a\t1\rb\t2\r"[..], Layout::Lines).unwrap();
     let mut next = || {
         reader

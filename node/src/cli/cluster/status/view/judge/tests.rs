@@ -1,4 +1,4 @@
-//! Nobody's own word is enough to be counted on.
+//! A node's own report is not enough to count it as healthy.
 
 use super::*;
 use crate::cli::cluster::status::view::tests::{down, up};
@@ -38,7 +38,7 @@ fn cut(answers: &mut [Answer], from: u16, to: u16) {
     (link.reached, link.error) = (false, Some("refused".to_owned()));
 }
 
-/// Health, how many more may be lost, and what a client gets through node 3: reads, writes.
+/// Returns health, tolerated failures, and whether node 3 serves reads and writes.
 fn judged(answers: &[Answer]) -> (Health, usize, Option<bool>, Option<bool>) {
     let judge = Judge::new(answers);
     let third = &answers[2];
