@@ -119,7 +119,7 @@ pub enum CloseReason {
     #[error("connection closed by the node")]
     ClosedByNode,
     /// The node reported a stream error and is about to close the connection.
-    #[error("node gave the connection up: {message}")]
+    #[error("node aborted the connection: {message}")]
     GivenUpByNode {
         /// Text of the error frame.
         message: String,

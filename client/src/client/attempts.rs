@@ -96,7 +96,7 @@ async fn number_write<'a>(
             attempts: 0,
             reached: false,
             reason: session.delay().unwrap_or_else(|| {
-                "no number for the write in time: its session is not open, or full".to_owned()
+                "timed out waiting for the session: it is not open, or is full".to_owned()
             }),
         })?;
         match next? {
@@ -119,7 +119,7 @@ fn open_session(inner: Arc<Inner>, lane: Arc<Lane>) -> BoxFuture<'static, ()> {
         let reply = run(&inner, &lane, open, inner.settings.timeout).await;
         let name = reply.and_then(|reply| {
             reply.revision.ok_or(ClientError::UnexpectedReply {
-                problem: "session without name",
+                problem: "session without id",
                 executed: Executed::No,
             })
         });
@@ -403,7 +403,7 @@ impl<'a> Course<'a> {
             attempt = self.attempts,
             reason = %failure.reason,
             ?wait,
-            "the attempt decided nothing"
+            "attempt failed"
         );
         self.reached |= failure.reached;
         if failure.in_doubt {

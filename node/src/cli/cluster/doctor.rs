@@ -53,7 +53,7 @@ pub(crate) fn run(
     }
     console::data(findings.summary.as_bytes())?;
     console::message(format!(
-        "what helps others to see what is wrong lies in {}; there are no keys or values in it",
+        "wrote the diagnostic report to {}; there are no keys or values in it",
         out.display()
     ));
     Ok(Exit::Done)

@@ -59,7 +59,7 @@ pub(crate) fn run(
                     let of_node = of_node.into_iter();
                     requests.extend(of_node.map(|request| SlowRequest { node, ..request }));
                 }
-                Err(reason) => console::message(format!("node {node} does not say: {reason}")),
+                Err(reason) => console::message(format!("node {node} unavailable: {reason}")),
             }
         }
         Ok::<_, Failure>(requests)

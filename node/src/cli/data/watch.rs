@@ -98,7 +98,7 @@ async fn print(
                 if !is_waiting {
                     let revision = printed.map_or(0, Revision::get);
                     console::message(format!(
-                        "the watch waits for a node and goes on behind revision {revision}: {error}"
+                        "the watch waits for a node and resumes after revision {revision}: {error}"
                     ));
                 }
                 is_waiting = true;

@@ -59,7 +59,7 @@ pub(crate) enum PortError {
         base: u16,
     },
     /// The Redis ports overlap other ports.
-    #[error("--resp-port {base} makes a Redis port fall together with another port")]
+    #[error("--resp-port {base} makes a Redis port collide with another port")]
     Overlap {
         /// The first Redis port.
         base: u16,

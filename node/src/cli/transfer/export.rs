@@ -107,7 +107,7 @@ pub(crate) fn run(
     let destination = Destination::open(place, after.is_some()).map_err(|error| {
         let failure = broken(error);
         if files::exists(Path::new(&*name)) {
-            failure.hint("kelp export > FILE writes into it, as far as it comes")
+            failure.hint("kelp export > FILE writes in place, not atomically")
         } else {
             failure
         }
@@ -323,7 +323,7 @@ fn how_to_resume(destination: &Destination, last: Option<&[u8]>) -> String {
     if let Destination::File(staged) = destination
         && !staged.keep()
     {
-        return "the file is as it was: begin anew".to_owned();
+        return "the file is unchanged: start over".to_owned();
     }
     match (destination, last) {
         (_, None) => "nothing was written".to_owned(),

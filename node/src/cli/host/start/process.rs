@@ -150,7 +150,7 @@ async fn serve(
             tracing::info!(?end, "node stops");
             tokio::select! {
                 () = running.stop(end.grace(settings.stop_grace)) => {}
-                _ = ends.signal() => tracing::warn!("node ends at once: asked twice"),
+                _ = ends.signal() => tracing::warn!("second signal: exiting at once"),
             }
             Ok(end.exit())
         }
@@ -183,7 +183,7 @@ async fn open_health(address: Option<SocketAddr>) -> Result<Option<HealthPort>, 
     };
     let port = HealthPort::open(address, &TokioTransport).await;
     let port = port.map_err(|error| listen_failure("health", error.source.kind(), &error))?;
-    tracing::info!(health = %port.address(), "health is told without a certificate");
+    tracing::info!(health = %port.address(), "plaintext health port is open");
     Ok(Some(port))
 }
 
