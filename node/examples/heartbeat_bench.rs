@@ -1,9 +1,9 @@
 //! Measures what is done for every frame, datagram and request: parsing headers and telemetry,
 //! checking a heartbeat, counting a request. `scripts/bench-heartbeat` runs it.
 //!
-//! Without arguments it prints nanoseconds of processor time and allocations of each step. With a
-//! step and a number of rounds it does only that, so that callgrind can count the instructions of
-//! two such runs and their difference be told per round.
+//! Without arguments it prints the CPU nanoseconds and allocations of each step. With a step and a
+//! round count it runs only that step, so that the difference between two callgrind runs gives the
+//! instructions per round.
 #![expect(clippy::print_stdout, reason = "the result of the program")]
 
 use std::hint::black_box;
@@ -23,10 +23,9 @@ use rustix::time::{ClockId, clock_gettime};
 /// Rounds of one measurement.
 const ROUNDS: u32 = 200_000;
 
-/// Measurements of which the median is told.
+/// The median of this many measurements is reported.
 const MEASUREMENTS: usize = 9;
 
-/// What all steps work on.
 struct Inputs {
     frame: BytesMut,
     header: [u8; HEADER_BYTES],
@@ -37,7 +36,7 @@ struct Inputs {
     metrics: RequestMetrics,
 }
 
-/// A step, so many times. The loop is inside, so that the compiler sees both.
+/// Runs a step the given number of times. The loop is inside, so that the compiler sees both.
 type Step = fn(&Inputs, u32);
 
 const STEPS: [(&str, Step); 9] = [
@@ -138,7 +137,7 @@ fn report(name: &str, step: Step, inputs: &Inputs) {
     println!("{name} {median:.2} ({fastest:.2}..{slowest:.2}) {allocations}");
 }
 
-/// Time that this thread has had a processor: what else runs on the machine does not count.
+/// CPU time of this thread, which excludes other load on the machine.
 fn processor_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);

@@ -1,4 +1,4 @@
-//! Small things that several parts of a node need.
+//! Utilities shared by several parts of a node.
 
 pub(crate) mod accept;
 pub(crate) mod closing;

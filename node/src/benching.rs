@@ -1,19 +1,19 @@
-//! Doors for benchmarks of parts that are not public. Not part of the promised interface.
+//! Entry points for benchmarks of private code. Not part of the stable API.
 
 use kelp_wire::{HEARTBEAT_MAC_BYTES, HeartbeatKeyId};
 
 use crate::security::link_secret::LinkSecret;
 
-/// A secret as two nodes have it in common, made up.
+/// A link secret for benchmarks.
 pub struct BenchSecret(LinkSecret);
 
 impl BenchSecret {
-    /// The secret of these exported bytes.
+    /// Builds the secret from exported TLS keying material.
     pub fn of(exported: &[u8; 40]) -> Self {
         Self(LinkSecret::of(exported))
     }
 
-    /// Names the secret.
+    /// The id of the secret.
     pub fn id(&self) -> HeartbeatKeyId {
         self.0.id()
     }

@@ -1,17 +1,16 @@
-//! Doors for fuzzers: each feeds bytes to decoders of this crate that are not public. They must not
-//! panic nor ask for memory out of proportion, and what they accept must come back from its own
-//! encoding. Not part of the promised interface.
+//! Fuzzing entry points for private decoders, which must not panic or over-allocate, and must
+//! round-trip the input they accept. Not part of the stable API.
 
 use bytes::Bytes;
 
 use crate::replica::rollback;
 
-/// Reads a slot of the file PEERS, as it is and with its check put right.
+/// Decodes a slot of the PEERS file, both unchanged and with a corrected checksum.
 pub fn peers_slot(bytes: &[u8]) {
     rollback::read_any_slot(bytes);
 }
 
-/// Decodes what two nodes tell each other of their disks.
+/// Decodes the disk positions that two nodes exchange.
 pub fn positions(bytes: &Bytes) {
     rollback::read_any_positions(bytes);
 }

@@ -1,4 +1,4 @@
-//! Compares bytes with the files of `testdata/v1`, which stand for the formats for ever.
+//! Compares bytes with the golden files in `testdata/v1`, which freeze the formats.
 //!
 //! Setting `KELP_UPDATE_GOLDEN` writes the files instead; their change is then reviewed like code.
 

@@ -1,4 +1,4 @@
-//! The `kelp` program: a database node, a development cluster and the commands that talk to them.
+//! The `kelp` binary: a database node, a development cluster and their client commands.
 
 use std::process::ExitCode;
 

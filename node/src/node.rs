@@ -1,13 +1,14 @@
-//! One node, assembled: storage, Raft, peers, the way of writes, and the ports.
+//! Assembles a node: storage, Raft, peer links, the write path and the ports.
 //!
-//! The order of the start is part of the safety argument. The data directory is locked and bound
-//! to this node's identity first; the committed part of the log is applied before Raft starts; peers
-//! are let in before clients. Then the others are asked what they remember of the disk. Once that
-//! fits, the boot is raised, and on disk, before a message of Raft or a write leaves the node.
+//! Safety depends on the startup order:
+//! 1. The data directory is locked and bound to this node's identity.
+//! 2. The committed log is applied, then Raft starts. Peers are accepted before clients.
+//! 3. The disk position is checked against the one that the peers remember.
+//! 4. The boot number is durably incremented before any Raft message or write leaves the node.
 //!
-//! The stop hands over first and drains then: readiness off, the leadership to another node, no new
-//! clients, answers to what is in flight through the new leader, Raft, peers, storage. Each step
-//! has a share of the grace period; what is not done by then is left to crash safety.
+//! Shutdown order: turn readiness off, transfer leadership, stop accepting clients, finish requests
+//! in flight through the new leader, stop Raft, peers and storage. Each step has a share of the
+//! grace period; crash recovery covers unfinished work.
 
 mod addresses;
 mod bootstrap;
@@ -63,7 +64,7 @@ pub use network::{NodeNetwork, ReplicaWatcher};
 /// The one Raft group that there is today.
 pub(crate) const GROUP: GroupId = GroupId::new(0);
 
-/// What one node is given.
+/// The configuration of a node.
 pub struct NodeOptions {
     /// Identity within the cluster, as in the certificate.
     pub node: NodeId,
@@ -71,57 +72,55 @@ pub struct NodeOptions {
     pub cluster: ClusterId,
     /// The data directory; made if it is absent.
     pub directory: PathBuf,
-    /// Where clients are listened for; port 0 takes any free one.
+    /// Listen address for clients; port 0 picks a free port.
     pub client: SocketAddr,
-    /// Where peers are listened for.
+    /// Listen address for peers.
     pub peer: SocketAddr,
     /// Where metrics and health are served.
     pub http: SocketAddr,
-    /// Where Redis clients are listened for, if they are.
+    /// Listen address for Redis clients, if enabled.
     pub resp: Option<SocketAddr>,
-    /// The first members of the cluster; the same on all of them. Once there is a log only their
-    /// addresses count, and it may be empty; without a log an empty one founds nothing.
+    /// The initial members, equal on all of them. Once a log exists only their addresses are used.
+    /// If empty, the node never bootstraps a cluster.
     pub members: BTreeMap<NodeId, Member>,
-    /// The name and the addresses that the cluster is to know this node by; as the log has them if
-    /// none. An empty name stands for the one in the log.
+    /// The advertised name and addresses. `None` or an empty name keeps the values in the log.
     pub advertised: Option<Member>,
-    /// Peer addresses where other members may be, whoever it is: asked whenever no leader is heard of.
+    /// Peer addresses of possible members, queried whenever no leader is known.
     pub seeds: Vec<String>,
     /// Raft's timing; the same on all members.
     pub timing: Timing,
     /// Certificate and key of this node.
     pub material: TlsMaterial,
-    /// How the client port answers new connections.
+    /// TLS mode of the client port.
     pub client_tls: PortTls,
-    /// How the HTTP port answers new connections.
+    /// TLS mode of the HTTP port.
     pub http_tls: PortTls,
-    /// From where telemetry datagrams are taken.
+    /// The sources from which telemetry datagrams are accepted.
     pub telemetry: TelemetryMode,
-    /// How the Redis port answers new connections.
+    /// TLS mode of the Redis port.
     pub resp_tls: PortTls,
     /// Bounds of the client port.
     pub limits: NodeLimits,
     /// Sizes of the storage engine.
     pub database: DatabaseOptions,
-    /// Writes that add data are refused while less is free on the disk; 0 for never. A quarter of it is
-    /// held back in a file, for the time when others have filled the disk.
+    /// Writes that add data are refused below this many free bytes; 0 disables the check. A quarter
+    /// is preallocated in a reserve file, in case other processes fill the disk.
     pub disk_free_min: u64,
     /// How much of the log is kept.
     pub retention: LogRetention,
-    /// The feature versions that the program knows: [`KNOWN_FEATURES`](crate::replica::features::KNOWN_FEATURES), but for
-    /// tests of upgrades.
+    /// The supported feature versions:
+    /// [`KNOWN_FEATURES`](crate::replica::features::KNOWN_FEATURES), except in upgrade tests.
     pub features: KnownFeatures,
     /// Bytes of snapshots that are sent per second, to all receivers together.
     pub snapshot_bytes_per_second: u64,
-    /// How many entries of the log are under way at once.
+    /// Limits on log entries in flight.
     pub entries: EntryLimits,
-    /// Tells the memory that the process uses, for heartbeats: [`resident_memory`], but where many
-    /// nodes share a process.
+    /// Returns the memory use for heartbeats: [`resident_memory`], unless nodes share a process.
     pub memory: fn() -> Option<u64>,
 }
 
-/// The sizes of the storage engine that alerts and dashboards count with. Memtables are smaller than usual and there are more:
-/// several nodes may share a machine, and the log says when they are flushed.
+/// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous
+/// than the default: nodes may share a machine, and the log determines when they are flushed.
 pub fn database_options() -> DatabaseOptions {
     DatabaseOptions {
         memtable_bytes: 16 << 20,
@@ -150,15 +149,13 @@ impl Default for NodeLimits {
     }
 }
 
-/// How many entries of the log are under way at once. Users have no reason to change it: it exists so
-/// that tests can meet every size.
+/// Limits on log entries in flight. Configurable only so that tests can cover every size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryLimits {
     /// Entries per append request, at most. Default 4,096.
     pub per_append_max: NonZeroU64,
-    /// Entries that this node, as the leader, has proposed and not yet applied, at most. Default 4:
-    /// more does not help, because what waits behind them makes the next entry larger, and each
-    /// entry costs a round of openraft on three nodes.
+    /// Maximum entries that the leader has proposed but not applied. Default 4. More does not help:
+    /// queued writes enlarge the next entry, and each entry costs an openraft round on each node.
     pub in_flight_max: NonZeroUsize,
 }
 
@@ -180,18 +177,18 @@ pub struct NodeAddresses {
     pub peer: SocketAddr,
     /// For HTTP.
     pub http: SocketAddr,
-    /// For Redis clients, if they are listened for.
+    /// For Redis clients, if enabled.
     pub resp: Option<SocketAddr>,
 }
 
-/// Why a node that ran has to end.
+/// The reason why a running node must exit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeEnd {
     /// What happened, for the operator.
     pub reason: String,
-    /// Whether the same would happen after a new start, until somebody changes something: damaged data, a
-    /// removed node, an identity that another process uses, a program that is too old.
+    /// Whether a restart would fail again until an operator acts: corrupt data, a removed node, an
+    /// identity that another process uses, or a binary that is too old.
     pub is_final: bool,
 }
 
@@ -220,10 +217,10 @@ pub struct Node {
     peers: PeerServer,
     vitals: Vitals,
     fence: Arc<Fence>,
-    /// Why this node has no place in its cluster, once that is known.
+    /// Set when the cluster rejects this node.
     refusal: watch::Receiver<Option<Refusal>>,
     writing: Writing,
-    /// Why the node must end, once its disk has not answered for long.
+    /// The exit reason, set when the disk hangs.
     hung: watch::Receiver<Option<String>>,
     executor: Arc<dyn Executor>,
     stopping: Arc<AtomicBool>,
@@ -233,7 +230,7 @@ pub struct Node {
     client_ports: Vec<JoinHandle<()>>,
     http_port: JoinHandle<()>,
     heartbeats: JoinHandle<()>,
-    /// What writes by itself, which ends first.
+    /// Background tasks that propose writes. They stop before Raft.
     writers: Vec<JoinHandle<()>>,
     gate: Arc<Gate>,
 }
@@ -244,7 +241,7 @@ impl Node {
     /// On the first start of a cluster the member with the lowest id initializes it.
     ///
     /// # Errors
-    /// By what a person must do; see [`StartError`].
+    /// See [`StartError`].
     pub async fn start(
         options: NodeOptions,
         seams: Seams,
@@ -257,17 +254,17 @@ impl Node {
         Ok(core.open_ports(options, seams, writers, refusal))
     }
 
-    /// The replica, for tests that look inside.
+    /// The replica, for white-box tests.
     pub fn raft(&self) -> &Raft {
         &self.replica.raft
     }
 
-    /// The database, for tests that look inside.
+    /// The database, for white-box tests.
     pub fn database(&self) -> &Database {
         &self.database
     }
 
-    /// Holds true once this start is counted and the node takes part in Raft, for tests that look inside.
+    /// Becomes true once the boot number is durable and the node takes part in Raft. For tests.
     pub fn takes_part(&self) -> watch::Receiver<bool> {
         self.gate.watch()
     }
@@ -282,12 +279,12 @@ impl Node {
         &self.readiness
     }
 
-    /// Resolves when the node can no longer serve and the process must end, with the reason.
+    /// Resolves with the reason when the node can no longer serve and the process must exit.
     pub async fn failed(&self) -> String {
         self.ended().await.reason
     }
 
-    /// Like [`Node::failed`], and says whether a new start may help.
+    /// Like [`Node::failed`], and also reports whether a restart may help.
     pub async fn ended(&self) -> NodeEnd {
         let end = tokio::select! {
             reason = self.replica.raft.stopped() => match reason {
@@ -306,30 +303,30 @@ impl Node {
             }
         };
         match self.damage() {
-            // A stop of Raft is a part of it, and what there is to tell is told first.
+            // Quarantine stops Raft too. Wait until the peers have been notified.
             Some(_) => NodeEnd::for_good(self.fence.ended().await),
             None => end,
         }
     }
 
-    /// Why this node has no place in its cluster, if it has none; it then ends.
+    /// The reason why the cluster rejected this node, if it did. The node then exits.
     pub fn refusal(&self) -> Option<Refusal> {
         self.refusal.borrow().clone()
     }
 
-    /// What was found wrong with the data of this node, which then ends.
+    /// The corruption found in this node's data, if any. The node then exits.
     pub fn damage(&self) -> Option<Arc<Damage>> {
         self.fence.damage()
     }
 }
 
-/// Waits for something that may never be told.
+/// Waits until the channel holds a value, possibly forever.
 async fn told<T: Clone>(news: &watch::Receiver<Option<T>>) -> T {
     let mut news = news.clone();
     let told = news.wait_for(Option::is_some).await;
     match told.map(|told| told.clone()) {
         Ok(Some(told)) => told,
-        // Whoever would tell has ended with the node.
+        // The sender was dropped with the node.
         _ => std::future::pending().await,
     }
 }

@@ -1,9 +1,8 @@
-//! What a node shows of itself: metrics and logs.
+//! Metrics and logs.
 //!
-//! Hot paths count into plain atomics ([`RequestMetrics`]); everything else is read from its owner
-//! when Prometheus asks (`collect`), so a metric that nobody scrapes costs nothing. Each node has
-//! a registry of its own, because tests run several nodes in one process. Every name and its help
-//! text stands in [`metrics`].
+//! Hot paths increment atomics ([`RequestMetrics`]); other values are read at scrape time
+//! (`collect`) and cost nothing otherwise. Each node has its own registry, because tests run
+//! several in one process. All names and help texts are in [`metrics`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -59,7 +58,7 @@ struct Inner {
     backup: Arc<AtomicU64>,
 }
 
-/// Where the values come from that are read at each scrape.
+/// Provides the values that are read at each scrape.
 pub(crate) trait Sources: Send + Sync + 'static {
     fn raft(&self) -> RaftStatus;
     fn storage(&self) -> StorageMetrics;
@@ -73,25 +72,24 @@ pub(crate) trait Sources: Send + Sync + 'static {
         BTreeSet::new()
     }
     fn outbox(&self) -> &OutboxMetrics;
-    /// The feature version that the cluster works with, if the state tells.
+    /// The cluster's feature version, if the state is readable.
     fn features(&self) -> Option<u32> {
         None
     }
-    /// What comparing with the other replicas came to.
+    /// Results of the comparison with the other replicas.
     fn compared(&self) -> Compared {
         Compared::default()
     }
-    /// Bytes that the disk of the data directory has left; asked of nobody who may hang.
+    /// Free bytes on the data disk. Must not block.
     fn disk_free(&self) -> Option<u64> {
         None
     }
-    /// Now, on the clock that began at [`Observer`]'s start.
+    /// The current monotonic time.
     fn now(&self) -> Monotonic;
-    /// What the wall clock shows.
     fn wall(&self) -> WallMillis;
 }
 
-/// What is exported of heartbeats and telemetry.
+/// The exported heartbeat and telemetry values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeartbeatCounts {
     pub(crate) peers: Vec<PeerLiveness>,
@@ -194,7 +192,7 @@ impl Observer {
         observer
     }
 
-    /// Observes anything that answers like a node.
+    /// Observes arbitrary sources, such as those of tests.
     pub(crate) fn over(sources: Arc<dyn Sources>, redis_commands: &'static [&'static str]) -> Self {
         let registry = Registry::new();
         let requests = Arc::new(RequestMetrics::default());
@@ -223,33 +221,33 @@ impl Observer {
         }
     }
 
-    /// Where the client port counts its connections and what they hold.
+    /// The connection and memory counters of the client ports.
     pub fn connections(&self) -> Arc<ConnectionMetrics> {
         Arc::clone(&self.inner.connections)
     }
 
-    /// Where the client port counts its requests.
+    /// The request counters of the client port.
     pub fn requests(&self) -> Arc<RequestMetrics> {
         Arc::clone(&self.inner.requests)
     }
 
-    /// Where the Redis port counts its commands.
+    /// The command counters of the Redis port.
     pub fn resp(&self) -> Arc<RespMetrics> {
         Arc::clone(&self.inner.resp)
     }
 
-    /// Tells when the node's certificate expires, so that an alert can warn of it.
+    /// Sets the expiry time of the node's certificate, for alerts.
     pub fn set_certificate_expiry(&self, not_after: WallMillis) {
         let certificate = &self.inner.certificate;
         certificate.store(not_after.get(), Ordering::Relaxed);
     }
 
-    /// Where to note the same while the node runs, in milliseconds since the Unix epoch.
+    /// The certificate's expiry time, in Unix milliseconds.
     pub(crate) fn certificate_expiry(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.inner.certificate)
     }
 
-    /// Where to note when a backup was complete, in milliseconds since the Unix epoch; 0 for never.
+    /// The completion time of the last backup, in Unix milliseconds; 0 for never.
     pub(crate) fn backup_taken(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.inner.backup)
     }

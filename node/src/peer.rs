@@ -6,11 +6,10 @@
 //!                                     and class)               replies by id)
 //! ```
 //!
-//! [`PeerLinks`] is the dialling side and implements [`kelp_raft::PeerBus`]; [`PeerServer`] is the
-//! accepting side and feeds a [`kelp_raft::PeerHandler`]. Both know frames, identities, deadlines
-//! and addresses, and refuse to know what a request means. A node reaches each peer over its own
-//! outbound connections and answers on the inbound ones. The bytes are drawn in
-//! `docs/formats/peer.md`, part 1.
+//! [`PeerLinks`] dials and implements [`kelp_raft::PeerBus`]; [`PeerServer`] accepts and feeds a
+//! [`kelp_raft::PeerHandler`]. Both handle frames, identities, deadlines and addresses, and treat
+//! requests as opaque. A node sends requests on outbound connections and replies on inbound ones.
+//! Format: `docs/formats/peer.md`, part 1.
 
 use std::time::Duration;
 
@@ -45,14 +44,14 @@ pub use links::PeerLinks;
 pub use mesh::PeerMesh;
 pub use server::PeerServer;
 
-/// Who this node is on the peer links, and its limits.
+/// This node's identity on the peer links, and its limits.
 #[derive(Clone, Debug)]
 pub struct PeerOptions {
     /// This node.
     pub node: NodeId,
-    /// Its boot, told to peers in the hello.
+    /// Its boot number, sent in the hello.
     pub boot: Boot,
-    /// The data directory that it runs on, told to peers in both greetings.
+    /// The id of its data directory, sent in hello and welcome.
     pub directory: DatabaseId,
     /// Bounds of time and memory.
     pub limits: PeerLimits,
@@ -61,35 +60,32 @@ pub struct PeerOptions {
 /// Bounds of the peer links. The default is for production; tests shrink it.
 #[derive(Clone, Debug)]
 pub struct PeerLimits {
-    /// Time for TCP, TLS and hello of a dialled connection together. An election needs the answer
-    /// of a live peer within half a second; two seconds still reach one across the world on a lossy
-    /// network.
+    /// Total timeout for TCP, TLS and hello when dialling. Elections need a reply within half a
+    /// second; two seconds also reach a distant peer on a lossy network.
     pub dial: Duration,
-    /// Time until the first byte of an accepted connection: that of a peer comes with the first
-    /// packet.
+    /// Timeout for the first byte of an accepted connection. A real peer sends it immediately.
     pub first_byte: Duration,
-    /// Time for the TLS handshake of an accepted connection, against peers that say nothing.
+    /// Timeout for the TLS handshake of an accepted connection.
     pub handshake: Duration,
     /// Time between the handshake and the hello of an accepted connection.
     pub hello: Duration,
     /// A ping is sent this often on every open connection; it measures the round trip and finds
     /// dead links.
     pub ping_interval: Duration,
-    /// A connection on which nothing was heard for this long, counted in ping intervals, is broken.
-    /// The peer answers pings even while its handler is slow, so a slow disk does not break links.
+    /// A connection that is silent for this long, counted in ping intervals, is broken. Pings
+    /// bypass the handler, so a slow disk does not break links.
     pub silence: Duration,
-    /// Longest pause between two dials of a peer that cannot be reached; short, because it delays a
-    /// peer's return.
+    /// Maximum pause between dials of an unreachable peer. Short, as it delays reconnection.
     pub backoff_max: Duration,
-    /// Bytes of requests that wait for one connection, beyond which a call is refused at once. Four
-    /// times the forwarding window of a node, so that admission upstream is what normally limits.
+    /// Maximum request bytes queued per connection; further calls fail immediately. Four times the
+    /// forwarding window, so that upstream admission control normally limits first.
     pub queue_bytes: usize,
-    /// Accepted connections that have not proved yet who they are; the oldest makes room for a new
-    /// one. All of a hundred peers may come back at the same moment.
+    /// Maximum unauthenticated connections; a new one evicts the oldest. Sized for a hundred peers
+    /// that reconnect at once.
     pub strangers: usize,
-    /// Those from one host. Several nodes on one host, each with four classes, stay below it.
+    /// The same limit per host. Allows several nodes per host, each with four classes.
     pub strangers_per_source: usize,
-    /// Accepted connections of peers: four classes for each of 128.
+    /// Maximum accepted peer connections: four classes for each of 128 peers.
     pub connections: usize,
 }
 

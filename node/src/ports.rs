@@ -1,4 +1,4 @@
-//! Where clients come in, and what serves them.
+//! The client-facing ports and their services.
 
 pub mod backup;
 pub(crate) mod client_port;

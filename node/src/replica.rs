@@ -1,4 +1,4 @@
-//! One Raft group on this node: who leads it, the way of its writes, and whether its disk can be trusted.
+//! One Raft group on this node: leader tracking, the write path and disk checks.
 
 pub(crate) mod discovery;
 pub mod features;
@@ -21,7 +21,7 @@ use proposer::outbox::WriteOutcome;
 use proposer::packer::Packer;
 use proposer::{Proposer, own_write};
 
-/// One Raft group on this node. What a node has once, such as its ports, links and disk, is not in it.
+/// One Raft group on this node, without node-wide parts such as ports, links and the disk.
 pub(crate) struct Replica {
     pub(crate) group: GroupId,
     /// The log and the state.
@@ -58,7 +58,7 @@ impl Replica {
         self.leadership.route() == Some(Route::Here)
     }
 
-    /// Writes something that the node itself has to say, and waits for its outcome.
+    /// Proposes an internal write and waits for its outcome.
     pub(crate) async fn execute(&self, operation: &Operation, deadline: Duration) -> WriteOutcome {
         own_write::execute(&self.proposer, &*self.clock, operation, deadline).await
     }

@@ -1,4 +1,4 @@
-//! Certificates, and who is let in with them.
+//! Certificates, TLS and authentication.
 
 pub mod certs;
 pub(crate) mod door_reason;

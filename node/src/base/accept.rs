@@ -1,4 +1,4 @@
-//! Accepting connections, the same for every port: a failed accept is no end, only a pause.
+//! The accept loop of every port. A failed accept is retried after a pause.
 //!
 //! Accepting fails when the process is out of file descriptors or memory. Trying again at once
 //! would burn a core, and a log line for each failure would fill the disk next.
@@ -10,10 +10,10 @@ use kelp_client::{BoxStream, Listener};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-/// Pause after `accept` fails: only time mends a shortage of descriptors.
+/// Pause after `accept` fails, so that descriptors can become free.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A line about what anybody can cause is logged at most this often.
+/// Minimum interval between log lines that any remote party can trigger.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An open port.
@@ -35,7 +35,7 @@ impl Accepting {
         }
     }
 
-    /// The next connection. Cancel-safe: a pause that was cut short goes on with the next call.
+    /// The next connection. Cancel-safe: an interrupted pause continues in the next call.
     pub(crate) async fn next(&mut self) -> (BoxStream, SocketAddr) {
         loop {
             if let Some(at) = self.resume_at {
@@ -57,9 +57,9 @@ impl Accepting {
     }
 }
 
-/// Resolves when a port is to close: it was asked to, or whoever would ask is gone. Cancel-safe.
+/// Resolves when a stop is requested or the sender is dropped. Cancel-safe.
 pub(crate) async fn asked_to_stop(stop: &mut watch::Receiver<bool>) {
-    // The error says that nobody can ask any more.
+    // An error means that the sender was dropped.
     let _ = stop.wait_for(|stopped| *stopped).await;
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct LogLimit {
 }
 
 impl LogLimit {
-    /// Whether a line may be logged now; if so, how many were not since the last one.
+    /// If a line may be logged now, returns the number suppressed since the last one.
     pub(crate) fn permits(&mut self, now: Instant) -> Option<u64> {
         if self.last.is_some_and(|last| now - last < LOG_INTERVAL) {
             self.suppressed += 1;

@@ -1,8 +1,7 @@
 //! Closing a connection so that its last message arrives.
 //!
-//! A socket that is closed with unread bytes in it is reset, and a reset may take away what the
-//! other side has not read yet. So the node ends its own direction first and reads away what still
-//! comes, within bounds.
+//! Closing a socket with unread bytes sends a reset, which may discard data that the other side has
+//! not read. So the node shuts down writing first, then drains input for a limited time.
 
 use std::io;
 use std::time::Duration;
@@ -12,10 +11,10 @@ use kelp_wire::{HEADER_BYTES, MAGIC, RequestHeader, ResponseFields, Status, enco
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// Time for the other side to read the last words and to close.
+/// Time for the other side to read the last message and close.
 const CLOSING_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Time for a client that is turned away to send the header of its first frame.
+/// Time for a rejected client to send the header of its first frame.
 const HEADER_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Ends the sending direction and waits for the other side to do the same.
@@ -32,7 +31,7 @@ where
     let _ = timeout(CLOSING_TIME_MAX, closing).await;
 }
 
-/// Tells a client that is not served why, in answer to its first frame, and closes.
+/// Replies to the first frame of a rejected client with the reason, then closes.
 pub(crate) async fn turn_away<S>(mut stream: S, status: Status, text: &str) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,

@@ -1,25 +1,22 @@
-//! File descriptors: as many as the system allows, and how they are shared out.
+//! Raises the file descriptor limit and divides it among the parts of a node.
 //!
-//! A node that runs out of them can neither rotate its log nor reach its peers, so clients get only
-//! what the rest of the node does not need. The common soft limit of 1,024 is a courtesy to
-//! programs that use `select`, which this one does not: it is raised at the start.
+//! A node without free descriptors can neither rotate its log nor reach its peers, so clients get
+//! only the remainder. The usual soft limit of 1,024 exists for `select`, which Kelp does not use.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Connections to the client port whose client has not said hello yet, at most. They are short: a
-/// burst of reconnecting clients passes through here, at a few milliseconds each.
+/// Maximum client connections that have not sent HELLO yet. A connection stays in this state for a
+/// few milliseconds, so a burst of reconnects passes.
 pub(crate) const STRANGER_COUNT_MAX: usize = 256;
 
-/// Descriptors that clients do not get: 64 for HTTP, 64 for logs and tables, 64 for links to half a
-/// dozen peers in both directions, 64 for connections that are being turned away, and 64 for
-/// the health port and what the libraries open.
+/// Descriptors withheld from clients, 64 each for: HTTP; logs and tables; links to six peers in
+/// both directions; connections being rejected; the health port and libraries.
 const RESERVED_COUNT: usize = 320;
 
-/// However few descriptors there are, a node that serves nobody is no use.
+/// Client connections that are allowed however low the limit is.
 const CLIENT_COUNT_MIN: usize = 16;
 
-/// Raises the limit of open files as far as it goes and says how many of `wanted` client
-/// connections fit below it.
+/// Raises the open file limit. Returns how many of the `wanted` client connections fit.
 pub(crate) fn prepare(wanted: usize) -> usize {
     let limit = raise_limit();
     let client_count_max = client_count_max(limit, wanted);

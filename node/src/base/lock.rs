@@ -1,8 +1,8 @@
-//! Locks whose data is whole after a panic.
+//! Locking that ignores poisoning.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks without regard to poison: every value behind these locks is whole between statements.
+/// Locks and ignores poisoning: all values behind these locks are consistent between statements.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,4 @@
-//! Where the members are dialled: as the log says, and as it changes. And what the log says of this
-//! node, when that is not true any more.
+//! Keeps dial addresses in sync with the membership, and this node's entry in it up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,15 +13,15 @@ use super::{GROUP, NodeOptions};
 use crate::peer::PeerLinks;
 use crate::ports::members::{ChangeRequest, MemberService, RequestedChange, RequestedMember};
 
-/// Time for the cluster to take note of a node's new addresses, and the pause before it is told again.
+/// Timeout for publishing this node's new addresses, and the pause before a retry.
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// How often a member that is not reached where the command line says is looked for where the log says: several
-/// times what it takes to connect.
+/// Interval at which the log's address is tried for a member that is unreachable at its configured
+/// address. Several times the connect time.
 const LOOK_ELSEWHERE_EVERY: Duration = Duration::from_secs(2);
 
-/// Tells the links the addresses of the membership until Raft has stopped. What the command line says
-/// of the `named` members comes first, since the log may be old, until that gets something new.
+/// Passes member addresses to the links until Raft stops. The log may be stale, so the configured
+/// address of a `named` member has priority until its address in the log changes.
 async fn follow(raft: Raft, links: PeerLinks, named: BTreeSet<NodeId>) {
     let mut changes = raft.status_watch();
     let mut told: BTreeMap<NodeId, String> = BTreeMap::new();
@@ -55,8 +54,7 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeSet<NodeId>) {
     }
 }
 
-/// Takes changes of the members, and sees to it that this node knows where they are, and the cluster where this
-/// node is.
+/// Starts the membership service and the tasks that keep addresses up to date.
 pub(super) fn member_desk(
     options: &NodeOptions,
     raft: &Raft,
@@ -75,8 +73,7 @@ pub(super) fn member_desk(
     desk
 }
 
-/// Where this node listens, if the log says nothing of that, or an address that only its host reaches: so it is
-/// after a restore.
+/// The listen addresses, if the log has no address or only a loopback one, as after a restore.
 fn first_addresses(options: &NodeOptions, raft: &Raft) -> Option<Member> {
     let known = raft.status().members.remove(&options.node)?;
     let client = known.client.parse::<SocketAddr>();
@@ -89,7 +86,7 @@ fn first_addresses(options: &NodeOptions, raft: &Raft) -> Option<Member> {
     })
 }
 
-/// What a node that was told nothing says of where it is: nothing if it listens everywhere.
+/// The default advertised address: the listen address, or empty for a wildcard.
 pub(super) fn told_address(listener: SocketAddr) -> String {
     if listener.ip().is_unspecified() {
         String::new()
@@ -98,8 +95,7 @@ pub(super) fn told_address(listener: SocketAddr) -> String {
     }
 }
 
-/// Has the cluster take note of where this node is now, if the log says otherwise: clients and new
-/// nodes are told what stands there.
+/// Updates this node's addresses in the membership, from which clients and new nodes get them.
 async fn keep_described(raft: Raft, desk: MemberService, node: NodeId, own: Member) {
     let mut changes = raft.status_watch();
     let mut own = RequestedMember::from(&own);
@@ -130,7 +126,7 @@ async fn keep_described(raft: Raft, desk: MemberService, node: NodeId, own: Memb
                     "the cluster does not know the new addresses of this node"
                 );
             }
-            // This node may see much later what the cluster knows: it may have a lot to catch up on.
+            // This node may lag far behind and see the change much later.
             tokio::time::sleep(DESCRIBE_TIME_MAX).await;
             continue;
         }

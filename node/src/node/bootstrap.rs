@@ -1,10 +1,9 @@
-//! The first start of a node: whether to found the cluster.
+//! Decides on a node's first start whether it initializes the cluster.
 //!
-//! An empty directory is either that of a new node or one that was emptied. The other members know:
-//! those that still have their logs refuse a node whose directory is another one than it was, and a
-//! cluster that has a log is not founded again. If none of them answers, the member with the lowest
-//! id founds the cluster; should it have been a member of one before, the others refuse it as soon
-//! as they are back, and what it wrote alone was acknowledged to nobody.
+//! An empty directory belongs to a new node or was wiped. Members that have a log reject a node
+//! whose directory changed, and a cluster with a log is never initialized again. If no member
+//! replies, the lowest id initializes. If that node was a member before, the others reject it when
+//! they return, and nothing that it wrote alone was acknowledged.
 
 use std::time::Duration;
 
@@ -15,11 +14,10 @@ use super::{GROUP, NodeOptions, StartError};
 use crate::peer::PeerLinks;
 use crate::replica::discovery::{self, Found};
 
-/// Time for the other members to answer. Those that are down refuse at once; those that do not
-/// answer at all delay the first start only.
+/// Timeout for the other members' replies. An unresponsive member delays only the first start.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
 
-/// Makes the first membership if this node is the one to do so.
+/// Writes the initial membership if this node has the lowest id and no member reports a log.
 ///
 /// # Errors
 /// [`StartError::Emptied`]: this node had another directory before.
@@ -57,7 +55,7 @@ pub(super) async fn run(
     }
 }
 
-/// What `node` knows of the cluster; `None` when it does not say.
+/// Sends a discovery request to `node`. Returns `None` without a valid reply.
 async fn ask(links: &PeerLinks, node: NodeId) -> Option<Found> {
     let request = discovery::encode_request(GROUP, "");
     let reply = links

@@ -1,4 +1,4 @@
-//! The ports that clients are let in through, of either protocol.
+//! Starts the client port and the Redis port.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,10 +17,9 @@ use crate::ports::connections::PortContext;
 use crate::ports::redis_port::{self, Cursors, RedisContext, RedisPeers};
 use crate::security::tls::PortTls;
 
-/// What both ports are made of.
 pub(super) struct ClientPorts {
     pub(super) client: (Box<dyn Listener>, PortTls),
-    /// The Redis port with the address that it really listens at, if there is one.
+    /// The Redis port and its bound address, if enabled.
     pub(super) resp: Option<(Box<dyn Listener>, PortTls, SocketAddr)>,
     pub(super) context: Arc<PortContext>,
     pub(super) database: Database,
@@ -30,7 +29,7 @@ pub(super) struct ClientPorts {
 }
 
 impl ClientPorts {
-    /// Lets clients in until `stop` says so.
+    /// Accepts clients until `stop` is set.
     pub(super) fn open(self, vitals: &Vitals, stop: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
         let mut ports = Vec::new();
         if let Some((listener, tls, address)) = self.resp {

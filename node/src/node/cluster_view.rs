@@ -1,4 +1,4 @@
-//! What a node tells clients about its cluster: who leads, who is missing, how it is itself.
+//! The cluster state reported to clients: the leader, missing members and this node's status.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,14 +22,12 @@ use crate::replica::quarantine::{Alarms, Notice};
 use crate::replica::room::Room;
 use crate::security::tls::TlsMaterial;
 
-/// A peer that was not heard of for this long is called missing; heartbeats come ten times a
-/// second.
+/// A peer that is silent for this long counts as missing. Heartbeats come every 100 ms.
 const MISSING_AFTER: Duration = Duration::from_secs(1);
 
-/// A connection on which nothing was heard for this long is not counted on; links ping every second.
+/// A link that is silent for this long counts as unreachable. Links ping every second.
 const REACHED_WITHIN: Duration = Duration::from_millis(2_500);
 
-/// What a node knows of itself and the others.
 pub(super) struct NodeViewParts {
     pub(super) replica: Arc<Replica>,
     pub(super) links: PeerLinks,
@@ -39,14 +37,13 @@ pub(super) struct NodeViewParts {
     pub(super) cluster: ClusterId,
     pub(super) stopping: Arc<AtomicBool>,
     pub(super) clock: Arc<dyn Clock>,
-    /// Knows when the node's certificate expires.
+    /// Provides the certificate's expiry time.
     pub(super) material: TlsMaterial,
 }
 
 pub(super) struct NodeView {
     parts: NodeViewParts,
-    /// What was last told to clients, and as of which look at Raft's status: making it anew for
-    /// each of thousands of refused requests would copy the membership as often.
+    /// Cached hints and their Raft status version. Avoids a membership copy per refused request.
     hints: Mutex<Option<(u64, Arc<Hints>)>>,
 }
 

@@ -1,4 +1,4 @@
-//! What a node is before clients are let in, and how it comes to that.
+//! The startup sequence of a node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ use crate::replica::ranges::Ranges;
 use crate::replica::rollback::{Gate, GatedBus};
 use crate::security::tls::PeerTls;
 
-/// What runs before clients are let in.
+/// The components that start before clients are accepted.
 pub(super) struct Core {
     pub(super) addresses: NodeAddresses,
     pub(super) database: Database,
@@ -69,7 +69,7 @@ pub(super) struct Core {
     pub(super) members: MemberService,
     pub(super) disk: DiskWatch,
     pub(super) comparison: Arc<Comparison>,
-    /// Opens once this start is counted and the node takes part in Raft.
+    /// Opens once the boot number is durable and the node takes part in Raft.
     pub(super) gate: Arc<Gate>,
 }
 
@@ -87,7 +87,7 @@ impl Core {
         let peer_tls = PeerTls::new(&options.material, options.cluster, options.node)?;
         let reserve = disk::reserve(options, seams);
         let database = open_database(options, seams, &reserve)?;
-        // Counted once the others have looked at the disk; nothing that is numbered by it leaves before.
+        // Persisted after the rollback check. Nothing numbered with it is sent before that.
         let boot = database.boot().next();
         let Ports {
             client,
@@ -180,8 +180,7 @@ impl Core {
         })
     }
 
-    /// Looks for the others whenever no leader is heard of; tells if this node has no place among
-    /// them.
+    /// Starts peer discovery. The returned channel is set if the cluster rejects this node.
     pub(super) fn start_search(&self, options: &NodeOptions) -> watch::Receiver<Option<Refusal>> {
         let (tell, refusal) = watch::channel(None);
         let own = options.advertised.as_ref();
@@ -202,10 +201,10 @@ impl Core {
         refusal
     }
 
-    /// Sets the way of writes in motion, and lets the cluster know this node's directory.
+    /// Starts the write path and announces this node's directory id to the cluster.
     pub(super) fn start_writes(&self, node: NodeId, seams: &Seams) -> Vec<JoinHandle<()>> {
         let replica = || Arc::clone(&self.replica);
-        // A write would tell of a start that is not counted yet.
+        // Gated, because a write would expose a boot number that is not durable yet.
         let bus = GatedBus::new(Arc::new(self.links.clone()), Arc::clone(&self.gate));
         let executor = Arc::clone(&seams.executor);
         let announcement = announce::run(replica(), node, self.database.id());
@@ -220,7 +219,7 @@ impl Core {
         ]
     }
 
-    /// What the ports of clients share.
+    /// Builds the state that the client ports share.
     fn port_context(
         &self,
         options: &NodeOptions,
@@ -279,7 +278,7 @@ impl Core {
         }
     }
 
-    /// Lets clients in.
+    /// Starts accepting clients.
     pub(super) fn open_ports(
         self,
         options: NodeOptions,
@@ -331,7 +330,7 @@ impl Core {
         let http = crate::ports::http::run(self.http, options.http_tls, observer, asked, stop);
         let http_port = self.vitals.spawn("http port", http);
         let heartbeats = self.heartbeats;
-        // Not vital: what arrives from outside must not be able to end the node.
+        // Not a vital task: an external datagram must not be able to stop the node.
         let own = options.node;
         let gate = Arc::clone(&self.gate);
         let heartbeats = tokio::spawn(async move {
@@ -368,7 +367,7 @@ fn open_database(
     seams: &Seams,
     reserve: &Reserve,
 ) -> Result<Database, StartError> {
-    // A vote needs room, and without votes there is nobody who could delete anything.
+    // A vote needs disk space, and without a leader no data can be deleted.
     if reserve
         .free_space()
         .is_ok_and(|free| free < reserve.bytes())
@@ -380,7 +379,7 @@ fn open_database(
     Ok(Database::open(&options.directory, database, seams.clone())?)
 }
 
-/// Starts the task that makes log entries of what waits, whenever this node leads.
+/// Starts the task that packs queued writes into log entries while this node leads.
 fn start_packer(
     options: &NodeOptions,
     raft: &Raft,

@@ -1,4 +1,4 @@
-//! What watches over the disk of a node: whether it answers, and whether it has room.
+//! Starts the disk monitors: free space and hung syncs.
 
 use std::sync::Arc;
 
@@ -11,18 +11,18 @@ use super::{GROUP, NodeOptions, watchdog};
 use crate::peer::PeerLinks;
 use crate::replica::room::{self, MonitorParts, Room};
 
-/// The part of the free bytes that are wanted which is held back in a file.
+/// The reserve file has `disk_free_min` divided by this many bytes.
 const RESERVE_DIVISOR: u64 = 4;
 
-/// What is heard of the disk.
+/// The outputs of the disk monitors.
 pub(super) struct DiskWatch {
     /// Whether data may be added.
     pub(super) room: Arc<Room>,
-    /// Told why the node must end, once the disk has not answered for long.
+    /// The exit reason, set when the disk hangs.
     pub(super) hung: watch::Receiver<Option<String>>,
 }
 
-/// What is given back to the disk when its last bytes are gone.
+/// The reserve file, which is released when the disk is full.
 pub(super) fn reserve(options: &NodeOptions, seams: &Seams) -> Reserve {
     let bytes = options.disk_free_min / RESERVE_DIVISOR;
     Reserve::new(Arc::clone(&seams.vfs), &options.directory, bytes)

@@ -1,4 +1,4 @@
-//! Why a node does not start, by what a person must do about it.
+//! Startup errors, grouped by the action that the operator must take.
 
 use std::io;
 use std::net::SocketAddr;
@@ -44,7 +44,7 @@ pub enum StartError {
         port: Port,
         /// The address asked for.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
     /// The system gave no address for an open socket.

@@ -1,4 +1,4 @@
-//! Sets in motion what keeps the replicas of a cluster alike: comparing them, and raising the feature version.
+//! Starts replica comparison and feature version upgrades.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::core::Core;
 use crate::replica::features::{RaiseParts, raise};
 use crate::replica::integrity::{CompareParts, PassParts, compare, pass};
 
-/// Answers with the tasks that write, which must end before the node does.
+/// Returns the tasks that write. They must stop before the node does.
 pub(super) fn start(core: &Core, options: &NodeOptions) -> [JoinHandle<()>; 2] {
     let parts = CompareParts {
         node: options.node,

@@ -1,4 +1,4 @@
-//! The networks that a node is given.
+//! The network interfaces injected into a node.
 
 use std::sync::Arc;
 
@@ -7,23 +7,22 @@ use kelp_raft::Raft;
 
 use crate::peer::PeerMesh;
 
-/// How a node reaches its clients and its peers, and who looks on.
+/// The transports to clients and peers, and an optional test observer.
 #[derive(Clone)]
 pub struct NodeNetwork {
     /// Carries bytes: all ports are opened here.
     pub transport: Arc<dyn Transport>,
     /// Carries whole messages between peers in place of links over TLS; none in production.
     pub mesh: Option<Arc<dyn PeerMesh>>,
-    /// Is shown the replica as soon as there is one, before a message of a peer can reach it; none
-    /// in production.
+    /// Called with the new replica before any peer message can reach it; none in production.
     pub watcher: Option<ReplicaWatcher>,
 }
 
-/// Who wants to see a replica from its start on.
+/// A callback that receives a replica when it starts.
 pub type ReplicaWatcher = Arc<dyn Fn(&Raft) + Send + Sync>;
 
 impl NodeNetwork {
-    /// The usual one: clients and peers come over the same transport.
+    /// The default: clients and peers use the same transport.
     pub fn new(transport: Arc<dyn Transport>) -> Self {
         Self {
             transport,

@@ -1,5 +1,5 @@
-//! What a node answers to its peers. Requests for a group go to the group of that number, Raft's messages among them; the node
-//! itself tells where a scan stands and which features it knows, and takes news of quarantined members.
+//! Handles peer requests. Group requests, including Raft messages, go to their group. The node
+//! itself handles scan cursors, feature versions and quarantine notices.
 
 mod group;
 
@@ -21,9 +21,9 @@ use crate::replica::{discovery, features, integrity, rollback, room};
 
 pub(super) use group::GroupService;
 
-/// Sorts peer requests by their group and their kind.
+/// Dispatches peer requests by group and kind.
 pub(super) struct PeerService {
-    /// The only group of today, and its number.
+    /// Currently the only group, with its id.
     pub(super) group: (GroupId, GroupService),
     pub(super) cursors: Arc<Cursors>,
     pub(super) alarms: Arc<Alarms>,

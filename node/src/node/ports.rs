@@ -1,4 +1,4 @@
-//! The listeners of a node: all are opened before anything else, so that a taken port is told at once.
+//! Binds all listeners early, so that a port in use is reported immediately.
 
 use std::net::SocketAddr;
 
@@ -6,7 +6,7 @@ use kelp_client::{Listener, Transport};
 
 use super::{NodeAddresses, NodeOptions, Port, StartError};
 
-/// The open ports, before anybody is let in.
+/// Bound listeners that do not accept yet.
 pub(super) struct Ports {
     pub(super) client: Box<dyn Listener>,
     pub(super) peer: Box<dyn Listener>,

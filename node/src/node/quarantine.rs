@@ -1,4 +1,4 @@
-//! Sets the parts of a quarantine in motion on a node that starts.
+//! Starts the quarantine tasks.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::vital::Vitals;
 use crate::peer::PeerLinks;
 use crate::replica::quarantine::{Alarms, Fence, FenceParts, PassOnParts, pass_on};
 
-/// Watches over the database of this node, and over the news of others.
+/// Watches the local database for corruption and relays the notices of other nodes.
 pub(super) fn start(
     (node, boot): (NodeId, Boot),
     database: &Database,

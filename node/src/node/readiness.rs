@@ -9,8 +9,7 @@ use crate::ports::http::{ReadinessCheck, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::leadership::Route;
 
-/// Ready means: it knows a leader, has applied all that was committed when it started, and is not
-/// stopping.
+/// A node is ready if it knows a leader, has applied its startup commit index and is not stopping.
 pub(super) struct Readiness {
     replica: Arc<Replica>,
     stopping: Arc<AtomicBool>,

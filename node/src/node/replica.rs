@@ -1,4 +1,4 @@
-//! The replica of a node, and how it learns whether it may take part.
+//! Starts the replica and its rollback check.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::peer::PeerLinks;
 use crate::replica::proposer::Proposer;
 use crate::replica::rollback::{Exchange, ExchangeParts, Gate, GatedBus, Memory};
 
-/// Starts the replica, which reaches nobody before the gate is open.
+/// Starts the replica. It sends nothing until the gate opens.
 pub(super) async fn start(
     options: &NodeOptions,
     seams: &Seams,
@@ -32,7 +32,7 @@ pub(super) async fn start(
     Ok(raft)
 }
 
-/// Finds out whether the disk went back to an earlier state, and tells the others how far it is.
+/// Starts the disk rollback check and the exchange of disk positions.
 pub(super) fn exchange(
     options: &NodeOptions,
     seams: &Seams,

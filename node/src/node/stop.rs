@@ -1,4 +1,4 @@
-//! The graceful end of a node.
+//! Graceful shutdown.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -7,17 +7,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Node;
 
-/// For the steps after the grace period. A healthy disk needs milliseconds; a stuck one must not
-/// keep the process.
+/// Timeout of the steps after the grace period, so that a hung disk cannot block the exit.
 const FINISH_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// For scrapes that are under way when all else has ended. A slow one must not keep the database
-/// open.
+/// Timeout of scrapes in flight at shutdown, so that a slow one cannot keep the database open.
 const HTTP_TIME_MAX: Duration = Duration::from_millis(500);
 
 impl Node {
-    /// Stops within about `grace`: hands the leadership over, answers what is in flight through
-    /// the new leader, then syncs and closes everything.
+    /// Stops within about `grace`: transfers leadership, finishes requests in flight through the
+    /// new leader, then syncs and closes everything.
     pub async fn stop(self, grace: Duration) {
         self.stopping.store(true, Ordering::Relaxed);
         let until = Instant::now() + grace;
@@ -59,7 +57,7 @@ impl Node {
         if timeout(FINISH_TIME_MAX, finish).await == Ok(true) {
             tracing::info!("node stopped");
         } else {
-            // What is on disk decides at the next start, as after a kill.
+            // The next start recovers from disk, as after a kill.
             tracing::warn!("node stopped without closing its database");
         }
     }

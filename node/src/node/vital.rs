@@ -1,11 +1,11 @@
-//! Tasks without which a node cannot go on.
+//! Tasks whose panic stops the node.
 
 use std::future::Future;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// Tells of the first vital task that panicked.
+/// Reports a panic in a vital task.
 #[derive(Clone)]
 pub(super) struct Vitals {
     panicked: watch::Sender<Option<&'static str>>,
@@ -23,8 +23,7 @@ impl Vitals {
         }
     }
 
-    /// Runs `task`, whose panic ends the node: half a node would keep its leadership and serve
-    /// nobody.
+    /// Runs `task`. Its panic stops the node, which could otherwise lead without serving.
     pub(super) fn spawn(
         &self,
         name: &'static str,

@@ -1,8 +1,8 @@
-//! Frees the cluster from a leader whose disk hangs.
+//! Detects a hung disk: transfers leadership, and finally stops the node.
 //!
-//! Heartbeats and commits do not need the leader's own disk, so Raft lets such a leader be until its
-//! memory is full, and then nobody writes any more. A disk that does not answer for good ends the node:
-//! whatever waits for it would wait for ever, and whoever asks this node had better ask another.
+//! Heartbeats and commits do not need the leader's disk, so Raft would keep such a leader until its
+//! memory is full and all writes block. If the disk stays hung the node exits, so that clients fail
+//! over instead of waiting forever.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,17 +13,16 @@ use kelp_storage::Database;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-/// A disk is given up after this. Those in the cloud stand still for seconds at times; other databases
-/// wait as long.
+/// The node exits after a sync this long. Cloud disks can stall for seconds; other databases use a
+/// similar limit.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(20);
 
-/// When all disks are slow, handing over again and again only makes it worse.
+/// Minimum interval between leadership transfers, which only do harm if all disks are slow.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(10);
 
-/// How often it is looked, in parts of an election timeout.
 const LOOKS_PER_ELECTION: u32 = 4;
 
-/// Watches the syncs of the log until one takes for ever; `ended` is then told why the node must end.
+/// Watches log syncs until one hangs, then sends the exit reason to `ended`.
 pub(super) async fn watch(
     raft: Raft,
     database: Database,
@@ -34,7 +33,7 @@ pub(super) async fn watch(
         database,
         election_max,
     };
-    // A hand-over may take long, as the core of Raft waits for the same disk.
+    // A leadership transfer may take long, as the Raft core waits for the same disk.
     let reason = tokio::select! {
         biased;
         reason = disk.given_up() => reason,
@@ -49,20 +48,20 @@ struct Disk {
 }
 
 impl Disk {
-    /// How long the log has been waiting, if that is too long for a leader, after the next pause.
+    /// Sleeps one interval. Returns the log's current disk wait if it is too long for a leader.
     async fn look(&self) -> Option<Duration> {
         sleep(self.election_max / LOOKS_PER_ELECTION).await;
         let running = self.database.disk_wait()?;
         (running > self.election_max && !mutant!("trust_hung_disk")).then_some(running)
     }
 
-    /// Returns why the node must end, once it must.
+    /// Resolves with the exit reason when the disk is hung.
     async fn given_up(&self) -> String {
         let mut was_overdue = false;
         loop {
             let running = self.look().await;
             let is_overdue = running.is_some_and(|running| running > GIVEN_UP_AFTER);
-            // A process that was halted finds a long wait, too, which ends before the next look.
+            // Check twice: a resumed process also sees a long wait, but only once.
             if is_overdue && was_overdue {
                 return format!("its disk has not finished a sync for {GIVEN_UP_AFTER:?}");
             }
@@ -88,7 +87,7 @@ impl Disk {
                     "the disk of this leader does not answer, another is to lead"
                 );
             }
-            // Who cannot take it now may be able to at the next look.
+            // A failed transfer is retried at the next check.
             if raft.hand_over().await.is_ok() {
                 handed_over = Some(Instant::now());
             }

@@ -1,10 +1,9 @@
-//! Ends a node whose disk did not take a write.
+//! Stops the node after a failed disk write.
 
 use kelp_storage::Database;
 use tokio::sync::watch;
 
-/// Hears when the database of a node writes nothing any more. Raft hears of it only with its next
-/// append or vote, and would follow, or lead, until then.
+/// Detects a poisoned database. Raft would notice only at its next append or vote.
 pub(super) struct Writing {
     failure: watch::Receiver<Option<String>>,
 }
@@ -18,7 +17,7 @@ impl Writing {
         Self { failure }
     }
 
-    /// Resolves when nothing is written any more, with the reason.
+    /// Resolves with the reason when the database stops writing.
     pub(super) async fn failed(&self) -> String {
         let mut failure = self.failure.clone();
         let reason = failure.wait_for(Option::is_some).await;

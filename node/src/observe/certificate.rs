@@ -1,4 +1,4 @@
-//! Says in the log when the node's own certificate ends soon, long before, and when it has ended.
+//! Logs when the node's certificate is about to expire or has expired.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,14 +9,12 @@ use tokio::time::timeout;
 
 use crate::security::tls::TlsMaterial;
 
-/// From so long before the end on: a month has room for holidays.
+/// Warnings start this long before expiry. A month allows for holidays.
 const TOLD_BEFORE: Duration = Duration::from_hours(24 * 30);
 
-/// How often it is said.
 const TELL_EVERY: Duration = Duration::from_hours(24);
 
-/// Says at the start, once a day and after each renewal what is to be said of the certificate, and keeps its end in
-/// `expiry`, in milliseconds since the Unix epoch.
+/// Checks expiry at startup, daily and after renewal. Stores it in `expiry` as Unix milliseconds.
 pub(crate) async fn watch_certificate(
     material: TlsMaterial,
     expiry: Arc<AtomicU64>,
@@ -38,12 +36,12 @@ pub(crate) async fn watch_certificate(
                  send the node SIGHUP"
             ),
         }
-        // A day has passed, or there is another certificate.
+        // Wakes after a day or on renewal.
         let _ = timeout(TELL_EVERY, renewals.next()).await;
     }
 }
 
-/// Whole days until the end, 0 also after it; `None` while it is far away.
+/// Full days until expiry, 0 if expired; `None` if no warning is due yet.
 fn days_left(not_after: WallMillis, now: WallMillis) -> Option<u64> {
     let left = Duration::from_millis(not_after.get().saturating_sub(now.get()));
     (left < TOLD_BEFORE).then_some(left.as_secs() / 86_400)

@@ -21,7 +21,7 @@ use crate::replica::integrity::Compared;
 mod heartbeats;
 mod storage;
 
-/// The only Raft group there is; its number is a label so that dashboards survive more of them.
+/// The only Raft group. It is a label so that dashboards keep working with more groups.
 const GROUP: &str = "0";
 
 const ROLES: [(Role, &str); 5] = [
@@ -32,14 +32,14 @@ const ROLES: [(Role, &str); 5] = [
     (Role::Stopped, "stopped"),
 ];
 
-/// Turns the sources' answers into families.
+/// Builds metric families from the sources.
 pub(super) struct NodeCollector {
     descriptions: Vec<Desc>,
     sources: Arc<dyn Sources>,
     requests: Arc<RequestMetrics>,
     resp: Arc<RespMetrics>,
     connections: Arc<ConnectionMetrics>,
-    /// When the certificate ends and when the last backup was complete, in milliseconds; 0 for unknown.
+    /// Times of certificate expiry and of the last backup, in milliseconds; 0 for unknown.
     certificate: Arc<AtomicU64>,
     backup: Arc<AtomicU64>,
     started: Monotonic,
@@ -175,7 +175,7 @@ impl NodeCollector {
 }
 
 impl NodeCollector {
-    /// Of every other member, so that an alert has something to look at before it is too late.
+    /// One series per other member, so that the series exists before the alert fires.
     fn quarantined(&self, status: &RaftStatus) -> Samples {
         let raised = self.sources.quarantined();
         let mut samples = Samples::new(metrics::PEER_QUARANTINED);
@@ -205,7 +205,7 @@ impl Collector for NodeCollector {
         samples.extend(snapshots(&status.snapshots));
         samples.extend(compared(self.sources.compared()));
         samples.push(features(self.sources.features()));
-        // A node that was removed may go on dialling this one for a while.
+        // A removed node may keep dialling this one for a while.
         let mut known = self.sources.peers();
         known.retain(|peer| status.members.contains_key(&peer.node));
         samples.extend(peers(&known));
@@ -347,7 +347,6 @@ fn seconds_of_exponent(exponent: u32) -> f64 {
     Duration::from_nanos(1 << exponent).as_secs_f64()
 }
 
-/// Processor time of the process.
 fn cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);

@@ -1,28 +1,28 @@
-//! One line about who leads, on every node, whenever that changes: with the reason, as far as the node knows it.
+//! Logs each leader change, with the reason as far as this node knows it.
 
 use std::time::Duration;
 
 use kelp_raft::{FormerLeader, NodeId, Raft, RaftStatus, Term, Timing};
 use tokio::time::{Instant, sleep};
 
-/// How often the status is looked at without a change: silence changes nothing.
+/// Poll interval. A silent leader causes no status change.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// A leader that was not heard for this many election timeouts is lost, and a hand-over is over, or has failed.
+/// Election timeouts after which a silent leader is lost and a leadership transfer has ended.
 const SILENCE_ELECTIONS: u32 = 4;
 
-/// Why there is another leader.
+/// The reason for a leader change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reason {
-    /// This node knows of none before.
+    /// This node knows of no previous leader.
     First,
     /// The same node was elected again.
     Again,
-    /// The one before gave its office away.
+    /// The previous leader transferred leadership.
     HandedOver(NodeId),
-    /// The one before was not heard for so long.
+    /// The previous leader was silent.
     Silent(FormerLeader),
-    /// This node still heard the one before; the others did not.
+    /// This node still heard the previous leader; the others did not.
     Outvoted(NodeId),
     /// This node led, and too few answered it.
     LostMajority,
@@ -46,13 +46,13 @@ impl std::fmt::Display for Reason {
     }
 }
 
-/// What is known when a leader is first seen.
+/// The state when a new leader is first seen.
 struct Change {
     own: NodeId,
     leader: NodeId,
-    /// Who led as this node last logged it.
+    /// The last leader that this node logged.
     logged: Option<NodeId>,
-    /// Who led before, as this node last heard.
+    /// The previous leader that this node heard from.
     former: Option<FormerLeader>,
     has_handed_over: bool,
     election_min: Duration,
@@ -75,7 +75,7 @@ fn reason(change: &Change) -> Reason {
     }
 }
 
-/// Logs each new leader until Raft stops, and once that there has been none for long.
+/// Logs each new leader until Raft stops. Warns once if there is no leader for long.
 pub(crate) async fn log_leaders(raft: Raft, timing: Timing) {
     let silence_max = timing.election_max * SILENCE_ELECTIONS;
     let mut status_watch = raft.status_watch();
@@ -136,7 +136,7 @@ impl Change {
         change
     }
 
-    /// Who led before. A node that led itself heard from no other leader meanwhile.
+    /// The previous leader. If this node led, `former` is stale.
     fn before(&self) -> Option<NodeId> {
         match self.logged {
             Some(logged) if logged == self.own => Some(logged),

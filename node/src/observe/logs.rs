@@ -1,8 +1,8 @@
-//! Where log lines go: to standard error, for people or as JSON.
+//! Sets up logging to standard error, as text or JSON.
 //!
-//! Standard output stays free for what a command was asked for. The filter is the usual one of
-//! `tracing-subscriber`, given by `KELP_LOG`: `info`, `kelp_node::peer=debug,warn`. User keys and
-//! values appear only at TRACE, which no default enables. What repeats itself is limited, in `lines`.
+//! Standard output is reserved for command results. `KELP_LOG` holds a `tracing-subscriber` filter:
+//! `info`, `kelp_node::peer=debug,warn`. User keys and values appear only at TRACE, which no
+//! default enables. `lines` rate-limits repeated lines.
 
 mod lines;
 
@@ -23,7 +23,7 @@ pub use lines::AUDIT_TARGET;
 
 use lines::LimitedLines;
 
-/// How a log line looks.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
     /// One line of text, coloured on a terminal.
@@ -42,7 +42,7 @@ pub enum LogsError {
     Filter {
         /// The filter as given.
         filter: String,
-        /// What is wrong with it.
+        /// The parse error.
         source: tracing_subscriber::filter::ParseError,
     },
     /// Logs of this process were set up before.
@@ -58,8 +58,7 @@ pub fn init(format: LogFormat, filter: &str) -> Result<(), LogsError> {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(LimitedLines::new(format, std::io::stderr, clock))
-        // A line that cannot be written is lost; to complain about it on standard error would end
-        // the process when that is what cannot be written.
+        // Reporting a write error on a broken standard error would terminate the process.
         .log_internal_errors(false)
         .with_ansi(format == LogFormat::Human && std::io::stderr().is_terminal());
     let set = match format {
@@ -87,9 +86,8 @@ fn parse_filter(filter: &str) -> Result<EnvFilter, LogsError> {
         })
     };
     let parsed = parse(filter)?;
-    // The consensus library tells every step at INFO, and at WARN every message that a member did not answer, of
-    // which the links tell once. When it stops, it calls each question that comes too late an error. Who wants that
-    // names it.
+    // openraft logs every step at INFO, every unanswered message at WARN (the links log that once)
+    // and late requests during shutdown at ERROR. Mute these unless the filter names it.
     let loud = parsed.max_level_hint() > Some(LevelFilter::WARN);
     if loud && !filter.contains("openraft") {
         return parse(&format!(

@@ -7,7 +7,7 @@
 /// Peers that are exported with their id. The largest groups in use have a dozen members.
 pub const PEERS_MAX: usize = 64;
 
-/// What a family's values mean over time.
+/// The Prometheus metric type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Only grows, from 0 at the start of the process.
@@ -23,9 +23,9 @@ pub enum Kind {
 pub struct Family {
     /// The full name.
     pub name: &'static str,
-    /// What it counts, as a sentence.
+    /// The help text.
     pub help: &'static str,
-    /// How it behaves.
+    /// The metric type.
     pub kind: Kind,
     /// Label names, in the order in which values are given.
     pub labels: &'static [&'static str],

@@ -1,5 +1,4 @@
-//! Gauges and counters of connections and of writes under way: plain atomics, added to where it
-//! happens and read when somebody scrapes.
+//! Atomic gauges and counters of client connections.
 
 use std::fmt;
 use std::io;
@@ -9,7 +8,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use crate::security::door_reason::DoorReason;
 use crate::security::tls::RefusedClient;
 
-/// What the connections of a client port do and hold.
+/// Connection counts and memory use of the client ports.
 #[derive(Debug, Default)]
 pub struct ConnectionMetrics {
     greeted: AtomicUsize,
@@ -19,27 +18,27 @@ pub struct ConnectionMetrics {
 }
 
 impl ConnectionMetrics {
-    /// Connections that have said hello.
+    /// Connections that have sent HELLO.
     pub(crate) fn greeted(&self) -> &AtomicUsize {
         &self.greeted
     }
 
-    /// Connections that have not said hello yet.
+    /// Connections that have not sent HELLO yet.
     pub(crate) fn strangers(&self) -> &AtomicUsize {
         &self.strangers
     }
 
-    /// Bytes that all of them hold.
+    /// Bytes held by all connections.
     pub(crate) fn held_bytes(&self) -> &AtomicUsize {
         &self.held_bytes
     }
 
-    /// Counts a connection that was turned away.
+    /// Counts a rejected connection.
     pub(crate) fn refused(&self, reason: DoorReason) {
         self.refused[reason as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a client that a port does not serve, and logs who it is.
+    /// Counts and logs a rejected client.
     pub(crate) fn turned_away(
         &self,
         port: &'static str,
@@ -53,7 +52,7 @@ impl ConnectionMetrics {
         tracing::warn!(port, reason, %address, certificate, %detail, "a client is turned away");
     }
 
-    /// As [`ConnectionMetrics::turned_away`], if a handshake failed because one side refused the other.
+    /// Calls [`ConnectionMetrics::turned_away`] if one side of the handshake rejected the other.
     pub(crate) fn handshake_failed(
         &self,
         port: &'static str,
@@ -66,7 +65,6 @@ impl ConnectionMetrics {
         }
     }
 
-    /// How many were turned away for this reason.
     pub(crate) fn refused_count(&self, reason: DoorReason) -> u64 {
         self.refused[reason as usize].load(Ordering::Relaxed)
     }

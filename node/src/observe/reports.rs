@@ -1,33 +1,33 @@
-//! What a node says of itself, also to operators who reach only another node: that one asks on their behalf.
+//! Node reports. Any node relays a request to a node that the operator cannot reach.
 //!
 //! ```text
 //! kelp status --client port--> any node --peer link--> the node that the operator does not reach
 //! ```
 //!
-//! The question travels as a request `members`, between nodes too: a node of a version that does not know it
-//! answers that this is no change of members, and keeps the connection.
+//! The request is sent as `members`, also between nodes. An older node rejects it as an invalid
+//! membership change and keeps the connection.
 
 use serde::{Deserialize, Serialize};
 
-/// What can be asked for. Each is what the request of that name on the client port answers.
+/// The kind of report. Each equals the reply to the client request of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReportKind {
-    /// How the node sees itself and the cluster, as JSON.
+    /// The node's view of itself and the cluster, as JSON.
     Status,
-    /// What it has counted, in the text format of Prometheus.
+    /// Its metrics, in the Prometheus text format.
     Metrics,
-    /// Its newest requests that took long, as JSON.
+    /// Its most recent slow requests, as JSON.
     SlowLog,
 }
 
-/// A question to one member, which any other one passes on.
+/// A request for one member's report. Other members forward it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReportRequest {
-    /// What is asked for.
+    /// The requested report.
     pub report: ReportKind,
-    /// Who is asked.
+    /// The id of the target node.
     pub node: u16,
 }
 
@@ -43,9 +43,8 @@ impl ReportRequest {
     }
 }
 
-/// Tells the reports of this node.
+/// Produces the reports of this node.
 pub(crate) trait Reports: Send + Sync + 'static {
-    /// The text of one report.
     fn report(&self, kind: ReportKind) -> String;
 }
 

@@ -1,8 +1,7 @@
 //! Counters of client requests, cheap enough for every request.
 //!
-//! Counts lie in stripes, one per core or so, each on cache lines of its own. A thread adds to its
-//! stripe with relaxed atomics; a scrape adds the stripes up. Which request was which is settled by
-//! two array lookups: no label is compared and nothing is allocated.
+//! Counters are striped, each stripe on its own cache lines. A thread updates its stripe with
+//! relaxed atomics, found by two array lookups and without allocation; a scrape sums the stripes.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -10,13 +9,13 @@ use std::time::Duration;
 
 use kelp_wire::{Executed, Opcode, Status};
 
-/// Stripes. More than a handful of cores that count at the same instant gain nothing from more.
+/// Only a few cores count at the same instant, so more stripes would not help.
 const STRIPES: usize = 8;
 
-/// Rows: one per opcode, and one for requests whose opcode could not be told.
+/// Rows: one per opcode, and one for unknown opcodes.
 pub(super) const OPERATIONS: usize = Opcode::ALL.len() + 1;
 
-/// The row of requests whose opcode could not be told.
+/// The row for unknown opcodes.
 const UNKNOWN: usize = Opcode::ALL.len();
 
 pub(super) const STATUSES: usize = Status::ALL.len();
@@ -27,7 +26,7 @@ pub(super) const EXPONENT_MIN: u32 = 14;
 /// The last finite bound, see [`EXPONENT_MIN`].
 pub(super) const EXPONENT_MAX: u32 = 33;
 
-/// One bucket per bound and one for what is longer.
+/// One bucket per bound, plus an overflow bucket.
 pub(super) const BUCKETS: usize = (EXPONENT_MAX - EXPONENT_MIN) as usize + 2;
 
 const ROW_OF_OPCODE: [usize; 256] = {
@@ -78,8 +77,7 @@ pub(super) struct OperationTotals {
 }
 
 impl RequestMetrics {
-    /// Counts a request that has got its answer. A refusal has no duration: at the end of a queue that
-    /// is too long it is quick, and would hide how long the others wait.
+    /// Counts a finished request. Refusals are not timed: they would hide the latency in overload.
     pub fn request_finished(&self, opcode: Opcode, status: Status, elapsed: Duration) {
         let row = ROW_OF_OPCODE[usize::from(opcode.to_byte())];
         let operation = &self.stripe().operations[row];
@@ -92,7 +90,7 @@ impl RequestMetrics {
         add(&operation.sum_nanos, nanos);
     }
 
-    /// Counts a request that was refused before it was known what it asked for.
+    /// Counts a request that was refused before its opcode was known.
     pub fn refused(&self, status: Status) {
         let operation = &self.stripe().operations[UNKNOWN];
         add(&operation.statuses[column_of(status)], 1);
@@ -144,7 +142,7 @@ pub(super) fn bucket_of(nanos: u64) -> usize {
     usize::try_from(bucket).unwrap_or(BUCKETS - 1)
 }
 
-/// Threads take stripes in turn when they count for the first time.
+/// Assigns stripes to threads round-robin on first use.
 fn stripe_of_thread() -> usize {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     thread_local! {

@@ -1,5 +1,4 @@
-//! Counters of the commands on the Redis port: plain atomics, added to where it happens and read
-//! when somebody scrapes.
+//! Atomic counters of the Redis port.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -7,11 +6,11 @@ use std::time::Duration;
 
 use super::requests::{BUCKETS, bucket_of};
 
-/// What the Redis port does.
+/// The metrics of the Redis port.
 pub struct RespMetrics {
     connections: AtomicUsize,
     names: &'static [&'static str],
-    /// One for each name, and one for commands that nobody knows.
+    /// One per name, and one for unknown commands.
     commands: Box<[AtomicU64]>,
     errors: AtomicU64,
     buckets: [AtomicU64; BUCKETS],
@@ -19,33 +18,31 @@ pub struct RespMetrics {
     read_ahead: ReadAhead,
 }
 
-/// What all connections of a port are ahead. Cheap to clone.
+/// Total read-ahead bytes of a port's connections. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadAhead {
     bytes: Arc<AtomicUsize>,
 }
 
 impl ReadAhead {
-    /// The sum.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Adds bytes; answers the sum before.
+    /// Adds bytes and returns the previous sum.
     pub(crate) fn add(&self, bytes: usize) -> usize {
         self.bytes.fetch_add(bytes, Ordering::Relaxed)
     }
 
-    /// Takes bytes away.
+    /// Subtracts bytes.
     pub(crate) fn take(&self, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
-/// What a reply says of its command.
+/// The outcome of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommandResult {
-    /// What the client asked for.
     Success,
     /// An error of a command that was executed, or may have been.
     Failure,
@@ -65,7 +62,6 @@ impl Drop for Connected {
 }
 
 impl RespMetrics {
-    /// For the commands of these names.
     pub(crate) fn new(names: &'static [&'static str]) -> Self {
         Self {
             connections: AtomicUsize::new(0),
@@ -86,8 +82,7 @@ impl RespMetrics {
         }
     }
 
-    /// Counts a command that has got its reply, by its place among all commands; a place beyond
-    /// them is that of unknown ones. As on the client port, a refusal has no duration.
+    /// Counts a finished command by index; out of range means unknown. Refusals are not timed.
     pub(crate) fn finished(&self, command: usize, result: CommandResult, elapsed: Duration) {
         self.commands[command.min(self.names.len())].fetch_add(1, Ordering::Relaxed);
         if result != CommandResult::Success {
@@ -106,7 +101,6 @@ impl RespMetrics {
         self.errors.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// What all connections have read ahead of their commands.
     pub(crate) fn read_ahead(&self) -> &ReadAhead {
         &self.read_ahead
     }

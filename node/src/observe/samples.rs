@@ -123,7 +123,7 @@ pub(super) fn count(value: usize) -> f64 {
     number(u64::try_from(value).unwrap_or(u64::MAX))
 }
 
-/// A yes or no as a sample.
+/// A boolean as a sample.
 pub(super) fn flag(value: bool) -> f64 {
     f64::from(u8::from(value))
 }

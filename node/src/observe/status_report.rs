@@ -1,4 +1,4 @@
-//! What one node says about itself and its cluster: the JSON value of the status reply.
+//! The JSON body of the status reply: one node's view of itself and its cluster.
 //!
 //! The client port writes it, `kelp status` and the development supervisor read it. Readers ignore
 //! fields that they do not know, so that old programs understand newer nodes; a field is never
@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The part that a node plays now.
+/// The current Raft role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReportedRole {
@@ -18,7 +18,7 @@ pub enum ReportedRole {
     Candidate,
     /// Receives the log without a vote.
     Learner,
-    /// Takes no part any more.
+    /// No longer takes part in Raft.
     Stopped,
 }
 
@@ -39,8 +39,7 @@ pub struct ReportedMember {
     pub http: String,
 }
 
-/// What a node knows of another member by its UDP heartbeats. Null means not known, or not any
-/// more.
+/// The state of another member from its UDP heartbeats. Null means unknown or stale.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedHeartbeat {
     /// The other member.
@@ -53,31 +52,31 @@ pub struct ReportedHeartbeat {
     pub round_trip_us: Option<u64>,
     /// Thousandths of its last heartbeats that did not arrive here.
     pub lost_permille: Option<u16>,
-    /// Thousandths of this node's last heartbeats that did not arrive there, as it says.
+    /// Thousandths of this node's last heartbeats that the peer reports as lost.
     pub lost_there_permille: Option<u16>,
     /// Milliseconds by which its wall clock is ahead of this node's.
     pub clock_offset_ms: Option<i64>,
-    /// The part that it plays, as it says.
+    /// Its reported role.
     pub role: Option<ReportedRole>,
-    /// Its term, as it says.
+    /// Its reported term.
     pub term: Option<u64>,
-    /// The last entry that it knows to be committed, as it says.
+    /// Its reported commit index.
     pub committed: Option<u64>,
-    /// The last entry that it has applied, as it says.
+    /// Its reported applied index.
     pub applied: Option<u64>,
-    /// Milliseconds since its last sync of the disk, as it says.
+    /// Reported milliseconds since its last disk sync.
     pub sync_age_ms: Option<u32>,
-    /// Microseconds within which 99 of 100 of its recent syncs ended, as it says.
+    /// Reported 99th percentile of its recent sync times, in microseconds.
     pub sync_p99_us: Option<u32>,
-    /// Free bytes of its disk, as it says.
+    /// Reported free bytes of its disk.
     pub disk_free_bytes: Option<u64>,
-    /// Resident memory of its process, as it says.
+    /// Reported resident memory of its process.
     pub memory_bytes: Option<u64>,
-    /// The version of its software, as it says.
+    /// Its reported software version.
     pub version: Option<String>,
 }
 
-/// A member that damage on its disk has stopped: it takes no part any more and must be replaced.
+/// A member that stopped because of disk corruption and must be replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedQuarantine {
     /// The member.
@@ -86,32 +85,31 @@ pub struct ReportedQuarantine {
     pub reason: String,
     /// The file, without its directory.
     pub file: String,
-    /// Where in it.
+    /// The byte offset in the file.
     pub offset: u64,
-    /// What is wrong there.
+    /// A description of the corruption.
     pub fault: String,
     /// When it was found, in milliseconds since the Unix epoch by the member's clock.
     pub found_at_ms: u64,
 }
 
-/// Data on its way to a node that lacks so much that the log does not help.
+/// A snapshot transfer to a node that is too far behind to catch up from the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedTransfer {
-    /// Who receives it.
+    /// The receiving node.
     pub to: u16,
-    /// Bytes that it has.
+    /// Bytes sent so far.
     pub sent_bytes: u64,
-    /// Bytes in all.
+    /// Total bytes.
     pub bytes: u64,
 }
 
-/// How a node reaches another member over TCP.
+/// The state of the TCP link to another member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedLink {
     /// The other member.
     pub peer: u16,
-    /// Whether a connection that this node opened is alive: it can send the member log entries, votes and
-    /// its clients' writes.
+    /// Whether an outbound connection is alive, to carry log entries, votes and forwarded writes.
     pub reached: bool,
     /// Why the last attempt or connection failed; null since the last success.
     pub error: Option<String>,
@@ -124,11 +122,11 @@ pub struct StatusReport {
     pub cluster_id: String,
     /// The node that reports.
     pub node: u16,
-    /// The part that it plays.
+    /// Its role.
     pub role: ReportedRole,
     /// Its term.
     pub term: u64,
-    /// For whom it voted last.
+    /// The node that it last voted for.
     #[serde(default)]
     pub voted_for: Option<u16>,
     /// The leader that it knows and has heard of lately.
@@ -144,27 +142,26 @@ pub struct StatusReport {
     /// The chain hash after that entry, 32 hexadecimal digits: equal on all nodes at one applied
     /// index.
     pub chain_hash: String,
-    /// Whether it hands over and stops.
+    /// Whether it is shutting down.
     pub stopping: bool,
-    /// Why it takes no writes that add data; null when it does.
+    /// The reason why it refuses writes that add data; null if it accepts them.
     #[serde(default)]
     pub no_room: Option<String>,
-    /// The data that it sends to others.
+    /// Its outgoing snapshot transfers.
     #[serde(default)]
     pub sending: Vec<ReportedTransfer>,
     /// All members, in the order of their ids.
     pub members: Vec<ReportedMember>,
-    /// The log entry that made them the members.
+    /// The index of the log entry with this membership.
     #[serde(default)]
     pub members_since: Option<u64>,
-    /// Whether a change of the voters is under way.
+    /// Whether a change of the voters is in progress.
     #[serde(default)]
     pub members_changing: bool,
-    /// All other members by their heartbeats, in the order of their ids. Absent in reports of nodes
-    /// that send none.
+    /// Heartbeat state of the other members, sorted by id. Absent if the node sends no heartbeats.
     #[serde(default)]
     pub heartbeats: Vec<ReportedHeartbeat>,
-    /// Members that damage has stopped, in the order of their ids, as far as the node knows.
+    /// Members known to be quarantined, sorted by id.
     #[serde(default)]
     pub quarantined: Vec<ReportedQuarantine>,
     /// Whether the leader was heard of so lately that writes and reads are sent there; on the leader, whether
@@ -174,13 +171,13 @@ pub struct StatusReport {
     /// On the leader, the members that answer its messages, itself included; null elsewhere.
     #[serde(default)]
     pub answering: Option<Vec<u16>>,
-    /// All other members by the connections to them. Absent in reports of older nodes.
+    /// The links to all other members. Absent in reports of older nodes.
     #[serde(default)]
     pub links: Vec<ReportedLink>,
-    /// Whether the node's disk has less free than it keeps for itself. It goes on while a majority has room.
+    /// Whether free disk space is below the minimum. Writes continue while a majority has space.
     #[serde(default)]
     pub disk_full: bool,
-    /// Seconds until the node's certificate expires, by its own clock; negative since then.
+    /// Seconds until the node's certificate expires, by its own clock; negative after expiry.
     #[serde(default)]
     pub certificate_left_s: Option<i64>,
 }

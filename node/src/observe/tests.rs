@@ -251,7 +251,7 @@ fn requests_are_counted_by_operation_and_status() {
     assert_line(&text, &format!("{duration}_count{{op=\"get\"}} 3"));
 }
 
-/// At the end of a long queue refusals are quick; they must not hide how long the others wait.
+/// Fast refusals in overload must not hide the latency of other requests.
 #[test]
 fn refusals_have_no_duration() {
     let observer = observer(2);
@@ -448,7 +448,7 @@ fn names_follow_the_rules() {
         "keyspaces",
     ];
     let flags = ["disk_full", "poisoned", "blocked", "quarantined"];
-    // Whoever sends them gives them their unit.
+    // The sender defines their unit.
     let foreign = ["kelp_telemetry_value"];
     let mut seen = BTreeSet::new();
     for family in ALL {

@@ -1,8 +1,6 @@
-//! What a node knows about its peers: addresses, connections and traffic, shared by both sides of
-//! the links.
+//! The address book: each peer's address, connections and traffic, for both sides of the links.
 //!
-//! Counters are plain atomics, written where the bytes move and read by status pages and metrics.
-//! Nothing here decides anything about Raft.
+//! Counters are atomics, read by status reports and metrics. Raft does not depend on them.
 
 use crate::base::lock::lock;
 use std::collections::BTreeMap;
@@ -16,14 +14,13 @@ use kelp_wire::HeartbeatKeyId;
 
 use crate::security::link_secret::{HeldSecret, LinkSecret, SecretSlot};
 
-/// Peers that a node keeps records of. Ids come from certificates, so only a rogue authority could
-/// make more.
+/// Maximum peer records. Ids come from certificates, so only a rogue CA could exceed it.
 const PEERS_MAX: usize = 1024;
 
-/// A stamp or round trip that was never taken.
+/// Marks a timestamp or round trip that was never measured.
 const NEVER: u64 = u64::MAX;
 
-/// How a peer is doing, seen from this node.
+/// The health of a peer, as seen by this node.
 #[derive(Clone, Debug)]
 pub struct PeerHealth {
     /// The peer.
@@ -57,7 +54,7 @@ pub struct PeerHealth {
 pub enum RefusalReason {
     /// The first byte is not that of TLS.
     Plaintext,
-    /// TLS failed: no certificate, an expired one, or one of another authority.
+    /// TLS failed: the certificate is missing, expired or from another CA.
     Handshake,
     /// The hello is malformed or of another version.
     Hello,
@@ -105,7 +102,7 @@ impl RefusalReason {
     }
 }
 
-/// The records of all peers, and of connections that nobody could be held responsible for.
+/// The records of all peers, and counters of refused connections.
 pub struct PeerBook {
     clock: Arc<dyn Clock>,
     peers: Mutex<BTreeMap<NodeId, Arc<PeerRecord>>>,
@@ -156,7 +153,7 @@ impl PeerBook {
         lock(&self.peers).remove(&node);
     }
 
-    /// The secret of the newest connection that this node dialled to `node`, for sealing.
+    /// The signing secret: that of the newest connection dialled to `node`.
     pub(crate) fn dialled_secret(&self, node: NodeId) -> Option<Arc<LinkSecret>> {
         let record = self.known(node)?;
         record.dialled_secrets.newest(self.clock.monotonic())
@@ -168,7 +165,7 @@ impl PeerBook {
             .is_some_and(|record| record.dialled_secrets.is_open())
     }
 
-    /// The secret of this name among those of connections that `node` dialled, for checking.
+    /// The verification secret with this id, from the connections that `node` dialled.
     pub(crate) fn accepted_secret(
         &self,
         node: NodeId,
@@ -183,17 +180,15 @@ impl PeerBook {
         self.known(node)?.address()
     }
 
-    /// The record of a node, if there is one.
     fn known(&self, node: NodeId) -> Option<Arc<PeerRecord>> {
         lock(&self.peers).get(&node).cloned()
     }
 }
 
-/// What is known about one peer.
 pub(super) struct PeerRecord {
     clock: Arc<dyn Clock>,
     address: Mutex<Option<String>>,
-    /// The one that it had before, while it is looked for.
+    /// The previous address, kept while alternatives are tried.
     address_before: Mutex<Option<String>>,
     last_error: Mutex<Option<String>>,
     heard_nanos: AtomicU64,
@@ -206,7 +201,7 @@ pub(super) struct PeerRecord {
     pub(super) received_bytes: AtomicU64,
     dials: AtomicU64,
     dial_failures: AtomicU64,
-    /// Whether the last that was logged of the peer is that it cannot be reached.
+    /// Whether the peer was last logged as unreachable.
     is_told_away: AtomicBool,
 }
 
@@ -231,7 +226,7 @@ impl PeerRecord {
         }
     }
 
-    /// Logs that the peer is away, once for all connections to it.
+    /// Logs that the peer is unreachable, once for all its connections.
     pub(super) fn tell_away(&self, peer: NodeId, reason: &str) {
         let is_reached = self.dialled.load(Ordering::Relaxed) > 0;
         if !is_reached && !self.is_told_away.swap(true, Ordering::Relaxed) {
@@ -239,7 +234,7 @@ impl PeerRecord {
         }
     }
 
-    /// Logs that the peer is back, if it was logged to be away.
+    /// Logs that the peer is reachable, if it was logged as unreachable.
     pub(super) fn tell_back(&self, peer: NodeId) {
         if self.is_told_away.swap(false, Ordering::Relaxed) {
             tracing::info!(%peer, "peer is reached again");
@@ -250,7 +245,7 @@ impl PeerRecord {
         lock(&self.address).clone()
     }
 
-    /// Sets the address and tells whether it is a new one.
+    /// Sets the address and returns whether it changed.
     pub(super) fn set_address(&self, address: String) -> bool {
         let mut held = lock(&self.address);
         let changed = held.as_ref() != Some(&address);
@@ -258,8 +253,7 @@ impl PeerRecord {
         changed
     }
 
-    /// Where to dial next, given that the peer may be at `suggested`; nothing new while it is reached
-    /// where it is.
+    /// Alternates between `suggested` and the previous address. Returns `None` while connected.
     pub(super) fn next_address(&self, suggested: &str) -> Option<String> {
         if self.dialled.load(Ordering::Relaxed) > 0 {
             return None;

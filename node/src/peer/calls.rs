@@ -6,8 +6,7 @@ use bytes::Bytes;
 use kelp_raft::{BusError, SendPermit};
 use tokio::sync::oneshot;
 
-/// Calls that may be open on one connection. Requests carry batches, so a full ring means that the
-/// peer is stuck.
+/// Maximum open calls per connection. Requests carry batches, so a full ring means a stuck peer.
 const CALLS_MAX: usize = 16 * 1024;
 
 type Reply = Result<Bytes, BusError>;
@@ -19,8 +18,9 @@ type Reply = Result<Bytes, BusError>;
 ///   | awaiting reply | to be sent |
 /// ```
 ///
-/// Invariants: `first <= sent <= end`; a request is held exactly while its call is unsent;
-/// `unsent_bytes` is the sum of the requests held; the front of the ring is never an empty slot.
+/// Invariants:
+/// - `first <= sent <= end`, and the front of the ring is never an empty slot.
+/// - A request is held exactly while its call is unsent; `unsent_bytes` is their total size.
 pub(super) struct Calls {
     first: u64,
     sent: u64,
@@ -38,7 +38,7 @@ struct Call {
 impl Calls {
     pub(super) fn new(unsent_bytes_max: usize) -> Self {
         Self {
-            // Id 0 is that of greetings.
+            // Id 0 is reserved for the handshake.
             first: 1,
             sent: 1,
             ring: VecDeque::new(),
@@ -57,7 +57,7 @@ impl Calls {
             return Err(BusError::Unreachable(format!("{CALLS_MAX} calls are open")));
         }
         let bytes = self.unsent_bytes + request.len();
-        // One request over the limit is let into an empty queue, else it could never be sent.
+        // An empty queue accepts an oversized request, which could otherwise never be sent.
         if bytes > self.unsent_bytes_max && self.unsent_bytes > 0 {
             let queued = self.unsent_bytes;
             return Err(BusError::Unreachable(format!("{queued} bytes are queued")));
@@ -74,9 +74,8 @@ impl Calls {
         Ok((id, receiver))
     }
 
-    /// Takes the next request to send to a program that knows `features`; from here on its call counts
-    /// as sent. Calls that were withdrawn, that nobody waits for or that the program does not know are
-    /// failed instead.
+    /// Takes the next request for a peer with feature version `features` and marks it as sent.
+    /// Fails calls that were withdrawn, were abandoned or need a newer version.
     pub(super) fn take_unsent(&mut self, features: u32) -> Option<(u64, Bytes)> {
         while self.sent < self.end() {
             let id = self.sent;
@@ -85,7 +84,7 @@ impl Calls {
                 continue;
             };
             let claimed = if call.sender.is_closed() {
-                // So that what replaces it on a slow link need not wait behind it.
+                // Skip it, so that its replacement does not wait behind it on a slow link.
                 Err(BusError::Unreachable(
                     "given up before it was sent".to_owned(),
                 ))
@@ -110,19 +109,18 @@ impl Calls {
         self.sent < self.end()
     }
 
-    /// Completes the call `id` with a reply. An id that nobody waits for is ignored: its deadline
-    /// passed.
+    /// Completes the call `id` with a reply. Ignores the reply if the call has expired.
     ///
-    /// Returns whether such an id was ever sent; if not, the peer makes up replies.
+    /// Returns whether the id was ever sent; if not, the peer violates the protocol.
     pub(super) fn complete(&mut self, id: u64, reply: Bytes) -> bool {
         if let Some(call) = self.remove(id) {
-            // The caller may have given up; then nobody needs the reply.
+            // The caller may have dropped the receiver.
             drop(call.sender.send(Ok(reply)));
         }
         id < self.sent
     }
 
-    /// Removes the call `id`, whose deadline has passed, and tells what became of it.
+    /// Removes the expired call `id` and returns its error.
     pub(super) fn expire(&mut self, id: u64) -> BusError {
         match self.remove(id).and_then(|call| call.request) {
             Some(request) => {
@@ -133,8 +131,7 @@ impl Calls {
         }
     }
 
-    /// Fails every call, since the connection is gone: sent ones are lost, the others were surely
-    /// not delivered.
+    /// Fails all calls after a disconnect: sent ones as lost, the others as not delivered.
     pub(super) fn fail_all(&mut self, reason: &str) {
         self.first = self.end();
         self.sent = self.first;

@@ -1,4 +1,4 @@
-//! What both sides of the peer links share: who this node is, its limits, and who is let in.
+//! State shared by both sides of the peer links: identity, limits and admission checks.
 
 use std::sync::Arc;
 
@@ -12,12 +12,11 @@ use super::directory::{DirectoryBook, emptied_text};
 use super::frame::{Refusal, RefusalCode};
 use crate::security::tls::PeerTls;
 
-/// What all links of a node share.
 pub(super) struct LinkContext {
     pub(super) boot: Boot,
     pub(super) directory: DatabaseId,
     pub(super) directories: Arc<dyn DirectoryBook>,
-    /// Whether a peer has found this node's directory to be another one than it was.
+    /// Whether a peer rejected this node because its data directory changed.
     pub(super) disowned: watch::Sender<bool>,
     pub(super) limits: PeerLimits,
     pub(super) transport: Arc<dyn Transport>,
@@ -43,8 +42,7 @@ impl LinkContext {
         Err(Refusal { code, text })
     }
 
-    /// Takes note that `peer` refuses this node. A peer that contradicts the replicated state is
-    /// wrong itself.
+    /// Records a refusal by `peer`, unless it contradicts the replicated state.
     pub(super) fn refused_by(&self, peer: NodeId, refusal: &Refusal) {
         if refusal.code != RefusalCode::Emptied {
             return;

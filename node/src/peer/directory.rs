@@ -1,19 +1,18 @@
 //! Whether a peer still runs on the data directory that it announced.
 //!
-//! A node whose directory was emptied comes back under its old id without its votes and without the
-//! entries that it acknowledged; with it, a majority could forget what a client was told. So both
-//! sides of a connection name their directory in the greeting, and each compares the other's with
-//! what the replicated state says. Until a node's announcement is applied here, which takes the
-//! first second of its life in the cluster, any directory of it is let in.
+//! A node with a wiped directory keeps its id but has lost its votes and entries, so a majority
+//! could lose acknowledged writes. Both sides therefore send their directory id in the handshake
+//! and check the other's against the replicated state. Any id is accepted until the node's
+//! announcement is applied here, about a second after it joins.
 
 use kelp_raft::{DatabaseId, NodeId, StateError, StateReader};
 
-/// What the cluster knows of the data directories of its nodes.
+/// Looks up the data directory ids that the cluster has recorded.
 pub trait DirectoryBook: Send + Sync + 'static {
-    /// The directory that `node` announced first, as far as this node's state tells.
+    /// The directory that `node` announced first, according to the local state.
     ///
     /// # Errors
-    /// The state cannot be read; then nobody is let in.
+    /// The state cannot be read; all peers are then refused.
     fn directory_of(&self, node: NodeId) -> Result<Option<DatabaseId>, StateError>;
 }
 
@@ -23,7 +22,7 @@ impl DirectoryBook for StateReader {
     }
 }
 
-/// Why a node with another directory must not take part, and what helps.
+/// The error message, with the remedy, for a node whose directory changed.
 pub(crate) fn emptied_text(node: NodeId) -> String {
     format!(
         "the data directory of node {node} was emptied or replaced: this node forgot what it voted \

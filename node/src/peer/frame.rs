@@ -1,5 +1,4 @@
-//! Frames of the peer protocol: big endian, length first, every length checked before anything is
-//! allocated.
+//! Frames of the peer protocol: big endian, with a length prefix that is checked before allocation.
 //!
 //! Layouts are drawn in `docs/formats/peer.md`, part 1.
 
@@ -10,10 +9,10 @@ use kelp_raft::{Boot, ClusterId, DatabaseId, NodeId, PeerClass};
 /// MiB) or a WAL-sized batch of entries (16 MiB); one more MiB covers envelopes.
 pub const FRAME_BYTES_MAX: usize = 17 * 1024 * 1024;
 
-/// Largest frame before the peer is known: a hello, welcome or refusal with room to grow.
+/// Largest handshake frame (hello, welcome or refusal), with space for future fields.
 pub(super) const GREETING_BYTES_MAX: usize = 1024;
 
-/// Version of frames and greetings that this program speaks.
+/// The peer protocol version of this binary.
 pub(super) const VERSION: u8 = 1;
 
 /// Bytes of the length field, which does not count itself.
@@ -38,7 +37,7 @@ const REFUSAL_TEXT_BYTES_MAX: usize = 512;
 const _: () = assert!(HEADER_BYTES + HELLO_BYTES <= GREETING_BYTES_MAX);
 const _: () = assert!(PREFIX_BYTES + 1 + REFUSAL_TEXT_BYTES_MAX <= GREETING_BYTES_MAX);
 
-/// What a frame is for.
+/// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum FrameKind {
@@ -76,11 +75,11 @@ impl FrameKind {
 /// One frame as read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// What it is for.
+    /// The frame type.
     pub kind: FrameKind,
     /// Matches replies to requests and pongs to pings; 0 in greetings.
     pub id: u64,
-    /// The rest.
+    /// The bytes after the header.
     pub payload: Bytes,
 }
 
@@ -91,7 +90,7 @@ pub enum FrameError {
     /// The length field is over the limit.
     #[error("frame of {length} bytes is over the limit of {max}")]
     TooLong {
-        /// What the length field says.
+        /// The value of the length field.
         length: usize,
         /// The limit at this point of the connection.
         max: usize,
@@ -99,7 +98,7 @@ pub enum FrameError {
     /// The length field is too small for kind and id.
     #[error("frame of {length} bytes is too short")]
     TooShort {
-        /// What the length field says.
+        /// The value of the length field.
         length: usize,
     },
     /// The kind is not known to this version.
@@ -111,10 +110,10 @@ pub enum FrameError {
     /// A hello that does not begin with the magic bytes.
     #[error("hello does not begin with the magic bytes")]
     BadMagic,
-    /// A greeting that ends too early.
+    /// A truncated handshake frame.
     #[error("{kind:?} of {length} bytes is truncated")]
     Truncated {
-        /// Which greeting.
+        /// The frame type.
         kind: FrameKind,
         /// Its payload length.
         length: usize,
@@ -159,8 +158,7 @@ fn peek_length(input: &BytesMut, length_max: usize) -> Result<Option<usize>, Fra
     Ok(Some(length))
 }
 
-/// How many bytes of the frame at the front of `input` are still missing, as far as its length
-/// field is known.
+/// Bytes still missing from the first frame in `input`, or from its length field.
 pub(super) fn bytes_missing(input: &BytesMut) -> usize {
     let Some(field) = input.first_chunk::<LENGTH_BYTES>() else {
         return LENGTH_BYTES - input.len();
@@ -189,20 +187,20 @@ pub(super) fn payload_fits(payload_bytes: usize) -> bool {
     payload_bytes <= FRAME_BYTES_MAX - PREFIX_BYTES
 }
 
-/// What the dialling side says first.
+/// The first message of the dialling side.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     /// Lowest version that it speaks.
     pub version_min: u8,
     /// Highest version that it speaks.
     pub version_max: u8,
-    /// What the connection is for.
+    /// The traffic class of the connection.
     pub class: PeerClass,
     /// Its cluster.
     pub cluster: ClusterId,
-    /// Itself.
+    /// Its node id.
     pub node: NodeId,
-    /// Whom it means to reach.
+    /// The node that it wants to reach.
     pub target: NodeId,
     /// Its boot.
     pub boot: Boot,
@@ -225,8 +223,7 @@ impl Hello {
         output.put_slice(self.directory.as_bytes());
     }
 
-    /// Reads the payload of a hello frame. Bytes after the known fields are a later version's and
-    /// are skipped.
+    /// Reads the payload of a hello frame. Skips trailing bytes, which later versions may add.
     pub fn decode(payload: &[u8]) -> Result<Self, FrameError> {
         if payload.first_chunk::<4>() != Some(&MAGIC) {
             return Err(FrameError::BadMagic);
@@ -254,20 +251,20 @@ impl Hello {
     }
 }
 
-/// What the accepting side answers to a hello that it likes.
+/// The reply to an accepted hello.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Welcome {
     /// The version that both sides use from here on.
     pub version: u8,
     /// Its cluster.
     pub cluster: ClusterId,
-    /// Itself.
+    /// Its node id.
     pub node: NodeId,
     /// Its boot.
     pub boot: Boot,
     /// Its data directory.
     pub directory: DatabaseId,
-    /// The newest feature version that its program knows; 0 from programs that do not say.
+    /// The newest feature version that it supports; 0 if its binary does not send one.
     pub features: u32,
 }
 
@@ -311,17 +308,17 @@ impl Welcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum RefusalCode {
-    /// Only the text tells.
+    /// The reason is only in the text.
     Other = 0,
     /// The refused node runs on another data directory than it announced.
     Emptied = 1,
 }
 
-/// What a side answers to a greeting that it does not like, before it closes.
+/// The reply to a rejected hello or welcome, sent before closing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("refused: {text}")]
 pub struct Refusal {
-    /// What the refused node may do.
+    /// The machine-readable reason.
     pub code: RefusalCode,
     /// The reason as text, for the log of the other side.
     pub text: String,

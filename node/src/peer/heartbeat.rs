@@ -1,4 +1,4 @@
-//! Heartbeats: what nodes tell each other over UDP, ten times a second, beside the peer links.
+//! UDP heartbeats between nodes, sent ten times a second outside the peer links.
 //!
 //! ```text
 //! Surroundings (raft, disk, links) --> Exchange --sealed datagram--> socket
@@ -7,12 +7,11 @@
 //!                         \---telemetry--> Gauges: metrics
 //! ```
 //!
-//! A heartbeat shows that a node lives, how its disk does, and how far away it is. It is a hint:
-//! nothing here grants a vote, a read or a write, and a cluster whose UDP is blocked works the same
-//! and says so. [`exchange`], [`window`], [`estimate`], [`silence`] and [`gauges`] decide in pure
-//! code; [`task`] holds the socket and the timer; [`surroundings`] knows the rest of the node.
-//! What does not carry a valid seal of a peer is counted and dropped, and nothing is ever answered.
-//! The bytes are drawn in `docs/formats/heartbeat.md`.
+//! A heartbeat reports liveness, disk health and latency. It is only a hint: it grants no vote,
+//! read or write, and a cluster with blocked UDP works the same and reports the block.
+//! [`exchange`], [`window`], [`estimate`], [`silence`] and [`gauges`] do no I/O; [`task`] owns the
+//! socket and timer; [`surroundings`] accesses the node. Heartbeats without a valid seal are
+//! counted and dropped, and no datagram gets a reply. Format: `docs/formats/heartbeat.md`.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,20 +53,19 @@ pub(crate) use surroundings::{NodeSurroundings, Surroundings};
 /// election timeout; at 220 bytes they cost two kilobytes a second per peer and direction.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What the heartbeats of a node are made of.
 pub(crate) struct HeartbeatParts {
     pub(crate) cluster: ClusterId,
     pub(crate) group: GroupId,
     pub(crate) node: NodeId,
     pub(crate) boot: Boot,
-    /// Where datagrams arrive: the address of the peer port.
+    /// The UDP listen address, equal to that of the peer port.
     pub(crate) address: SocketAddr,
     pub(crate) telemetry: TelemetryMode,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) surroundings: Arc<dyn Surroundings>,
 }
 
-/// The heartbeats of one node: what it sends, what it has heard, and what it counted.
+/// The heartbeat state and counters of one node.
 pub(crate) struct Heartbeats {
     address: SocketAddr,
     transport: Arc<dyn Transport>,
@@ -99,7 +97,7 @@ impl Heartbeats {
         }
     }
 
-    /// How each other member is doing by its heartbeats, by node id.
+    /// The liveness of every other member, sorted by node id.
     pub(crate) fn peers(&self) -> Vec<PeerLiveness> {
         let now = self.clock.monotonic();
         lock(&self.exchange).liveness(now)
@@ -110,18 +108,16 @@ impl Heartbeats {
         self.refused[reason as usize].load(Ordering::Relaxed)
     }
 
-    /// How many datagrams were dropped unseen: those that the socket did not take, and those that
-    /// arrived faster than they are looked at.
+    /// Datagrams dropped because sending failed or the receive rate limit was exceeded.
     pub(crate) fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    /// The telemetry that was taken.
     pub(crate) fn gauges(&self) -> &Gauges {
         &self.gauges
     }
 
-    /// Telemetry that still counts, by name.
+    /// Unexpired telemetry values, by name.
     pub(crate) fn telemetry(&self) -> Vec<(String, f64)> {
         self.gauges.values(self.clock.monotonic())
     }
@@ -146,7 +142,7 @@ impl Heartbeats {
         }
     }
 
-    /// Takes one datagram, whatever it is.
+    /// Handles one untrusted datagram.
     fn take(&self, bytes: &[u8], from: SocketAddr) {
         let Ok(datagram) = Datagram::decode(bytes) else {
             self.count_refused(RefusedHeartbeat::Malformed);

@@ -36,8 +36,7 @@ use super::silence_timeout::SilenceTimeout;
 use crate::base::lock::lock;
 use crate::security::link_secret::HeldSecret;
 
-/// Bytes taken from the calls into the output at a time, so that a deadline can still withdraw what
-/// lies behind.
+/// Limits the output buffer, so that calls that are still queued can expire unsent.
 const OUTPUT_BYTES_TARGET: usize = 1024 * 1024;
 
 /// First pause after repeated failures; it doubles up to [`PeerLimits::backoff_max`].
@@ -47,7 +46,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(25);
 /// once is not dialled in a loop.
 const LIFE_MIN: Duration = Duration::from_secs(1);
 
-/// Failures in a row after which an operator is told, once: a restart of the peer causes one.
+/// Consecutive failures before a warning is logged. A restart of the peer causes one.
 const FAILURES_REPORTED: u32 = 3;
 
 /// One connection to one peer, whether it is open or not.
@@ -64,14 +63,14 @@ pub(super) struct Link {
 struct State {
     calls: Calls,
     phase: Phase,
-    /// Somebody wants the connection for itself: it is dialled without a call.
+    /// Dial even if no call is queued.
     wanted: bool,
 }
 
 enum Phase {
     /// Idle, dialling or open: calls are queued.
     Ready,
-    /// The peer could not be reached; calls fail at once until the time has come.
+    /// Backoff after failed dials: calls fail immediately until `until`.
     Waiting { until: Instant, reason: String },
     /// The links were stopped.
     Stopped,
@@ -79,10 +78,10 @@ enum Phase {
 
 type PeerStream = TlsStream<BoxStream>;
 
-/// A connection after the greetings.
+/// A connection after the handshake.
 struct Dialled {
     pipe: FramePipe<PeerStream>,
-    /// The newest feature version that the program at the other end knows.
+    /// The newest feature version that the peer supports.
     features: u32,
 }
 
@@ -109,7 +108,7 @@ impl Link {
         }
     }
 
-    /// Queues a call; it is in its place in the order when this returns.
+    /// Queues a call. Its position in the send order is fixed on return.
     pub(super) fn enqueue(
         &self,
         request: Bytes,
@@ -135,7 +134,7 @@ impl Link {
         Ok(queued)
     }
 
-    /// Dials if the connection is not open, unless a pause after failures is under way.
+    /// Dials if the connection is not open, except during backoff.
     pub(super) fn want(&self) {
         {
             let mut state = lock(&self.state);
@@ -216,7 +215,7 @@ impl Link {
         let doublings = (failures - 2).min(16);
         let longest = BACKOFF_MIN.saturating_mul(1 << doublings);
         let longest = longest.min(self.context.limits.backoff_max);
-        // Between half and all of it, so that the nodes of a cluster do not dial in step.
+        // Jitter between 50% and 100%, so that nodes do not dial at the same time.
         let span = u64::try_from(longest.as_millis() / 2).unwrap_or(0).max(1);
         let jitter = Duration::from_millis(self.context.rng.next_u64() % span);
         Phase::Waiting {
@@ -260,7 +259,7 @@ impl Link {
         Ok(Dialled { pipe, features })
     }
 
-    /// Exchanges the greetings; returns the newest feature version that the peer knows.
+    /// Exchanges hello and welcome. Returns the peer's newest feature version.
     async fn greet(&self, pipe: &mut FramePipe<PeerStream>) -> io::Result<u32> {
         let tls = &self.context.tls;
         let hello = Hello {
@@ -290,7 +289,7 @@ impl Link {
                 }
                 let checked = self.context.check_directory(self.peer, welcome.directory);
                 if let Err(refusal) = checked {
-                    // So that it learns why, also when it dials nobody itself.
+                    // Send the reason, because the peer may never dial this node.
                     let mut payload = BytesMut::new();
                     refusal.encode(&mut payload);
                     pipe.write_frame(FrameKind::Refusal, &payload.freeze())
@@ -321,7 +320,7 @@ impl Link {
         reason
     }
 
-    /// Keeps what both ends of a control connection know for the heartbeats to this peer.
+    /// Registers the secret of a control connection, to sign heartbeats to this peer.
     fn hold_secret(&self, pipe: &FramePipe<PeerStream>) -> Option<HeldSecret> {
         if self.class != PeerClass::Control {
             return None;
@@ -353,7 +352,7 @@ struct Driver<'a> {
     features: u32,
     ticks: Interval,
     silence_timeout: SilenceTimeout,
-    /// Id and time of the ping that is on its way.
+    /// Id and send time of the ping in flight.
     ping: Option<(u64, Instant)>,
     pings: u64,
     counted: (u64, u64),
@@ -380,7 +379,7 @@ impl<'a> Driver<'a> {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
         self.link.waker.register(context.waker());
         loop {
-            // Reading comes before the tick: what has arrived is a sign of life.
+            // Read before the tick, because received bytes reset the silence timeout.
             let read = match self.read_all(context) {
                 Ok(read) => read,
                 Err(error) => return Poll::Ready(error),
@@ -397,7 +396,7 @@ impl<'a> Driver<'a> {
                 Poll::Ready(Ok(())) => true,
                 Poll::Pending => false,
             };
-            // While the system's buffer is full, bytes leave only as fast as the peer takes them.
+            // Write progress on a full socket buffer shows that the peer is reading.
             if !written && self.pipe.written_bytes() > before {
                 self.silence_timeout.renew();
             }
@@ -409,7 +408,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Moves queued calls into the output; whether some are left.
+    /// Moves queued calls into the output. Returns whether any remain.
     fn fill_output(&mut self) -> bool {
         let mut state = lock(&self.link.state);
         while self.pipe.output_bytes() < OUTPUT_BYTES_TARGET {
@@ -421,8 +420,7 @@ impl<'a> Driver<'a> {
         state.calls.has_unsent()
     }
 
-    /// Handles the frames that have arrived; whether there were any. The stream yields by itself
-    /// when it has given enough in one poll.
+    /// Handles received frames; returns whether there were any. The stream yields cooperatively.
     fn read_all(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
         let mut any = false;
         let before = self.pipe.read_bytes();
@@ -458,7 +456,7 @@ impl<'a> Driver<'a> {
                 {
                     self.ping = None;
                     self.link.record.set_round_trip(sent.elapsed());
-                    // Before its first answer the peer may still turn the connection away.
+                    // Before its first pong the peer may still reject the connection.
                     self.link.record.tell_back(self.link.peer);
                 }
                 Ok(())
@@ -467,7 +465,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Sends a ping unless one is on its way, and gives up on a peer that was silent for too long.
+    /// Sends a ping unless one is in flight. Fails if the peer was silent for too long.
     fn tick(&mut self) -> io::Result<()> {
         if self.silence_timeout.tick() {
             return Err(io::Error::other("peer was silent for too long"));

@@ -26,7 +26,7 @@ use super::{PeerLimits, PeerOptions};
 use crate::base::lock::lock;
 use crate::security::tls::PeerTls;
 
-/// All outbound connections of a node. Cheap to clone; the last clone that goes closes them.
+/// All outbound connections of a node. Cheap to clone; dropping the last clone closes them.
 #[derive(Clone)]
 pub struct PeerLinks {
     inner: Arc<Inner>,
@@ -39,7 +39,7 @@ struct Inner {
     /// `None` once the links are stopped.
     tasks: Mutex<Option<JoinSet<()>>>,
     runtime: Handle,
-    /// Takes the calls in place of the links, if it is there.
+    /// If set, carries the calls instead of the links.
     mesh: OnceLock<Arc<dyn PeerBus>>,
 }
 
@@ -83,17 +83,16 @@ impl PeerLinks {
         }
     }
 
-    /// The same, but that calls go to `mesh` and nothing is ever dialled.
+    /// Routes all calls to `mesh` instead of dialling.
     #[must_use]
     pub fn over(self, mesh: Arc<dyn PeerBus>) -> Self {
-        // The first one stays, as a node has one network in its life.
+        // Only the first mesh is kept: a node's network never changes.
         self.inner.mesh.get_or_init(|| mesh);
         self
     }
 
-    /// Tells where `peer` is dialled, as `host:port`. An open connection stays; the next dial uses
-    /// the new address, and does so without waiting for an earlier failure's pause. This node's own
-    /// id is ignored.
+    /// Sets the `host:port` of `peer`. An open connection stays; the next dial uses the new address
+    /// and skips the backoff. This node's own id is ignored.
     pub fn set_peer_address(&self, peer: NodeId, address: String) {
         if peer == self.inner.context.tls.node() {
             return;
@@ -116,8 +115,7 @@ impl PeerLinks {
         }
     }
 
-    /// Takes note that somebody says where `peer` is. While it is reached, that changes nothing; else
-    /// this address and the one before are dialled in turn.
+    /// While `peer` is unreachable, alternates between `address` and the previous address.
     pub(crate) fn suggest_address(&self, peer: NodeId, address: &str) {
         let is_own = peer == self.inner.context.tls.node();
         let record = (!is_own).then(|| self.inner.book.record(peer)).flatten();
@@ -127,7 +125,7 @@ impl PeerLinks {
         }
     }
 
-    /// Finds out which node of the cluster is at `address`; the error says why that is not known.
+    /// Returns the id of the cluster node at `address`.
     pub(crate) async fn identify(&self, address: &str) -> std::io::Result<NodeId> {
         if self.inner.mesh.get().is_some() {
             return Err(std::io::ErrorKind::Unsupported.into());
@@ -136,7 +134,7 @@ impl PeerLinks {
         let ask = async {
             let stream = context.transport.connect(address).await?;
             let (node, stream) = context.tls.identify(stream).await?;
-            // In place of a hello, so that the other side knows that this was all.
+            // A ping instead of a hello marks the connection as a probe.
             let mut pipe = FramePipe::new(stream);
             pipe.write_frame(FrameKind::Ping, &Bytes::new()).await?;
             pipe.shutdown().await?;
@@ -145,8 +143,7 @@ impl PeerLinks {
         tokio::time::timeout(context.limits.dial, ask).await?
     }
 
-    /// Closes the connections to a peer that has left the cluster, and forgets it. Its open calls
-    /// fail.
+    /// Closes the connections to a removed peer, fails its open calls and drops its record.
     pub fn remove_peer(&self, peer: NodeId) {
         let links = self.inner.links.write();
         let mut links = links.unwrap_or_else(PoisonError::into_inner);
@@ -169,7 +166,7 @@ impl PeerLinks {
         Arc::clone(&self.inner.book)
     }
 
-    /// Whether a peer has refused this node because its data directory is another one than it was.
+    /// Whether a peer rejected this node because its data directory changed.
     pub fn is_disowned(&self) -> bool {
         *self.inner.context.disowned.borrow()
     }
@@ -206,8 +203,7 @@ impl PeerLinks {
         &self.inner.context.limits
     }
 
-    /// Dials the control connection to `peer` if it is not open, unless a pause after failures is
-    /// under way. A peer without an address is left alone.
+    /// Dials the control connection to `peer` unless it is open, in backoff or has no address.
     pub(crate) fn want_control(&self, peer: NodeId) {
         if self.inner.mesh.get().is_some() {
             return;

@@ -1,4 +1,4 @@
-//! Frames on their way out: small ones are copied together, large payloads are kept as they are.
+//! The queue of outgoing frames. Small frames are coalesced; large payloads are not copied.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -7,8 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use super::frame::{FrameKind, put_header};
 
-/// A payload from this size on is queued by reference; below it, one copy is cheaper than one more
-/// write.
+/// Larger payloads are queued by reference. For smaller ones a copy is cheaper than a write.
 const COPY_BYTES_MAX: usize = 16 * 1024;
 
 /// Chunks handed to one vectored write; more would not make its system call cheaper.
@@ -16,8 +15,9 @@ pub(super) const SLICES_MAX: usize = 16;
 
 /// A queue of bytes to write, in order.
 ///
-/// Invariants: no element of `chunks` is empty; `tail` comes after all of `chunks`; `bytes` counts
-/// both.
+/// Invariants:
+/// - No element of `chunks` is empty.
+/// - `tail` comes after all of `chunks`; `bytes` counts both.
 #[derive(Default)]
 pub(super) struct Output {
     chunks: VecDeque<Bytes>,
@@ -40,7 +40,7 @@ impl Output {
         self.chunks.push_back(payload.clone());
     }
 
-    /// The next chunks to write, in order; how many of the slices are filled.
+    /// Fills `slices` with the next chunks and returns their number.
     pub(super) fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>; SLICES_MAX]) -> usize {
         let chunks = self.chunks.iter().map(Bytes::as_ref);
         let tail = Some(self.tail.as_ref()).filter(|tail| !tail.is_empty());

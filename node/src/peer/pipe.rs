@@ -16,20 +16,18 @@ use super::frame::{
 };
 use super::output::{Output, SLICES_MAX};
 
-/// Room of a block for reading: four TLS records.
+/// Capacity of a read block: four TLS records.
 const READ_BYTES: usize = 64 * 1024;
 
-/// A block with less room than this is left; below it, reads become too small.
+/// Below this spare capacity a new block is allocated, to avoid small reads.
 const SPARE_BYTES_MIN: usize = 4 * 1024;
 
-/// Room made at once for a frame whose length is announced; a longer frame gets more as its bytes
-/// arrive.
+/// Maximum allocation for an announced frame length. More is allocated as bytes arrive.
 const RESERVE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Frames in both directions over one stream.
 ///
-/// Until [`FramePipe::lift_limit`], frames are limited to the size of a greeting, because the peer
-/// is not yet known.
+/// Until [`FramePipe::lift_limit`] the peer is unauthenticated and frames must be small.
 pub(super) struct FramePipe<S> {
     stream: S,
     input: BytesMut,
@@ -53,7 +51,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
         }
     }
 
-    /// Allows frames of full size: the peer has proved who it is.
+    /// Allows full-size frames, once the peer is authenticated.
     pub(super) fn lift_limit(&mut self) {
         self.length_max = FRAME_BYTES_MAX;
     }
@@ -106,8 +104,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
         }
     }
 
-    /// Makes room for the next read. A block is used up before the next one is allocated: frames
-    /// are slices of their block, and one that is kept for long must not pin a block of its own.
+    /// Reserves capacity for the next read. A block is filled before the next is allocated: frames
+    /// are slices of their block, and a long-lived frame must not pin a block alone.
     fn make_room(&mut self) {
         let missing = bytes_missing(&self.input).min(RESERVE_BYTES_MAX);
         let spare = self.input.capacity() - self.input.len();
@@ -125,9 +123,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
 
     /// Writes all that is queued and flushes; ready when nothing is left.
     ///
-    /// TLS takes many small writes before it stops, also when none of their bytes can leave. So the
-    /// stream is given more only once it holds nothing: what it has taken since is a sign that the
-    /// peer still reads.
+    /// TLS buffers many small writes even if nothing can be sent. So each write waits for a flush,
+    /// which makes write progress a proof that the peer still reads.
     pub(super) fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_flush(context))?;
         while !self.output.is_empty() {
@@ -154,13 +151,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
         Poll::Ready(Ok(()))
     }
 
-    /// Reads one frame; a closed connection is an error. Used while greetings are exchanged.
+    /// Reads one handshake frame. A closed connection is an error.
     pub(super) async fn read_frame(&mut self) -> io::Result<Frame> {
         let frame = std::future::poll_fn(|context| self.poll_frame(context)).await?;
         frame.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// Writes one frame and flushes. Used while greetings are exchanged.
+    /// Writes one handshake frame and flushes.
     pub(super) async fn write_frame(&mut self, kind: FrameKind, payload: &Bytes) -> io::Result<()> {
         self.push(kind, 0, payload);
         std::future::poll_fn(|context| self.poll_write(context)).await

@@ -1,4 +1,4 @@
-//! The accepting side of the peer links: decides who may talk to this node.
+//! The accepting side of the peer links, which authenticates peers.
 //!
 //! ```text
 //! accept -> first byte -> TLS handshake -> hello -> identity check -> welcome -> Session
@@ -6,13 +6,12 @@
 //!              +--------------+-- refusal --+------------+--> one log line, a counter, close
 //! ```
 //!
-//! Until the identity check a connection is a stranger: bounded apart from the sessions of peers,
-//! and evicted by newer strangers, so that nobody from outside can keep the peers out.
+//! Until the identity check a connection is unauthenticated. Such connections have a separate limit
+//! and newer ones evict older ones, so that an outsider cannot lock peers out.
 //!
-//! No request reaches the handler before the certificate has been found to be that of the node that
-//! the hello names. There is one connection per peer and class: a new one ends the older one before
-//! its first request is handled, so that bytes of a dead connection cannot overtake those of its
-//! successor.
+//! No request reaches the handler until the certificate matches the node id in the hello. There is
+//! one connection per peer and class: a new one closes the old one before its first request is
+//! handled, so requests of the two are never reordered.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -40,7 +39,7 @@ use crate::base::lock::lock;
 use crate::security::link_secret::HeldSecret;
 use crate::security::tls::{FirstByte, Sniffed, sniff};
 
-/// Time for the bytes of a refusal to leave before the connection is dropped.
+/// Timeout for sending a refusal.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 type PeerStream = TlsStream<Sniffed<BoxStream>>;
@@ -88,7 +87,7 @@ impl PeerServer {
     /// handling has begun may still take effect; their replies are not sent.
     pub async fn stop(self) {
         drop(self.stop);
-        // However the task ends, it is gone then.
+        // Only the end of the task matters, not its result.
         drop(self.task.await);
     }
 }
@@ -114,7 +113,6 @@ async fn accept_loop(
     connections.shutdown().await;
 }
 
-/// Why a connection is not served.
 struct Refused {
     reason: RefusalReason,
     detail: String,
@@ -172,8 +170,7 @@ impl Acceptor {
         }
     }
 
-    /// Brings a new connection to the point where requests may flow. `None` when the other side only
-    /// wanted to know who is here.
+    /// Runs the handshake and its checks. Returns `None` for an identity probe.
     async fn admit(
         &self,
         stream: BoxStream,
@@ -184,8 +181,7 @@ impl Acceptor {
         let mut pipe = FramePipe::new(stream);
         let heard = timeout(limits.hello, pipe.read_frame()).await;
         let frame = heard.map_err(|_| Refused::new(RefusalReason::Slow, "slow hello"))?;
-        // With TLS 1.3 the dialler learns last that its certificate was refused, so an early end
-        // shows up here.
+        // With TLS 1.3 the dialler learns late of a rejected certificate; it shows here as EOF.
         let frame = frame.map_err(|error| Refused::new(RefusalReason::Hello, error))?;
         if frame.kind == FrameKind::Ping {
             return Ok(None);
@@ -272,7 +268,7 @@ impl Acceptor {
             return Err(refused);
         };
         let open = record.accepted(hello.class);
-        // Before the welcome, after which heartbeats under it may come.
+        // Register before the welcome, after which signed heartbeats may arrive.
         let _secret = self.hold_secret(&pipe, hello, record);
         let mut welcome = BytesMut::new();
         Welcome {
@@ -314,7 +310,7 @@ impl Acceptor {
         Ok(())
     }
 
-    /// Keeps what both ends of a control connection know for the heartbeats of this peer.
+    /// Registers the secret of a control connection, to verify heartbeats from this peer.
     fn hold_secret(
         &self,
         pipe: &FramePipe<PeerStream>,
@@ -333,8 +329,7 @@ impl Acceptor {
         }
     }
 
-    /// Takes the place of an older session of the same peer and class, and waits until that has
-    /// ended. `None` when there are too many sessions.
+    /// Replaces the session of this peer and class and waits for its end. `None` at the limit.
     async fn succeed(
         &self,
         hello: &Hello,
@@ -358,8 +353,7 @@ impl Acceptor {
             (generation, sessions.open.insert(key, slot))
         };
         if let Some(older) = older {
-            // Both fail only when the older session has ended by itself, which is all that is
-            // wanted.
+            // Both fail only if the older session has already ended.
             older.stop.send(()).ok();
             drop(older.ended.await);
         }
@@ -383,7 +377,7 @@ fn read_hello(kind: FrameKind, payload: &[u8]) -> Result<Hello, FrameError> {
     Hello::decode(payload)
 }
 
-/// Tells the dialler why it is refused, as well as that goes.
+/// Sends the refusal to the dialler, best effort.
 async fn say_farewell(pipe: &mut FramePipe<PeerStream>, refused: &Refused) {
     let mut payload = BytesMut::new();
     let code = match refused.reason {

@@ -1,11 +1,10 @@
 //! One accepted connection: requests in, in order; replies out, whenever they are ready.
 //!
-//! Each request is handed to the handler and its future is polled once, right there, so that first
-//! polls happen in the order of arrival. A future that is not ready joins the others that run;
-//! replies carry the request's id and overtake each other, because a slow read index must not hold
-//! up a vote. Reading stops while too much is running or waits to be written: then the peer's own
-//! queue fills, and its limit speaks. Pings are not read then either, so the session says by itself
-//! that it lives: a connection that breaks would only bring all requests again.
+//! Each handler future is polled once immediately, so first polls happen in arrival order. Replies
+//! carry the request id and may be reordered, so that a slow read index cannot delay a vote.
+//! Reading stops while too many requests run or replies wait, which applies backpressure. Pings are
+//! then not read either, so the session sends unsolicited pongs: a broken connection would only
+//! cause all requests to be sent again.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -27,22 +26,19 @@ use super::frame::{Frame, FrameError, FrameKind, Refusal, payload_fits};
 use super::pipe::{FramePipe, invalid};
 use super::silence_timeout::SilenceTimeout;
 
-/// Requests of one connection that may be running. A request is a batch, so this is far above what
-/// pipelines need.
+/// Maximum running requests per connection. Each is a batch, so this is ample for pipelining.
 pub(super) const RUNNING_MAX: usize = 4096;
 
-/// Bytes of requests of one connection that may be running: four times what a node forwards at once,
-/// or takes of the log.
+/// Maximum bytes of running requests per connection: four times the forwarding or append window.
 const RUNNING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Replies that may wait to be written. A peer that does not read its replies gets no further ones.
+/// Maximum bytes of unsent replies.
 const OUTPUT_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The id of pongs that answer no ping.
 const UNASKED: u64 = 0;
 
-/// A peer pings every interval; after this many silences without a byte its connection is taken for
-/// dead.
+/// The connection is closed after this many silence periods without a byte.
 const SILENCES_MAX: u32 = 4;
 
 type Reply = Result<Bytes, HandleError>;
@@ -135,8 +131,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
                 self.until_written.renew();
             }
             self.count_traffic();
-            // Writing may have made the room for which reading had stopped, and whoever waits must
-            // have been polled.
+            // Poll again if writing has freed the capacity that reading was waiting for.
             let was_full = before >= OUTPUT_BYTES_MAX && !self.is_full();
             if !finished && !arrived && !was_full {
                 return Poll::Pending;
@@ -190,8 +185,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             FrameKind::Request => {
                 let (id, bytes) = (frame.id, frame.payload.len());
                 let mut future = self.handler.handle(self.from, self.class, frame.payload);
-                // The first poll, in order of arrival. It may be polled again at once by its new
-                // owner.
+                // The first poll, in arrival order. `running` may poll it again immediately.
                 if let Poll::Ready(reply) = future.as_mut().poll(context) {
                     return self.push_reply(id, reply);
                 }
@@ -222,7 +216,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
 
     /// Gives up on a peer that neither pings nor reads.
     fn check_progress(&mut self) -> io::Result<()> {
-        // A full session does not read, so it cannot hear either.
+        // A full session does not read, so silence is not the peer's fault.
         if self.is_full() {
             self.until_heard.renew();
             self.pipe.push(FrameKind::Pong, UNASKED, &Bytes::new());
@@ -248,7 +242,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     }
 }
 
-/// What reading found.
+/// The result of a read.
 enum Requests {
     None,
     Some,

@@ -1,12 +1,11 @@
 //! A timeout for connections on which nothing arrives.
 //!
-//! Silence is measured in ticks of the connection's own interval and not by a clock: a process that
-//! was itself stopped for a while sees one late tick, finds in its sockets what arrived meanwhile,
-//! and does not blame its peers.
+//! Silence is counted in ticks, not clock time. A process that was paused sees one late tick, reads
+//! the data that arrived meanwhile, and does not time out its peers.
 
 use std::time::Duration;
 
-/// How many more ticks a connection waits for a sign of life.
+/// Counts the ticks since the last activity.
 #[derive(Debug)]
 pub(super) struct SilenceTimeout {
     ticks: u32,
@@ -23,12 +22,12 @@ impl SilenceTimeout {
         }
     }
 
-    /// Something happened.
+    /// Restarts the timeout.
     pub(super) fn renew(&mut self) {
         self.ticks = 0;
     }
 
-    /// One more interval has passed; whether the timeout is at its end.
+    /// Counts one interval. Returns whether the timeout has expired.
     pub(super) fn tick(&mut self) -> bool {
         self.ticks = self.ticks.saturating_add(1);
         self.ticks > self.ticks_max

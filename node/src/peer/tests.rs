@@ -1,4 +1,4 @@
-//! Peer links over loopback: who is let in, and what becomes of calls.
+//! Tests authentication and calls over loopback peer links.
 
 use std::future::pending;
 use std::sync::{Arc, Mutex};
@@ -67,7 +67,7 @@ fn material(bundle: &Bundle, clock: Arc<dyn Clock>) -> TlsMaterial {
     TlsMaterial::from_bundle(bundle, default_provider(), clock).unwrap()
 }
 
-/// For tests of slow peers, whose own side is not in a hurry.
+/// Short handshake timeouts, for tests of slow peers.
 fn hasty_limits() -> PeerLimits {
     PeerLimits {
         handshake: Duration::from_millis(200),
@@ -273,7 +273,7 @@ async fn say_hello(stream: TlsStream<BoxStream>, hello: &Hello) -> FramePipe<Tls
     pipe
 }
 
-/// Whether nothing but the end of the connection comes.
+/// Whether the connection closes without another frame.
 async fn is_closed<S>(pipe: &mut FramePipe<S>) -> bool
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,

@@ -1,8 +1,7 @@
-//! Connections before their TLS handshake has ended.
+//! Limits the connections that are not authenticated yet.
 //!
-//! Anybody can open connections, so they are counted apart from those of peers, which they could
-//! otherwise keep out. At the limit a new connection replaces the oldest one: the handshake of a peer takes
-//! milliseconds.
+//! They are counted separately, so that they cannot lock peers out. At the limit a new connection
+//! evicts the oldest one: the handshake of a real peer takes milliseconds.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,7 +12,6 @@ use tokio::sync::oneshot;
 use super::PeerLimits;
 use crate::base::lock::lock;
 
-/// Those of a port, at most as many as the limits say.
 pub(super) struct UnauthenticatedConnections {
     count_max: usize,
     per_source_max: usize,
@@ -29,11 +27,11 @@ struct Table {
 
 struct UnauthenticatedConnection {
     source: IpAddr,
-    /// Told to leave when it is dropped.
+    /// Dropping it evicts the connection.
     _stay: oneshot::Sender<()>,
 }
 
-/// The place of one such connection, until it is dropped.
+/// The slot of one connection, freed on drop.
 pub(super) struct Place {
     strangers: Arc<UnauthenticatedConnections>,
     number: u64,
@@ -49,8 +47,7 @@ impl UnauthenticatedConnections {
         })
     }
 
-    /// Takes a place for a connection from `address`, from the oldest of the same source or of all
-    /// if there is none left.
+    /// Takes a slot. At a limit, evicts the oldest connection of this source or of all sources.
     pub(super) fn enter(self: &Arc<Self>, address: IpAddr) -> Place {
         let source = source_of(address);
         let (sender, stay) = oneshot::channel();
@@ -81,7 +78,7 @@ impl UnauthenticatedConnections {
 }
 
 impl Place {
-    /// Resolves when a newcomer has taken the place.
+    /// Resolves when the connection is evicted.
     pub(super) async fn lost(&mut self) {
         // The sender is never used, only dropped.
         drop((&mut self.stay).await);
@@ -94,7 +91,7 @@ impl Drop for Place {
     }
 }
 
-/// What counts as one source: an address, or the smallest network that a host is given in IPv6.
+/// One source is an IPv4 address or an IPv6 /64, the smallest network that a host is given.
 fn source_of(address: IpAddr) -> IpAddr {
     const HOST_BITS: u32 = 64;
     match address.to_canonical() {

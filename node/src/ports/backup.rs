@@ -1,8 +1,7 @@
-//! Copies of a node's data that are taken while it serves.
+//! Online backups of a node's data.
 //!
-//! A copy is a flushed state whose files stay on the disk while somebody reads them. Whoever takes it asks
-//! for one piece after the other, so a slow receiver costs the node nothing but disk space, and one that
-//! falls silent is forgotten.
+//! A copy is a flushed state whose files stay pinned while they are read. The receiver pulls one
+//! chunk at a time, so a slow receiver costs only disk space. An idle copy expires.
 //!
 //! ```text
 //! kelp backup --begin--> pinned state --read, read, ...--> end, or a minute of silence
@@ -27,31 +26,31 @@ use crate::base::lock::lock;
 
 pub use take::{TakeError, Taken, take};
 
-/// Copies at the same time: each keeps files that would else be gone.
+/// Maximum concurrent copies. Each pins files that could otherwise be deleted.
 const COPIES_MAX: usize = 4;
 
-/// A copy of which nothing is heard for so long is forgotten.
+/// A copy expires after this long without a request.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
 
-/// The most bytes in one answer.
+/// Maximum bytes per reply.
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
-/// What a node is asked for.
+/// One request of the backup protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BackupStep {
-    /// Pin the state: its number, and what it consists of.
+    /// Pins the state. Returns the copy's number and description.
     Begin,
     /// The next bytes of a file, up to 1 MiB; none at its end.
     Read {
         /// The number of the copy.
         copy: u64,
-        /// The file, from 0 on.
+        /// The 0-based index of the file.
         file: usize,
-        /// Where in the file.
+        /// The byte offset in the file.
         offset: u64,
     },
-    /// No more is needed.
+    /// Releases the copy.
     End {
         /// The number of the copy.
         copy: u64,
@@ -65,10 +64,9 @@ impl BackupStep {
     }
 }
 
-/// The bytes that were asked for, or why there are none.
+/// The reply bytes, or an error status and message.
 pub(crate) type Answer = Result<Bytes, (Status, String)>;
 
-/// What the desk needs of the node.
 pub(crate) struct BackupParts {
     pub(crate) cluster: ClusterId,
     pub(crate) raft: Raft,
@@ -79,7 +77,7 @@ pub(crate) struct BackupParts {
     pub(crate) taken: Arc<AtomicU64>,
 }
 
-/// Gives copies of the data.
+/// Serves backup requests.
 pub(crate) struct BackupService {
     parts: BackupParts,
     copies: Mutex<BTreeMap<u64, Copying>>,
@@ -98,7 +96,7 @@ impl BackupService {
         })
     }
 
-    /// Does a step; answers with the bytes of the reply.
+    /// Executes one step and returns the reply.
     pub(crate) async fn serve(self: &Arc<Self>, step: Bytes, deadline: Duration) -> Answer {
         let is_complete = is_complete(&step);
         let step = serde_json::from_slice(&step);
@@ -170,7 +168,7 @@ impl BackupService {
     }
 }
 
-/// Whether the receiver says with the end that it has a whole backup. Older ones do not say.
+/// Whether the end step reports a complete backup. Older clients omit the flag, which means yes.
 fn is_complete(step: &[u8]) -> bool {
     #[derive(Deserialize)]
     struct Step {
@@ -200,7 +198,7 @@ fn refusal(error: &PinError) -> (Status, String) {
     (status, error.to_string())
 }
 
-/// Forgets a copy once nothing has been heard of it for long.
+/// Releases a copy once it has been idle for too long.
 async fn forget_silent(desk: Weak<BackupService>, number: u64) {
     let mut wait = SILENCE_MAX;
     loop {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! accept -> tls or plaintext -> connection (bytes, time) -> session (requests, answers)
-//!   '-> turned away                                            '-> lane (order)
+//!   '-> rejected                                               '-> lane (order)
 //!                                                                    |-> proposer (writes)
 //!                                                                    '-> ReadIndex, engine (reads)
 //! ```
@@ -43,18 +43,17 @@ const PORT: &str = "client";
 /// Time for the TLS handshake, or for the first byte without TLS.
 const GREETING_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// How often views of scans that were given up are looked for.
+/// Interval for releasing expired scan snapshots.
 const MOMENTS_PERIOD: Duration = Duration::from_secs(10);
 
-/// Connections that are being turned away at the same time; further ones are closed without a
-/// word.
+/// Maximum concurrent rejections. Further connections are closed without a message.
 const TURNED_AWAY_COUNT_MAX: usize = 64;
 
 const TLS_ONLY: &str = "this port speaks TLS: give --ca, --cert and --key";
 
 const CROWDED: &str = "too many connections have not said hello yet; try again or another node";
 
-/// Accepts connections until `stop` says so, then waits until all are drained.
+/// Accepts connections until `stop` is set, then waits until all are drained.
 pub(crate) async fn run(
     listener: Box<dyn Listener>,
     tls: PortTls,
@@ -100,7 +99,7 @@ pub(crate) async fn run(
     }
 }
 
-/// The next connection, in a place if there is one. Cancel-safe.
+/// The next connection, with a slot if one is free. Cancel-safe.
 async fn accept(
     accepting: &mut Accepting,
     slots: &ConnectionSlots,

@@ -1,5 +1,4 @@
-//! Connections of clients, whatever they speak: their requests in order, their bytes and time, and the limits that hold for
-//! all of them together. The ports of both protocols are built on this.
+//! Connection handling for both client protocols: request order, buffers, timeouts and limits.
 
 mod backlog;
 mod budget;

@@ -1,8 +1,8 @@
-//! The HTTP port: metrics for Prometheus, liveness and readiness for whoever supervises it.
+//! The HTTP port: Prometheus metrics, and liveness and readiness probes.
 //!
-//! `/metrics`, `/livez` and `/readyz` (`?verbose` lists the checks) and nothing else; no request body
-//! is ever read. What ready means is the node's to say, through [`ReadinessSource`]. A second port may
-//! give the last two to those who have no certificate: `HealthPort`.
+//! Serves only `/metrics`, `/livez` and `/readyz` (`?verbose` lists the checks), and never reads a
+//! request body. The node defines readiness through [`ReadinessSource`]. `HealthPort` optionally
+//! serves the probes to clients without a certificate.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,17 +40,17 @@ const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 const PLAIN_TYPE: &str = "text/plain; charset=utf-8";
 
-/// What every page takes. Load balancers check with any of them: `HAProxy` sends OPTIONS unless told otherwise.
+/// The allowed methods. Load balancers probe with any of them; `HAProxy` defaults to OPTIONS.
 const METHODS: &str = "GET, HEAD, OPTIONS";
 
-/// One thing that must hold before a node is ready.
+/// One condition of readiness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadinessCheck {
-    /// A short name: `leader`, `applied`, `draining`.
+    /// A short name: `leader`, `applied`, `running`.
     pub name: &'static str,
     /// Whether it holds.
     pub ready: bool,
-    /// What a person wants to know when it does not.
+    /// An explanation for the operator.
     pub detail: String,
 }
 
@@ -66,7 +66,7 @@ struct Pages {
     readiness: Arc<dyn ReadinessSource>,
 }
 
-/// Serves the HTTP port until `stop` says so, or its sender is gone; then closes all connections.
+/// Serves the HTTP port until `stop` is set or its sender is dropped, then closes all connections.
 pub async fn run(
     listener: Box<dyn Listener>,
     tls: PortTls,
@@ -92,7 +92,7 @@ fn router(pages: Pages) -> Router {
         .with_state(pages)
 }
 
-/// A page whose status is what matters, so that OPTIONS is answered as GET and HEAD are.
+/// A probe route. Only the status matters, so OPTIONS is answered like GET and HEAD.
 fn check<H, T, S>(handler: H) -> MethodRouter<S>
 where
     H: Handler<T, S> + Clone,
@@ -102,7 +102,7 @@ where
     get(handler.clone()).options(handler)
 }
 
-/// Lets a connection in; `None` for one that is refused.
+/// Runs the handshake. Returns `None` if the connection is refused.
 async fn enter(
     stream: BoxStream,
     address: SocketAddr,
@@ -126,7 +126,7 @@ fn page(status: StatusCode, kind: &'static str, text: String) -> Page {
     (status, [(CONTENT_TYPE, kind), (ALLOW, METHODS)], text)
 }
 
-/// The status of `/readyz`, and the word that stands for it.
+/// The status code and body of `/readyz`.
 fn verdict(is_ready: bool) -> (StatusCode, &'static str) {
     if is_ready {
         (StatusCode::OK, "ok\n")
@@ -143,7 +143,7 @@ async fn metrics(State(pages): State<Pages>) -> Page {
     page(StatusCode::OK, METRICS_TYPE, pages.observer.render())
 }
 
-/// Answering at all is what liveness means: a node that is stuck on its disk ends by itself.
+/// Any reply proves liveness: a node with a hung disk exits by itself.
 async fn live() -> Page {
     page(StatusCode::OK, PLAIN_TYPE, "ok\n".to_owned())
 }
@@ -152,7 +152,7 @@ async fn ready(State(pages): State<Pages>, RawQuery(query): RawQuery) -> Page {
     let checks = pages.readiness.checks();
     let (status, word) = verdict(checks.iter().all(|check| check.ready));
     let verbose = query.is_some_and(|query| query.split('&').any(|key| key == "verbose"));
-    // A failed check is worth a line even if nobody asked.
+    // Failed checks are listed even without `verbose`.
     let shown = checks.iter().filter(|check| verbose || !check.ready);
     let lines = shown.map(|check| {
         let sign = if check.ready { '+' } else { '-' };

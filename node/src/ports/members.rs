@@ -1,8 +1,7 @@
-//! Changes of who belongs to the cluster and who leads it, on behalf of operators.
+//! Membership changes and leadership transfers that operators request.
 //!
-//! Any node takes such a request and brings it to the leader, whose Raft checks and makes the change.
-//! Whoever is asked answers for the whole way: what was surely not done is told apart from what may
-//! still happen.
+//! Any node accepts a request and forwards it to the leader, whose Raft validates and executes it.
+//! The reply distinguishes "not executed" from "outcome unknown".
 //!
 //! ```text
 //! kelp member, kelp leader --client port--> MemberService --peer link--> the leader's MemberService --> Raft
@@ -33,7 +32,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A request is a handful of names and numbers.
 const REQUEST_BYTES_MAX: usize = 4 << 10;
 
-/// What became of a request, and the words for it: a JSON object, or a reason.
+/// The outcome of a request, with a JSON object or an error message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) status: Status,
@@ -49,14 +48,14 @@ impl Answer {
     }
 }
 
-/// Takes changes of the members, and questions to a member that the client does not reach.
+/// Serves membership changes and relays report requests.
 #[derive(Clone)]
 pub(crate) struct MemberService {
     raft: Raft,
     bus: Arc<dyn PeerBus>,
     group: GroupId,
-    /// What this node says of itself, once its ports are open. Its owner is the client port, whose end
-    /// must not wait for the peers that hold this desk.
+    /// Set when the ports open. Weak, because the client port owns it and its shutdown must not
+    /// wait for the peer sessions that hold this service.
     reports: Arc<OnceLock<Weak<dyn Reports>>>,
 }
 
@@ -70,14 +69,13 @@ impl MemberService {
         }
     }
 
-    /// From now on this node answers questions about itself.
+    /// Sets the source of this node's reports.
     pub(crate) fn tell_reports(&self, reports: &Arc<dyn Reports>) {
-        // The first ones stay, as a node opens its ports once.
+        // Only the first is kept: a node opens its ports once.
         self.reports.get_or_init(|| Arc::downgrade(reports));
     }
 
-    /// Brings a request to the leader, whoever that is, until it has an outcome or the time is over. A question
-    /// to a member goes to that member.
+    /// Sends a change to the leader, retrying until the deadline, or a report request to its node.
     pub(crate) async fn serve(&self, request: Bytes, deadline: Duration) -> Answer {
         if let Some(question) = ReportRequest::decode(&request) {
             return self.report(question, &request, deadline).await;
@@ -98,7 +96,7 @@ impl MemberService {
         }
     }
 
-    /// Answers a question about this node, or asks the member that it is about.
+    /// Returns this node's report, or relays the request to its target.
     async fn report(&self, question: ReportRequest, request: &Bytes, deadline: Duration) -> Answer {
         let node = NodeId::new(question.node);
         if node == self.raft.status().node {
@@ -178,7 +176,7 @@ impl MemberService {
         }
     }
 
-    /// What is to be known of a member beside its names and addresses stays as it is.
+    /// Changes a member's name and addresses and keeps its other fields.
     fn describe(&self, node: NodeId, member: RequestedMember) -> MemberChange {
         let known = self.raft.status().members.remove(&node).unwrap_or_default();
         let Member {
@@ -245,11 +243,11 @@ impl MemberService {
         }
     }
 
-    /// Answers a peer that brings a request to the leader.
+    /// Handles a request that a peer forwarded.
     pub(crate) async fn answer_peer(self, body: Bytes) -> Answer {
         match message::decode_request(body) {
             Some((deadline, request)) => match ReportRequest::decode(&request) {
-                // It is not passed on again: the one that asks has chosen whom to ask.
+                // Not relayed again: the sender chose this node.
                 Some(question) => self.own_report(question),
                 None => self.execute(&request, deadline).await,
             },
@@ -266,7 +264,7 @@ fn done(node: NodeId, since: Option<LogIndex>) -> Answer {
     Answer::new(Status::Ok, done.encode())
 }
 
-/// What an operator is told of a change that was not made, and what helps.
+/// The error message for a failed change, with the remedy.
 fn refusal(error: &MemberError) -> Answer {
     let (status, help) = match error {
         MemberError::NotLeader { .. } => (Status::NoLeader, ""),

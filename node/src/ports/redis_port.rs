@@ -6,9 +6,9 @@
 //!                                                             '-> cursors of scans
 //! ```
 //!
-//! Connection, lane, seats and budget are those of the client port, so both ports together stay
-//! within one set of limits. A client has its seat from the start: Redis clients may connect long
-//! before they say anything. What differs from Redis is told in docs/operations/redis.md.
+//! Connection slots and the memory budget are shared with the client port. A client gets its slot
+//! on accept, because Redis clients may connect long before they send a command. Differences from
+//! Redis are listed in docs/operations/redis.md.
 
 mod answer;
 mod commands;
@@ -53,20 +53,19 @@ use session::{Client, Session};
 /// The name of the port in logs.
 const PORT: &str = "redis";
 
-/// Time for the first byte and the TLS handshake where plaintext is not let in.
+/// Timeout for the first byte and the TLS handshake on a TLS-only port.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Connections that are being turned away at the same time; further ones are closed without a
-/// word.
+/// Maximum concurrent rejections. Further connections are closed without a message.
 const TURNED_AWAY_COUNT_MAX: usize = 64;
 
 const FULL: &str = "-ERR max number of clients reached\r\n";
 
 const TLS_ONLY: &str = "-ERR this port speaks TLS only; give a certificate of this cluster\r\n";
 
-/// What all connections share.
+/// State shared by all Redis connections.
 pub(crate) struct RedisContext {
-    /// What they share with those of the client port.
+    /// State shared with the client port.
     port: Arc<PortContext>,
     database: Database,
     peers: RedisPeers,
@@ -77,13 +76,12 @@ pub(crate) struct RedisContext {
     clients: AtomicU64,
 }
 
-/// How nodes tell each other where scans stand.
+/// The parts needed to resolve scan cursors across nodes.
 pub(crate) struct RedisPeers {
-    /// To the other nodes.
     pub(crate) links: PeerLinks,
     /// The group whose keys are scanned.
     pub(crate) group: GroupId,
-    /// What this node knows.
+    /// The cursors of this node.
     pub(crate) cursors: Arc<Cursors>,
 }
 
@@ -117,7 +115,7 @@ impl RedisContext {
     }
 }
 
-/// Accepts connections until `stop` says so, then waits until all are drained.
+/// Accepts connections until `stop` is set, then waits until all are drained.
 pub(crate) async fn run(
     listener: Box<dyn Listener>,
     tls: PortTls,
@@ -161,7 +159,7 @@ async fn meet_and_serve(
     context: Arc<RedisContext>,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<End> {
-    // Where plaintext is let in, the client may have nothing to say for long.
+    // A plaintext client may stay idle for long before its first command.
     let time_max = if tls.allows_plaintext() {
         Duration::MAX
     } else {
@@ -194,7 +192,7 @@ async fn meet_and_serve(
     }
 }
 
-/// Tells a client that is not served why, and closes.
+/// Sends an error to a rejected client and closes.
 async fn turn_away<S>(mut stream: S, text: &str) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,

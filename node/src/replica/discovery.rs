@@ -1,10 +1,9 @@
-//! How nodes find each other again, and how a node learns that it does not belong any more.
+//! Peer discovery, and detection of this node's removal.
 //!
-//! The log says where members are reached. A node that has moved, or whose peers have, cannot read
-//! the newest log, and a node that was removed is never told by it, because nobody sends it entries
-//! any more. So whoever hears from no leader asks around: it tells its own address, learns those of
-//! the others, and is told whether it is a member. Addresses are only ever hints: whoever is dialled
-//! there must prove who it is.
+//! Addresses are in the log, but a node cannot receive it after it or its peers have moved, or
+//! after its removal. So a node without a leader sends its address to its peers, and receives
+//! theirs and its membership status. Addresses are only hints: every dialled node must
+//! authenticate.
 //!
 //! ```text
 //! no leader -> dial --join addresses: who is there? -> ask every peer -> addresses, member or not
@@ -17,9 +16,9 @@ use kelp_raft::NodeId;
 
 use crate::peer::PeerLinks;
 
-/// Where peers are, as far as a node knows and hears.
+/// The peer addresses that a node knows.
 pub(crate) trait Addresses: Send + Sync + 'static {
-    /// Takes note that `node` may be at `address`.
+    /// Records that `node` may be at `address`.
     fn suggest(&self, node: NodeId, address: &str);
     /// Where the others are dialled.
     fn known(&self) -> Vec<(NodeId, String)>;

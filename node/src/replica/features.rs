@@ -1,8 +1,8 @@
-//! Upgrades one node at a time: what a new version brings is used once every member has it.
+//! Rolling upgrades: a new feature is used once every member supports it.
 //!
-//! The leader asks the members which feature versions they know, and raises that of the cluster through the log as far as
-//! all of them go. From then on an older program is refused, by itself, with the reason. What each version
-//! brings stands in `kelp_raft` (`raft/src/features.rs`).
+//! The leader queries the members and raises the cluster's feature version, through the log, to the
+//! highest common one. An older binary then refuses to run. The versions are listed in `kelp_raft`
+//! (`raft/src/features.rs`).
 
 mod message;
 mod raise;
@@ -13,14 +13,13 @@ use kelp_storage::DatabaseOptions;
 pub(crate) use message::{FEATURES, encode_reply};
 pub(crate) use raise::{RaiseParts, raise};
 
-/// What this program knows.
+/// The feature versions that this binary supports.
 pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
     newest: newest(),
 };
 
-/// `options` for opening a database before the feature version of its cluster is known: what every program reads is
-/// written.
+/// `options` with formats that every binary reads, until the cluster's feature version is known.
 pub(crate) fn readable_by_all(options: &DatabaseOptions) -> DatabaseOptions {
     DatabaseOptions {
         sstable_format: sstable_format(KNOWN_FEATURES.oldest),
@@ -28,13 +27,13 @@ pub(crate) fn readable_by_all(options: &DatabaseOptions) -> DatabaseOptions {
     }
 }
 
-/// What the first release knows. Upgrades are tested from there.
+/// The feature versions of the first release, from which upgrades are tested.
 pub const FIRST_RELEASE_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
     newest: 3,
 };
 
-/// Tests of upgrades build a program that knows no more than the first release.
+/// Upgrade tests build a binary with only the features of the first release.
 const fn newest() -> u32 {
     const NEWEST: u32 = 6;
     match option_env!("KELP_BUILD_WITHOUT_NEWEST_FEATURES") {

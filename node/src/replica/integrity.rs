@@ -1,9 +1,8 @@
-//! Whether the replicas still hold the same, and what becomes of one that does not.
+//! Detects diverged replicas and quarantines them.
 //!
-//! Every node compares itself with the voters; nobody accuses another. It asks them for their hash as
-//! of an entry that it has applied, and when a majority of the voters agrees on another one, it is this node that is
-//! wrong: its database is quarantined and it ends, as with bytes that went bad on the disk. Where no majority
-//! agrees, nobody can tell who is right: that is an alarm, and all go on.
+//! Each node checks only itself. It requests the voters' hashes at an index that it has applied. If
+//! a majority agrees on a different hash, this node quarantines its database and exits, as for disk
+//! corruption. If no majority agrees, an alarm is raised and all nodes continue.
 //!
 //! ```text
 //! compare: own hash --as of entry N--> each voter, which waits until it has applied N
@@ -11,7 +10,7 @@
 //! pass:    the leader has the log ask all replicas to hash one range of the state after the other
 //! ```
 //!
-//! What is hashed stands in `kelp_raft` (`raft/src/integrity.rs`).
+//! The hashes are defined in `kelp_raft` (`raft/src/integrity.rs`).
 
 mod compare;
 mod message;
@@ -26,8 +25,7 @@ use std::time::Duration;
 
 use kelp_raft::{LogIndex, Raft};
 
-/// How long a node that is asked waits until it has applied the entry: a follower learns within a
-/// heartbeat what is committed.
+/// Time to wait for the requested index. A follower learns of a commit within one heartbeat.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The hash of this replica as of an entry, if it knows it.

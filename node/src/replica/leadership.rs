@@ -1,9 +1,7 @@
-//! Who leads, as far as this node can vouch for it: where writes go, and when to say that nobody
-//! does.
+//! Tracks the live leader, to route writes and to detect that there is none.
 //!
-//! Raft keeps the name of a dead leader until a new one is elected, so the name alone is no reason
-//! to send there: what counts is how long ago the leader was heard of, and on the leader itself how
-//! long ago a quorum answered it.
+//! Raft reports a dead leader until a new one is elected. So a route also needs recent contact with
+//! the leader or, on the leader, with a quorum.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,8 +10,7 @@ use kelp_raft::{NodeId, Raft, RaftStatus, Role, Timing};
 use kelp_seams::{Clock, Monotonic};
 use tokio::sync::watch;
 
-/// After this many election timeouts without a word from a leader, waiting writes are refused: a
-/// healthy cluster elects within two.
+/// Election timeouts without a leader before writes are refused. A healthy cluster needs two.
 const LOST_AFTER_ELECTIONS: u32 = 3;
 
 /// A leader that has not been heard of for this many election timeouts is no longer sent to.
@@ -41,7 +38,7 @@ struct State {
     route: Option<Route>,
     /// Since when there is no route.
     nowhere_since: Option<Monotonic>,
-    /// How often Raft's status was looked at.
+    /// Incremented by each refresh.
     look: u64,
 }
 
@@ -62,12 +59,12 @@ impl Leadership {
         leadership
     }
 
-    /// The route as of the last look.
+    /// The route as of the last refresh.
     pub(crate) fn route(&self) -> Option<Route> {
         self.state().route
     }
 
-    /// True when there has been no leader for so long that waiting for one is no use.
+    /// True if there has been no leader for so long that requests should fail.
     pub(crate) fn is_lost(&self) -> bool {
         let limit = self.election_max * LOST_AFTER_ELECTIONS;
         let now = self.clock.monotonic();
@@ -76,7 +73,7 @@ impl Leadership {
             .is_some_and(|since| now.saturating_duration_since(since) > limit)
     }
 
-    /// Looks at Raft's status again.
+    /// Reads Raft's status again.
     pub(crate) fn refresh(&self) {
         let route = route_of(
             &self.raft.status(),
@@ -92,8 +89,7 @@ impl Leadership {
         state.look += 1;
     }
 
-    /// The number of the last look at Raft's status: what was found out since need not be found
-    /// out again before the next one. There are a few dozen a second.
+    /// The refresh count, for cache invalidation. It changes a few dozen times per second.
     pub(crate) fn look(&self) -> u64 {
         self.state().look
     }

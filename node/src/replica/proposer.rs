@@ -1,14 +1,13 @@
-//! The way of a write through this node: queue, batch, hand over to the leader, tell the outcome.
+//! The write path of this node: queue, batch, send to the leader, report the outcome.
 //!
 //! ```text
 //! connections -> Proposer (outbox) -> sender -+-> packer (this node leads) -> Raft
 //!                                             '-> peer link -> the leader's packer
 //! ```
 //!
-//! [`Proposer`] is what the client ports see. It knows nothing of sockets: whoever waits is a
-//! mailbox and a token. It is also the applier's observer: a write that was forwarded is settled as
-//! soon as this node has applied it, and reads that ride on a sub-batch are served from the state
-//! right after it.
+//! [`Proposer`] is the interface for the client ports; a waiter is a mailbox and a token. It also
+//! observes the applier: a forwarded write completes as soon as this node has applied it, and reads
+//! piggybacked on a sub-batch are served from the state right after it.
 
 pub(crate) mod announce;
 pub(crate) mod clock_notes;
@@ -40,23 +39,22 @@ use outbox::{
     Attempt, ConnectionOrder, Fenced, Outbox, OutboxLimits, Outcomes, Refusal, WriteOutcome,
 };
 
-/// Someone who waits for the outcome of a write or for the view of a read.
+/// Receives write outcomes and read views.
 pub(crate) trait Waiter: Send + Sync + 'static {
-    /// The write behind `token` has this outcome.
+    /// Reports the outcome of the write `token`.
     fn written(&self, token: u32, outcome: WriteOutcome);
-    /// The read behind `token` is to be served from this view.
+    /// Provides the view for the read `token`.
     fn view_ready(&self, token: u32, view: StateView);
-    /// The read behind `token` lost its sub-batch: the write before it was not executed, or this
-    /// node never had the state right after it.
+    /// The piggybacked read `token` failed: its sub-batch was not executed or was skipped here.
     fn ride_lost(&self, token: u32);
 }
 
-/// Whether a planted bug takes late answers for lost ones.
+/// Whether the planted bug that treats late replies as lost is active.
 fn resends_late_writes() -> bool {
     mutant!("resend_late_writes")
 }
 
-/// A waiter and its name for what it waits for.
+/// A waiter and its token for one request.
 #[derive(Clone)]
 pub(crate) struct Ticket {
     pub(crate) waiter: Arc<dyn Waiter>,
@@ -68,7 +66,7 @@ pub(crate) struct Proposer {
     boot: Boot,
     outbox: Mutex<Outbox<Ticket, Ticket>>,
     metrics: Arc<OutboxMetrics>,
-    /// Whose writes have no more time.
+    /// Waiters whose writes must expire now.
     given_up: Mutex<Vec<Arc<dyn Waiter>>>,
     /// See [`Outbox::is_behind`]; read for each command, without the lock.
     is_behind: AtomicBool,
@@ -94,8 +92,8 @@ impl Proposer {
         }
     }
 
-    /// Queues one command, which `encode` appends to the buffer; `behind_rides` if no read of its
-    /// connection that rides already may see it.
+    /// Queues the command that `encode` appends. With `behind_rides`, earlier piggybacked reads of
+    /// the connection do not see it.
     ///
     /// # Errors
     /// The window is full, or the answer would come too late: `encode` comes back unused.
@@ -123,18 +121,18 @@ impl Proposer {
         Ok(())
     }
 
-    /// Ends the time of all writes of `waiter`: it is told soon what is known of them.
+    /// Expires all writes of `waiter` at the next tick.
     pub(crate) fn give_up(&self, waiter: Arc<dyn Waiter>) {
         let mut given_up = self.given_up.lock().unwrap_or_else(PoisonError::into_inner);
         given_up.push(waiter);
     }
 
-    /// Tells everyone whose time is over.
+    /// Reports the outcomes of expired writes.
     fn expire(&self, now: Monotonic) {
         let given_up = self.given_up.lock();
         let given_up = std::mem::take(&mut *given_up.unwrap_or_else(PoisonError::into_inner));
         let place = |waiter: &Arc<dyn Waiter>| Arc::as_ptr(waiter).cast::<()>().addr();
-        // They are held here, so nobody else can be in their places.
+        // `given_up` keeps the waiters alive, so their addresses cannot be reused.
         let places: BTreeSet<usize> = given_up.iter().map(place).collect();
         let mut outbox = self.lock();
         if !places.is_empty() {
@@ -145,17 +143,16 @@ impl Proposer {
         Self::tell(told);
     }
 
-    /// Whether writes queue up, so that a client that has some under way had better wait with the next one.
+    /// Whether writes are backing up, so that clients with writes in flight should wait.
     pub(crate) fn is_behind(&self) -> bool {
         self.is_behind.load(Ordering::Relaxed)
     }
 
-    /// Lets a read ride on writes that are about to leave; false when it must ask the quorum instead.
+    /// Piggybacks a read on unsent writes. Returns false if it needs a ReadIndex round instead.
     pub(crate) fn ride(&self, order: &mut ConnectionOrder, ticket: Ticket) -> bool {
         self.lock().ride(order, ticket).is_ok()
     }
 
-    /// What is under way, for the metrics.
     pub(crate) fn metrics(&self) -> Arc<OutboxMetrics> {
         Arc::clone(&self.metrics)
     }
@@ -171,7 +168,7 @@ impl Proposer {
         }
     }
 
-    /// Refuses everything that was handed to nobody.
+    /// Refuses all writes that have not been sent.
     pub(crate) fn refuse_unsent(&self, refusal: Refusal) {
         let (told, riders) = self.lock().refuse_unsent(refusal);
         Self::tell(told);
@@ -180,7 +177,7 @@ impl Proposer {
         }
     }
 
-    /// The next sub-batch to hand over, counted.
+    /// Takes the next sub-batch to send and updates the metrics.
     fn next_to_send(&self) -> Option<Attempt> {
         let mut outbox = self.lock();
         let attempt = outbox.next_to_send();
@@ -192,7 +189,7 @@ impl Proposer {
         attempt
     }
 
-    /// Brings up to date what others read of the outbox while nothing is handed over.
+    /// Refreshes the gauge and `is_behind`, also while nothing is sent.
     fn count_unanswered(&self) {
         let outbox = self.lock();
         self.metrics.set_unanswered(outbox.unanswered_count());
@@ -219,12 +216,12 @@ impl Proposer {
         self.failure.send_replace(Some(reason.into()));
     }
 
-    /// Takes note that another process uses this node's identity.
+    /// Fails the proposer because another process uses this node's identity.
     fn fenced(&self, _: Fenced) {
         self.fail("another process runs with this node's identity");
     }
 
-    /// Tells the outcome that the applier found, unless the leader was faster.
+    /// Reports the outcome from the local applier, unless the leader's reply came first.
     fn settle(&self, sub_batch: &OwnSubBatch<'_>, index: LogIndex) {
         let executed = self
             .lock()
@@ -232,7 +229,7 @@ impl Proposer {
         match executed {
             Ok(Some(told)) => {
                 Self::tell(told);
-                // The window has room again.
+                // The window has capacity again.
                 self.wake.notify_one();
             }
             Ok(None) => {}
@@ -244,8 +241,7 @@ impl Proposer {
 impl ApplyObserver for Proposer {
     fn applied(&self, index: LogIndex, own: &[OwnSubBatch<'_>]) {
         for sub_batch in own.iter().filter(|sub_batch| sub_batch.boot == self.boot) {
-            // The packer gets the outcomes of the entries that it proposed, and tells the waiters
-            // elsewhere: apply is what limits a busy leader.
+            // The packer reports outcomes of its own entries, since apply limits a busy leader.
             if !sub_batch.is_proposed_here && !resends_late_writes() {
                 self.settle(sub_batch, index);
             }

@@ -1,11 +1,9 @@
-//! What a node does when its disk is caught with wrong bytes, and what it knows of others to whom
-//! that happened.
+//! Handles disk corruption on this node and tracks quarantined members.
 //!
-//! The database has refused everything from the first wrong byte on. [`Fence`] does the rest: Raft
-//! stops, so the node neither votes nor leads any more and nobody waits for a hand-over by a log
-//! that cannot be trusted; the other members are told; then the process ends. They keep the news in
-//! their [`Alarms`], which status pages and metrics show, pass it on to those that missed it, and
-//! drop it when the member is back: it starts again only when its directory is whole.
+//! The database refuses all access once it detects corruption. [`Fence`] then stops Raft, without a
+//! leadership transfer from an untrusted log, and notifies the members; then the process exits.
+//! Members keep the notice in their [`Alarms`] for status and metrics, relay it, and drop it when
+//! the node returns, which requires an intact directory.
 //!
 //! ```text
 //! Database::on_damage -> Fence: stop Raft | tell members | wait for the marker -> process ends
@@ -27,7 +25,7 @@ pub(crate) use notice::encode_request;
 pub(crate) use notice::{Notice, QUARANTINED, decode_request, encode_reply};
 pub(crate) use pass_on::{PassOnParts, pass_on};
 
-/// What helps a node whose data cannot be trusted.
+/// The remedy for a quarantined node.
 pub(crate) fn replacement_text(kind: DamageKind) -> &'static str {
     match kind {
         DamageKind::Corrupt | DamageKind::Diverged => {
@@ -42,7 +40,7 @@ pub(crate) fn replacement_text(kind: DamageKind) -> &'static str {
     }
 }
 
-/// What helps when the marker does not say what was found.
+/// The remedy if the marker does not name the kind of damage.
 pub(crate) const REPLACEMENT_TEXT_UNKNOWN: &str = "its data was found damaged, and the other \
      members hold it: `kelp rebuild` lets the node begin anew; docs/operations/bad-data.md";
 

@@ -1,10 +1,10 @@
-//! Which replica has a key.
+//! Maps keys to replicas.
 
 use std::sync::Arc;
 
 use super::Replica;
 
-/// The replicas of this node, by the keys that they have. There is one, and it has them all.
+/// The replicas of this node by key range. Currently one replica has all keys.
 #[derive(Clone)]
 pub(crate) struct Ranges {
     replica: Arc<Replica>,

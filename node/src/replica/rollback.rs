@@ -1,14 +1,13 @@
-//! Whether the disk of a node went back to an earlier state, as a volume does that is rolled back to
-//! a snapshot.
+//! Detects a disk rollback, such as a volume that was restored from a snapshot.
 //!
-//! Such a node forgot votes and entries that it had acknowledged. Its disk cannot tell, but the
-//! others can: each node remembers how far the disks of all others were. A node that starts asks
-//! them before it takes part in Raft. ADR 19 says why that is enough, and when it is not.
+//! Such a node has lost votes and entries that it acknowledged. It cannot detect this alone, so
+//! each node remembers the disk positions of the others, and a starting node queries them before it
+//! takes part in Raft. ADR 19 explains why that is enough, and when it is not.
 //!
 //! ```text
-//! start -> Gate closed -> exchange positions with all others -> StartCheck: wait, go on, or gone back
+//! start -> Gate closed -> exchange positions with all peers -> StartCheck: wait, join, or rollback
 //!                                                                  |                 '-> QUARANTINE
-//!             exchange goes on while it runs <- Gate open <- count the start
+//!                         exchange continues <- Gate open <- persist the boot number
 //! ```
 
 mod check;

@@ -1,14 +1,13 @@
-//! Whether there is room on the disks for what users write.
+//! Refuses writes when the cluster is low on disk space.
 //!
-//! A write needs disk space on a majority of the voters, not on the node where it comes in. So each node
-//! tells the leader whether its disk has less free than it keeps for itself, and the leader refuses writes
-//! that add data, for all nodes, only when too few voters have space to make a majority. Reads, deletes and
-//! changes of the members always go on, since those are what helps. A node refuses by itself only when its
-//! disk takes no byte of the log any more: it would never learn what became of a write. All of it ends by
-//! itself when there is space again.
+//! A write needs disk space on a majority of the voters, not on the receiving node. Each node
+//! reports low space to the leader, which refuses writes that add data, for all nodes, only if no
+//! majority has space. Reads, deletes and membership changes continue, since they are the remedy. A
+//! node refuses on its own only if it cannot append to its log, as it would never learn the
+//! outcome. Refusals end automatically when space is free again.
 //!
 //! ```text
-//! every node: look at the disk -> tell the leader, who answers for the cluster -> doors ask `Room`
+//! every node: poll the disk -> report to the leader, which decides -> ports check `Room`
 //! ```
 
 mod message;
@@ -27,16 +26,14 @@ use crate::base::lock::lock;
 pub(crate) use message::{ROOM, decode_request, encode_reply};
 pub(crate) use monitor::{MonitorParts, watch};
 
-/// What a node said of its disk counts for this long: several times as long as it waits between two
-/// words.
+/// Lifetime of a disk report: several report intervals.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 
-/// What is known of the disks, and what follows from it.
+/// The disk space state of the cluster, and the resulting refusal.
 #[derive(Default)]
 pub(crate) struct Room {
-    /// Whether `refusal` has a reason: asked for each write.
+    /// Whether `refusal` is set. Read for each write.
     is_tight: AtomicBool,
-    /// Whether this node's own disk has less free than the node keeps for itself.
     is_own_disk_full: AtomicBool,
     refusal: Mutex<Option<Arc<str>>>,
     full: Mutex<BTreeMap<NodeId, Monotonic>>,
@@ -53,12 +50,12 @@ impl Room {
         lock(&self.refusal).clone()
     }
 
-    /// Whether this node's disk has less free than the node keeps for itself.
+    /// Whether this node's free disk space is below its minimum.
     pub(crate) fn is_own_disk_full(&self) -> bool {
         self.is_own_disk_full.load(Ordering::Relaxed)
     }
 
-    /// Takes note of how this node's disk is.
+    /// Records the state of the local disk and logs changes.
     fn note_own_disk(&self, is_full: bool, free_bytes: u64, free_bytes_min: u64) {
         let was_full = self.is_own_disk_full.swap(is_full, Ordering::Relaxed);
         if is_full && !was_full {
@@ -72,7 +69,7 @@ impl Room {
         }
     }
 
-    /// From now on writes are refused for this reason, or taken again.
+    /// Sets or clears the refusal.
     fn decide(&self, reason: Option<Arc<str>>) {
         let mut refusal = lock(&self.refusal);
         match (&*refusal, &reason) {
@@ -84,7 +81,7 @@ impl Room {
         *refusal = reason;
     }
 
-    /// Takes note of what a node says of its disk.
+    /// Records a node's disk report.
     pub(crate) fn report(&self, node: NodeId, is_full: bool, now: Monotonic) {
         let mut full = lock(&self.full);
         if is_full {
@@ -94,14 +91,13 @@ impl Room {
         }
     }
 
-    /// Whether a node has said that its disk is full.
+    /// Whether a node has reported a full disk.
     fn is_full(&self, node: NodeId) -> bool {
         lock(&self.full).contains_key(&node)
     }
 
-    /// On the leader, why the cluster cannot take more data, if it cannot: too few of the voters that are
-    /// `answering` have room. While one is away, a full disk may be needed for the majority. A new leader
-    /// has to hear from the others before it can say who is away.
+    /// On the leader: the refusal if too few `answering` voters have space. While a voter is down,
+    /// a full one may be needed for the majority. A new leader first assumes that all are up.
     pub(crate) fn refusal_for_all(
         &self,
         status: &RaftStatus,

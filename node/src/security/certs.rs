@@ -1,10 +1,9 @@
-//! The cluster's own certificate authority: who may call itself a node or a client of this cluster.
+//! The cluster's certificate authority (CA), which issues node and client certificates.
 //!
-//! One authority per cluster. Its certificate carries the cluster id in the subject (`CN=kelp
-//! <hex>`), and every leaf carries it again in its name: `n<id>.<hex>.kelp.internal` for a node,
-//! `u.<name>.<hex>.kelp.internal` for a client. So a certificate of another cluster is refused
-//! twice, by signature and by name. The `kelp certs` commands and `kelp dev` call this module; a
-//! running node only reads the bundle it was given, and never sees the authority's key.
+//! There is one CA per cluster. The cluster id is in its subject (`CN=kelp <hex>`) and in every
+//! leaf's name: `n<id>.<hex>.kelp.internal` for a node, `u.<name>.<hex>.kelp.internal` for a
+//! client. So a foreign certificate fails by both signature and name. `kelp certs` and `kelp dev`
+//! call this module; a running node reads only its bundle, never the CA key.
 //!
 //! Secret keys come from the cryptographic library's own generator; the cluster id and serial
 //! numbers come from the [`Rng`] seam. Files are described in `docs/operations/certificates.md`.
@@ -33,28 +32,25 @@ pub use names::{Identity, client_name, node_name};
 pub use summary::{CertificateSummary, describe};
 pub(crate) use summary::{summarize, summarize_der};
 
-/// How long an authority is valid. Replacing it means touching every host, so it outlives the
-/// hardware.
+/// Lifetime of a CA. Replacing it affects every host, so it outlives the hardware.
 pub const AUTHORITY_LIFETIME: Duration = Duration::from_hours(24 * 365 * 20);
 
-/// How long a leaf is valid unless the operator says otherwise: long enough that a yearly rotation
-/// has slack.
+/// Default lifetime of a leaf certificate. Leaves a margin for yearly rotation.
 pub const LEAF_LIFETIME: Duration = Duration::from_hours(24 * 365 * 2);
 
-/// Certificates start this long before they are made: a host whose clock is days behind, as one without a
-/// battery may be, serves all the same until it is set.
+/// Certificates are backdated for hosts whose clock is days behind, such as without a battery.
 const BACKDATING: Duration = Duration::from_hours(24 * 7);
 
 /// Bytes of a serial number. RFC 5280 allows 20; 16 random bytes never collide in practice.
 const SERIAL_BYTES: usize = 16;
 
-/// File name of the authority's certificate, both beside its key and in every bundle.
+/// File name of the CA certificate, both beside its key and in every bundle.
 pub const AUTHORITY_CERTIFICATE_FILE: &str = "ca.crt";
 
-/// File name of the authority's key. It exists only in the authority's own folder.
+/// File name of the CA key. It exists only in the CA's directory.
 pub const AUTHORITY_KEY_FILE: &str = "ca.key";
 
-/// The authority of one cluster, able to issue certificates.
+/// The CA of one cluster.
 ///
 /// Invariants: the key belongs to the certificate, and `cluster` is the id written in it.
 pub struct Authority {
@@ -63,7 +59,7 @@ pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// What to put into a node's certificate.
+/// The parameters of a node certificate.
 #[derive(Clone, Debug)]
 pub struct NodeRequest {
     /// The id that the certificate grants.
@@ -75,8 +71,7 @@ pub struct NodeRequest {
 }
 
 impl NodeRequest {
-    /// A request for `node` that also answers to the names of this machine, for clients on the same
-    /// host.
+    /// A request for `node` that includes the loopback names, for clients on the same host.
     pub fn local(node: NodeId) -> Self {
         let hosts = ["localhost", "127.0.0.1", "::1"];
         Self {
@@ -87,9 +82,9 @@ impl NodeRequest {
     }
 }
 
-/// Creates a new authority with a new cluster id in `directory`, which is created if absent.
+/// Creates a CA with a new cluster id in `directory`, which is created if absent.
 ///
-/// Refuses to overwrite an existing authority: that would orphan every certificate it issued.
+/// Refuses to overwrite an existing CA: that would orphan every certificate it issued.
 pub fn init_authority(
     directory: &Path,
     clock: &dyn Clock,
@@ -108,7 +103,7 @@ pub fn init_authority(
 }
 
 impl Authority {
-    /// Makes an authority for `cluster` in memory, without touching any file.
+    /// Generates a CA for `cluster` in memory.
     pub fn generate(
         cluster: ClusterId,
         clock: &dyn Clock,
@@ -126,7 +121,7 @@ impl Authority {
         })
     }
 
-    /// Opens the authority in `directory` and checks that its key and certificate belong together.
+    /// Opens the CA in `directory` and checks that its key matches its certificate.
     pub fn open(directory: &Path) -> Result<Self, CertsError> {
         let certificate_path = directory.join(AUTHORITY_CERTIFICATE_FILE);
         let key_path = directory.join(AUTHORITY_KEY_FILE);
@@ -152,17 +147,17 @@ impl Authority {
         })
     }
 
-    /// The cluster that this authority vouches for.
+    /// The cluster of this CA.
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// The authority's certificate in PEM form.
+    /// The CA certificate in PEM form.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// Issues the certificate that lets a host be `request.node`.
+    /// Issues the certificate of `request.node`.
     pub fn issue_node(
         &self,
         request: &NodeRequest,
@@ -233,8 +228,7 @@ struct Leaf {
     usages: Vec<ExtendedKeyUsagePurpose>,
 }
 
-/// The authority's parameters follow from the cluster id alone, so an opened authority signs as the
-/// new one did.
+/// The parameters depend only on the cluster id, so a reopened CA signs identically.
 fn authority_params(cluster: ClusterId) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name(names::authority_subject(cluster));
@@ -243,8 +237,8 @@ fn authority_params(cluster: ClusterId) -> CertificateParams {
     params
 }
 
-/// A subject of nothing but a common name. X.520 caps it at 64 characters, and no reader decides by
-/// it, so a longer one is cut; the name that counts is the subject alternative name.
+/// A subject with only a common name, truncated to the X.520 limit of 64 characters. That is safe
+/// because identity comes from the subject alternative name.
 fn common_name(mut name: String) -> DistinguishedName {
     name.truncate(64);
     let mut subject = DistinguishedName::new();
@@ -268,7 +262,7 @@ fn random_serial(rng: &dyn Rng) -> SerialNumber {
     SerialNumber::from_slice(&serial)
 }
 
-/// Where a bundle's parts lie in `directory`: authority certificate, certificate, key.
+/// The paths of a bundle's CA certificate, certificate and key.
 pub(crate) fn bundle_paths(directory: &Path, kind: BundleKind) -> (PathBuf, PathBuf, PathBuf) {
     let (certificate, key) = kind.file_names();
     (

@@ -1,9 +1,9 @@
-//! Why clients are turned away.
+//! Reasons for rejecting client connections.
 
-/// Why a client connection was turned away.
+/// The reason why a client connection was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DoorReason {
-    /// As many clients as the node takes are connected.
+    /// The client connection limit is reached.
     Full,
     /// Too many connections have not said hello yet.
     Crowded,
@@ -11,9 +11,9 @@ pub enum DoorReason {
     Plaintext,
     /// Its certificate has expired, or is not valid yet.
     Expired,
-    /// It showed no certificate where one is demanded.
+    /// It sent no certificate, but one is required.
     NoCertificate,
-    /// Its certificate is of another authority, or not for clients.
+    /// Its certificate is from another CA, or not for clients.
     Foreign,
     /// It speaks another protocol, or another version of TLS.
     Protocol,

@@ -1,11 +1,9 @@
-//! Secrets that both ends of a connection derive from it, to seal what travels beside it.
+//! Secrets exported from peer TLS connections, to authenticate UDP heartbeats.
 //!
-//! TLS 1.3 lets both sides export the same bytes from a connection that nobody else can know (RFC
-//! 8446 section 7.5). A node seals its heartbeats to a peer with the secret of the connection that
-//! it dialled itself: the acceptor of that connection has checked its certificate, so the seal is
-//! as good as the certificate. Every connection has a secret of its own, and so a datagram that was
-//! recorded is worth nothing after the next one. Label, context and sizes stand in
-//! `docs/formats/heartbeat.md`.
+//! Both sides of a TLS 1.3 connection can export the same secret (RFC 8446 section 7.5). A node
+//! seals heartbeats with the secret of the connection that it dialled. The acceptor has verified
+//! its certificate, so the seal proves its identity. Each connection has a new secret, which
+//! prevents later replays. Label, context and sizes: `docs/formats/heartbeat.md`.
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -20,23 +18,22 @@ use sha2::Sha256;
 
 use crate::base::lock::lock;
 
-/// What the exported bytes are for; another use of the same connection would have another label.
+/// The exporter label. Any other use of the connection needs a different one.
 const LABEL: &[u8] = b"EXPORTER-kelp-heartbeat-v1";
 
 /// Bytes of the key: as many as the hash gives.
 const KEY_BYTES: usize = 32;
 
-/// Bytes of the name of the key.
 const ID_BYTES: usize = 8;
 
-/// A secret outlives its connection, or its place as the newest one, by this much: longer than any
-/// datagram is under way, short enough that a stolen old one is soon worth nothing.
+/// A secret stays valid this long after its connection is closed or replaced: longer than a
+/// datagram is in flight, and short enough to limit the use of a stolen one.
 pub(crate) const SECRET_AFTERLIFE: Duration = Duration::from_secs(10);
 
 /// The secret of one connection in one direction.
 pub(crate) struct LinkSecret {
     id: HeartbeatKeyId,
-    /// Keyed and not fed yet.
+    /// Initialized with the key, without input.
     hmac: Hmac<Sha256>,
 }
 
@@ -71,13 +68,12 @@ impl LinkSecret {
         }
     }
 
-    /// A secret that a test makes up.
     #[cfg(test)]
     pub(crate) fn of_seed(seed: u8) -> Self {
         Self::of(&[seed; KEY_BYTES + ID_BYTES])
     }
 
-    /// Names the secret without telling anything about it.
+    /// The key id, which reveals nothing about the secret.
     pub(crate) fn id(&self) -> HeartbeatKeyId {
         self.id
     }
@@ -90,7 +86,7 @@ impl LinkSecret {
         mac
     }
 
-    /// Whether `mac` is that of `bytes`; takes the same time wherever they differ.
+    /// Verifies the MAC of `bytes` in constant time.
     pub(crate) fn verify(&self, bytes: &[u8], mac: &[u8; HEARTBEAT_MAC_BYTES]) -> bool {
         let hmac = self.hmac.clone().chain_update(bytes);
         hmac.verify_truncated_left(mac).is_ok()
@@ -113,7 +109,7 @@ pub(crate) struct SecretSlot {
 #[derive(Clone, Debug)]
 struct Kept {
     secret: Arc<LinkSecret>,
-    /// When it stops to count; `None` while its connection is open and the newest.
+    /// The expiry time; `None` while its connection is open and the newest.
     until: Option<Monotonic>,
 }
 
@@ -128,7 +124,7 @@ impl Kept {
 }
 
 impl SecretSlot {
-    /// The newest secret, if it still counts.
+    /// The newest secret, unless it has expired.
     pub(crate) fn newest(&self, now: Monotonic) -> Option<Arc<LinkSecret>> {
         let kept = lock(&self.kept);
         let newest = kept[0].as_ref().filter(|kept| kept.is_valid(now))?;
@@ -141,7 +137,7 @@ impl SecretSlot {
         kept[0].as_ref().is_some_and(|kept| kept.until.is_none())
     }
 
-    /// The secret of this name, if it still counts.
+    /// The secret with this id, unless it has expired.
     pub(crate) fn find(&self, id: HeartbeatKeyId, now: Monotonic) -> Option<Arc<LinkSecret>> {
         let kept = lock(&self.kept);
         let mut valid = kept.iter().flatten().filter(|kept| kept.is_valid(now));

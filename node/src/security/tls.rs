@@ -1,4 +1,4 @@
-//! TLS for every port of a node: who is let in, and with which certificate the node answers.
+//! TLS configuration for all ports of a node.
 //!
 //! Two families of configuration come from one bundle. [`PeerTls`] is for the peer port: TLS 1.3,
 //! certificates on both sides, and no resumption at all, because a resumed session would skip the
@@ -50,7 +50,7 @@ pub enum TlsError {
     /// The bundle was read, and is not usable.
     #[error("certificate bundle is unusable: {0}")]
     Bundle(String),
-    /// The certificate belongs to someone else.
+    /// The certificate has the wrong identity.
     #[error("certificate stands for {found}, expected {expected}")]
     WrongIdentity {
         /// The name that this node needs.
@@ -65,8 +65,8 @@ pub enum TlsError {
 
 /// A parsed bundle together with the provider and clock that its users need.
 ///
-/// Cheap to clone: all clones and what was made of them show one certificate, which [`TlsMaterial::renew`] replaces. The
-/// key is never printed.
+/// Cheap to clone. All clones and derived configurations present one certificate, which
+/// [`TlsMaterial::renew`] replaces. The key is never printed.
 #[derive(Clone)]
 pub struct TlsMaterial {
     parts: Arc<Parts>,
@@ -77,7 +77,7 @@ pub struct TlsMaterial {
 
 struct Parts {
     roots: Arc<RootCertStore>,
-    /// When the last of the authorities expires.
+    /// The latest expiry time of the trusted CAs.
     authority_not_after: WallMillis,
 }
 
@@ -116,18 +116,18 @@ impl TlsMaterial {
         })
     }
 
-    /// What the certificate says that is shown now.
+    /// The summary of the current certificate.
     pub fn summary(&self) -> Arc<CertificateSummary> {
         self.own.current().summary
     }
 
-    /// When that expires, or the authority's before it.
+    /// The expiry time of the certificate or of the CA, whichever is earlier.
     pub fn not_after(&self) -> WallMillis {
         let not_after = self.summary().not_after;
         not_after.min(self.parts.authority_not_after)
     }
 
-    /// Tells of each certificate that replaces the present one.
+    /// Subscribes to certificate renewals.
     pub(crate) fn renewals(&self) -> Renewals {
         self.own.renewals()
     }

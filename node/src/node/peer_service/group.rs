@@ -1,5 +1,5 @@
-//! What a node answers to its peers for one Raft group: forwarded writes go to the packer, changes of the members to
-//! their service; a node without a leader learns where the others are, a replica what another one holds.
+//! Handles the peer requests of one Raft group: forwarded writes, membership changes, discovery,
+//! disk state and hashes.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -20,16 +20,16 @@ use crate::replica::proposer::packer::{HandOverError, Packer};
 use crate::replica::rollback::Exchange;
 use crate::replica::room::{self, Room};
 
-/// Time for a majority to say whether the node that asks is a member.
+/// Timeout for a majority to confirm whether the sender is a member.
 const STANDING_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// How long a message of Raft waits for a node that has just started: whoever tries again at once would only keep it busy.
+/// Delay of the reply to a Raft message during startup, so that the sender does not busy-retry.
 const UNCHECKED_PAUSE: Duration = Duration::from_millis(100);
 
 /// Answers the requests for one group.
 pub(in crate::node) struct GroupService {
     pub(in crate::node) raft: Raft,
-    /// What Raft's own messages go to.
+    /// The handler of Raft messages.
     pub(in crate::node) messages: Arc<dyn PeerHandler>,
     pub(in crate::node) packer: Packer,
     pub(in crate::node) members: MemberService,
@@ -64,7 +64,7 @@ impl GroupService {
         Ok(async move { Ok(forward::encode_reply(clock.wall(), &answer.await)) }.boxed())
     }
 
-    /// Tells a node that hears from no leader where the others are and whether it belongs to them.
+    /// Returns the peer addresses and whether the sender is a member.
     pub(super) fn discover(
         &self,
         from: NodeId,
@@ -107,7 +107,7 @@ impl GroupService {
         async move { Ok(members::encode_reply(clock.wall(), &answer.await)) }.boxed()
     }
 
-    /// Hears how the disk of a node is, and says whether the cluster takes more data, if this node leads.
+    /// Records whether the sender's disk is full. A leader replies whether data may be added.
     pub(super) fn room(&self, from: NodeId, request: &PeerRequest) -> Result<Bytes, HandleError> {
         let is_full = room::decode_request(&request.body)
             .map_err(|error| HandleError::Malformed(error.to_string()))?;
@@ -127,7 +127,7 @@ impl GroupService {
         ))
     }
 
-    /// Tells the hash of this replica as of an entry.
+    /// Returns this replica's hash at a log index.
     pub(super) fn hash(
         &self,
         request: &PeerRequest,
@@ -142,7 +142,7 @@ impl GroupService {
         Ok(answer.boxed())
     }
 
-    /// Hears how far the disk of a node is, and tells what is remembered of it.
+    /// Records the sender's disk position and returns the remembered one.
     pub(super) fn positions(
         &self,
         from: NodeId,
@@ -151,8 +151,8 @@ impl GroupService {
         self.disks.answer(from, &request.body)
     }
 
-    /// What a replica hears from a node that does not take part yet: after a moment, a reply that says nothing. It takes that
-    /// for a failed call, and tries again on the same connection.
+    /// Sends a delayed empty reply while this node does not take part in Raft yet. The sender
+    /// treats it as a failed call and retries on the same connection.
     pub(super) fn answer_later(&self) -> BoxFuture<'static, Result<Bytes, HandleError>> {
         let gate = Arc::clone(self.disks.gate());
         let answer = async move {

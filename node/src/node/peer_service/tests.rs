@@ -1,4 +1,4 @@
-//! What peers hear, from a node without a log.
+//! Tests the replies to peers of a node without a log.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -25,7 +25,6 @@ use crate::replica::rollback::{Exchange, ExchangeParts, Gate, Memory};
 
 const GROUP: GroupId = GroupId::new(0);
 
-/// A bus of a node that knows nobody.
 struct NoPeers;
 
 impl PeerBus for NoPeers {
@@ -40,7 +39,7 @@ impl PeerBus for NoPeers {
     }
 }
 
-/// Remembers what it was told.
+/// Records suggested addresses.
 #[derive(Default)]
 struct Heard(Mutex<Vec<(NodeId, String)>>);
 
@@ -71,7 +70,7 @@ fn exchange(database: &Database, raft: &Raft, seams: &Seams, gate: Arc<Gate>) ->
     }))
 }
 
-/// A node that takes part.
+/// A node whose gate is open.
 async fn service() -> PeerService {
     let gate = Arc::new(Gate::new());
     gate.open();
@@ -225,7 +224,7 @@ async fn a_node_whose_disk_is_not_checked_answers_raft_with_nothing_and_keeps_th
         ask(&service, READ_INDEX, Bytes::new()).await,
         Ok(Bytes::new())
     );
-    // The same question as its own, which another node may ask first.
+    // Position requests pass the gate: another node may ask first.
     let malformed = ask(&service, rollback::POSITIONS, Bytes::new()).await;
     assert!(matches!(malformed, Err(HandleError::Malformed(_))));
     gate.open();

@@ -31,9 +31,8 @@ pub(super) fn samples(own: NodeId, counts: &HeartbeatCounts) -> Vec<Samples> {
     samples
 }
 
-/// How far the clock here is ahead of the one in the middle of all. Each node exports its own distance alone, so
-/// that a wrong clock is one series and one alert. Of two clocks nobody knows which is wrong: the node with the
-/// higher number has it.
+/// The offset of this node's clock from the median. Each node exports only its own, so one wrong
+/// clock raises one alert. With two clocks, the node with the higher id reports the offset.
 fn clock_ahead(own: NodeId, peers: &[PeerLiveness]) -> Option<f64> {
     let others = peers
         .iter()
@@ -91,7 +90,7 @@ fn seconds(millis: i64) -> f64 {
 mod tests {
     use super::*;
 
-    /// What each of these clocks exports, in milliseconds.
+    /// The offset that each node exports, in milliseconds.
     fn exported(clocks: &[i64]) -> Vec<i64> {
         let nodes = || {
             clocks

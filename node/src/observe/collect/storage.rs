@@ -7,7 +7,7 @@ use super::super::requests::{EXPONENT_MAX, EXPONENT_MIN};
 use super::super::samples::{Samples, count, flag, number};
 use super::seconds_of_exponent;
 
-/// All of them; `disk_free` is what the disk of the data directory has left, in bytes.
+/// All storage samples. `disk_free` is the free space of the data disk in bytes.
 pub(super) fn samples(metrics: &StorageMetrics, disk_free: Option<u64>) -> Vec<Samples> {
     let mut samples = Vec::from(wal(metrics));
     samples.extend(memtables(metrics));
@@ -46,7 +46,7 @@ fn wal(metrics: &StorageMetrics) -> [Samples; 8] {
     ]
 }
 
-/// The engine counts by every power of two; the short and the long ends are taken together.
+/// The engine has a bucket per power of two; the lowest and the highest ones are merged.
 fn sync_duration(metrics: &StorageMetrics) -> Samples {
     let histogram = &metrics.wal_sync_histogram;
     let first = usize::try_from(EXPONENT_MIN).unwrap_or(0);

@@ -1,8 +1,7 @@
-//! Lets each place in the code log so much and no more.
+//! Rate-limits log lines per call site.
 //!
-//! A fault that lasts repeats its line with every attempt, message or tick, of this program or of a library.
-//! The first lines tell all there is to know; the others would fill the disk that the data needs. So each place
-//! has a few lines at once and then one a minute, which says how many were left out.
+//! A lasting fault repeats its line, in Kelp or in a library, and could fill the data disk. Each
+//! call site gets a burst, then one line per minute with the count of suppressed lines.
 
 use std::collections::HashMap;
 use std::io::{self, Write};
@@ -16,16 +15,15 @@ use tracing_subscriber::fmt::MakeWriter;
 
 use super::LogFormat;
 
-/// Lines about what operators and clients have done to the cluster or to much of its data: whoever looks into
-/// that later needs each of them.
+/// Log target for the audit trail of cluster changes and bulk data changes.
 pub const AUDIT_TARGET: &str = "kelp_node::audit";
 
-/// What one place may log.
+/// The rate limit of one call site.
 #[derive(Clone, Copy)]
 struct Allowance {
-    /// Lines at once: a cluster that starts or fails over has a handful from one place.
+    /// Burst size. A startup or failover logs a few lines from one call site.
     burst: u32,
-    /// Time until there is one more.
+    /// Time to refill one line.
     interval: Duration,
 }
 
@@ -34,23 +32,23 @@ const USUAL: Allowance = Allowance {
     interval: Duration::from_mins(1),
 };
 
-/// At 200 bytes a line that is 17 MB a day, if somebody does nothing else.
+/// At 200 bytes per line, at most 17 MB per day.
 const AUDIT: Allowance = Allowance {
     burst: 1_000,
     interval: Duration::from_secs(1),
 };
 
-/// What one place has logged lately.
+/// The token bucket of one call site.
 struct Site {
     /// Lines that it may log now.
     left: u32,
-    /// Since when the next one is being waited for.
+    /// Start of the current refill interval.
     since: Monotonic,
     left_out: u64,
 }
 
 impl Site {
-    /// Whether a line may be logged now; if so, how many were left out since the last one.
+    /// If a line may be logged now, returns the number suppressed since the last one.
     fn permits(&mut self, allowance: Allowance, now: Monotonic) -> Option<u64> {
         let waited = now.saturating_duration_since(self.since).as_nanos();
         let gained = waited / allowance.interval.as_nanos();
@@ -71,7 +69,7 @@ impl Site {
     }
 }
 
-/// Writes lines to what `open` gives, within the allowance of each place.
+/// Writes rate-limited lines to the writer that `open` returns.
 pub(super) struct LimitedLines<Open> {
     format: LogFormat,
     open: Open,
@@ -90,7 +88,7 @@ impl<Open> LimitedLines<Open> {
     }
 
     fn permits(&self, line: &Metadata<'_>) -> Option<u64> {
-        // Whoever asks for more than the usual wants all of it.
+        // DEBUG and TRACE are enabled explicitly and are not limited.
         if *line.level() > Level::INFO {
             return Some(0);
         }
@@ -135,7 +133,7 @@ where
     }
 }
 
-/// Takes one line, and drops it if its place has none left.
+/// Writes one line, or drops it if its call site is over the limit.
 pub(super) struct Line<Output> {
     output: Option<Output>,
     format: LogFormat,
@@ -143,7 +141,7 @@ pub(super) struct Line<Output> {
 }
 
 impl<Output: Write> Write for Line<Output> {
-    /// The subscriber hands over a whole line.
+    /// The subscriber passes a complete line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let Some(output) = &mut self.output else {
             return Ok(line.len());
@@ -158,7 +156,7 @@ impl<Output: Write> Write for Line<Output> {
             LogFormat::Json => ("}\n", format!(",\"left_out\":{left_out}}}\n")),
         };
         let body = line.strip_suffix(end.as_bytes()).unwrap_or(line);
-        // In one piece, so that the lines of other threads do not come between.
+        // One write, so that lines of other threads do not interleave.
         output.write_all(&[body, field.as_bytes()].concat())?;
         Ok(line.len())
     }
@@ -196,7 +194,7 @@ mod tests {
         }
     }
 
-    /// What a place that logs again and again leaves behind, and what it does a minute later.
+    /// Checks the output of a repeating call site, initially and a minute later.
     fn check(format: LogFormat, last: &str) {
         let (memory, clock) = (Memory::default(), Arc::new(ManualClock::new()));
         let open = {

@@ -5,9 +5,8 @@
 //! peer                `--> T2 ... T3 -'
 //! ```
 //!
-//! The round trip comes from monotonic clocks alone, so that a wall clock that is set does not show
-//! in it; the offset comes from wall clocks. An exchange that took long tells little about the
-//! offset, so the one with the shortest round trip of the last few is believed, as NTP does.
+//! The round trip uses only monotonic clocks; the offset uses wall clocks. Slow exchanges give
+//! imprecise offsets, so the recent sample with the shortest round trip is used, as in NTP.
 
 use std::time::Duration;
 
@@ -16,25 +15,25 @@ use kelp_wire::{HeartbeatEcho, HeartbeatStamp};
 
 use super::exchange::Moment;
 
-/// Samples of which the shortest round trip is believed.
+/// Number of recent samples from which the shortest round trip is chosen.
 const SAMPLES: usize = 8;
 
 /// A new round trip moves the smoothed one by this part of the difference, as in TCP.
 const SMOOTHING: u32 = 8;
 
-/// Without a sample for this long the values are not shown any more: the peer has stopped to echo.
+/// The estimates expire after this long without a sample.
 const STALE_AFTER: Duration = Duration::from_secs(10);
 
-/// A longer round trip is the echo of a datagram that nobody waits for any more, or nonsense.
+/// Longer round trips are discarded as stale or invalid.
 const ROUND_TRIP_MAX: Duration = Duration::from_mins(1);
 
-/// What has been measured of one boot of a peer.
+/// The measurements for one boot of a peer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Estimate {
     smoothed: Option<Duration>,
     samples: [Option<Sample>; SAMPLES],
     taken: usize,
-    /// The own sequence that the last sample was about: an echo is repeated until a newer one.
+    /// The local sequence number of the last sample. The peer may repeat an echo.
     sequence: u64,
     at: Monotonic,
 }
@@ -52,7 +51,7 @@ impl Estimate {
             .monotonic
             .as_nanos()
             .checked_sub(echo.sent.monotonic_nanos);
-        // From the future it is no echo of ours.
+        // Ignore repeated echoes and timestamps in the future.
         let Some(out_and_back) = out_and_back.filter(|_| echo.sequence > self.sequence) else {
             return;
         };

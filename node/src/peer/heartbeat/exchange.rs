@@ -1,4 +1,4 @@
-//! The heartbeats of a node with all its peers, as a machine without socket, timer or clock.
+//! The heartbeat state machine for all peers. It has no socket, timer or clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,14 +18,13 @@ use super::surroundings::Vitals;
 use super::track::Track;
 use crate::security::link_secret::LinkSecret;
 
-/// Now, on both clocks of this node.
+/// One instant on both clocks of this node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Moment {
     pub(super) monotonic: Monotonic,
     pub(super) wall: WallMillis,
 }
 
-/// Who this node is.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Identity {
     pub(super) cluster: ClusterId,
@@ -34,7 +33,7 @@ pub(super) struct Identity {
     pub(super) boot: Boot,
 }
 
-/// All peers. There are as many tracks as other members, whatever arrives.
+/// Holds one track per other member. Incoming datagrams never add one.
 #[derive(Debug)]
 pub(super) struct Exchange {
     identity: Identity,
@@ -49,7 +48,7 @@ impl Exchange {
         }
     }
 
-    /// Tells who the other members are; what is known of any other node is forgotten.
+    /// Sets the other members and drops the state of all other nodes.
     pub(super) fn set_peers(&mut self, peers: &BTreeSet<NodeId>) {
         self.tracks.retain(|node, _| peers.contains(node));
         for node in peers.iter().filter(|node| **node != self.identity.node) {
@@ -100,11 +99,10 @@ impl Exchange {
         heartbeat.encode(out, |bytes| secret.sign(bytes));
     }
 
-    /// Takes a heartbeat that arrived. `secret_of` finds the secret of a sender by the id of its
-    /// key; nothing is hashed before it has found one.
+    /// Handles a heartbeat. The MAC is computed only if `secret_of` finds the sender's key.
     ///
     /// # Errors
-    /// It does not count, for this reason.
+    /// The reason why the heartbeat was refused.
     pub(super) fn receive(
         &mut self,
         datagram: &Datagram<'_>,
@@ -135,7 +133,7 @@ impl Exchange {
         }
     }
 
-    /// Compares what arrives with what TCP says, and returns what is worth telling.
+    /// Compares heartbeat arrival with TCP reachability and returns the events to log.
     pub(super) fn look(
         &mut self,
         reachable: &BTreeSet<NodeId>,

@@ -1,8 +1,7 @@
-//! Telemetry that programs beside this node hand over, kept as bounded gauges.
+//! Telemetry from other programs, stored as a bounded set of gauges.
 //!
-//! Telemetry has no seal: whoever can send a datagram from an allowed place can set a gauge, which
-//! shows in the metrics and decides nothing. So it is kept only when the operator asks for it, from
-//! this machine unless the operator says otherwise, and no more than [`NAMES_MAX`] names.
+//! Telemetry is unauthenticated: any allowed source can set a gauge, which affects only metrics. So
+//! it is opt-in, can be restricted to this machine, and is limited to [`NAMES_MAX`] names.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,24 +17,23 @@ use crate::base::lock::lock;
 /// Names that are kept at once: each is a time series in Prometheus.
 const NAMES_MAX: usize = 256;
 
-/// A value that was not sent again for this long is forgotten, and its place is free. Prometheus
-/// itself takes a series that is not renewed for stale after as long.
+/// A value expires after this long without an update, like a stale series in Prometheus.
 const FORGOTTEN_AFTER: Duration = Duration::from_mins(5);
 
-/// From where telemetry is taken. Datagrams are counted in every mode.
+/// The sources from which telemetry is accepted. Datagrams are counted in every mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TelemetryMode {
-    /// From nowhere.
+    /// Telemetry is discarded.
     #[default]
     Off,
     /// From this machine: loopback, and the address that the peer port is bound to. Linux drops
     /// packets from outside that bear either.
     Local,
-    /// From anybody who reaches the peer port.
+    /// From any host that reaches the peer port.
     Any,
 }
 
-/// The gauges and what was counted about them.
+/// The telemetry gauges and their counters.
 pub(crate) struct Gauges {
     mode: TelemetryMode,
     own: IpAddr,
@@ -87,7 +85,7 @@ impl Gauges {
         }
     }
 
-    /// The values that still count, by name.
+    /// The unexpired values, by name.
     pub(super) fn values(&self, now: Monotonic) -> Vec<(String, f64)> {
         let values = lock(&self.values);
         let fresh = values.iter().filter(|(_, value)| value.is_fresh(now));
@@ -96,12 +94,12 @@ impl Gauges {
             .collect()
     }
 
-    /// Telemetry datagrams that have arrived, whatever became of them.
+    /// Telemetry datagrams received, including dropped ones.
     pub(crate) fn datagrams(&self) -> u64 {
         self.datagrams.load(Ordering::Relaxed)
     }
 
-    /// Datagrams from elsewhere, and pairs that break a rule or found no place.
+    /// Datagrams from disallowed sources, and pairs that are invalid or over the name limit.
     pub(crate) fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
@@ -112,7 +110,7 @@ impl Gauges {
     }
 }
 
-/// Keeps a reading; `false` when there is no place for another name.
+/// Stores a reading. Returns `false` if the name limit is reached.
 fn keep(values: &mut BTreeMap<String, Value>, reading: Reading<'_>, now: Monotonic) -> bool {
     let value = Value {
         value: reading.value,

@@ -1,32 +1,28 @@
-//! How many datagrams are looked at: enough for every peer, and no more than a flood may cost.
+//! Rate-limits incoming datagrams to bound the cost of a flood.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What one span of time may cost.
+/// The rate limit window.
 const SPAN: Duration = Duration::from_millis(100);
 
-/// Datagrams per span that are looked at: four times what 128 peers send, and what a core does in
-/// a hundredth of the span.
+/// Datagrams processed per window: four times what 128 peers send, about 1% of a core.
 const LOOKED_AT_MAX: u32 = 512;
 
-/// Datagrams per span that are taken from the socket at all. What comes beyond that is left to the
-/// system, whose buffer drops it without costing this process anything.
+/// Datagrams read per window. The kernel drops the excess at no cost to this process.
 const TAKEN_MAX: u32 = 2_048;
 
-/// What to do with a datagram that was taken from the socket.
+/// The action for a received datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Look at it.
     Look,
-    /// Drop it unseen.
     Drop,
-    /// Drop it unseen, and take no further one before this time.
+    /// Drop it and stop reading until this time.
     DropAndPause(Instant),
 }
 
-/// Counts the datagrams of the span that runs.
+/// Counts the datagrams of the current window.
 pub(super) struct Intake {
     ends: Instant,
     taken: u32,
@@ -40,7 +36,6 @@ impl Intake {
         }
     }
 
-    /// Judges a datagram that arrived now.
     pub(super) fn judge(&mut self, now: Instant) -> Verdict {
         if now >= self.ends {
             *self = Self::new(now);

@@ -1,4 +1,4 @@
-//! What is known of a peer by its heartbeats, as status pages and metrics show it.
+//! A peer's heartbeat state, as shown in status reports and metrics.
 
 use std::time::Duration;
 
@@ -8,10 +8,9 @@ use kelp_wire::HeartbeatRole;
 /// How heartbeats of a peer arrive here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum HeartbeatState {
-    /// None has come yet, and it is too early to wonder.
+    /// None has arrived yet, which is still normal.
     #[default]
     Waiting,
-    /// They come.
     Arriving,
     /// They have stopped, or the peer cannot be reached at all.
     Missing,
@@ -31,7 +30,7 @@ impl HeartbeatState {
     }
 }
 
-/// Why a datagram did not count.
+/// The reason why a datagram was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RefusedHeartbeat {
     /// It does not follow the layout.
@@ -40,9 +39,9 @@ pub(crate) enum RefusedHeartbeat {
     Version,
     /// It names another cluster or group.
     Cluster,
-    /// It names a sender that is no other member.
+    /// Its sender is not a peer.
     UnknownNode,
-    /// It names a key that does not count, or not any more.
+    /// Its key is unknown or expired.
     Key,
     /// Its MAC is wrong.
     Mac,
@@ -79,9 +78,8 @@ impl RefusedHeartbeat {
 /// How many of the last heartbeats in one direction arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lost {
-    /// Those that arrived.
     pub(crate) received: u16,
-    /// Those that should have; at least 1.
+    /// Heartbeats expected; at least 1.
     pub(crate) window: u16,
 }
 
@@ -99,7 +97,7 @@ impl Lost {
     }
 }
 
-/// What a peer last told of itself.
+/// The state that a peer last reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PeerReport {
     pub(crate) role: HeartbeatRole,
@@ -124,9 +122,9 @@ pub(crate) struct PeerLiveness {
     pub(crate) round_trip: Option<Duration>,
     /// By how much its wall clock is ahead of the one here.
     pub(crate) clock_offset_millis: Option<i64>,
-    /// What of the peer's gets lost on the way here.
+    /// Loss from the peer to this node.
     pub(crate) lost: Option<Lost>,
-    /// What of this node's gets lost on the way to the peer, as the peer says.
+    /// Loss from this node to the peer, as the peer reports it.
     pub(crate) lost_there: Option<Lost>,
     /// Heartbeats sent to it.
     pub(crate) sent: u64,

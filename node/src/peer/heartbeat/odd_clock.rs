@@ -1,8 +1,7 @@
 //! Finds the nodes whose wall clocks differ from those of most others.
 //!
-//! Times to live do not depend on wall clocks, but deadlines that are dates go by what most of them show.
-//! Each wrong one makes a further one matter. `kelp status` names them; the log of the node in question
-//! says it once, so that a cluster does not say it as often as it has nodes.
+//! TTLs do not depend on wall clocks, but absolute deadlines follow the majority of them, so each
+//! wrong clock reduces fault tolerance. `kelp status` lists them; only the affected node logs it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,15 +11,13 @@ use tokio::time::sleep;
 
 use super::Heartbeats;
 
-/// Clocks that are looked after differ by a few milliseconds.
+/// Synchronized clocks differ by a few milliseconds.
 const OFFSET_MAX_MILLIS: u64 = 250;
 
-/// How often the clocks are compared.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// The nodes whose clocks differ from that of most others, and by how many milliseconds they are ahead
-/// of it. `offsets` tells how far each clock is ahead of any one of them; of two clocks nobody knows
-/// which is wrong.
+/// Returns the skewed nodes with their offsets from the median, in milliseconds. `offsets` are
+/// relative to any one clock. Needs at least three clocks.
 pub(crate) fn odd_clocks<Node: Copy + Ord>(offsets: &BTreeMap<Node, i64>) -> BTreeMap<Node, i64> {
     let Some(most) = most(offsets) else {
         return BTreeMap::new();
@@ -31,21 +28,21 @@ pub(crate) fn odd_clocks<Node: Copy + Ord>(offsets: &BTreeMap<Node, i64>) -> BTr
         .collect()
 }
 
-/// What most clocks show; `None` when there are too few to tell.
+/// The median offset; `None` with fewer than three clocks.
 fn most<Node>(offsets: &BTreeMap<Node, i64>) -> Option<i64> {
     let mut sorted: Vec<i64> = offsets.values().copied().collect();
     sorted.sort_unstable();
     (sorted.len() >= 3).then(|| sorted[sorted.len() / 2])
 }
 
-/// Says in the log when this node's clock becomes wrong, and when it is right again.
+/// Logs when this node's clock becomes skewed and when it recovers.
 pub(crate) async fn watch_clocks(heartbeats: &Heartbeats, own: NodeId) {
     let mut own_clock = OwnClock::default();
     loop {
         sleep(LOOK_EVERY).await;
         let peers = heartbeats.peers().into_iter();
         let offsets = peers.filter_map(|peer| Some((peer.node, peer.clock_offset_millis?)));
-        // Its own clock is what the others are compared with.
+        // Offsets are relative to the local clock.
         let most = most(&offsets.chain([(own, 0)]).collect());
         match own_clock.judge(most.map(|most| -most)) {
             Some(Change::Wrong { ahead_ms }) => tracing::warn!(
@@ -61,7 +58,7 @@ pub(crate) async fn watch_clocks(heartbeats: &Heartbeats, own: NodeId) {
     }
 }
 
-/// What is said of a clock: once when it becomes wrong, also if it differs more and more.
+/// Tracks the clock's state, so that a skew is logged once even if it grows.
 #[derive(Default)]
 struct OwnClock {
     is_wrong: bool,
@@ -74,8 +71,7 @@ enum Change {
 }
 
 impl OwnClock {
-    /// `ahead_ms` is by how much it is ahead of most others, if they can be asked. It is right again only
-    /// at half the difference, so that a clock near the limit is not named again and again.
+    /// `ahead_ms` is the offset from the median. Clears at half the limit, to avoid flapping.
     fn judge(&mut self, ahead_ms: Option<i64>) -> Option<Change> {
         let ahead_ms = ahead_ms?;
         let apart = ahead_ms.unsigned_abs();

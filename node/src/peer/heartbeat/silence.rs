@@ -1,4 +1,4 @@
-//! Tells a blocked UDP from a dead peer, and says so once.
+//! Distinguishes blocked UDP from a dead peer, and reports it once.
 //!
 //! ```text
 //!            heartbeat                 silence
@@ -23,15 +23,14 @@ pub(super) const MISSING_AFTER: Duration = HEARTBEAT_INTERVAL.saturating_mul(10)
 /// longer than a connection needs to be found dead or a peer to start.
 const BLOCKED_AFTER: Duration = Duration::from_secs(5);
 
-/// A network that comes and goes is told of at most this often.
+/// Minimum interval between warnings about a flapping network.
 const TOLD_INTERVAL: Duration = Duration::from_mins(1);
 
-/// What an operator should be told.
+/// An event to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum News {
-    /// The peer is there, and its heartbeats do not come.
+    /// The peer is reachable over TCP, but its heartbeats do not arrive.
     Blocked,
-    /// They come again.
     Unblocked,
 }
 
@@ -41,7 +40,7 @@ pub(super) struct Silence {
     state: HeartbeatState,
     /// Since when the peer is reachable over TCP without a heartbeat.
     reachable_since: Option<Monotonic>,
-    /// When a blockage was last told of, and whether its end is still to be told.
+    /// When a block was last logged, and whether its end must still be logged.
     told: Option<Monotonic>,
     owes_end: bool,
 }
@@ -51,7 +50,7 @@ impl Silence {
         self.state
     }
 
-    /// Looks at the peer: when its last heartbeat came, and whether TCP reaches it.
+    /// Updates the state from the time of the last heartbeat and TCP reachability.
     pub(super) fn look(
         &mut self,
         heard: Option<Monotonic>,

@@ -1,5 +1,4 @@
-//! What heartbeats need of the rest of the node: who the peers are, their secrets, and how this
-//! node is doing.
+//! The interface from heartbeats to the node: peers, their secrets and this node's health.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -20,7 +19,7 @@ use crate::security::link_secret::LinkSecret;
 /// A peer that was heard of over TCP within this time is reachable: links ping every second.
 const REACHABLE_WITHIN: Duration = Duration::from_millis(2_500);
 
-/// How this node is doing: what its heartbeats tell.
+/// The health data that this node's heartbeats carry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Vitals {
     pub(crate) role: HeartbeatRole,
@@ -33,7 +32,7 @@ pub(crate) struct Vitals {
     pub(crate) memory_bytes: Option<u64>,
 }
 
-/// One look at the node.
+/// A sample of the node's state.
 #[derive(Clone, Debug)]
 pub(crate) struct Look {
     /// The other members.
@@ -43,7 +42,7 @@ pub(crate) struct Look {
 
 /// The rest of the node.
 pub(crate) trait Surroundings: Send + Sync + 'static {
-    /// The peers and the node as they are now; asked at every beat.
+    /// The current peers and health data. Called for every heartbeat.
     fn look(&self) -> Look;
 
     /// The peers that are reached over TCP.
@@ -52,18 +51,17 @@ pub(crate) trait Surroundings: Send + Sync + 'static {
     /// The address of a peer's peer port, as "host:port".
     fn address(&self, peer: NodeId) -> Option<String>;
 
-    /// What heartbeats to `peer` are sealed with; `None` while there is no connection to it, which
-    /// this call then has opened.
+    /// The signing secret for `peer`. Without a connection, starts dialling; may return `None`.
     fn dialled_secret(&self, peer: NodeId) -> Option<Arc<LinkSecret>>;
 
-    /// What heartbeats of `peer` are sealed with that name this key.
+    /// The verification secret of `peer` with this key id.
     fn accepted_secret(&self, peer: NodeId, key: HeartbeatKeyId) -> Option<Arc<LinkSecret>>;
 
-    /// Looks at what is slow to tell, for the next calls of [`Surroundings::look`].
+    /// Refreshes the expensive values that [`Surroundings::look`] returns.
     fn sample(&self) -> BoxFuture<'_, ()>;
 }
 
-/// The surroundings of a real node.
+/// The production implementation.
 pub(crate) struct NodeSurroundings {
     raft: Raft,
     database: Database,
@@ -75,7 +73,7 @@ pub(crate) struct NodeSurroundings {
     sampled: Mutex<Sampled>,
 }
 
-/// What was found at the last sample.
+/// The values of the last sample.
 #[derive(Clone, Debug, Default)]
 struct Sampled {
     disk_free_bytes: Option<u64>,
@@ -118,7 +116,7 @@ impl Surroundings for NodeSurroundings {
             term: status.term.get(),
             committed: status.committed.map(LogIndex::get),
             applied: status.applied.map(LogIndex::get),
-            // A sync that hangs is what the age is there to show.
+            // Prefer the running sync, so that a hung one is visible.
             sync_age: storage.wal_sync_running.or(storage.wal_sync_age),
             sync_p99: sampled.sync_p99,
             disk_free_bytes: sampled.disk_free_bytes,
@@ -160,7 +158,7 @@ impl Surroundings for NodeSurroundings {
     fn sample(&self) -> BoxFuture<'_, ()> {
         let (vfs, directory) = (Arc::clone(&self.vfs), self.directory.clone());
         let memory = self.memory;
-        // On the blocking side, because a disk that hangs may hang this too.
+        // Runs on a blocking thread, because the disk may hang.
         let found = kelp_seams::blocking(self.executor.as_ref(), move || {
             (vfs.free_space(&directory).ok(), memory())
         });
@@ -184,8 +182,7 @@ impl Sampled {
     }
 }
 
-/// The bound that 99 of 100 syncs between two counts stayed below; `None` when there were none.
-/// Bucket `k` counts those of less than 2^k nanoseconds.
+/// The p99 of the syncs between two histograms, if any. Bucket `k` is below 2^k nanoseconds.
 fn percentile_99(before: &[u64], after: &[u64]) -> Option<Duration> {
     let between: Vec<u64> = after
         .iter()

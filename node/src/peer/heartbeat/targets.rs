@@ -1,4 +1,4 @@
-//! Where the heartbeats to each peer go: the address of its peer port, looked up when it is a name.
+//! Resolves the peer addresses to which heartbeats are sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -12,20 +12,18 @@ use kelp_client::Transport;
 use kelp_raft::NodeId;
 use tokio::time::{Instant, timeout};
 
-/// A name is looked up again after this long: hosts move, and a heartbeat to the old address is
-/// only lost.
+/// Interval for resolving a name again. A stale address only loses heartbeats.
 const LOOKED_UP_EVERY: Duration = Duration::from_secs(30);
 
-/// Time for one look-up.
 const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// A look-up that has ended.
+/// The result of a DNS lookup.
 type LookedUp = (NodeId, String, Option<SocketAddr>);
 
-/// The addresses of all peers, and the look-ups under way: at most one per peer.
+/// The addresses of all peers and the lookups in flight, at most one per peer.
 pub(super) struct Targets {
     transport: Arc<dyn Transport>,
-    /// Whether this node's socket is one of IPv4.
+    /// Whether the local socket is IPv4.
     is_ipv4: bool,
     known: BTreeMap<NodeId, Target>,
     under_way: FuturesUnordered<BoxFuture<'static, LookedUp>>,
@@ -35,7 +33,7 @@ struct Target {
     /// "host:port" as the membership has it.
     text: String,
     address: Option<SocketAddr>,
-    /// When to look the name up again; `None` while that is under way or not needed.
+    /// When to resolve the name again; `None` during a lookup and for an IP address.
     due: Option<Instant>,
 }
 
@@ -80,8 +78,7 @@ impl Targets {
         target.address
     }
 
-    /// Waits for a look-up to end and takes note of it; for ever when none is under way.
-    /// Cancel-safe.
+    /// Waits for a lookup and stores its result; pending if there is none. Cancel-safe.
     pub(super) async fn next(&mut self) {
         let Some((peer, text, address)) = self.under_way.next().await else {
             return std::future::pending().await;
@@ -103,8 +100,7 @@ async fn look_up(transport: &dyn Transport, text: &str, is_ipv4: bool) -> Option
     reachable(address, is_ipv4)
 }
 
-/// The address as a socket of one family can send to it: one of IPv6 reaches both, one of IPv4 only
-/// its own.
+/// Converts the address for the local socket. IPv6 reaches both families, IPv4 only its own.
 fn reachable(address: SocketAddr, is_ipv4: bool) -> Option<SocketAddr> {
     match address.ip() {
         IpAddr::V4(ip) if !is_ipv4 => {

@@ -1,4 +1,4 @@
-//! The socket and the timer: sends on the beat, and takes what arrives.
+//! The task that sends and receives heartbeats.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use super::targets::Targets;
 use super::{HEARTBEAT_INTERVAL, Heartbeats};
 use crate::base::lock::lock;
 
-/// Pause before the socket is bound again: what holds the port may go away.
+/// Pause before a failed bind is retried.
 const BIND_PAUSE: Duration = Duration::from_secs(5);
 
-/// Pause after receiving fails, as a shortage of memory makes it.
+/// Pause after a receive error, such as a memory shortage.
 const RECEIVE_PAUSE: Duration = Duration::from_millis(50);
 
-/// Time between two looks at what TCP says of the peers.
+/// Interval between checks of TCP reachability.
 const LOOK_INTERVAL: Duration = HEARTBEAT_INTERVAL.saturating_mul(5);
 
-/// Time between two samples of what does not change from beat to beat: free disk and memory.
+/// Interval between samples of free disk space and memory use.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Heartbeats {
@@ -35,7 +35,7 @@ impl Heartbeats {
         never
     }
 
-    /// Sends and receives. A port that cannot be had is tried again; the node works without.
+    /// Sends and receives. Retries a failed bind; the node works without heartbeats.
     async fn exchange(&self) -> Infallible {
         let mut told = false;
         loop {
@@ -61,7 +61,7 @@ impl Heartbeats {
         }
     }
 
-    /// Watches the peers for as long as a pause between two attempts to bind.
+    /// Keeps updating peer states during the pause between bind attempts.
     async fn go_without(&self) {
         let mut looks = interval(LOOK_INTERVAL);
         let until = Instant::now() + BIND_PAUSE;
@@ -75,7 +75,7 @@ impl Heartbeats {
     async fn send(&self, socket: &dyn Datagrams) -> Infallible {
         let mut targets = Targets::new(self.transport.clone(), self.address);
         let mut beats = interval(HEARTBEAT_INTERVAL);
-        // After a stall one heartbeat is enough: the others would only say the same.
+        // After a stall, send one heartbeat instead of a burst.
         beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut next_look = Instant::now() + LOOK_INTERVAL;
         let mut buffer = BytesMut::with_capacity(HEARTBEAT_BYTES_MAX);
@@ -140,7 +140,7 @@ impl Heartbeats {
     }
 
     async fn receive(&self, socket: &dyn Datagrams) -> Infallible {
-        // One byte more than the longest, so that a longer one is not taken for it.
+        // One extra byte detects oversized datagrams.
         let mut buffer = [0; DATAGRAM_BYTES_MAX + 1];
         let mut intake = Intake::new(Instant::now());
         loop {

@@ -1,4 +1,4 @@
-//! Heartbeats between nodes: as a machine, and over a network in memory.
+//! Tests the heartbeat state machine, and the tasks over an in-memory network.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ fn peers(numbers: &[u16]) -> BTreeSet<NodeId> {
     numbers.iter().map(|number| node_id(*number)).collect()
 }
 
-/// What node `from` seals its heartbeats to `to` with.
+/// The secret that signs heartbeats from `from` to `to`.
 fn secret(from: u16, to: u16) -> Arc<LinkSecret> {
     Arc::new(LinkSecret::of_seed(u8::try_from(from * 16 + to).unwrap()))
 }

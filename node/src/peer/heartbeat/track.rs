@@ -1,4 +1,4 @@
-//! What this node remembers of the heartbeats to and from one peer.
+//! The heartbeat state for one peer.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::liveness::{HeartbeatState, Lost, PeerLiveness, PeerReport};
 use super::silence::{MISSING_AFTER, News, Silence};
 use super::window::Window;
 
-/// One peer. Of the datagrams only the newest leaves its content; of the older ones, counts.
+/// Keeps the content of a peer's newest heartbeat, and only counts of the older ones.
 #[derive(Debug, Default)]
 pub(super) struct Track {
     sent: u64,
@@ -43,7 +43,7 @@ impl Track {
         self.sent
     }
 
-    /// What to echo to the peer in a heartbeat sent now.
+    /// The echo for a heartbeat sent now.
     pub(super) fn echo(&self, now: Moment) -> Option<HeartbeatEcho> {
         let newest = self.newest.as_ref()?;
         let lost = self.lost(now.monotonic)?;
@@ -61,8 +61,7 @@ impl Track {
         })
     }
 
-    /// Takes a heartbeat whose seal is right; `false` when it has come before or too late.
-    /// `own_boot` is this node's, which an echo must be of.
+    /// Records a verified heartbeat; `false` if duplicate or late. Echoes must match `own_boot`.
     pub(super) fn accept(&mut self, heartbeat: &Heartbeat<'_>, own_boot: u64, now: Moment) -> bool {
         if !self.window.accept(heartbeat.boot, heartbeat.sequence) {
             return false;
@@ -91,7 +90,7 @@ impl Track {
         true
     }
 
-    /// Compares with what TCP says of the peer.
+    /// Updates the state from TCP reachability.
     pub(super) fn look(&mut self, is_reachable: bool, now: Monotonic) -> Option<News> {
         self.silence.look(self.heard(), is_reachable, now)
     }
@@ -114,7 +113,7 @@ impl Track {
         }
     }
 
-    /// As of now, though the last look was some beats ago.
+    /// The state at `now`, even between periodic checks.
     fn state(&self, now: Monotonic) -> HeartbeatState {
         let age = |heard| now.saturating_duration_since(heard);
         match self.silence.state() {
@@ -129,8 +128,7 @@ impl Track {
         Some(self.newest.as_ref()?.received.monotonic)
     }
 
-    /// What did not arrive of the last heartbeats, those included that should have come by now. One
-    /// that is late by less than an interval is not missed yet.
+    /// Recent loss, including heartbeats that are overdue by at least one interval.
     fn lost(&self, now: Monotonic) -> Option<Lost> {
         let newest = self.newest.as_ref()?;
         let age = now.saturating_duration_since(newest.received.monotonic);

@@ -1,31 +1,31 @@
-//! Which heartbeats of a peer have arrived: no one twice, and how many of the last ones.
+//! A sliding window over a peer's sequence numbers, for replay detection and loss counting.
 
 use super::liveness::Lost;
 
-/// Sequences that the window remembers; the bits of its map.
+/// The size of the bitmap.
 const REMEMBERED: u64 = 128;
 
-/// Sequences that loss is counted over: ten seconds of heartbeats, so that one lost shows as one in
-/// a hundred. Fewer than are remembered.
+/// Loss is counted over ten seconds of heartbeats, so one lost heartbeat is 1%.
 const LOSS_WINDOW: u64 = 100;
 
 const _: () = assert!(LOSS_WINDOW <= REMEMBERED);
 
 /// The arrivals of one sender.
 ///
-/// Invariants: `boot` never goes back; within a boot `highest` never goes back; bit `n` of `seen`
-/// tells whether sequence `highest - n` has arrived, so bit 0 is set once anything has.
+/// Invariants:
+/// - `boot` never decreases; within a boot, neither does `highest`.
+/// - Bit `n` of `seen` is set if `highest - n` has arrived, so bit 0 is set after any arrival.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Window {
     boot: u64,
     highest: u64,
-    /// The lowest sequence that has arrived: what was sent before is not known to be lost.
+    /// The lowest sequence received. Earlier ones do not count as lost.
     lowest: u64,
     seen: u128,
 }
 
 impl Window {
-    /// Takes note of an arrival; `false` when it is a repetition or too old to tell.
+    /// Records an arrival. Returns `false` if it is a duplicate or older than the window.
     pub(super) fn accept(&mut self, boot: u64, sequence: u64) -> bool {
         if sequence == 0 || boot < self.boot {
             return false;
@@ -58,8 +58,7 @@ impl Window {
         boot == self.boot && sequence == self.highest
     }
 
-    /// How many of the last sequences arrived, when `overdue` more should have by now. `None`
-    /// before the first.
+    /// Counts recent arrivals, with `overdue` more as lost. `None` before the first arrival.
     pub(super) fn tally(&self, overdue: u64) -> Option<Lost> {
         if self.seen == 0 {
             return None;
@@ -77,7 +76,7 @@ impl Window {
     }
 }
 
-/// `bits` moved up by `places`, out at the top.
+/// Shifts left; 0 if `places` exceeds the width.
 fn shifted(bits: u128, places: u64) -> u128 {
     let places = u32::try_from(places).unwrap_or(u32::MAX);
     bits.checked_shl(places).unwrap_or(0)

@@ -268,7 +268,7 @@ async fn connection_lives_while_its_acceptor_is_full_and_does_not_read() {
     let running: Vec<_> = (0..super::super::session::RUNNING_MAX)
         .map(|_| stuck(PATIENCE))
         .collect();
-    // Several times as long as a silence may last.
+    // Several times the silence timeout.
     let unread = stuck(Duration::from_millis(150));
     assert_eq!(unread.await, Err(BusError::Timeout));
     assert_eq!(health_of(&links, 1).dials, 1);
@@ -356,7 +356,7 @@ async fn a_request_that_the_peer_does_not_know_is_never_sent() {
         let (request, class) = (Bytes::from_static(request), PeerClass::Control);
         links.call_permitted(node_id(1), class, request, PATIENCE, permit)
     };
-    // The first one waits for the connection, whose greeting tells.
+    // The first call waits for the handshake, which carries the feature version.
     assert_eq!(call(b"newer", 5).await, Err(BusError::Outdated));
     assert_eq!(call(b"known", 4).await.unwrap(), "known");
     assert_eq!(call(b"newer", 5).await, Err(BusError::Outdated));

@@ -13,12 +13,12 @@ use super::*;
 /// One of each, as in docs/formats/peer.md.
 const HELLO: &[u8] = include_bytes!("../../../testdata/v1/peer_hello.bin");
 const WELCOME: &[u8] = include_bytes!("../../../testdata/v1/peer_welcome_features.bin");
-/// From a program that does not say which features it knows.
+/// From a binary that sends no feature version.
 const SHORT_WELCOME: &[u8] = include_bytes!("../../../testdata/v1/peer_welcome.bin");
 const REFUSAL: &[u8] = include_bytes!("../../../testdata/v1/peer_refusal.bin");
 const REQUEST: &[u8] = include_bytes!("../../../testdata/v1/peer_request.bin");
 
-/// What one vectored write would take.
+/// The bytes of one vectored write.
 fn front(output: &Output) -> Vec<u8> {
     let mut slices = [IoSlice::new(&[]); SLICES_MAX];
     let filled = output.slices(&mut slices);
@@ -136,7 +136,7 @@ async fn kept_frames_share_their_blocks() {
     assert!(span < 64 * 1024, "300 frames lie {span} bytes apart");
 }
 
-/// Takes all bytes, as TLS does for a while, and passes none of them on.
+/// Accepts all writes, as TLS does for a while, and never flushes them.
 struct Hoard;
 
 impl AsyncRead for Hoard {

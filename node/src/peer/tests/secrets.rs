@@ -1,4 +1,4 @@
-//! What both ends of a control connection have in common.
+//! Tests the shared secret of a control connection.
 
 use kelp_wire::HeartbeatKeyId;
 

@@ -38,7 +38,7 @@ async fn acceptor_refuses_a_certificate_of_another_authority() {
     let (ours, node) = victim().await;
     let theirs = node_bundle(&authority(CLUSTER, 2), 2);
     let stream = intrude(&intruder(&node_bundle(&ours, 2), &theirs), &node).await;
-    // With TLS 1.3 the dialler is done before the acceptor has judged.
+    // With TLS 1.3 the dialler finishes before the acceptor checks its certificate.
     if let Ok(mut stream) = stream {
         assert!(stream.read_u8().await.is_err());
     }

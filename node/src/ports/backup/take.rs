@@ -8,35 +8,35 @@ use serde_json::json;
 
 use super::BackupStep;
 
-/// What a backup is now, and what had to be copied for it.
+/// The result of a backup.
 #[derive(Clone, Debug)]
 pub struct Taken {
-    /// What it holds.
+    /// The backup's metadata.
     pub backup: Backup,
-    /// Its files.
+    /// The number of files.
     pub files: usize,
-    /// Their length.
+    /// Their total size.
     pub bytes: u64,
-    /// How much of it was copied; the rest had been there.
+    /// Bytes copied; the rest was already present.
     pub copied_bytes: u64,
 }
 
-/// Why there is no new backup. The one before it, if there was one, is whole.
+/// A backup failed. The previous backup, if any, is intact.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TakeError {
-    /// The node does not give it.
+    /// A request to the node failed.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The directory does not take it.
+    /// Access to the backup directory failed.
     #[error(transparent)]
     Folder(#[from] BackupError),
-    /// The node sent something else than was asked for.
+    /// The node sent an invalid reply.
     #[error("the node sent what is not understood: {0}")]
     NotUnderstood(&'static str),
 }
 
-/// Copies what the one node of `client` holds into `folder`, but for the files that are there.
+/// Copies the data of the single node of `client` into `folder`, skipping existing files.
 ///
 /// The backup has every write that was acknowledged before this was called.
 ///
@@ -50,7 +50,7 @@ pub async fn take(client: &Client, folder: &BackupFolder) -> Result<Taken, TakeE
     }
     let copy = answer.get_u64();
     let taken = receive(client, folder, copy, &answer).await;
-    // The node forgets it anyway, in a minute.
+    // Best effort: the copy expires after a minute anyway.
     let end = json!({"end": {"copy": copy, "complete": taken.is_ok()}});
     drop(client.backup_step(&end.to_string()).await);
     taken

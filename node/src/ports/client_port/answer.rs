@@ -1,4 +1,4 @@
-//! What a client is told: replies, refusals with the next step, and where the leader is.
+//! Encodes replies, and refusals with retry and leader hints.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::session::RequestMark;
 use crate::ports::connections::PortContext;
 use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 
-/// Advice to a client that was refused for want of room or of a leader: about one election.
+/// The suggested retry delay on overload or without a leader: about one election.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 const ANSWER_LOST: &str = "the write was executed, but its answer is no longer known";
@@ -29,7 +29,7 @@ pub(super) fn hello_reply(port: &PortContext) -> HelloReply {
     }
 }
 
-/// Appends a reply that is nothing but a value.
+/// Appends a reply with only a value.
 pub(super) fn value(out: &mut BytesMut, mark: RequestMark, value: &[u8]) {
     encode_response(
         out,
@@ -40,7 +40,7 @@ pub(super) fn value(out: &mut BytesMut, mark: RequestMark, value: &[u8]) {
     );
 }
 
-/// Appends a refusal; where trying elsewhere or later helps, it says so.
+/// Appends a refusal, with hints if it is retryable.
 pub(super) fn refusal(
     out: &mut BytesMut,
     mark: RequestMark,
@@ -66,7 +66,7 @@ pub(super) fn refusal(
     encode_error(out, mark.id, mark.opcode.to_byte(), status, &fields, text);
 }
 
-/// Appends a refusal that no other attempt would change.
+/// Appends a refusal without retry hints.
 pub(super) fn plain_refusal(out: &mut BytesMut, mark: RequestMark, status: Status, text: &str) {
     let fields = ResponseFields::default();
     encode_error(out, mark.id, mark.opcode.to_byte(), status, &fields, text);
@@ -133,14 +133,14 @@ fn command_reply(
     status
 }
 
-/// Appends why a command was not executed.
+/// Appends the error of a refused command.
 pub(super) fn refused_command(out: &mut BytesMut, mark: RequestMark, reply: ReplyStatus) -> Status {
     let status = status_of(reply);
     plain_refusal(out, mark, status, text_of(reply));
     status
 }
 
-/// What a client is told of a command that was refused, by which it can mend it.
+/// The error message for a refused command.
 fn text_of(status: ReplyStatus) -> &'static str {
     match status {
         ReplyStatus::ExecutedForgotten => ANSWER_LOST,

@@ -1,7 +1,7 @@
 //! Serving a read from a view of the state: a get, or one page of a scan.
 //!
-//! A page leaves as several frames, so that neither side holds more than it must. Its last frame
-//! carries, in the key field, the cursor to go on from; an empty key means that the range is done.
+//! A page is sent as several frames to limit memory use on both sides. The key field of the last
+//! frame holds the cursor for the next page; it is empty at the end of the range.
 
 mod cursor;
 
@@ -30,20 +30,20 @@ use cursor::Cursor;
 /// Entries are collected into frames of about this size.
 pub(super) const FRAME_BYTES_TARGET: usize = 256 << 10;
 
-/// Removed keys that a page passes over, about: a tenth of a second. After a mass delete there may be millions
-/// between two live keys, and the page must be there before its deadline.
+/// Approximate maximum of deleted keys that a page skips (0.1 s). After a mass delete there may be
+/// millions between two live keys, and the page must meet its deadline.
 const PASSED_MAX: usize = 1 << 16;
 
-/// The same for a page that is read on the connection's task; a longer one goes where blocking harms nobody.
+/// The same limit on the connection's task. Beyond it the page is read on a blocking thread.
 const PASSED_QUICKLY_MAX: usize = 1 << 11;
 
-/// After so many removed keys in a row the page looks whether it is enough.
+/// The limit is checked after this many consecutive deleted keys.
 const PASSED_STEP: usize = 64;
 
 /// The range map has one range and has never changed.
 pub(super) const EPOCH: u64 = 0;
 
-/// What a read asks for.
+/// A read request.
 pub(super) enum Read {
     /// One key.
     Get {
@@ -56,11 +56,10 @@ pub(super) enum Read {
     },
     /// A page of an ordered range.
     Scan(ScanJob),
-    /// Comparisons and gets that belong together.
+    /// A read-only transaction.
     Transaction {
         /// Database of the keys.
         database: u8,
-        /// What is compared and read.
         transaction: Transaction,
     },
 }
@@ -71,25 +70,24 @@ pub(super) struct ScanJob {
     entry_count_max: usize,
     bytes_max: usize,
     keys_only: bool,
-    /// Bytes that every key of the range begins with.
+    /// The length of the common prefix of the range.
     prefix_bytes: u16,
     snapshot: Option<Snapshot>,
 }
 
-/// What a scan of one moment has to do with it.
+/// The state of a snapshot scan.
 struct Snapshot {
     node: NodeId,
     scan_snapshots: Arc<ScanSnapshots>,
-    /// The moment, from the second page on.
+    /// The snapshot's number, from the second page on.
     held: Option<u64>,
 }
 
-/// Why a page cannot be asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ScanFault {
-    /// The request makes no sense, for this reason.
+    /// The request is invalid.
     Bad(&'static str),
-    /// The moment of the scan is not held any more, or by another node.
+    /// The snapshot has expired or is on another node.
     Gone,
 }
 
@@ -102,8 +100,8 @@ impl Read {
         }
     }
 
-    /// Appends the reply to `out` if memory alone knows it; none, and nothing appended, when
-    /// [`Read::serve`] has to find out where blocking harms nobody.
+    /// Appends the reply to `out` if it needs no disk access. Otherwise appends nothing and returns
+    /// `None`: [`Read::serve`] must then run on a blocking thread.
     ///
     /// # Errors
     /// The storage engine failed; nothing was appended.
@@ -173,7 +171,7 @@ fn answered(answer: Option<&[u8]>, mark: RequestMark, out: &mut BytesMut) -> Sta
     Status::Ok
 }
 
-/// What a read of this view has seen.
+/// The session token for a read from this view.
 fn token(view: &StateView) -> Result<Option<SessionToken>, StateError> {
     let applied = view.applied()?;
     Ok(applied.map(|index| SessionToken {
@@ -218,7 +216,7 @@ impl ScanJob {
     /// Turns the request into a range of the state.
     ///
     /// # Errors
-    /// What is wrong with the cursor or the bounds, in words for the client.
+    /// The cursor or the bounds are invalid, or the snapshot is on another node.
     pub(super) fn new(scan: &Scan<'_>, port: &PortContext) -> Result<Self, ScanFault> {
         let Bounds {
             start,
@@ -249,7 +247,7 @@ impl ScanJob {
         })
     }
 
-    /// The view that the page must be served from, if that was decided by an earlier one.
+    /// The snapshot that an earlier page pinned, if any.
     pub(super) fn view(&self, now: Monotonic) -> Result<Option<StateView>, ScanFault> {
         let Some((snapshot, held)) = self.snapshot.as_ref().and_then(|it| Some((it, it.held?)))
         else {
@@ -259,7 +257,7 @@ impl ScanJob {
         view.map(Some).ok_or(ScanFault::Gone)
     }
 
-    /// Serves a page that is short work; none, and nothing appended, for another.
+    /// Serves a page if that is cheap. Otherwise appends nothing and returns `None`.
     fn serve_quickly(
         &self,
         view: &StateView,
@@ -269,8 +267,7 @@ impl ScanJob {
         self.serve(view, mark, out, PASSED_QUICKLY_MAX, false)
     }
 
-    /// Serves a page that passes over so many removed keys. One that would do more ends there, if it may end
-    /// without a full page, and else is not served.
+    /// Serves a page. After `passed_max` deleted keys it ends early if allowed, or returns `None`.
     fn serve(
         &self,
         view: &StateView,
@@ -358,7 +355,7 @@ impl ScanJob {
         Ok(Some(Status::Ok))
     }
 
-    /// Where the next page goes on: behind `last_key`.
+    /// The cursor for the page after `last_key`.
     fn cursor(
         &self,
         view: &StateView,
@@ -373,7 +370,7 @@ impl ScanJob {
         Ok(cursor.encode())
     }
 
-    /// Sees to it that the next page can show the same moment, if it is to.
+    /// Pins the view for the next page of a snapshot scan.
     fn hold(&self, view: &StateView, now: Monotonic) -> Result<Option<(NodeId, u64)>, TooMany> {
         let Some(snapshot) = &self.snapshot else {
             return Ok(None);

@@ -1,7 +1,6 @@
 //! The snapshots that scans read from page to page.
 //!
-//! A view keeps memory and tables that could go otherwise, so there are few, and none is older than
-//! [`AGE_MAX`].
+//! A view pins memory and tables, so their number and age ([`AGE_MAX`]) are limited.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -16,11 +15,11 @@ const AGE_MAX: Duration = Duration::from_mins(1);
 /// Snapshots at a time on a node.
 const COUNT_MAX: usize = 1_000;
 
-/// There are as many such scans as may be.
+/// The snapshot limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TooMany;
 
-/// The views that are held, by numbers that are never used again in the life of a process.
+/// The pinned views, by numbers that are unique within a process run.
 #[derive(Default)]
 pub(crate) struct ScanSnapshots {
     state: Mutex<State>,
@@ -33,7 +32,7 @@ struct State {
 }
 
 impl ScanSnapshots {
-    /// Holds on to a view for a scan that began `now`.
+    /// Pins a view for a scan that began at `now`.
     pub(super) fn hold(&self, view: &StateView, now: Monotonic) -> Result<u64, TooMany> {
         self.expire(now);
         let mut state = self.lock();
@@ -53,12 +52,11 @@ impl ScanSnapshots {
         state.held.get(&number).map(|(_, view)| view.clone())
     }
 
-    /// The scan is over.
     pub(super) fn release(&self, number: u64) {
         self.lock().held.remove(&number);
     }
 
-    /// Lets go of views that are too old.
+    /// Releases expired views.
     pub(crate) fn expire(&self, now: Monotonic) {
         // Views are dropped without the lock: that may delete files.
         let mut expired = Vec::new();

@@ -1,11 +1,10 @@
 //! One connection's requests of the binary protocol, and their answers.
 //!
-//! Writes and reads take the connection's [`Lane`], which keeps their order; a read that comes out of
-//! it with a view is answered from memory, or goes to the disk where blocking harms nobody. Replies
-//! may overtake each other; clients match them by request id.
+//! The connection's [`Lane`] orders writes and reads. A read with a view is served from memory or
+//! on a blocking thread. Replies may be reordered; clients match them by request id.
 //!
-//! The session knows no socket: the connection feeds it frames, letters and rounds, and sends
-//! what stands in its output.
+//! The session has no socket: the connection feeds it frames, mailbox messages and ReadIndex
+//! results, and sends its output.
 
 mod deletions;
 mod request;
@@ -40,24 +39,23 @@ pub(crate) use deletions::KEYS_MANY;
 
 const BROKEN_READ: &str = "this node cannot read its storage; try another node";
 
-/// What identifies a request in its answer and in the metrics.
+/// The metadata of a request, for its reply and the metrics.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RequestMark {
     pub(crate) id: RequestId,
     pub(crate) opcode: Opcode,
     pub(crate) started: Monotonic,
     pub(crate) bytes: usize,
-    /// What a read must have seen of the log at least.
+    /// The minimum applied index for a read.
     pub(crate) token: Option<LogIndex>,
-    /// What the request is about.
+    /// The start of the key, for the slow log.
     pub(crate) key: KeyStart,
-    /// Whether it changes the cluster or deletes much.
+    /// Whether it changes the cluster or deletes many keys.
     pub(crate) is_major: bool,
-    /// Whether it waits for others, which says nothing of this node: a watch, or a question to another node.
+    /// A watch or a relayed report. Its duration is not this node's, so the slow log ignores it.
     pub(crate) waits: bool,
 }
 
-/// See the module.
 pub(crate) struct Session {
     port: Arc<PortContext>,
     caller: Caller,
@@ -199,7 +197,7 @@ impl Session {
         error.encode(&mut self.holdings.output.bytes);
     }
 
-    /// Answers everything of which the lane knows the end.
+    /// Replies to all requests that the lane has completed.
     fn tell_all(&mut self) {
         while let Some((mark, told)) = self.lane.next_told() {
             match told {

@@ -1,9 +1,8 @@
 //! Watching: a read that waits until a key has changed.
 //!
-//! Each request says up to which revision its client knows everything, and is answered with what came
-//! behind it and the next such revision. So the node keeps nothing for a client that is slow or away, and
-//! the client may ask another node each time. When nothing changes until the deadline, the answer is a
-//! mark of progress: a majority has confirmed that there was nothing.
+//! A request names the last revision that the client has seen. The reply has the later changes and
+//! the next such revision. The node keeps no state per client, so the client may switch nodes. If
+//! nothing changes before the deadline, the reply is a progress mark confirmed by a majority.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,10 +21,10 @@ use crate::replica::Replica;
 /// How long a request without a deadline waits for a change.
 const WAIT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Time for the question to the majority before the deadline.
+/// Time reserved before the deadline for the ReadIndex round.
 const CONFIRM_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// One request, with its own bytes.
+/// An owned watch request.
 pub(super) struct WatchJob {
     port: Arc<PortContext>,
     mark: RequestMark,
@@ -35,7 +34,7 @@ pub(super) struct WatchJob {
     wait: Duration,
 }
 
-/// Why there is no answer yet, or never.
+/// The reason why a watch failed.
 enum Fault {
     Trimmed(Trimmed),
     NoMajority(ReadError),
@@ -120,7 +119,7 @@ impl WatchJob {
     async fn changed(&self) -> Result<Changed, Fault> {
         let changes = self.replica().raft.changes();
         let Some(after) = self.after else {
-            // The watch begins here, and its client is to know from when on it hears of everything.
+            // A new watch: return the revision after which the client sees all changes.
             let through = self.confirmed(self.wait).await?;
             return Ok(Changed {
                 changes: Vec::new(),
@@ -174,7 +173,7 @@ fn put_changed(out: &mut BytesMut, mark: RequestMark, changed: &Changed) {
     put_frame(out, mark, &frame, Some(changed.through));
 }
 
-/// Appends one frame; the last one tells up to where the changes go.
+/// Appends one frame. The last one carries the revision up to which the changes are complete.
 fn put_frame(out: &mut BytesMut, mark: RequestMark, changes: &[u8], through: Option<Revision>) {
     let through = through.map(|through| kelp_wire::Revision::new(through.get()));
     let response = Response {

@@ -1,17 +1,15 @@
-//! Input that a client has sent ahead of its turn, and the limits for it.
+//! The read-ahead buffer for pipelined input, and its limits.
 //!
-//! A Redis client may send a whole pipeline before it reads the first reply. If the node stopped reading while it has
-//! enough to do for the connection, both sides would wait for each other. So it reads on, into a backlog, and the client
-//! gets to the end of its pipeline and to the replies. Only unread commands are kept here: replies are made when there is
-//! room for them.
+//! A Redis client may send a whole pipeline before it reads a reply. If a busy node stopped
+//! reading, both sides would deadlock, so it reads into a backlog. The backlog holds only unparsed
+//! commands; replies are produced when the output has capacity.
 
 use std::collections::VecDeque;
 
 use crate::observe::ReadAhead;
 use bytes::BytesMut;
 
-/// Bytes that one connection may have sent without a command being taken from them: a pipeline of 1 GiB, which clients
-/// do send, with its marks and lengths.
+/// Maximum unparsed bytes per connection: a 1 GiB pipeline, which clients do send, plus framing.
 const CONNECTION_BYTES_MAX: usize = 1_280 << 20;
 
 /// The same for all connections of a port together: three such pipelines at once.
@@ -24,12 +22,14 @@ const PIECE_BYTES_MIN: usize = 16 << 10;
 /// a node would keep a gigabyte of smaller pieces.
 const PIECE_BYTES_MAX: usize = 33 << 20;
 
-/// So much is moved at once, so that little is copied when a command lies across the end of the input.
+/// Maximum bytes per move, which limits copying when a command spans two parts.
 const PART_BYTES_MAX: usize = 1 << 20;
 
-/// What one connection is ahead, in order.
+/// The read-ahead bytes of one connection.
 ///
-/// Invariants: `bytes` is the sum of the pieces; `counted` of them and of the connection's input are in `all`.
+/// Invariants:
+/// - `bytes` is the total size of `pieces`.
+/// - `all` includes `counted` bytes for this backlog and the connection's input.
 pub(crate) struct Backlog {
     /// None for a protocol whose clients read while they send.
     all: Option<ReadAhead>,
@@ -48,7 +48,7 @@ impl Backlog {
         }
     }
 
-    /// Whether the protocol has one.
+    /// Whether the protocol uses read-ahead.
     pub(crate) fn is_allowed(&self) -> bool {
         self.all.is_some()
     }
@@ -57,7 +57,7 @@ impl Backlog {
         self.bytes == 0
     }
 
-    /// The buffer that the next input goes to, with room in it.
+    /// The buffer for the next input. It has spare capacity.
     pub(crate) fn end(&mut self) -> &mut BytesMut {
         let is_full = |piece: &BytesMut| piece.len() == piece.capacity();
         if self.pieces.back().is_none_or(is_full) {
@@ -69,13 +69,12 @@ impl Backlog {
             .expect("one was added if none was there")
     }
 
-    /// Takes note of what was put into [`end`](Self::end).
+    /// Records bytes written to [`end`](Self::end).
     pub(crate) fn grew(&mut self, bytes: usize) {
         self.bytes += bytes;
     }
 
-    /// Counts what the client is ahead, with so many bytes in the connection's input. Says how much that is if it is too
-    /// much, for one connection or for all of them.
+    /// Accounts for the backlog plus `input_bytes`. Returns that sum if it grew beyond a limit.
     pub(crate) fn excess(&mut self, input_bytes: usize) -> Option<usize> {
         let all = self.all.as_ref()?;
         let ahead = self.bytes + input_bytes;
@@ -113,7 +112,6 @@ impl Backlog {
         true
     }
 
-    /// Forgets everything.
     pub(crate) fn clear(&mut self) {
         self.pieces.clear();
         self.bytes = 0;

@@ -1,4 +1,4 @@
-//! How many bytes all connections of a port may hold together.
+//! The memory budget that all client connections share.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,15 +7,15 @@ use crate::observe::ConnectionMetrics;
 
 /// Bytes held by the connections of a node. Cheap to clone.
 ///
-/// It is a gauge, not a lock: a connection reports what it holds and looks before it takes more, so
-/// the sum overshoots by at most one frame in and one reply out per connection.
+/// The limit is soft: a connection reports its usage and checks before it allocates, so the sum
+/// overshoots by at most one request frame and one reply per connection.
 #[derive(Clone)]
 pub(crate) struct Budget {
     metrics: Arc<ConnectionMetrics>,
     bytes_max: usize,
 }
 
-/// What one connection holds; given back when it is dropped.
+/// One connection's share of the budget, released on drop.
 pub(crate) struct Share {
     budget: Budget,
     bytes: usize,
@@ -35,7 +35,7 @@ impl Budget {
 }
 
 impl Share {
-    /// Reports what the connection holds now.
+    /// Reports the connection's current usage.
     pub(crate) fn set(&mut self, bytes: usize) {
         let held = self.budget.metrics.held_bytes();
         if bytes > self.bytes {
@@ -46,7 +46,7 @@ impl Share {
         self.bytes = bytes;
     }
 
-    /// True while the connection may take more; it holds `bytes` now, reported or not.
+    /// Whether the connection may allocate more. `bytes` is its usage, reported or not.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         let held = self.budget.metrics.held_bytes().load(Ordering::Relaxed);
         held.saturating_add(bytes) < self.budget.bytes_max.saturating_add(self.bytes)

@@ -1,4 +1,4 @@
-//! Who is at the other end of a connection, as logs name it.
+//! The identity of a client, for logs.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// A client of which nothing but the address is known.
+    /// A client without a certificate name.
     pub(crate) fn at(address: SocketAddr) -> Self {
         Self {
             address,
@@ -37,7 +37,6 @@ impl Caller {
 }
 
 impl Caller {
-    /// Where it is.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }

@@ -1,8 +1,7 @@
-//! Timeouts of a connection: for the rest of a frame, and for a client that does not read its replies.
+//! Timeouts for incomplete frames and for clients that do not read their replies.
 //!
-//! A clock runs only while it is the client's turn: not for input while the node itself does not
-//! read, and not for output while there is none. With no clock running nobody looks at the time, so
-//! an idle connection costs no processor.
+//! A timer runs only while the node waits for the client: not for input while reading is paused,
+//! nor for empty output. Without a running timer nothing is polled, so idle connections use no CPU.
 
 use std::time::Duration;
 
@@ -11,19 +10,19 @@ use kelp_seams::Monotonic;
 /// A frame that has begun must be complete within this time; so must the hello.
 pub(crate) const FRAME_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// A client that takes no byte of its replies for this long is gone.
+/// A client that reads no byte of its replies for this long is disconnected.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(30);
 
-/// Whose time is up.
+/// The timeout that expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Overdue {
     /// The rest of a frame, or the hello, has not come.
     Frame,
-    /// Nothing of the output was taken.
+    /// The client has not read any output.
     Output,
 }
 
-/// Since when the client is awaited.
+/// The start times of the running timers.
 #[derive(Default)]
 pub(crate) struct ClientTimeouts {
     frame_since: Option<Monotonic>,
@@ -31,17 +30,17 @@ pub(crate) struct ClientTimeouts {
 }
 
 impl ClientTimeouts {
-    /// Frames came, or output was taken: what is awaited from now on is awaited anew.
+    /// Resets the frame timer.
     pub(crate) fn frame_came(&mut self) {
         self.frame_since = None;
     }
 
-    /// See [`ClientTimeouts::frame_came`].
+    /// Resets the output timer.
     pub(crate) fn output_was_taken(&mut self) {
         self.unsent_since = None;
     }
 
-    /// Notes what is awaited from the client now.
+    /// Starts or stops each timer.
     pub(crate) fn watch(&mut self, frame: bool, output: bool, now: impl Fn() -> Monotonic) {
         let watch = |since: &mut Option<Monotonic>, awaited: bool| {
             if !awaited {
@@ -54,12 +53,10 @@ impl ClientTimeouts {
         watch(&mut self.unsent_since, output);
     }
 
-    /// True while anything is awaited.
     pub(crate) fn is_running(&self) -> bool {
         self.frame_since.is_some() || self.unsent_since.is_some()
     }
 
-    /// What the client is late with.
     pub(crate) fn overdue(&self, now: Monotonic) -> Option<Overdue> {
         let over = |since: Option<Monotonic>, limit| {
             since.is_some_and(|since| now.saturating_duration_since(since) >= limit)

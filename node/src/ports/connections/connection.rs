@@ -1,9 +1,8 @@
 //! The socket side of one client connection: bytes to frames, output to bytes, and the time limits.
 //!
-//! One task owns the connection. It takes commands only while the dialogue accepts input, so a client that
-//! sends faster than it is served, or does not read its replies, is slowed down: it is not read from, or, where
-//! clients may send all before they read, its input waits in a [`Backlog`].
-//! The protocol is the dialogue's: a [`Dialogue`] makes requests of frames and knows the answers.
+//! One task owns the connection; a [`Dialogue`] implements the protocol. While that accepts no
+//! input, the client gets backpressure: the socket is not read, or, if the protocol lets clients
+//! send everything before they read, input waits in a [`Backlog`].
 
 use std::io;
 use std::sync::Arc;
@@ -30,10 +29,10 @@ use crate::base::closing;
 use crate::observe::ReadAhead;
 use crate::replica::Replica;
 
-/// How often time limits and the budget are looked at while anything depends on them.
+/// Poll interval for timeouts and the memory budget, while either is relevant.
 const TICK: Duration = Duration::from_millis(50);
 
-/// A ReadIndex round that takes longer is tried again; it is several elections.
+/// Timeout of a ReadIndex round, which is then retried. Spans several elections.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Pause after a failed round: an election takes hundreds of milliseconds.
@@ -43,67 +42,63 @@ const ROUND_PAUSE: Duration = Duration::from_millis(20);
 /// nothing: the buffer at most doubles with the bytes that have come.
 const INPUT_BYTES: usize = 16 << 10;
 
-/// So much input is read also while the budget is exhausted, so that small requests are refused in
-/// words instead of being left unread.
+/// Input that is read even when the budget is exhausted, so that small requests get an error.
 const INPUT_BYTES_FREE: usize = 64 << 10;
 
-/// Whether the connection goes on after a request.
+/// Whether the connection stays open after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {
-    /// Read on.
     Continue,
     /// Send what is in the output, then close.
     Close,
 }
 
-/// What a dialogue has made of the input.
+/// The result of parsing the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
-    /// It has taken a frame of so many bytes.
+    /// A frame of `bytes` was consumed.
     Taken { bytes: usize, flow: Flow },
-    /// The frame is not there yet; the input must have so many bytes, which is more than it has.
+    /// The frame is incomplete until the input has `needed` bytes, which is more than it has now.
     Incomplete { needed: usize },
-    /// There is no frame, and the last words are in the output.
+    /// The input is malformed, and the closing message is in the output.
     Broken,
 }
 
-/// One connection's side of a protocol. It knows no socket: the connection feeds it frames, letters
-/// and rounds, and sends what stands in its output.
+/// The protocol state of one connection. It has no socket: the connection feeds it frames, mailbox
+/// messages and ReadIndex results, and sends its output.
 pub(crate) trait Dialogue {
-    /// Where it is told what it waits for.
+    /// Receives the results of pending requests.
     fn mailbox(&self) -> &Mailbox;
-    /// What is to be sent.
+    /// The bytes to send.
     fn output(&self) -> &Output;
-    /// See [`Dialogue::output`].
     fn output_mut(&mut self) -> &mut Output;
-    /// True once the client has shown who it is; it must do so in time.
+    /// True once the client has completed its hello, which has a timeout.
     fn is_greeted(&self) -> bool;
-    /// False while the connection has enough to do and its client must wait.
+    /// False while the connection applies backpressure.
     fn accepts_input(&self) -> bool;
-    /// Where input is counted that comes while none is accepted; none if it is not read then.
+    /// The port's read-ahead counter; `None` if the protocol does not read ahead.
     fn read_ahead(&self) -> Option<ReadAhead> {
         None
     }
-    /// The client has sent more ahead of its turn than it may, and its connection closes.
+    /// Called before closing when the client exceeds the read-ahead limit.
     fn ran_ahead(&mut self, _bytes: usize) {}
     /// True when every request has been answered.
     fn is_idle(&self) -> bool;
-    /// True while a request may pass its deadline here, or waits for room.
+    /// True while a request can expire here or waits for capacity.
     fn is_timed(&self) -> bool;
-    /// Tells the budget what the connection holds, with an input buffer of this size.
+    /// Reports the connection's memory use, including its input buffer, to the budget.
     fn report_held(&mut self, input_bytes: usize);
-    /// True while the connections of the node together may take more.
+    /// True while the node's memory budget is not exhausted.
     fn has_room(&self) -> bool;
-    /// Takes one frame at the start of the input, if it is there. After `Incomplete` it sees the
-    /// same bytes again and more behind them.
+    /// Consumes one frame. After `Incomplete`, the next call gets the same bytes plus more.
     fn frame(&mut self, input: &[u8]) -> Frame;
-    /// Says its last words to a client that ended its side inside this frame.
+    /// Writes the closing message for a client that closed in the middle of this frame.
     fn cut_short(&mut self, input: &[u8]);
-    /// Says its last words to a client that does not complete this frame.
+    /// Writes the closing message for a client that timed out in this frame.
     fn too_slow(&mut self, input: &[u8]);
-    /// Handles what the proposer, the applier and reads from the disk have left.
+    /// Handles the mailbox messages from the proposer, the applier and disk reads.
     fn take_letters(&mut self);
-    /// Moves on whatever can move: serves reads that have a view, releases what was held.
+    /// Serves reads that have a view and releases held requests.
     fn advance(&mut self);
     /// True when a ReadIndex round should start; [`Dialogue::begin_round`] takes its readers.
     fn wants_round(&self) -> bool;
@@ -111,7 +106,7 @@ pub(crate) trait Dialogue {
     fn begin_round(&mut self);
     /// Takes the result of the round; after a failure its readers wait for another.
     fn end_round(&mut self, result: Result<StateView, ReadError>);
-    /// Refuses what has passed its deadline.
+    /// Fails the requests whose deadline has passed.
     fn expire(&mut self, now: Monotonic);
 }
 
@@ -149,12 +144,12 @@ enum Event {
 struct Connection<D> {
     port: Arc<PortContext>,
     dialogue: D,
-    /// Until the client has shown who it is.
+    /// Held until the hello.
     unauthenticated: Option<UnauthenticatedSlot>,
     input: BytesMut,
-    /// What came behind `input`.
+    /// The bytes that follow `input`.
     backlog: Backlog,
-    /// Bytes that the frame at the start of `input` needs; 0 when it was not looked at yet.
+    /// Bytes that the first frame of `input` needs; 0 before it is parsed.
     needed: usize,
     /// The client sends nothing any more; it may still read.
     input_ended: bool,
@@ -217,7 +212,7 @@ where
         }
         connection.handle(event);
     };
-    // The seat and the memory are for others now.
+    // Free the connection slot and the memory before the close, which may wait.
     drop(connection);
     closing::close(&mut reader, &mut writer).await;
     Ok(end)
@@ -278,14 +273,14 @@ impl<D: Dialogue> Connection<D> {
         self.watch();
     }
 
-    /// A client that may send all before it reads takes no replies until then.
+    /// Input resets the output timeout: a pipelining client reads only after it has sent all.
     fn input_came(&mut self) {
         if self.backlog.is_allowed() {
             self.timeouts.output_was_taken();
         }
     }
 
-    /// Hands every complete frame that has come to the dialogue, as long as that accepts more.
+    /// Feeds complete frames to the protocol while it accepts input.
     fn parse(&mut self) {
         loop {
             self.parse_input();
@@ -336,15 +331,15 @@ impl<D: Dialogue> Connection<D> {
         self.input.advance(consumed);
     }
 
-    /// True when nothing more can be made of the input.
+    /// True if parsing needs more input.
     fn lacks_input(&self) -> bool {
         self.input.is_empty() || self.input.len() < self.needed
     }
 
-    /// Lets the clocks run for what the client owes, and only for that.
+    /// Runs the timers only while the node waits for the client.
     fn watch(&mut self) {
         let frame_begun = !self.input.is_empty() && self.input.len() < self.needed;
-        // Want of room is no excuse: clients that keep the room with halves would keep it for ever.
+        // Also runs when the budget is exhausted, or partial frames could hold it forever.
         let frame = (frame_begun || !self.dialogue.is_greeted()) && self.awaits_input();
         let output = self.wants_output();
         let clock = self.port.clock.as_ref();
@@ -364,7 +359,7 @@ impl<D: Dialogue> Connection<D> {
         self.dialogue.expire(now);
     }
 
-    /// Closes without the replies that the client does not take.
+    /// Closes and discards unsent replies.
     fn break_off(&mut self, end: End) {
         self.backlog.clear();
         self.input.clear();
@@ -372,8 +367,7 @@ impl<D: Dialogue> Connection<D> {
         self.ending = Some(end);
     }
 
-    /// True while something depends on the time, or on room that others may make. Nothing does on
-    /// an idle connection.
+    /// True while timeouts or the budget must be polled. False on an idle connection.
     fn is_timed(&self) -> bool {
         self.timeouts.is_running() || self.dialogue.is_timed() || !self.has_room_for_input()
     }
@@ -389,7 +383,7 @@ impl<D: Dialogue> Connection<D> {
         }
     }
 
-    /// True when it is for the client to go on.
+    /// True if the connection is ready for more requests.
     fn awaits_input(&self) -> bool {
         self.ending.is_none()
             && !self.input_ended
@@ -413,7 +407,7 @@ impl<D: Dialogue> Connection<D> {
         if self.wants_output() {
             return None;
         }
-        // What was asked before the end still gets its answer; deadlines bound the wait.
+        // Requests in flight still get their replies; deadlines bound the wait.
         let over = self.dialogue.is_idle() || self.ending == Some(End::TooSlow);
         self.ending
             .or(self.draining.then_some(End::Drained))
@@ -428,10 +422,9 @@ async fn poll_round(round: &mut Option<Round>) -> Result<StateView, ReadError> {
     }
 }
 
-/// Sends what it can and says how much; with nothing to send it flushes, and that is 0.
+/// Returns the bytes written. With empty output it only flushes and returns 0.
 ///
-/// Each write waits for the bytes of the one before: TLS takes many small writes also when none of
-/// them can leave, and a client that reads nothing would pass for one that does.
+/// Flushes before each write: TLS buffering would otherwise hide a client that does not read.
 async fn send<W: AsyncWrite + Unpin>(writer: &mut W, output: &Output) -> io::Result<usize> {
     writer.flush().await?;
     if output.is_empty() {
@@ -443,7 +436,7 @@ async fn send<W: AsyncWrite + Unpin>(writer: &mut W, output: &Output) -> io::Res
     }
 }
 
-/// Reads what has come to where `reading` says.
+/// Reads into the buffer that `reading` selects.
 async fn receive<R: AsyncRead + Unpin>(
     reader: &mut R,
     input: &mut BytesMut,

@@ -1,7 +1,7 @@
 //! Limits of the connections on a client port.
 //!
-//! A connection is unauthenticated until its hello, and then takes a slot of a client. The two kinds have limits of their
-//! own: silent connections cannot keep clients out, and at the limit a client still learns why it is refused.
+//! A connection is unauthenticated until its hello, then takes a client slot. The limits are
+//! separate, so silent connections use no client slots, and a rejected client gets the reason.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -24,18 +24,17 @@ pub(crate) struct ConnectionSlots {
     metrics: Arc<ConnectionMetrics>,
 }
 
-/// A free place for a connection that has not said hello.
+/// A permit for one unauthenticated connection.
 pub(crate) struct Place {
     _permit: OwnedSemaphorePermit,
 }
 
-/// A connection before its hello, in its place.
+/// The slot of a connection before its hello.
 pub(crate) struct UnauthenticatedSlot {
     _place: Place,
     _counted: Counted,
 }
 
-/// The place of a client.
 pub(crate) struct ClientSlot {
     _counted: Counted,
 }
@@ -53,7 +52,6 @@ impl Drop for Counted {
 }
 
 impl ConnectionSlots {
-    /// Slots for so many clients, and for so many unauthenticated connections.
     pub(crate) fn new(
         client_count_max: usize,
         stranger_count_max: usize,
@@ -67,22 +65,20 @@ impl ConnectionSlots {
         }
     }
 
-    /// How many clients there are seats for.
     pub(crate) fn client_count_max(&self) -> usize {
         self.client_count_max
     }
 
-    /// Where connections are counted.
     pub(crate) fn metrics(&self) -> &ConnectionMetrics {
         &self.metrics
     }
 
-    /// Counts a connection that was turned away.
+    /// Counts a rejected connection.
     pub(crate) fn refused(&self, reason: DoorReason) {
         self.metrics.refused(reason);
     }
 
-    /// A place for a stranger, waiting for one if that makes sense. Cancel-safe.
+    /// Waits for an unauthenticated permit, unless the last wait timed out. Cancel-safe.
     pub(crate) async fn wait_for_place(&self) -> Option<Place> {
         let place = self.place();
         if place.is_some() || self.crowded.load(Ordering::Relaxed) {
@@ -96,14 +92,14 @@ impl ConnectionSlots {
         Some(Place { _permit: permit })
     }
 
-    /// A place for a stranger, if there is one now.
+    /// Takes an unauthenticated permit without waiting.
     pub(crate) fn place(&self) -> Option<Place> {
         let permit = Arc::clone(&self.strangers).try_acquire_owned().ok()?;
         self.crowded.store(false, Ordering::Relaxed);
         Some(Place { _permit: permit })
     }
 
-    /// A seat for a client; `None` when all are taken, which is counted.
+    /// Takes a client slot. If none is free, counts a refusal and returns `None`.
     pub(crate) fn slot(&self) -> Option<ClientSlot> {
         let slot = ClientSlot {
             _counted: self.counted(ConnectionMetrics::greeted),
@@ -116,7 +112,7 @@ impl ConnectionSlots {
         None
     }
 
-    /// Puts a new connection into a place.
+    /// Assigns a permit to a new connection.
     pub(crate) fn unauthenticated(&self, place: Place) -> UnauthenticatedSlot {
         UnauthenticatedSlot {
             _place: place,

@@ -1,4 +1,4 @@
-//! What all connections of clients share, whatever they speak.
+//! State shared by the client connections of both protocols.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::ports::members::MemberService;
 use crate::replica::ranges::Ranges;
 use crate::replica::room::Room;
 
-/// What refusals say of the cluster.
+/// Cluster information that is included in refusals.
 pub(crate) struct Hints {
     /// The leader and its client address, if one is known.
     pub(crate) leader: Option<(NodeId, String)>,
@@ -22,15 +22,15 @@ pub(crate) struct Hints {
     pub(crate) no_leader_text: String,
 }
 
-/// What the port needs to know of the cluster.
+/// The ports' interface to the cluster state.
 pub(crate) trait ClusterView: Send + Sync + 'static {
-    /// What to tell a client that is refused. Cheap: it is asked for each of them.
+    /// The hints for a refusal. Must be cheap: it is called for every refusal.
     fn hints(&self) -> Arc<Hints>;
-    /// What this node says of itself, as JSON.
+    /// This node's status report.
     fn status_json(&self) -> String;
 }
 
-/// What a node says of itself to operators.
+/// Produces the status, metrics and slow log reports.
 pub(crate) struct NodeReports {
     pub(crate) view: Arc<dyn ClusterView>,
     pub(crate) observer: Observer,
@@ -48,7 +48,6 @@ impl Reports for NodeReports {
     }
 }
 
-/// What all connections share.
 pub(crate) struct PortContext {
     pub(crate) node: NodeId,
     pub(crate) cluster: ClusterId,
@@ -61,7 +60,6 @@ pub(crate) struct PortContext {
     /// Runs the reads that need the disk.
     pub(crate) executor: Arc<dyn Executor>,
     pub(crate) metrics: Arc<RequestMetrics>,
-    /// What the node says of itself.
     pub(crate) reports: Arc<dyn Reports>,
     pub(crate) slots: ConnectionSlots,
     pub(crate) budget: Budget,

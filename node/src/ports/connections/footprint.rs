@@ -1,4 +1,4 @@
-//! What a request touches, as far as its connection must know to keep its order.
+//! The keys that a request accesses, for ordering the requests of a connection.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -7,7 +7,7 @@ use kelp_raft::OperationRef;
 /// The keys of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Footprint {
-    /// One key, by its hash. Two keys with one hash only wait for each other in vain.
+    /// One key, by its hash. A collision only causes an unnecessary wait.
     Key(u64),
     /// Any keys.
     Everything,

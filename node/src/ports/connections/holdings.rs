@@ -1,4 +1,4 @@
-//! What one connection holds in memory, and when that is enough.
+//! The memory use of one connection, and its limits.
 
 use super::PortContext;
 use super::budget::Share;
@@ -17,7 +17,6 @@ const OUTPUT_HIGH_WATER: usize = 1 << 20;
 /// Requests, replies and half-read input of one connection.
 pub(crate) struct Holdings {
     share: Share,
-    /// What is to be sent next.
     pub(crate) output: Output,
     /// Bytes of requests that have not been answered.
     pub(crate) in_flight_bytes: usize,
@@ -37,28 +36,26 @@ impl Holdings {
         }
     }
 
-    /// False while the connection, with so many requests in flight, has enough to do and its client
-    /// must wait.
+    /// False while the connection is at one of its limits and applies backpressure.
     pub(crate) fn accepts_input(&self, in_flight_count: usize) -> bool {
         in_flight_count < IN_FLIGHT_COUNT_MAX
             && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX
             && self.output.len() + self.waiting_bytes < OUTPUT_HIGH_WATER
     }
 
-    /// A reply may be large. One at a time goes out in any case, so that a connection gets on
-    /// although others hold all there is; more only while there is room for them.
+    /// One reply is always allowed, to guarantee progress. More must fit the limit and the budget.
     pub(crate) fn may_serve(&self) -> bool {
         let unsent = self.output.len() + self.waiting_bytes;
         unsent == 0 || (unsent < OUTPUT_HIGH_WATER && self.has_room())
     }
 
-    /// Tells the budget what the connection holds, with an input buffer of this size.
+    /// Reports the connection's memory use, including its input buffer, to the budget.
     pub(crate) fn report(&mut self, input_bytes: usize) {
         self.input_bytes = input_bytes;
         self.share.set(self.bytes());
     }
 
-    /// True while the connections of the node together may take more.
+    /// True while the node's memory budget is not exhausted.
     pub(crate) fn has_room(&self) -> bool {
         self.share.has_room(self.bytes())
     }

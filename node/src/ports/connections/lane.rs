@@ -1,4 +1,4 @@
-//! One connection's writes and reads on their way, in the order that its client may rely on.
+//! Orders the in-flight writes and reads of one connection.
 //!
 //! Writes of a connection execute in the order of arrival. A read sees every earlier write to its
 //! keys and no later one, and of two reads of a key the later one sees no older state. Requests that
@@ -7,19 +7,18 @@
 //! ```text
 //! write -> no read of its keys asks the quorum: to the proposer          otherwise: held
 //! read  -> writes collect in the proposer, or its last one is unsent:
-//!            rides on them, unless a read of its keys asks the quorum
-//!          nothing before it that touches its keys is under way:
+//!            piggybacks on them, unless a read of its keys asks the quorum
+//!          nothing before it that touches its keys is in flight:
 //!            next ReadIndex round                                        otherwise: held
 //! held  -> released in order, as soon as the first one need not wait
 //! ```
 //!
-//! So a busy node has no rounds for its reads: the log entry that its writes need anyway proves that
-//! they are up to date. A read that rides does not hold later writes back: the proposer cuts the
-//! sub-batch behind it if they touch the same keys.
+//! So a busy node needs no ReadIndex rounds: the log entry of its writes proves that the reads are
+//! up to date. A piggybacked read does not delay later writes: if they touch the same keys, the
+//! proposer ends the sub-batch after the read.
 //!
-//! The lane knows no protocol: `M` is how a session marks what it waits for, `R` what a read asks.
-//! What became of each is told once, through [`Lane::next_told`], and reads that may be served come
-//! out of [`Lane::next_ready`].
+//! The lane is protocol-independent: `M` identifies a request, `R` describes a read. Each outcome
+//! is returned once by [`Lane::next_told`]; [`Lane::next_ready`] returns the reads to serve.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -46,17 +45,17 @@ mod giving_up;
 mod pending_request;
 mod request_outcome;
 
-/// Reads of one connection at the disk at once: enough to keep a disk busy, and few enough that
-/// their replies, of which the budget hears only when they come, stay a few of the largest values.
+/// Concurrent disk reads per connection. Enough to keep a disk busy, but few, because the budget
+/// counts their possibly large replies only on completion.
 const AT_DISK_COUNT_MAX: usize = 8;
 
-/// Something whose reply others find out.
+/// A pending request whose reply another task will deliver.
 struct Absent<M> {
     mark: M,
     is_at_disk: bool,
 }
 
-/// A write that the proposer has.
+/// A write that was passed to the proposer.
 struct Submitted<M> {
     mark: M,
     footprint: Footprint,
@@ -72,11 +71,11 @@ struct Write<M> {
 struct ReadJob<M, R> {
     mark: M,
     footprint: Footprint,
-    /// Whether it is to ask the quorum rather than ride.
+    /// Whether it must use a ReadIndex round instead of piggybacking.
     asks: bool,
     read: R,
     deadline: Monotonic,
-    /// Its deadline has passed and its client was told so; it only waits for its letter.
+    /// It was already refused and only waits for its mailbox message.
     answered: bool,
 }
 
@@ -85,28 +84,27 @@ enum Held<M, R> {
     Read(ReadJob<M, R>),
 }
 
-/// See the module.
 pub(crate) struct Lane<M, R> {
-    /// Has all keys, as there is one group; with more of them a connection has a lane for each that it uses.
+    /// The only group. With several groups, a connection would have one lane for each.
     replica: Arc<Replica>,
     executor: Arc<dyn Executor>,
     mailbox: Arc<Mailbox>,
     order: ConnectionOrder,
     writes: Slab<Submitted<M>>,
     rides: Slab<ReadJob<M, R>>,
-    /// How many of them are answered and only wait for their letters.
+    /// How many of them were already refused.
     answered_count: usize,
-    /// For the next round to the quorum.
+    /// Reads for the next ReadIndex round.
     waiting: Vec<ReadJob<M, R>>,
-    /// For the round that is under way.
+    /// Reads of the round in flight.
     running: Vec<ReadJob<M, R>>,
     ready: VecDeque<(ReadJob<M, R>, StateView)>,
-    /// What others find out: the disk, another node, time.
+    /// Requests that wait for the disk, another node or a timer.
     errands: Slab<Absent<M>>,
-    /// How many of them are at the disk.
+    /// How many of them are disk reads.
     at_disk_count: usize,
     held: VecDeque<Held<M, R>>,
-    /// Whether a write that the proposer does not take now waits here, instead of being refused.
+    /// Whether writes wait here, instead of being refused, while the proposer is full.
     waits_for_proposer: bool,
     told: VecDeque<(M, RequestOutcome)>,
     letters: Vec<Letter>,
@@ -134,8 +132,7 @@ impl<M: Copy, R> Lane<M, R> {
         }
     }
 
-    /// A lane whose writes wait for the proposer until their deadlines, for clients that do not send a refused command
-    /// again.
+    /// A lane whose writes wait for the proposer until their deadline, for clients without retry.
     pub(crate) fn waiting_for_proposer(port: &PortContext) -> Self {
         Self {
             waits_for_proposer: true,
@@ -143,17 +140,15 @@ impl<M: Copy, R> Lane<M, R> {
         }
     }
 
-    /// The replica that this lane leads to.
     pub(crate) fn replica(&self) -> &Replica {
         &self.replica
     }
 
-    /// Where letters for this connection arrive.
     pub(crate) fn mailbox(&self) -> &Mailbox {
         &self.mailbox
     }
 
-    /// How many writes and reads have not been told of yet.
+    /// Requests whose outcome has not been returned yet.
     pub(crate) fn in_flight_count(&self) -> usize {
         self.writes.len()
             + (self.rides.len() - self.answered_count)
@@ -170,7 +165,7 @@ impl<M: Copy, R> Lane<M, R> {
         !(self.writes.is_empty() && self.held.is_empty())
     }
 
-    /// True while something may pass its deadline here, or waits for room.
+    /// True while a request can expire here or waits for capacity.
     pub(crate) fn is_timed(&self) -> bool {
         !(self.waiting.is_empty()
             && self.held.is_empty()
@@ -178,7 +173,7 @@ impl<M: Copy, R> Lane<M, R> {
             && self.ready.is_empty())
     }
 
-    /// Takes the command that `encode` appends to the buffer that it is given.
+    /// Queues a write. `encode` appends its command to the given buffer.
     pub(crate) fn write(
         &mut self,
         mark: M,
@@ -215,8 +210,7 @@ impl<M: Copy, R> Lane<M, R> {
         });
     }
 
-    /// As [`Lane::read`], but with a round to the quorum: what that proves serves the reads of this
-    /// node that may be stale.
+    /// Like [`Lane::read`], but forces a ReadIndex round, whose result also serves stale reads.
     pub(crate) fn ask(&mut self, mark: M, footprint: Footprint, deadline: Monotonic, read: R) {
         self.take(ReadJob {
             mark,
@@ -237,21 +231,21 @@ impl<M: Copy, R> Lane<M, R> {
         self.held.extend(held.map(Held::Read));
     }
 
-    /// Takes a read that has its view, whatever else is under way.
+    /// Queues a read that already has its view, bypassing the ordering rules.
     pub(crate) fn serve(&mut self, mark: M, read: R, view: StateView) {
         let job = ReadJob {
             mark,
             footprint: Footprint::Everything,
             asks: false,
             read,
-            // It does not wait for anybody.
+            // It is ready, so it needs no deadline.
             deadline: Monotonic::from_nanos(u64::MAX),
             answered: false,
         };
         self.ready.push_back((job, view));
     }
 
-    /// What became of something; each is told once.
+    /// Returns the next outcome. Each is returned once.
     pub(crate) fn next_told(&mut self) -> Option<(M, RequestOutcome)> {
         self.told.pop_front()
     }
@@ -265,7 +259,7 @@ impl<M: Copy, R> Lane<M, R> {
         Some((job.mark, job.read, view))
     }
 
-    /// Serves a read that needs the disk where blocking harms nobody; the reply is told later.
+    /// Runs a disk read on a blocking thread. The reply arrives as an outcome.
     pub(crate) fn go_to_disk(
         &mut self,
         mark: M,
@@ -283,7 +277,7 @@ impl<M: Copy, R> Lane<M, R> {
         }));
     }
 
-    /// Lets somebody else find out what to reply; it is told once the errand is finished.
+    /// Registers a request that another task will finish.
     pub(crate) fn pending_request(&mut self, mark: M) -> PendingRequest {
         self.send(Absent {
             mark,
@@ -297,7 +291,7 @@ impl<M: Copy, R> Lane<M, R> {
         PendingRequest::new(token, Arc::clone(&self.mailbox))
     }
 
-    /// Handles what the proposer, the applier and reads from the disk have left.
+    /// Handles the mailbox messages from the proposer, the applier and disk reads.
     pub(crate) fn take_letters(&mut self) {
         let mut letters = std::mem::take(&mut self.letters);
         self.mailbox.take(&mut letters);
@@ -314,7 +308,7 @@ impl<M: Copy, R> Lane<M, R> {
                     }
                 }
                 Letter::RideLost { token } => {
-                    // A round to the quorum could show it writes that came after it.
+                    // No fallback to a ReadIndex round, which could expose later writes.
                     if let Some(job) = self.take_ride(token) {
                         let is_leaderless = self.replica.leadership.is_lost();
                         let refusal = if is_leaderless {
@@ -335,7 +329,7 @@ impl<M: Copy, R> Lane<M, R> {
         self.letters = letters;
     }
 
-    /// Lets go what was held and need not be any more.
+    /// Releases held requests in order, until one must still wait.
     pub(crate) fn release(&mut self) {
         while let Some(held) = self.held.pop_front() {
             let held = match held {
@@ -393,7 +387,7 @@ impl<M: Copy, R> Lane<M, R> {
         }
     }
 
-    /// Refuses what waits here and has passed its deadline, and all of it when there is no leader.
+    /// Refuses waiting requests that are past their deadline, or all of them without a leader.
     pub(crate) fn expire(&mut self, now: Monotonic) {
         let is_leaderless = self.replica.leadership.is_lost();
         let mut refused = Vec::new();
@@ -421,20 +415,19 @@ impl<M: Copy, R> Lane<M, R> {
         }
     }
 
-    /// Whether a read of these keys is part of a round to the quorum, so that it would see what is
-    /// written now, and perhaps a newer state than that.
+    /// Whether a read of these keys waits for a ReadIndex round, and so could see later writes.
     fn is_asked(&self, footprint: Footprint) -> bool {
         let mut asking = self.waiting.iter().chain(&self.running);
         asking.any(|job| job.footprint.overlaps(footprint))
     }
 
-    /// Whether a read of these keys rides.
+    /// Whether a piggybacked read of these keys is in flight.
     fn is_ridden(&self, footprint: Footprint) -> bool {
         let mut rides = self.rides.iter();
         rides.any(|(_, job)| !job.answered && job.footprint.overlaps(footprint))
     }
 
-    /// The ride whose letter has come, unless its client was told something else before.
+    /// Removes a piggybacked read. Returns `None` if it was already refused.
     fn take_ride(&mut self, token: u32) -> Option<ReadJob<M, R>> {
         let job = self.rides.remove(slot(token));
         self.answered_count -= usize::from(job.answered);
@@ -446,7 +439,7 @@ impl<M: Copy, R> Lane<M, R> {
         writes.any(|(_, write)| write.footprint.overlaps(footprint))
     }
 
-    /// Hands a write to the proposer, or gives it back if it is to wait for that.
+    /// Passes a write to the proposer. Returns `encode` if the write must wait.
     fn submit<E: FnOnce(&mut BytesMut)>(
         &mut self,
         mark: M,
@@ -475,8 +468,7 @@ impl<M: Copy, R> Lane<M, R> {
         Ok(())
     }
 
-    /// Finds a view for a read: that right after writes which are about to leave, or that of the next
-    /// round. Gives it back when it has to wait for either.
+    /// Piggybacks a read on unsent writes or adds it to the next round. Returns it if it must wait.
     fn place(&mut self, job: ReadJob<M, R>) -> Option<ReadJob<M, R>> {
         let footprint = job.footprint;
         let job = if job.asks || self.is_asked(footprint) {

@@ -1,7 +1,6 @@
-//! Where the proposer, the applier and reads from the disk leave what a connection waits for.
+//! Delivers results from the proposer, the applier and disk reads to a connection.
 //!
-//! The connection's task is the only reader. Letters are as many as the connection has requests in
-//! flight, which its own limits bound.
+//! The connection's task is the only reader. Its limit on requests in flight bounds the queue.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -15,27 +14,27 @@ use crate::replica::proposer::outbox::WriteOutcome;
 
 /// One message for a connection.
 pub(crate) enum Letter {
-    /// The write behind `token` has an outcome.
+    /// The write `token` has an outcome.
     Written { token: u32, outcome: WriteOutcome },
-    /// The read behind `token` may be served from `view`.
+    /// The read `token` may be served from `view`.
     View { token: u32, view: StateView },
-    /// The write that the read behind `token` was to follow was not executed.
+    /// The read `token` gets no view from the writes that it piggybacked on.
     RideLost { token: u32 },
-    /// The read behind `token` has been to the disk.
+    /// The disk read or other pending request `token` has finished.
     Served {
         token: u32,
         result: Result<ServedRead, StateError>,
     },
 }
 
-/// The reply of a read that went to the disk.
+/// The reply to a pending request.
 pub(crate) struct ServedRead {
     pub(crate) status: Status,
     /// The encoded reply.
     pub(crate) reply: BytesMut,
 }
 
-/// Letters not read yet.
+/// Unread messages.
 #[derive(Default)]
 pub(crate) struct Mailbox {
     letters: Mutex<Vec<Letter>>,
@@ -43,12 +42,12 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
-    /// Resolves when there may be letters.
+    /// Resolves when there may be messages.
     pub(crate) async fn arrived(&self) {
         self.arrived.notified().await;
     }
 
-    /// Takes all letters, in order of arrival, by swapping them with an empty vector.
+    /// Takes all messages, in order of arrival, by swapping them with an empty vector.
     pub(crate) fn take(&self, letters: &mut Vec<Letter>) {
         debug_assert!(
             letters.is_empty(),

@@ -1,4 +1,4 @@
-//! What a connection has to send, and how much memory that takes.
+//! The output buffer of a connection, with memory accounting.
 
 use bytes::{Buf, BytesMut};
 
@@ -8,11 +8,11 @@ pub(crate) const BYTES_KEPT: usize = 64 << 10;
 
 /// A buffer that answers are appended to and sent bytes are taken from.
 ///
-/// Invariants: `front` bytes before the start of `bytes` belong to the same allocation, as long as
-/// the capacity of `bytes` is `capacity`; with another one it has been allocated or moved anew.
+/// Invariant: while the capacity of `bytes` equals `capacity`, the `front` bytes before it belong
+/// to the same allocation. A different capacity means that it was reallocated or moved.
 #[derive(Default)]
 pub(crate) struct Output {
-    /// Answers are appended here; nothing is taken away but by [`Output::sent`].
+    /// Replies are appended here. Only [`Output::sent`] may remove bytes.
     pub(crate) bytes: BytesMut,
     front: usize,
     capacity: usize,
@@ -39,7 +39,7 @@ impl Output {
         }
     }
 
-    /// Takes away what the socket has taken.
+    /// Removes the bytes that were written to the socket.
     pub(crate) fn sent(&mut self, bytes: usize) {
         let front = self.allocated() - self.bytes.capacity();
         self.bytes.advance(bytes);
@@ -50,12 +50,12 @@ impl Output {
         }
     }
 
-    /// Forgets what was not sent.
+    /// Discards unsent bytes.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// Bytes of memory: also those that were sent and those not filled yet.
+    /// The allocated size, including sent bytes and spare capacity.
     pub(crate) fn allocated(&self) -> usize {
         let capacity = self.bytes.capacity();
         if capacity == self.capacity {

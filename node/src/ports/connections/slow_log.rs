@@ -1,5 +1,4 @@
-//! The newest requests that took long, of either protocol, and those that changed the cluster or deleted much,
-//! for whoever asks why.
+//! Recent slow requests of both protocols, and recent cluster changes and bulk deletes.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -11,7 +10,7 @@ use serde::Serialize;
 
 use super::caller::Caller;
 
-/// What takes so long is noted: far more than a healthy cluster needs, and less than a client waits.
+/// The threshold: far above healthy latency, and below client timeouts.
 const SLOW: Duration = Duration::from_millis(100);
 
 /// Requests of each kind that are kept.
@@ -41,7 +40,7 @@ impl KeyStart {
     }
 }
 
-/// One slow request as it is told.
+/// One entry of the JSON report.
 #[derive(Serialize)]
 struct SlowRequest<'a> {
     /// Milliseconds since its answer.
@@ -50,13 +49,12 @@ struct SlowRequest<'a> {
     operation: &'static str,
     status: &'static str,
     request_bytes: usize,
-    /// Its beginning, with escapes.
+    /// The start of the key, escaped.
     key: String,
-    /// Who asked.
     client: &'a str,
 }
 
-/// A request that has got its answer.
+/// A finished request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Answered<'a> {
     pub(crate) operation: &'static str,
@@ -65,7 +63,7 @@ pub(crate) struct Answered<'a> {
     pub(crate) key: KeyStart,
     pub(crate) caller: &'a Caller,
     pub(crate) took: Duration,
-    /// It changed the cluster or deleted much: it is kept however quick it was.
+    /// A cluster change or bulk delete, which is kept regardless of its duration.
     pub(crate) is_major: bool,
 }
 
@@ -79,7 +77,7 @@ struct Slow {
     took: Duration,
 }
 
-/// See the module. Neither kind of request takes the place of the other.
+/// Slow and major requests have separate queues, so that neither evicts the other.
 #[derive(Default)]
 pub(crate) struct SlowLog {
     newest: Mutex<Newest>,
@@ -92,7 +90,7 @@ struct Newest {
 }
 
 impl SlowLog {
-    /// Takes note of a request if it was slow, or major.
+    /// Records a request if it was slow or major.
     pub(crate) fn note(&self, request: Answered<'_>, ended: Monotonic) {
         if request.took < SLOW && !request.is_major {
             return;
@@ -117,7 +115,7 @@ impl SlowLog {
         });
     }
 
-    /// All of them as a JSON array, the newest first.
+    /// All entries as a JSON array, the newest first.
     pub(super) fn to_json(&self, now: Monotonic) -> String {
         let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
         let mut both: Vec<&Slow> = newest.slow.iter().chain(&newest.major).collect();

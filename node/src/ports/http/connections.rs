@@ -1,8 +1,7 @@
-//! The connections of an HTTP port: few, short ones, with small heads, so that nobody can use the port
-//! against the node.
+//! Limits the number, lifetime and header size of HTTP connections, against denial of service.
 //!
-//! Where there are too many, the oldest makes way. A probe is answered within milliseconds, so clients that
-//! connect and say nothing cannot keep probes out, which would get a healthy node restarted.
+//! At the limit the oldest connection is evicted. A probe takes milliseconds, so idle connections
+//! cannot lock probes out, which would get a healthy node restarted.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -32,8 +31,8 @@ const HEAD_BYTES_MAX: usize = 8192;
 /// Header lines of a request.
 const HEADERS_MAX: usize = 64;
 
-/// Serves up to `count_max` connections at a time until `stop` says so, or its sender is gone; then closes
-/// all. `enter` makes a stream ready for HTTP, or refuses it.
+/// Serves up to `count_max` connections until `stop` is set or its sender is dropped, then closes
+/// all. `enter` prepares a stream for HTTP or refuses it.
 pub(super) async fn serve<S, F>(
     mut accepting: Accepting,
     count_max: usize,
@@ -66,7 +65,7 @@ pub(super) async fn serve<S, F>(
             }
         };
         by_age.push_back(connections.spawn(async move {
-            // The time is up: the connection is closed, and there is nobody to tell.
+            // On timeout the connection is closed without a reply.
             let _ = timeout(CONNECTION_TIME_MAX, served).await;
         }));
     }

@@ -1,7 +1,7 @@
-//! The health port: `/livez` and `/readyz` for those who have no certificate, and nothing else.
+//! The health port: only `/livez` and `/readyz`, for clients without a certificate.
 //!
-//! Kubelets and load balancers reach it in plaintext, from other hosts too, so it says one word and no
-//! reason. It opens before the node does: while a node reads its data it is alive and not ready.
+//! Kubelets and load balancers reach it in plaintext from other hosts, so replies have no details.
+//! It opens before the node starts: during recovery the node is alive but not ready.
 
 use std::future::ready;
 use std::io;
@@ -19,14 +19,14 @@ use crate::base::accept::Accepting;
 /// Connections at a time. A probe has one for some milliseconds.
 const CONNECTIONS_MAX: usize = 32;
 
-/// What there is to ask; nothing until the node has started. It does not keep the node from being closed.
+/// Unset until the node has started. Weak, so that it does not keep the node open.
 type NodeToAsk = Arc<OnceLock<Weak<dyn ReadinessSource>>>;
 
 /// The open port, until it is dropped.
 pub(crate) struct HealthPort {
     address: SocketAddr,
     node: NodeToAsk,
-    /// The port closes when this is gone.
+    /// Dropping it closes the port.
     _stop: watch::Sender<bool>,
 }
 
@@ -57,12 +57,12 @@ impl HealthPort {
         })
     }
 
-    /// Where it listens, with the real port.
+    /// The bound address.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Says from now on what `node` says; only the first one counts.
+    /// Sets the readiness source. Only the first call has an effect.
     pub(crate) fn ask(&self, node: &Arc<dyn ReadinessSource>) {
         self.node.get_or_init(|| Arc::downgrade(node));
     }

@@ -1,5 +1,4 @@
-//! A change of the members on its way to the leader. The bytes are drawn in docs/formats/peer.md,
-//! part 3.
+//! The peer message that forwards a membership change. Format: docs/formats/peer.md, part 3.
 
 use std::time::Duration;
 

@@ -1,75 +1,73 @@
-//! What an operator asks for, as JSON: the value of the request `members` of the client port. Drawn in
-//! `docs/formats/wire.md`.
+//! The JSON body of the client request `members`. Format: `docs/formats/wire.md`.
 
 use kelp_raft::Member;
 use serde::{Deserialize, Serialize};
 
 use super::REQUEST_BYTES_MAX;
 
-/// One change and the members that it was decided on.
+/// A change, optionally conditional on the current membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeRequest {
-    /// The log entry since which the members were those that the operator saw; the change is made
-    /// only if they still are. Absent: whatever they are.
+    /// If set, the change is made only if the current membership has this log index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<u64>,
-    /// What to change.
+    /// The requested change.
     pub change: RequestedChange,
 }
 
-/// What to change.
+/// A membership or leadership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum RequestedChange {
-    /// Let a new node in.
+    /// Adds a node.
     Add {
         /// Its id; absent: the next free one.
         #[serde(default)]
         id: Option<u16>,
-        /// Where it is to be found.
+        /// Its name and addresses.
         member: RequestedMember,
-        /// Whether it never gets a vote by itself.
+        /// Disables automatic promotion to voter.
         #[serde(default)]
         stays_learner: bool,
-        /// Milliseconds within which it must be started; absent: it may come at any time.
+        /// Milliseconds within which it must be started; absent: no limit.
         #[serde(default)]
         join_within_ms: Option<u64>,
     },
-    /// Give a learner its vote.
+    /// Promotes a learner to voter.
     Promote {
-        /// Which.
+        /// The node id.
         id: u16,
     },
-    /// Let a node go for good.
+    /// Removes a node permanently.
     Remove {
-        /// Which.
+        /// The node id.
         id: u16,
-        /// Also when the others are too few to go on.
+        /// Removes it even if the cluster loses its quorum.
         #[serde(default)]
         force: bool,
     },
-    /// Let a node begin anew that has lost its data and none of its promises.
+    /// Lets a node start from scratch that has lost its data but kept its Raft promises.
     Renew {
-        /// Which.
+        /// The node id.
         id: u16,
-        /// The 16 bytes of its directory's name.
+        /// The id of its data directory.
         directory: [u8; 16],
-        /// How often it was started.
+        /// Its boot number.
         boot: u64,
-        /// Where it is to be found, if it is no member any more.
+        /// Its name and addresses, used if it is no longer a member.
         member: RequestedMember,
     },
-    /// Give a member another name or other addresses.
+    /// Changes a member's name or addresses.
     Describe {
-        /// Which.
+        /// The node id.
         id: u16,
-        /// What holds from now on.
+        /// The new name and addresses.
         member: RequestedMember,
     },
-    /// Hand the leadership over.
+    /// Transfers leadership.
     Lead {
-        /// To whom; absent: to the one with the longest log.
+        /// The target node; absent: the one with the longest log.
         #[serde(default)]
         id: Option<u16>,
     },
@@ -89,12 +87,12 @@ pub struct RequestedMember {
     pub http: String,
 }
 
-/// What was changed.
+/// The result of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeDone {
-    /// The node that it was about: the new one, or the one that leads now.
+    /// The affected node, or the new leader.
     pub id: u16,
-    /// The log entry since which the members are what they are; null for a leader.
+    /// The log index of the new membership; null for a leadership transfer.
     pub since: Option<u64>,
 }
 

@@ -1,7 +1,6 @@
-//! What clients are told of their writes: replies, and errors in the words that they know.
+//! Encodes write outcomes as Redis replies and errors.
 //!
-//! Errors that Redis does not have say whether the write was executed: `CLUSTERDOWN` and `TRYAGAIN`
-//! mean that it was surely not, `INDOUBT` that nobody can say.
+//! `CLUSTERDOWN` and `TRYAGAIN` mean that the write was not executed; `INDOUBT` that it may be.
 
 use kelp_raft::{CommandReply, ReplyStatus, VALUE_BYTES_MAX};
 use kelp_wire::RespEncoder;
@@ -14,18 +13,18 @@ use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 pub(super) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(super) const SYNTAX: &str = "ERR syntax error";
 
-/// How the result of a write is told.
+/// The reply format of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     /// `OK`.
     Ok,
-    /// `OK`, or nothing if the condition did not hold.
+    /// `OK`, or null if the condition did not hold.
     OkOrNull,
     /// 1, or 0 if the condition did not hold.
     OneOrZero,
-    /// How many of so many keys were deleted.
+    /// How many of the `keys` were deleted.
     Deleted { keys: usize },
-    /// The number that the write left or measured.
+    /// The resulting value or length.
     Number,
 }
 
@@ -57,7 +56,7 @@ pub(super) fn write_outcome(
     }
 }
 
-/// What to tell of a write without a reply of the state machine.
+/// The error for a write without a reply from the state machine.
 pub(super) fn outcome_text(outcome: &WriteOutcome, port: &PortContext) -> String {
     let text = match outcome {
         WriteOutcome::NotExecuted(Refusal::NoLeader) => return leaderless_text(port),
@@ -78,7 +77,7 @@ pub(super) fn outcome_text(outcome: &WriteOutcome, port: &PortContext) -> String
     text.to_owned()
 }
 
-/// What to tell of something that never left the connection.
+/// The error for a request that the lane refused.
 pub(super) fn lane_text(refusal: LaneRefusal, port: &PortContext) -> String {
     match refusal {
         LaneRefusal::Leaderless => leaderless_text(port),
@@ -90,7 +89,7 @@ fn leaderless_text(port: &PortContext) -> String {
     format!("CLUSTERDOWN {}", port.view.hints().no_leader_text)
 }
 
-/// The error for a reply of the state machine that is one.
+/// The error text, if the state machine's reply is an error.
 pub(super) fn refusal_text(reply: &CommandReply) -> Option<String> {
     let text = match reply.status {
         ReplyStatus::Ok | ReplyStatus::NotFound | ReplyStatus::ConditionFalse => return None,

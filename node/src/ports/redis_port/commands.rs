@@ -1,9 +1,7 @@
-//! The commands that this port knows, for finding them, for checking how they are called, and for
-//! telling clients about them.
+//! The command table, used for lookup, arity checks and COMMAND replies.
 
 use crate::ports::client_port::KEYS_MANY;
 
-/// Which command it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Append,
@@ -46,7 +44,7 @@ pub(super) enum Kind {
     Type,
 }
 
-/// Where the keys of a command stand among its arguments, as COMMAND tells it.
+/// The positions of the keys among the arguments, as COMMAND reports them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Keys {
     pub(super) first: i64,
@@ -76,13 +74,13 @@ const PAIRS: Keys = Keys {
     step: 2,
 };
 
-/// What is known of a command.
+/// The specification of a command.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Spec {
     pub(super) kind: Kind,
     /// In lower case.
     pub(super) name: &'static str,
-    /// Arguments with the name; at least so many when negative.
+    /// The argument count, including the name. A negative value is a minimum.
     pub(super) arity: i64,
     pub(super) flags: &'static [&'static str],
     pub(super) keys: Keys,
@@ -92,7 +90,7 @@ pub(super) struct Spec {
 }
 
 impl Spec {
-    /// Whether a call with so many arguments, its name included, removes whole databases or many keys.
+    /// Whether the call is a bulk delete. `arguments` includes the name.
     pub(super) fn deletes_much(&self, arguments: usize) -> bool {
         match self.kind {
             Kind::FlushDb | Kind::FlushAll => true,
@@ -101,7 +99,7 @@ impl Spec {
         }
     }
 
-    /// Whether a call with so many arguments, its name included, can be right.
+    /// Checks the arity. `arguments` includes the name.
     pub(super) fn takes(&self, arguments: usize) -> bool {
         let least = usize::try_from(self.arity.unsigned_abs()).expect("arities are small");
         if self.arity < 0 {
@@ -218,7 +216,7 @@ commands! {
 /// Longer than the name of any command.
 const NAME_BYTES_MAX: usize = 16;
 
-/// The command of this name, in upper or lower case, and its place among all.
+/// Finds a command and its index by name, ignoring case.
 pub(super) fn find(name: &[u8]) -> Option<(usize, &'static Spec)> {
     let mut lower = [0; NAME_BYTES_MAX];
     let lower = lower.get_mut(..name.len())?;

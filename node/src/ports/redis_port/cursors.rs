@@ -1,14 +1,13 @@
-//! Where scans stand: the numbers that clients hold, and the keys behind them.
+//! Maps numeric SCAN cursors to keys.
 //!
 //! ```text
 //! cursor: node u16 | entry u48          entry: low 20 bits of the boot | counter u28
 //! ```
 //!
-//! A cursor of SCAN is a number, and a key does not fit into one; so the node that served a page
-//! keeps the last key of it under an entry, and any other node asks it. An entry that is gone, with
-//! its node or because newer ones took its place, makes the scan begin again: clients may see keys
-//! twice, but miss none. Numbers are not used again within 2^20 starts of a node or 2^28 pages, so
-//! that an old cursor never means another scan.
+//! A key does not fit into a cursor, so the node that served a page stores its last key and other
+//! nodes query it. If the entry is lost or evicted, the scan restarts: clients may see keys twice
+//! but miss none. Numbers are not reused within 2^20 boots or 2^28 pages, so an old cursor does not
+//! refer to another scan.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -17,10 +16,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{Boot, EnvelopeError, GroupId, NODE_KIND_FIRST, NodeId, PeerReply, PeerRequest};
 use kelp_seams::WallMillis;
 
-/// Kind of the question where a scan stands.
+/// The kind of the cursor lookup message.
 pub(crate) const CURSOR: u8 = NODE_KIND_FIRST + 2;
 
-/// Entries that are kept: a scan that pauses while others take so many pages begins again.
+/// Maximum entries. A scan restarts if this many other pages are served during its pause.
 const ENTRY_COUNT_MAX: usize = 65_536;
 
 /// Bytes of keys that are kept.
@@ -32,11 +31,11 @@ const BOOT_MASK: u64 = (1 << (ENTRY_BITS - COUNTER_BITS)) - 1;
 const COUNTER_MASK: u64 = (1 << COUNTER_BITS) - 1;
 const ENTRY_MASK: u64 = (1 << ENTRY_BITS) - 1;
 
-/// Where a scan stands.
+/// The position of a scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
     pub(crate) database: u8,
-    /// The last key that was looked at.
+    /// The last key examined.
     pub(crate) key: Bytes,
 }
 
@@ -105,7 +104,7 @@ impl Cursors {
         }
     }
 
-    /// Keeps a position and returns the cursor that leads back to it.
+    /// Stores a position and returns its cursor.
     pub(crate) fn keep(&self, position: Position) -> Cursor {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         table.bytes += position.key.len();
@@ -123,13 +122,13 @@ impl Cursors {
         }
     }
 
-    /// The position behind an entry of this node.
+    /// Looks up an entry of this node.
     pub(crate) fn find(&self, entry: u64) -> Option<Position> {
         if entry & !COUNTER_MASK != self.base {
             return None;
         }
         let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        // The counter has gone on beyond the bits that an entry has of it.
+        // An entry has only the low bits of the counter, which may have wrapped.
         let behind = (entry & COUNTER_MASK).wrapping_sub(table.first) & COUNTER_MASK;
         table.positions.get(usize::try_from(behind).ok()?).cloned()
     }

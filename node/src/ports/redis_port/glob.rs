@@ -1,12 +1,11 @@
-//! Redis' patterns: `*`, `?`, `[a-z]`, `[^a]`, and a backslash before what is meant literally.
+//! Redis glob patterns: `*`, `?`, `[a-z]`, `[^a]` and backslash escapes.
 //!
-//! Matching takes time in proportion to pattern times key at most: a star that fails goes on from
-//! the last star only, which is enough because an earlier star could match no more than it.
+//! Matching is O(pattern length x key length): it backtracks only to the last star, which is enough
+//! because an earlier star could not match more.
 
 use bytes::Bytes;
 
-/// The longest pattern. Matching takes time in proportion to its length, for every key that is
-/// looked at.
+/// Maximum pattern length, which bounds the matching time per key.
 pub(super) const PATTERN_BYTES_MAX: usize = 1_024;
 
 /// A pattern for keys.
@@ -22,7 +21,7 @@ impl Glob {
         }
     }
 
-    /// What every key that matches begins with.
+    /// The literal prefix of all matching keys.
     pub(super) fn prefix(&self) -> &[u8] {
         let special = |byte: &u8| matches!(byte, b'*' | b'?' | b'[' | b'\\');
         let end = self.pattern.iter().position(special);
@@ -31,7 +30,7 @@ impl Glob {
 
     pub(super) fn matches(&self, text: &[u8]) -> bool {
         let (mut pattern, mut rest) = (&self.pattern[..], text);
-        // Behind the last star: where the pattern goes on, and what it has not taken yet.
+        // The backtracking point: the remaining pattern and text after the last star.
         let mut star: Option<(&[u8], &[u8])> = None;
         loop {
             if let [b'*', behind @ ..] = pattern {
@@ -67,8 +66,7 @@ fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     }
 }
 
-/// The rest behind a class, which begins behind its bracket, if the byte is in it. A class without
-/// end takes up the rest of the pattern.
+/// Matches the class after a `[` and returns the rest. An unclosed class extends to the end.
 fn class(mut pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let negated = pattern.first() == Some(&b'^');
     if negated {

@@ -8,14 +8,12 @@ use kelp_seams::Monotonic;
 use super::RedisContext;
 use super::read::{Size, size};
 
-/// The version of Redis that clients may take this node for: its commands are a part of that one's,
-/// with the same replies.
+/// The reported Redis version. Kelp supports a subset of its commands, with the same replies.
 pub(super) const REDIS_VERSION: &str = "7.4.0";
 
 /// Keys of a database that INFO counts one by one; clients ask for it when they connect.
 const SIZE_EXACT_MAX: usize = 10_000;
 
-/// A part of the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Section {
     Server,
@@ -54,14 +52,14 @@ impl Section {
     }
 }
 
-/// Which parts are asked for.
+/// The requested sections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Sections {
     wanted: Vec<Section>,
 }
 
 impl Sections {
-    /// The sections of these names, all without a name; unknown ones are passed over.
+    /// Selects sections by name, or all if `names` is empty. Ignores unknown names.
     pub(super) fn new(names: &[&[u8]]) -> Self {
         const ALL: [&[u8]; 3] = [b"all", b"default", b"everything"];
         let is = |name: &[u8], title: &[u8]| name.eq_ignore_ascii_case(title);
@@ -84,7 +82,7 @@ impl Sections {
     }
 }
 
-/// What a node says of itself, as of one time.
+/// A snapshot of the values that INFO reports.
 pub(super) struct Report {
     node: NodeId,
     port: u16,
@@ -200,7 +198,7 @@ fn line(text: &mut String, name: &str, value: impl std::fmt::Display) {
 }
 
 impl RedisContext {
-    /// What the engine holds, in memory and on disk, about.
+    /// The approximate size of the engine's data, in memory and on disk.
     pub(super) fn storage_bytes(&self) -> usize {
         let metrics = self.database.metrics();
         let on_disk: u64 = metrics.level_bytes.iter().sum();
@@ -209,7 +207,7 @@ impl RedisContext {
             .saturating_add(usize::try_from(on_disk).unwrap_or(usize::MAX))
     }
 
-    /// How many keys the databases have that have any.
+    /// The key counts of the non-empty databases.
     pub(super) fn sizes(&self, view: &StateView) -> Result<Vec<(u8, Size)>, StateError> {
         let storage_bytes = self.storage_bytes();
         let mut sizes = Vec::new();

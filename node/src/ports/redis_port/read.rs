@@ -11,43 +11,41 @@ use kelp_wire::{RespEncoder, RespVersion, Status, key_after_prefix};
 use super::cursors::{Cursors, Position};
 use super::glob::Glob;
 
-/// Bytes of values that one reply may hold: a few of the largest values. More would have to be held
-/// in memory for one client.
+/// Maximum value bytes per reply, a few of the largest values. Bounds the memory per client.
 const REPLY_BYTES_MAX: usize = 32 << 20;
 
-/// Bytes of keys that one page of a scan looks at, whatever COUNT says.
+/// Maximum key bytes that a scan page examines, regardless of COUNT.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// Keys of a page that is served on the connection's task.
 const QUICK_PAGE_KEYS: usize = 100;
 
-/// Keys that one command looks up there: more take long even in memory.
+/// Maximum keys of a lookup on the connection's task. More take long even in memory.
 const QUICK_KEYS: usize = 1_000;
 
-/// Removed keys that a page of a scan passes over, about: a tenth of a second. After a mass delete there may be
-/// millions between two live keys; then the page is empty, and its cursor goes on behind them.
+/// Approximate maximum of deleted keys that a page skips (0.1 s). After a mass delete there may be
+/// millions between two live keys; the page is then empty, with a cursor past the skipped keys.
 const PASSED_MAX: usize = 1 << 16;
 
 /// The same for a page that is served on the connection's task.
 const PASSED_QUICKLY_MAX: usize = 1 << 11;
 
-/// After so many removed keys in a row the page looks whether it is enough.
+/// The limit is checked after this many consecutive deleted keys.
 const PASSED_STEP: usize = 64;
 
 /// Keys that are counted one by one; beyond, the number is an estimate.
 pub(super) const SIZE_EXACT_MAX: usize = 1_000_000;
 
-/// What a record takes in the engine beside key and value, about.
+/// Approximate storage overhead per record.
 const RECORD_OVERHEAD_BYTES: usize = 40;
 
-/// A read and what it needs to know of its connection.
+/// A read with the settings of its connection.
 pub(super) struct ReadJob {
     pub(super) database: u8,
     pub(super) version: RespVersion,
     pub(super) read: Read,
 }
 
-/// What a read asks for.
 pub(super) enum Read {
     Get {
         key: Bytes,
@@ -64,7 +62,7 @@ pub(super) enum Read {
     Type {
         key: Bytes,
     },
-    /// The time until the deadline of the key.
+    /// The TTL of the key.
     TimeLeft {
         key: Bytes,
         in_seconds: bool,
@@ -83,16 +81,16 @@ pub(super) struct ScanJob {
     pub(super) after: Option<Bytes>,
     pub(super) pattern: Option<Glob>,
     pub(super) count: usize,
-    /// False when only other types than strings are asked for, of which there are none.
+    /// False if TYPE names a type other than string, which matches no key.
     pub(super) strings: bool,
 }
 
-/// Where a read may look.
+/// The storage that a read may access.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
-    /// Only into memory: it is served on the connection's task.
+    /// Only memory: the read runs on the connection's task.
     Memory,
-    /// Everywhere: blocking harms nobody.
+    /// Also the disk: the read runs on a blocking thread.
     Disk,
 }
 
@@ -194,7 +192,7 @@ impl ReadJob {
     }
 }
 
-/// What TTL and PTTL answer for a key that has a deadline.
+/// The reply of TTL and PTTL for a key with a deadline.
 fn rounded(left: Duration, in_seconds: bool) -> i64 {
     let millis = left.as_millis();
     // To the nearest second, as Redis does it.
@@ -302,8 +300,7 @@ pub(super) struct Size {
     pub(super) exact: bool,
 }
 
-/// Counts up to `exact_max` keys; beyond, it takes the rest of what the engine holds for records of
-/// the same size.
+/// Counts up to `exact_max` keys. Beyond that, estimates from the average record size.
 pub(super) fn size(
     view: &StateView,
     database: u8,

@@ -1,12 +1,11 @@
 //! One connection's commands, and their replies in the order of the commands.
 //!
-//! A command is answered at once, or takes the connection's [`Lane`]; its reply waits in its slot
-//! for those before it. Some commands keep the ones behind them from being read until they are done:
-//! clearing a database and deleting very many keys, which take several entries of the log, and a scan
-//! whose place another node knows.
+//! A command is answered immediately or through the connection's [`Lane`]; its reply waits in a
+//! slot for earlier replies. Some commands block parsing until they finish: flushes and very large
+//! deletes, which take several log entries, and a scan whose cursor is on another node.
 //!
-//! The session knows no socket: the connection feeds it bytes, letters and rounds, and sends what
-//! stands in its output.
+//! The session has no socket: the connection feeds it bytes, mailbox messages and ReadIndex
+//! results, and sends its output.
 
 mod client;
 mod deletion;
@@ -51,44 +50,43 @@ use flush::Flush;
 pub(super) use greetings::DATABASE_COUNT;
 use reply_clock::ReplyClock;
 
-/// Time for a command whose client gets the replies to those before it meanwhile. Nothing waits for ever.
+/// The deadline of a command, even if earlier replies keep restarting the reply timer.
 const DEADLINE: Duration = Duration::from_mins(1);
 
-/// Bytes of commands that are under way for one connection; a larger one is alone. A cluster that commits 2 MiB per second
-/// answers them all in time.
+/// Maximum command bytes in flight per connection; a larger command runs alone. A cluster that
+/// commits 2 MiB per second answers them all in time.
 const UNDER_WAY_BYTES_MAX: usize = 4 << 20;
 
 const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
 
-/// What is waited for on behalf of a command.
+/// The result that a command waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wait {
     Write(Answer),
     Read,
-    /// Another node's answer to where a scan stands.
+    /// A cursor lookup on another node.
     Cursor,
-    /// A piece of the range that is cleared.
+    /// One chunk of a flush.
     Flush,
-    /// Some of very many keys that are deleted.
+    /// One chunk of a large delete.
     Deletion,
 }
 
-/// What identifies a command in its reply and in the metrics.
+/// The metadata of a command, for its reply and the metrics.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     slot: u64,
-    /// The place in the table of commands.
+    /// The index in the command table.
     command: usize,
     version: RespVersion,
     wait: Wait,
     started: Monotonic,
     bytes: usize,
     key: KeyStart,
-    /// Whether it deletes much.
+    /// Whether it is a bulk delete.
     is_major: bool,
 }
 
-/// See the module.
 pub(super) struct Session {
     context: Arc<RedisContext>,
     client: Client,
@@ -101,9 +99,9 @@ pub(super) struct Session {
     flush: Option<Flush>,
     deletion: Option<Deletion>,
     reply_clock: ReplyClock,
-    /// A MULTI was refused, and its end has not come.
+    /// Set from a refused MULTI to the end of that transaction.
     in_transaction: bool,
-    /// A scan that waits to hear where it stands.
+    /// A scan that waits for its cursor lookup.
     scan: Option<ScanJob>,
     _slot: ClientSlot,
 }
@@ -125,8 +123,8 @@ impl Dialogue for Session {
         true
     }
 
-    /// A command stays unread while the node has enough to do: its client would not send a refused one again. One
-    /// command of each connection is taken in any case, so that all of them get on.
+    /// Applies backpressure instead of refusing, because Redis clients do not retry. One command
+    /// per connection is always accepted, to guarantee progress.
     fn accepts_input(&self) -> bool {
         let holdings = &self.holdings;
         let may_take = || {
@@ -158,7 +156,7 @@ impl Dialogue for Session {
         self.slots.len() > 0
     }
 
-    /// Input beyond 64 KiB is counted as read ahead alone, so that half-sent commands do not keep others waiting.
+    /// Input beyond 64 KiB counts only as read-ahead, so partial commands do not block others.
     fn report_held(&mut self, input_bytes: usize) {
         let input_bytes = input_bytes.min(64 << 10);
         self.holdings.report(input_bytes + self.parser.allocated());
@@ -202,7 +200,7 @@ impl Dialogue for Session {
         frame
     }
 
-    /// Nobody is left to be told.
+    /// The client has closed, so no error is sent.
     fn cut_short(&mut self, _input: &[u8]) {}
 
     fn too_slow(&mut self, _input: &[u8]) {
@@ -270,7 +268,7 @@ impl Session {
         }
     }
 
-    /// Takes one command of so many bytes.
+    /// Handles one command of length `bytes`.
     fn command(&mut self, name: &[u8], arguments: RespArguments<'_>, bytes: usize) -> Flow {
         if guard::is_http(name) {
             return self.leave_browser();
@@ -347,7 +345,7 @@ impl Session {
         Flow::Continue
     }
 
-    /// Answers everything of which the lane knows the end.
+    /// Replies to all commands that the lane has completed.
     fn tell_all(&mut self) {
         while let Some((mark, told)) = self.lane.next_told() {
             match (told, mark.wait) {
@@ -453,7 +451,7 @@ impl Session {
         self.finished(mark, result.unwrap_or(CommandResult::Refusal));
     }
 
-    /// Says why the connection closes, behind the replies that are due.
+    /// Queues the closing message after the pending replies.
     fn last_words(&mut self, text: &str) {
         let slot = self.slots.open();
         let (version, output) = (self.version, &mut self.holdings.output);
@@ -489,7 +487,6 @@ impl Session {
     }
 }
 
-/// What a read says by its status.
 fn result_of(status: Status) -> CommandResult {
     match status {
         Status::Ok => CommandResult::Success,
@@ -505,7 +502,7 @@ fn key_of<'a>(found: Option<(usize, &Spec)>, arguments: RespArguments<'a>) -> &'
     key.unwrap_or_default()
 }
 
-/// Redis' own words for a command that nobody knows, within its own bounds.
+/// The Redis error for an unknown command, with the same length limits.
 fn unknown_command(name: &[u8], arguments: RespArguments<'_>) -> String {
     const SHOWN_BYTES_MAX: usize = 128;
     let shown = |bytes: &[u8], most: usize| {

@@ -1,4 +1,4 @@
-//! The order of replies: a client of Redis takes the next reply for that to its oldest command.
+//! Keeps replies in command order, as RESP requires.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use crate::ports::connections::output::Output;
 
 /// Replies in the order of their commands, of which some are not known yet.
 ///
-/// Invariant: the front is never a reply that is known; it would have been sent.
+/// Invariant: the first slot is empty, because its reply is sent as soon as it is known.
 #[derive(Default)]
 pub(super) struct Slots {
     /// The number of the front.
@@ -35,7 +35,7 @@ impl Slots {
         self.first
     }
 
-    /// Commands without a reply that was sent.
+    /// Commands whose reply has not been sent.
     pub(super) fn len(&self) -> usize {
         self.waiting.len()
     }
@@ -45,9 +45,8 @@ impl Slots {
         self.bytes
     }
 
-    /// Puts the reply that `encode` appends where it belongs: into the output, or into its slot
-    /// until those before it have theirs. Without a result nothing was appended, and the slot
-    /// waits.
+    /// Encodes a reply into the output, or into its slot if earlier replies are missing. If
+    /// `encode` returns `None` it has appended nothing, and the slot stays open.
     pub(super) fn answer<T>(
         &mut self,
         slot: u64,
@@ -81,7 +80,7 @@ impl Slots {
         self.waiting[position] = Some(reply);
     }
 
-    /// The front has its reply: sends what waited behind it.
+    /// Removes the answered first slot and sends the finished replies after it.
     fn pass(&mut self, output: &mut Output) {
         self.waiting.pop_front();
         self.first += 1;

@@ -1,5 +1,4 @@
-//! The question of a node that knows no leader, and the answer. The bytes are drawn in
-//! docs/formats/peer.md, part 3.
+//! The discovery request and reply. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{EnvelopeError, GroupId, NODE_KIND_FIRST, NodeId, PeerReply, PeerRequest};
@@ -11,23 +10,21 @@ pub(crate) const DISCOVER: u8 = NODE_KIND_FIRST + 1;
 /// Members in an answer, as many as a group may have.
 const MEMBERS_MAX: usize = 64;
 
-/// What a majority says of the node that asks.
+/// The sender's membership status, confirmed by a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// Nobody can say: there is no log, or no majority.
+    /// There is no log or no majority.
     Unknown,
-    /// It belongs to the cluster.
     Member,
-    /// It does not, and never will under its id: it was removed, or never let in.
+    /// It was removed or never added. This is final for its id.
     Stranger,
 }
 
-/// What the node that was asked knows.
+/// A discovery reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// Whether it has a log: then the cluster is founded.
+    /// Whether the node has a log, which means that the cluster is initialized.
     pub(crate) has_log: bool,
-    /// What becomes of the node that asks.
     pub(crate) standing: Standing,
     /// Where it dials the others.
     pub(crate) addresses: Vec<(NodeId, String)>,
@@ -42,7 +39,7 @@ pub(crate) enum DiscoveryError {
     Envelope(#[from] EnvelopeError),
 }
 
-/// Asks, and tells where this node itself is reached; empty when it does not know.
+/// `own` is this node's peer address, empty if unknown.
 pub(crate) fn encode_request(group: GroupId, own: &str) -> Bytes {
     let mut body = BytesMut::with_capacity(1 + own.len());
     put_text(&mut body, own);
@@ -54,7 +51,7 @@ pub(crate) fn encode_request(group: GroupId, own: &str) -> Bytes {
     .encode()
 }
 
-/// Where the node that asks is reached, if it knows.
+/// Returns the sender's address, if it sent one.
 pub(crate) fn decode_request(body: &Bytes) -> Result<Option<String>, DiscoveryError> {
     let mut body = body.clone();
     let address = take_text(&mut body).filter(|_| body.is_empty());
@@ -115,7 +112,7 @@ fn decode_found(mut body: Bytes) -> Option<Found> {
     })
 }
 
-/// Writes a text behind its length in one byte; addresses of members are no longer.
+/// Writes a text with a one-byte length prefix, which is enough for member addresses.
 fn put_text(body: &mut BytesMut, text: &str) {
     let text = if text.len() > usize::from(u8::MAX) {
         ""

@@ -1,4 +1,4 @@
-//! What a node does while it hears from no leader.
+//! The discovery loop, active while no leader is known.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,25 +15,24 @@ use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::security::tls::ForeignNode;
 
-/// How often a node without a leader asks around. A usual election is over before.
+/// Interval between discovery rounds. A normal election is shorter.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// Time for an answer, for which the other node may have to ask a majority.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// How often an operator is told that nobody has answered yet.
+/// Interval between warnings that no member has replied.
 const SAY_EVERY: Duration = Duration::from_secs(30);
 
-/// What a search works with.
 pub(crate) struct SearchParts {
     pub(crate) cluster: ClusterId,
     pub(crate) replica: Arc<Replica>,
     pub(crate) links: PeerLinks,
-    /// Where others may be, as the command line says; nobody knows who is at which.
+    /// The addresses of `--join`. Their node ids are unknown.
     pub(crate) seeds: Vec<String>,
-    /// Where this node is reached, if it knows.
+    /// This node's peer address; empty if unknown.
     pub(crate) own: String,
-    /// Told why this node has no place here, when that is found out.
+    /// Set when the cluster rejects this node.
     pub(crate) refusal: watch::Sender<Option<Refusal>>,
 }
 
@@ -46,19 +45,19 @@ pub enum Refusal {
          never added"
     )]
     NotMember(NodeId),
-    /// Where it was to join is another cluster.
+    /// A seed address belongs to another cluster.
     #[error("{address}: {found}; this node's certificate is of cluster {own}")]
     WrongCluster {
-        /// Where.
+        /// The seed address.
         address: String,
-        /// Who is there.
+        /// The node at that address.
         found: ForeignNode,
         /// The cluster of this node.
         own: ClusterId,
     },
 }
 
-/// Asks around whenever there is no leader, until it is said that this node does not belong.
+/// Queries the peers whenever there is no leader. Returns if the cluster rejects this node.
 pub(crate) async fn search(parts: SearchParts) {
     let mut said = Instant::now();
     loop {
@@ -69,7 +68,7 @@ pub(crate) async fn search(parts: SearchParts) {
         let has_log = parts.replica.raft.status().last_log.is_some();
         let found = match parts.ask_around().await {
             Ok(found) => found,
-            // An address that was given away is no reason to leave the cluster.
+            // A reassigned address is no reason to leave the cluster.
             Err(refusal @ Refusal::WrongCluster { .. }) if has_log => {
                 tracing::warn!(%refusal, "an address of --join is of no use");
                 continue;
@@ -91,12 +90,12 @@ pub(crate) async fn search(parts: SearchParts) {
 }
 
 impl SearchParts {
-    /// What all that can be reached say, unless that is that this node has no place here.
+    /// Collects the replies of all reachable peers. Fails if this node is rejected.
     async fn ask_around(&self) -> Result<Vec<Found>, Refusal> {
         let seeds = join_all(self.seeds.iter().map(|seed| self.links.identify(seed))).await;
         let own = self.links.node();
         let mut foreign = None;
-        // Not those in the log alone: a node that never got one was told of others, too.
+        // All known peers, not only those in the log, which this node may not have.
         let known = self.links.known().into_iter().map(|(node, _)| node);
         let mut peers: BTreeSet<NodeId> = known.collect();
         for (address, identified) in self.seeds.iter().zip(seeds) {

@@ -1,4 +1,4 @@
-//! The question which feature versions a member knows. The bytes are drawn in docs/formats/peer.md, part 3.
+//! The request for a member's feature versions. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{EnvelopeError, GroupId, KnownFeatures, NODE_KIND_FIRST, PeerReply, PeerRequest};

@@ -1,4 +1,4 @@
-//! Raises the feature version of the cluster once all members know a newer one, and has the engine write what it brings.
+//! Raises the cluster's feature version and switches the engine to the matching sstable format.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::message;
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::WriteOutcome;
 
-/// How often a leader that knows more than the cluster uses asks whether all others do.
+/// Poll interval while the leader supports a newer version than the cluster uses.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// Time for a member to answer.
@@ -22,7 +22,6 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long raising waits for a majority before it is tried again.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// What raising works with.
 pub(crate) struct RaiseParts {
     pub(crate) replica: Arc<Replica>,
     pub(crate) database: Database,
@@ -49,14 +48,14 @@ pub(crate) async fn raise(parts: RaiseParts) {
             continue;
         };
         let operation = Operation::RaiseFeatures { version: common };
-        // Without an outcome the state tells at the next look.
+        // If the outcome is unknown, the next iteration reads it from the state.
         if let WriteOutcome::Done { .. } = parts.replica.execute(&operation, DEADLINE).await {
             tracing::info!(version = common, "the cluster uses a newer feature version");
         }
     }
 }
 
-/// The newest version that every member knows; `None` while one does not say.
+/// The newest version that every member supports; `None` if one does not reply.
 async fn common(parts: &RaiseParts, own: KnownFeatures) -> Option<u32> {
     let status = parts.replica.raft.status();
     let others = status.members.keys().filter(|node| **node != status.node);

@@ -1,4 +1,4 @@
-//! The bytes of the question and of the answer.
+//! Tests the encoding of the request and the reply.
 
 use bytes::Bytes;
 use kelp_raft::GroupId;

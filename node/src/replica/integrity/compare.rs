@@ -1,4 +1,4 @@
-//! Compares this replica with the voters, again and again.
+//! Periodically compares this replica with the voters.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,23 +16,23 @@ use super::message::{self, Subject};
 use super::verdict::{Verdict, judge};
 use crate::replica::Replica;
 
-/// How often. A node that differs answers wrongly for so long, at most; idle clusters compare nothing.
+/// Bounds how long a diverged node serves wrong data. Idle clusters compare nothing.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time for a voter to answer, the time that it waits itself included.
+/// Reply timeout, including the voter's wait for the index.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// What was found, for the metrics.
+/// Comparison counters for the metrics.
 #[derive(Debug, Default)]
 pub(crate) struct Comparison {
     differing: AtomicU64,
     agreed: AtomicU64,
 }
 
-/// The same at one moment.
+/// A snapshot of the comparison counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Compared {
-    /// Voters that had another hash than this node when it looked last.
+    /// Voters whose hash differed in the last comparison.
     pub(crate) differing: u64,
     /// Comparisons in which a majority had the same as this node.
     pub(crate) agreed: u64,
@@ -47,7 +47,6 @@ impl Comparison {
     }
 }
 
-/// What comparing works with.
 pub(crate) struct CompareParts {
     pub(crate) node: NodeId,
     pub(crate) replica: Arc<Replica>,
@@ -56,9 +55,9 @@ pub(crate) struct CompareParts {
     pub(crate) comparison: Arc<Comparison>,
 }
 
-/// Runs until the node stops; quarantines its database when a majority holds something else.
+/// Runs until the node stops. Quarantines the database if a majority has a different hash.
 pub(crate) async fn compare(parts: CompareParts) {
-    // The newest entry as of which a majority had the same chain, and all such ranges.
+    // The newest index with an agreed chain hash, and the agreed ranges.
     let mut chain_agreed: Option<LogIndex> = None;
     let mut ranges_agreed = BTreeSet::new();
     loop {
@@ -95,7 +94,7 @@ pub(crate) async fn compare(parts: CompareParts) {
     }
 }
 
-/// What one comparison came to.
+/// The result of one comparison.
 struct Found {
     verdict: Verdict,
     /// Voters with another hash.
@@ -131,7 +130,7 @@ async fn look(parts: &CompareParts, subject: Subject, index: LogIndex, own: u128
     }
 }
 
-/// The hash of another replica; `None` when it does not say.
+/// The hash of another replica, if it replies with one.
 async fn ask(
     parts: &CompareParts,
     node: NodeId,

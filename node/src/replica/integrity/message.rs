@@ -1,4 +1,4 @@
-//! The question for the hash of another replica. The bytes are drawn in docs/formats/peer.md, part 3.
+//! The request for another replica's hash. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{EnvelopeError, GroupId, LogIndex, NODE_KIND_FIRST, PeerReply, PeerRequest};
@@ -7,10 +7,10 @@ use kelp_seams::WallMillis;
 /// Kind of the message.
 pub(crate) const HASHES: u8 = NODE_KIND_FIRST + 6;
 
-/// What is hashed.
+/// The kind of hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Subject {
-    /// All entries up to one, and what they were answered.
+    /// All entries up to an index, with their replies.
     Chain,
     /// The range of the state that the entry asks for.
     Range,
@@ -40,7 +40,6 @@ pub(super) fn encode_request(group: GroupId, subject: Subject, index: LogIndex) 
     .encode()
 }
 
-/// What is asked for, and as of which entry.
 pub(crate) fn decode_request(mut body: &[u8]) -> Result<(Subject, LogIndex), HashesError> {
     let subject = match body.try_get_u8() {
         Ok(1) => Subject::Chain,

@@ -1,8 +1,7 @@
-//! Has all replicas hash their whole state, one range after the other, as often as files are scrubbed.
+//! Makes all replicas hash their whole state, range by range, once per scrub interval.
 //!
-//! The leader writes an entry for each range, and the next one when it has hashed that itself and the time
-//! is over that the range may take. So the pace of the leader is that of all, and no replica keeps an
-//! old state from being cleaned up for longer than one range takes.
+//! The leader proposes one entry per range, and the next after it has hashed that range and the
+//! rate limit allows it. So it paces all replicas, and none pins a state for longer than one range.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,30 +19,27 @@ const RANGE_BYTES: u32 = 4 << 20;
 /// The feature version that lets replicas hash.
 const HASHING: u32 = 2;
 
-/// How often a leader looks whether a pass is due. The first pass of a cluster begins so long after its start,
-/// or sooner when passes are more frequent.
+/// Poll interval, and the delay of a cluster's first pass, unless passes are more frequent.
 const LOOK_EVERY: Duration = Duration::from_mins(1);
 
-/// How long one entry waits for a majority, and its range for being hashed here.
+/// Timeout for committing one entry, and for hashing its range locally.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// What a pass works with.
 pub(crate) struct PassParts {
     pub(crate) replica: Arc<Replica>,
-    /// From the beginning of a pass to that of the next one; none for no passes at all.
+    /// Time between the starts of two passes; `None` disables them.
     pub(crate) interval: Option<Duration>,
-    /// How fast a replica may read for this.
+    /// The read rate limit.
     pub(crate) bytes_per_second: u64,
 }
 
-/// How far the leader is.
+/// The leader's position in the pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Progress {
-    /// It leads only now: another leader may have been in the middle of a pass.
+    /// This node just became leader; the previous one may have been in the middle of a pass.
     Unknown,
     /// The next range begins here.
     At(Bytes),
-    /// The last range was the end.
     Done,
 }
 
@@ -99,14 +95,13 @@ fn due(
     match progress {
         Progress::At(next) => Some(next.clone()),
         _ if age >= interval => Some(Bytes::new()),
-        // The range is hashed again, since only who hashed it knows where the next one begins.
+        // Hash the range again: only its result shows where the next one begins.
         Progress::Unknown if !last.from.is_empty() => Some(last.from),
         Progress::Unknown | Progress::Done => None,
     }
 }
 
-/// Has a range hashed by all; tells where the next one begins, if there is one. `None` when that is not
-/// known: it is tried again.
+/// Makes all replicas hash a range. Returns the start of the next, if any, or `None` to retry.
 async fn hash(parts: &PassParts, from: Bytes) -> Option<Option<Bytes>> {
     let mut hashes = parts.replica.raft.range_hashes();
     let before = hashes.borrow().back().map(|found| found.index);

@@ -1,4 +1,4 @@
-//! Who is taken for wrong, and the bytes of the question.
+//! Tests the verdicts and the message encoding.
 
 use bytes::Bytes;
 use kelp_raft::{GroupId, LogIndex, PeerRequest};
@@ -27,7 +27,7 @@ fn only_a_majority_of_the_voters_can_be_right() {
         // Of four voters two are no majority.
         (true, &[other, other, same], Verdict::Split),
         (true, &[other, other, None, None], Verdict::Open),
-        // A learner counts for nothing, but may be wrong.
+        // A learner has no vote, but can be found to have diverged.
         (false, &[same, other, same], Verdict::Agreed),
         (false, &[other], Verdict::Minority),
         (false, &[other, None, None], Verdict::Open),

@@ -1,19 +1,18 @@
-//! Who is right when replicas differ: a majority of the voters, if there is one.
+//! Decides by a majority of the voters which replicas are correct.
 
-/// What comes of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// A majority has the same as this node.
+    /// A majority has this node's hash.
     Agreed,
-    /// A majority has the same, and this node something else.
+    /// A majority agrees on a different hash.
     Minority,
-    /// Everybody has answered, and no majority agrees.
+    /// All voters replied, and no majority agrees.
     Split,
     /// Too few have answered.
     Open,
 }
 
-/// Judges the hash of this node, which votes or not, by the answers of all other voters.
+/// Compares this node's hash with the replies of all other voters.
 pub(super) fn judge(own: u128, is_voter: bool, answers: &[Option<u128>]) -> Verdict {
     let voters = answers.len() + usize::from(is_voter);
     let majority = voters / 2 + 1;

@@ -1,4 +1,4 @@
-//! Tells the cluster which data directory this node runs on.
+//! Records this node's data directory id in the replicated state.
 //!
 //! The state keeps the first directory of each node, and peers refuse a node with another one. The
 //! announcement is a command like any other, so a directory counts as known once a majority has it.
@@ -15,12 +15,10 @@ use crate::replica::Replica;
 /// How long one announcement waits for a leader and a majority before it is repeated.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Pause before an announcement that failed is repeated: there is no leader, and the next one will
-/// not come sooner.
+/// Pause before a retry. Without a leader, faster retries do not help.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Announces `directory` unless the state knows it already, and fails the proposer if `node` had
-/// another one.
+/// Announces `directory` if necessary. Fails the proposer if `node` had a different one.
 pub(crate) async fn run(replica: Arc<Replica>, node: NodeId, directory: DatabaseId) {
     if replica
         .raft

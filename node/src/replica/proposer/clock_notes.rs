@@ -1,8 +1,7 @@
-//! Writes down what this node knows of clocks, for whoever needs it later.
+//! Records clock offsets in the log.
 //!
-//! The leader says by how much Unix time is ahead of the replicated clock when wall clocks were set,
-//! and each node how it counts that clock on by the time of its machine. Both change rarely, so hardly
-//! anything is written. What they are for: docs/adr/0020.
+//! The leader records the offset of Unix time from the replicated clock when wall clocks change;
+//! each node records how it derives that clock from its own. Both are rare. See docs/adr/0020.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +11,10 @@ use kelp_raft::Operation;
 use super::outbox::WriteOutcome;
 use crate::replica::Replica;
 
-/// How long a deadline that is a date may follow clocks that were corrected since, but for the time
-/// that a write takes.
+/// Maximum delay, plus one write, until absolute deadlines follow a clock correction.
 const PERIOD: Duration = Duration::from_millis(250);
 
-/// How long a note waits for a majority. After that it may be another one.
+/// Commit timeout of a note, which is then computed again.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.

@@ -1,8 +1,7 @@
-//! How a node hands a sub-batch to the leader's proposer.
+//! The peer message that forwards a sub-batch to the leader.
 //!
-//! The bytes are drawn in docs/formats/peer.md, part 3. The sub-batch travels exactly as it will
-//! stand in the log entry; the answer is what the state machine said of it, or why it never got
-//! there.
+//! The sub-batch is encoded exactly as in the log entry. The reply is the state machine's outcome
+//! or an error. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{
@@ -48,18 +47,18 @@ pub(crate) fn encode_request(group: GroupId, sub_batch: &SubBatch) -> Bytes {
     .encode()
 }
 
-/// Why the body of a forward request is not taken.
+/// An invalid forward request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RequestError {
-    /// Another version wrote it: its sender is to be told.
+    /// Another version wrote it. The sender gets an error reply.
     #[error("unreadable sub-batch")]
     Unreadable(#[from] kelp_raft::DecodeError),
-    /// The sender speaks for somebody else: it is to be cut off.
+    /// It carries another node's id. The connection is closed.
     #[error("the sub-batch is another node's")]
     OfAnother,
 }
 
-/// Decodes the body of a forward request and checks that it speaks for its sender only.
+/// Decodes a forward request and checks that the sub-batch belongs to the sender.
 pub(crate) fn decode_request(from: NodeId, body: &Bytes) -> Result<SubBatch, RequestError> {
     let sub_batch = SubBatch::decode(body)?;
     if sub_batch.id.node != from {

@@ -1,8 +1,8 @@
-//! What is counted on the way of writes.
+//! Metrics of the write path.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// What the proposer's outbox has under way.
+/// Counters of the outbox, the packer and the sweep.
 #[derive(Debug, Default)]
 pub struct OutboxMetrics {
     unanswered: AtomicUsize,
@@ -18,12 +18,12 @@ impl OutboxMetrics {
         self.unanswered.store(count, Ordering::Relaxed);
     }
 
-    /// Counts sub-batches that are handed over not for the first time.
+    /// Counts resent sub-batches.
     pub(crate) fn count_sent_again(&self, count: u64) {
         self.sent_again.fetch_add(count, Ordering::Relaxed);
     }
 
-    /// Counts a log entry that was packed from what waited here.
+    /// Counts a packed log entry and its commands.
     pub(crate) fn count_packed(&self, commands: u64) {
         self.packed_entries.fetch_add(1, Ordering::Relaxed);
         self.packed_commands.fetch_add(commands, Ordering::Relaxed);
@@ -54,7 +54,6 @@ impl OutboxMetrics {
         self.unanswered.load(Ordering::Relaxed)
     }
 
-    /// Hand-overs of sub-batches that had been handed over before.
     pub(crate) fn sent_again(&self) -> u64 {
         self.sent_again.load(Ordering::Relaxed)
     }

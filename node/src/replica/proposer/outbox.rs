@@ -1,28 +1,26 @@
-//! This node's writes on their way from the door to their answer: a pure state machine.
+//! The state machine that tracks this node's writes from admission to outcome.
 //!
 //! ```text
 //! push -> [open sub-batch] -close-> [closed, unsent] -next_to_send-> [sent] -answered or executed-> gone
 //!                                         ^---- attempt_failed, rewind ----'
 //! ```
 //!
-//! Commands queue in the open sub-batch. A sub-batch gets its number when it is closed. Once it was
-//! handed to a leader it stays unchanged until its outcome is known, so the state machine executes
-//! each number once whatever the links and the leaders do (docs/adr/0004). The outcome comes from
-//! the leader, or from this node's own applier, whichever is first. A sub-batch is handed over again
-//! only when its copy was lost or refused, or when another node leads.
+//! Commands queue in the open sub-batch, which gets its number when it is closed. Once sent it
+//! stays unchanged until its outcome is known, so each number executes once despite link and leader
+//! failures (docs/adr/0004). The outcome comes from the leader or the local applier, whichever is
+//! first. A sub-batch is resent only if it was lost or refused, or if the leader changes.
 //!
-//! Whoever waits for a command is told its outcome once: with the result, with "surely not
-//! executed", or with "unknown" when its deadline passes after the hand-over. A hand-over that still
-//! waits on its way out, for a link or for the packer, is withdrawn then, and its commands are surely
-//! not executed.
+//! Each waiter gets one outcome: the result, "not executed", or "unknown" if its deadline passes
+//! after sending. A copy that is still queued for a link or the packer at the deadline is
+//! withdrawn, and its commands are not executed.
 //!
-//! How much is handed over at once follows from the time that answers take ([`window`]): while the
-//! cluster is slow, commands wait here, where they can still be refused.
+//! Reply latency limits the amount in flight ([`window`]): while the cluster is slow, commands wait
+//! here, where they can still be refused.
 //!
-//! Reads may ride on a sub-batch that nobody has been handed yet: they are served from the state
-//! right after it, without a round to the quorum.
+//! Reads may piggyback on an unsent sub-batch. They are served from the state right after it,
+//! without a ReadIndex round.
 //!
-//! The outbox knows no clock, no link and no task; the sender drives it.
+//! The outbox has no clock, link or task; the sender drives it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -44,7 +42,7 @@ mod sending;
 mod tests;
 mod window;
 
-/// What became of one command.
+/// The outcome of one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WriteOutcome {
     /// Executed in the entry at `index`, with this reply.
@@ -56,7 +54,7 @@ pub(crate) enum WriteOutcome {
     Executed,
     /// Surely not executed, now or later.
     NotExecuted(Refusal),
-    /// Nobody can say: it may execute later or may have executed already.
+    /// It may have executed, or may execute later.
     Unknown,
 }
 
@@ -71,12 +69,12 @@ pub(crate) enum Refusal {
     DeadlinePassed,
 }
 
-/// What the outbox remembers for a connection to keep its order.
+/// Per-connection state that preserves the order of its requests.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ConnectionOrder {
     last_write: Option<BatchNumber>,
     last_ride: Option<BatchNumber>,
-    /// The outbox's when the numbers were noted; with another one they mean nothing.
+    /// The outbox epoch in which these numbers are valid.
     epoch: u64,
 }
 
@@ -91,7 +89,7 @@ impl ConnectionOrder {
     }
 }
 
-/// Waiters to tell, in order; done outside of the outbox's lock.
+/// Waiters to notify, in order, after the outbox lock is released.
 pub(crate) type Outcomes<W> = Vec<(W, WriteOutcome)>;
 
 /// Another process uses this node's identity with a newer boot: nothing of ours executes any more.
@@ -100,16 +98,15 @@ pub(crate) struct Fenced;
 
 /// Invariants:
 /// - `closed` is contiguous in batch numbers and ends at `next_batch - 1`;
-/// - `sent <= closed.len()`; what is before `sent` is answered or under way, and what is behind it
-///   waits for a hand-over, the first one or another;
+/// - `sent <= closed.len()`; those before `sent` are answered or in flight, the rest await sending;
 /// - `bytes` is the sum of the command bytes of `closed` and `open`;
-/// - the window counts what `closed` has under way.
+/// - the window counts the sub-batches of `closed` that are in flight.
 pub(crate) struct Outbox<W, R> {
     node: NodeId,
     boot: Boot,
     limits: OutboxLimits,
     next_batch: u64,
-    /// Raised when numbers are taken back, so that no connection relies on them.
+    /// Incremented when batch numbers are reused, to invalidate those that connections hold.
     epoch: u64,
     open: Batch<W>,
     closed: VecDeque<Closed<W>>,
@@ -117,9 +114,9 @@ pub(crate) struct Outbox<W, R> {
     window: Window,
     bytes: usize,
     riders: BTreeMap<u64, Vec<R>>,
-    /// The oldest unanswered sub-batch when deadlines were last looked at.
+    /// The oldest unanswered sub-batch at the last deadline check.
     oldest: Option<BatchNumber>,
-    /// Whether it was the same one the time before: answers take long, or do not come.
+    /// Whether it was the same at the check before: replies are slow or missing.
     is_slow: bool,
 }
 
@@ -143,13 +140,11 @@ impl<W, R> Outbox<W, R> {
         }
     }
 
-    /// Queues one write, whose commands `encode` appends to the buffer that it is given: one, or several that are
-    /// executed together, of [`COMMAND_BYTES_MAX`] in all. No read of its connection that rides already sees it if it
-    /// is to stay `behind_rides`.
+    /// Queues one atomic write. `encode` appends its commands, at most [`COMMAND_BYTES_MAX`] in
+    /// total. With `behind_rides`, earlier piggybacked reads of the connection do not see it.
     ///
     /// # Errors
-    /// The outbox is full, or the answer would come after the deadline: the waiter comes back and the
-    /// command is surely not executed.
+    /// Returns the waiter, without executing, if the outbox is full or the deadline cannot be met.
     pub(crate) fn push(
         &mut self,
         order: &mut ConnectionOrder,
@@ -174,7 +169,7 @@ impl<W, R> Outbox<W, R> {
             return Err(waiter);
         }
         self.bytes += self.open.push(waiter, deadline, encode);
-        // No leader takes a longer sub-batch; by itself the write fits.
+        // A leader accepts no longer sub-batch; the write alone fits.
         if self.open.commands.len() > COMMAND_BYTES_MAX
             && let Some(last) = self.open.split_last()
         {
@@ -185,17 +180,16 @@ impl<W, R> Outbox<W, R> {
         Ok(())
     }
 
-    /// Lets a read ride on the sub-batch that collects commands, whoever wrote them, or else on the
-    /// connection's last write, if that has been handed to nobody yet. Only a connection's own writes
-    /// carry its reads while many sub-batches are under way or answers take long: a leader whose disk
-    /// stands still can answer reads all the same.
+    /// Piggybacks a read on the open sub-batch, or else on the connection's last write if that is
+    /// unsent. While many sub-batches are in flight or replies are slow, only the connection's own
+    /// writes are used: a leader with a stalled disk can still serve ReadIndex.
     ///
     /// # Errors
-    /// There is neither; the rider comes back and must ask the quorum.
+    /// Returns the read if there is neither; it then needs a ReadIndex round.
     pub(crate) fn ride(&mut self, order: &mut ConnectionOrder, rider: R) -> Result<(), R> {
         order.catch_up(self.epoch);
-        // A write behind a ride may cut the sub-batch. More than usual under way are cut ones: to ride
-        // on the next one, too, would make them smaller and smaller.
+        // A write after a piggybacked read may close the sub-batch early. Unusually many in flight
+        // indicate this, and more piggybacking would make them ever smaller.
         let is_usual = self.closed.len() <= self.limits.sent_before_collecting;
         let collecting = is_usual && !self.is_slow && !self.open.pending.is_empty();
         let collecting = collecting.then(|| BatchNumber::new(self.next_batch));
@@ -208,20 +202,19 @@ impl<W, R> Outbox<W, R> {
         Ok(())
     }
 
-    /// The applier has passed this sub-batch: its riders may read.
+    /// Returns the piggybacked reads of a sub-batch that was applied.
     pub(crate) fn applied(&mut self, batch: BatchNumber) -> Vec<R> {
         self.riders.remove(&batch.get()).unwrap_or_default()
     }
 
-    /// The applier has gone past everything up to this sub-batch without seeing it: its riders and
-    /// those of the ones before it have no state to read.
+    /// Returns the piggybacked reads up to `last`, whose states the applier has skipped.
     pub(crate) fn skipped(&mut self, last: BatchNumber) -> Vec<R> {
         let later = self.riders.split_off(&last.get().saturating_add(1));
         let skipped = std::mem::replace(&mut self.riders, later);
         skipped.into_values().flatten().collect()
     }
 
-    /// Ends the time of the writes whose waiters `is_meant` picks; [`Outbox::expire`] tells them.
+    /// Moves the deadlines of matching waiters to `now`. [`Outbox::expire`] reports the outcomes.
     pub(crate) fn give_up(&mut self, now: Monotonic, is_meant: impl Fn(&W) -> bool) {
         let closed = self.closed.iter_mut();
         let closed = closed.map(|closed| (&mut closed.pending, &mut closed.deadline_first));
@@ -235,9 +228,8 @@ impl<W, R> Outbox<W, R> {
         }
     }
 
-    /// Tells everyone whose deadline has passed, and refuses what waits for a slow cluster and would be
-    /// answered too late. To be called at regular intervals, each longer than an answer usually takes;
-    /// the outbox knows the time from here.
+    /// Expires writes, and refuses unsent ones that a slow cluster would answer too late. Call it
+    /// at regular intervals longer than the usual reply time; it is the outbox's time source.
     pub(crate) fn expire(&mut self, now: Monotonic) -> Outcomes<W> {
         self.window.tick(now);
         let oldest = self.closed.front().map(|closed| closed.sub_batch.id.batch);
@@ -267,8 +259,7 @@ impl<W, R> Outbox<W, R> {
         told
     }
 
-    /// Refuses all that was surely handed to nobody; what is uncertain keeps waiting. The riders
-    /// of refused sub-batches come back and are refused with them.
+    /// Refuses all writes that were certainly not sent, and returns their piggybacked reads.
     pub(crate) fn refuse_unsent(&mut self, refusal: Refusal) -> (Outcomes<W>, Vec<R>) {
         let mut pending = Vec::new();
         self.withdraw(0);
@@ -308,7 +299,7 @@ impl<W, R> Outbox<W, R> {
         self.closed.len()
     }
 
-    /// True when no command and no rider waits for anything.
+    /// True if no command and no piggybacked read is waiting.
     #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.closed.is_empty() && self.open.pending.is_empty() && self.riders.is_empty()
@@ -321,7 +312,7 @@ impl<W, R> Outbox<W, R> {
     }
 
     fn close_open(&mut self) {
-        // A sub-batch whose commands have all expired still carries its riders through the quorum.
+        // A sub-batch whose commands have all expired is still sent for its piggybacked reads.
         let wanted = !self.open.pending.is_empty() || self.riders.contains_key(&self.next_batch);
         if !wanted || self.closed.len() >= self.limits.sub_batch_count_max {
             return;

@@ -1,4 +1,4 @@
-//! Commands that the node itself has to say, on the way of all writes.
+//! Internal commands of the node, sent through the normal write path.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

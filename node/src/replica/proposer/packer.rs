@@ -1,13 +1,11 @@
-//! The leader's end of a write: packs what is queued into one log entry after the other.
+//! The leader's side of the write path: packs queued sub-batches into log entries.
 //!
-//! Every proposal, the leader's own too, comes as a sub-batch. The packer takes all that has queued
-//! since its last proposal as soon as that is as much as is in flight. There is no timer and no fixed
-//! size: a lone write waits for nobody, and under load there are few entries, each with many
-//! commands, so that the entry, not the command, pays for Raft (docs/benchmarks/etcd.md). On a node
-//! that does not lead, Raft refuses the proposal and the packer passes that on.
+//! Every write, also the leader's own, arrives as a sub-batch. The packer proposes as soon as it
+//! has as many commands queued as in flight. There is no timer or fixed size: a single write does
+//! not wait, and under load large entries amortize the cost of Raft (docs/benchmarks/etcd.md). On a
+//! follower Raft refuses the proposal and the packer returns that error.
 //!
-//! It holds little: a node hands over only what the cluster commits for it in a fraction of a second,
-//! and the [`Queue`] takes no sub-batch twice.
+//! The [`Queue`] stays small: congestion windows limit the senders, and duplicates are dropped.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -27,11 +25,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::queue::{Contents, HandOver, Packed, Queue};
 use crate::replica::proposer::metrics::OutboxMetrics;
 
-/// How often to look whether the disk has caught up: a few fsyncs.
+/// Poll interval during a write stall: a few fsyncs.
 const ADMISSION_PAUSE: Duration = Duration::from_millis(2);
 
-/// Sub-batches on their way to the packer, and as many that wait for their entry: the windows of
-/// seven nodes, at 1,024 each, and some room.
+/// Capacity of the channel and of the queue: seven nodes at 1,024 sub-batches each, plus a margin.
 const QUEUE_SUB_BATCHES_MAX: usize = 8_192;
 
 /// Why a sub-batch got no answer from the state machine.
@@ -39,10 +36,10 @@ const QUEUE_SUB_BATCHES_MAX: usize = 8_192;
 pub(crate) enum HandOverError {
     /// This node does not lead; the copy never executes.
     NotLeader {
-        /// Who leads, as far as this node knows.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// No room, or withdrawn while it waited for room; the copy never executes.
+    /// The queue was full, or the copy was withdrawn from it; the copy never executes.
     Overloaded,
     /// The copy may still execute.
     Unknown,
@@ -50,7 +47,7 @@ pub(crate) enum HandOverError {
     Unreadable,
 }
 
-/// What became of a sub-batch that was handed over, and in which entry.
+/// The outcome of a sub-batch and the index of its entry.
 pub(crate) type HandOverResult = Result<(SubBatchOutcome, LogIndex), HandOverError>;
 
 /// Handle to the packer task of a node.
@@ -60,8 +57,8 @@ pub(crate) struct Packer {
 }
 
 impl Packer {
-    /// A handle and the task behind it, which ends when the last handle is dropped. So many entries
-    /// may be proposed but not yet applied.
+    /// Returns a handle and the task, which ends when the last handle is dropped. `in_flight_max`
+    /// limits the entries that are proposed but not applied.
     pub(crate) fn new(
         raft: Raft,
         database: Database,
@@ -116,8 +113,8 @@ async fn run(
         let is_due = !queue.is_empty()
             && in_flight.len() < in_flight_max.get()
             && queue.command_count() >= in_flight_commands;
-        // To refuse one sub-batch and take the next would only make gaps: while the disk is behind,
-        // the queue fills, then the windows of the nodes, and they refuse at their doors.
+        // Refusing single sub-batches would only cause gaps. In a write stall the queue fills, then
+        // the nodes' windows, and the nodes refuse new writes.
         let is_behind = is_due && !database.admission_open();
         if !is_due || is_behind {
             let has_room = queue.len() < QUEUE_SUB_BATCHES_MAX;
@@ -170,7 +167,7 @@ async fn propose(
     }
 }
 
-/// What a planted bug answers while the entry is on its way: everything is done.
+/// The reply of a planted bug: success before the entry is applied.
 fn presumed(raft: &Raft, entry: &Bytes) -> EntryOutcome {
     let status = raft.status();
     let index = status.last_log.map_or(LogIndex::new(0), LogIndex::next);

@@ -1,9 +1,8 @@
-//! What waits at the leader for a place in the log, and who waits for the outcomes.
+//! The leader's queue of sub-batches and of the senders that wait for their outcomes.
 //!
-//! A node hands a sub-batch over again when a link broke, and an older version also when an answer took
-//! long. While the first copy waits here or is on its way through the log, a second one adds nothing: it
-//! is dropped, and its sender gets the outcome of the first. So the log holds each sub-batch once,
-//! however late the answers are, and the queue holds no more of a node than its window.
+//! A node resends a sub-batch after a link failure; older versions also after a slow reply. While
+//! the first copy is queued or being committed, a duplicate is dropped and gets the first one's
+//! outcome. So late replies add no duplicates to the log, and each node queues at most its window.
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -14,7 +13,7 @@ use tokio::sync::oneshot;
 use super::packer::{HandOverError, HandOverResult};
 use super::resends_late_writes;
 
-/// A sub-batch on its way to the packer.
+/// A sub-batch submitted to the packer.
 pub(super) struct HandOver {
     pub(super) sub_batch: SubBatch,
     /// Claimed when it is packed.
@@ -28,14 +27,14 @@ pub(super) struct Packed {
     pub(super) contents: Contents,
 }
 
-/// What an entry consists of.
+/// The sub-batches of an entry.
 #[derive(Default)]
 pub(super) struct Contents {
     pub(super) sub_batches: Vec<SubBatchCopy>,
     pub(super) command_count: u64,
 }
 
-/// One copy of a sub-batch, which its permit tells from the others.
+/// One copy of a sub-batch, identified by its permit.
 pub(super) struct SubBatchCopy {
     pub(super) id: SubBatchId,
     permit: SendPermit,
@@ -47,17 +46,18 @@ struct Waiting {
 }
 
 struct Awaited {
-    /// That of the copy that waits or is in the log.
+    /// The permit of the copy that is queued or in the log.
     permit: SendPermit,
     answer: oneshot::Sender<HandOverResult>,
 }
 
-/// Invariants: each sub-batch in `waiting` whose permit was not withdrawn is in `awaited`, with the
-/// same permit; `command_count` is the sum over `waiting`.
+/// Invariants:
+/// - Each sub-batch in `waiting` that was not withdrawn is in `awaited`, with the same permit.
+/// - `command_count` is the sum over `waiting`.
 #[derive(Default)]
 pub(super) struct Queue {
     waiting: VecDeque<Waiting>,
-    /// Who gets the outcomes, of what waits and of what was packed.
+    /// The reply channels of queued and packed sub-batches.
     awaited: BTreeMap<SubBatchId, Awaited>,
     command_count: u64,
 }
@@ -89,7 +89,7 @@ impl Queue {
             && awaited.permit.claim()
         {
             let (answer, result) = if permit.claim() {
-                // Whoever waited for the first copy has given up or lost its link.
+                // The sender of the first copy has timed out or lost its link.
                 let earlier = std::mem::replace(&mut awaited.answer, answer);
                 (earlier, Err(HandOverError::Unknown))
             } else {
@@ -110,8 +110,7 @@ impl Queue {
         self.waiting.push_back(Waiting { sub_batch, permit });
     }
 
-    /// Drops what an earlier process of the node has left: nobody waits for it, and restarts must not
-    /// fill the queue.
+    /// Drops the node's sub-batches from earlier boots, so that restarts cannot fill the queue.
     fn forget_before(&mut self, SubBatchId { node, boot, .. }: SubBatchId) {
         let first = |boot| SubBatchId {
             node,
@@ -150,14 +149,14 @@ impl Queue {
                 contents.sub_batches.push(SubBatchCopy { id, permit });
                 entry.push(sub_batch).expect("it was just found to fit");
             } else {
-                // Its sender has taken it back and may be gone, too.
+                // The sender has withdrawn it.
                 self.answer(&SubBatchCopy { id, permit }, Err(HandOverError::Overloaded));
             }
         }
         Packed { entry, contents }
     }
 
-    /// Tells what became of a packed entry.
+    /// Reports the outcomes of a packed entry.
     pub(super) fn settle(
         &mut self,
         contents: Contents,
@@ -178,8 +177,8 @@ impl Queue {
         }
     }
 
-    /// Tells what became of a copy, unless a later version of the sub-batch has taken its place. A receiver
-    /// that is gone belongs to a link that broke: the sub-batch comes again.
+    /// Reports a copy's outcome, unless a later version replaced it. A dropped receiver means a
+    /// broken link, after which the sub-batch is resent.
     fn answer(&mut self, copy: &SubBatchCopy, result: HandOverResult) {
         if let Entry::Occupied(awaited) = self.awaited.entry(copy.id)
             && awaited.get().permit.is_same(&copy.permit)
@@ -189,7 +188,7 @@ impl Queue {
     }
 }
 
-/// What is said of a copy whose place another one takes.
+/// The error for a replaced copy.
 fn error_of(permit: &SendPermit) -> HandOverError {
     if permit.claim() {
         HandOverError::Unknown

@@ -1,13 +1,10 @@
-//! Drives the outbox: hands its sub-batches to whoever leads, this node or a peer, and brings the
-//! answers back.
+//! Drives the outbox: sends its sub-batches to the local or remote leader and handles the replies.
 //!
-//! There is one sender task per node. It hands over as much as the outbox lets out, and again what
-//! was lost with a link or refused; when another node leads, all that is unanswered. The state machine
-//! drops what it has seen. An answer may take as long as it takes: as long as the connection lives, the
-//! leader holds what it was handed, and to send that again would only make a slow leader slower.
+//! There is one sender task per node. It resends lost and refused sub-batches, and all unanswered
+//! ones after a leader change; the state machine drops duplicates. A slow reply causes no resend:
+//! while the connection lives the leader has the copy, and a resend would only add load.
 //!
-//! A node that has lost its leader ([`Leadership::is_lost`]) refuses what it has handed to nobody, so
-//! that clients learn of it before their deadlines.
+//! Without a leader ([`Leadership::is_lost`]) unsent writes are refused before their deadlines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,16 +22,14 @@ use super::{Proposer, forward, resends_late_writes};
 use crate::replica::Replica;
 use crate::replica::leadership::Route;
 
-/// Pause after a refusal or a broken link before the next hand-over. Elections take hundreds of
-/// milliseconds, a new leader's first refusals only a few.
+/// Pause before a resend after a refusal or link failure. Elections take hundreds of milliseconds,
+/// a new leader's first refusals only a few.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// How often deadlines and the age of the last word from the leader are looked at.
+/// Interval for checking deadlines and leader contact.
 const TICK: Duration = Duration::from_millis(20);
 
-/// A forwarded sub-batch waits at most this long for its answer before it is handed over again. A
-/// leader that lives answers everything, and links notice by themselves when it does not live, so this
-/// is only there because nothing may wait for ever.
+/// Last-resort timeout before a resend. A live leader always replies, and links detect a dead one.
 const HAND_OVER_DEADLINE: Duration = Duration::from_mins(1);
 
 type HandOver = BoxFuture<'static, (Attempt, HandOverResult)>;
@@ -98,7 +93,7 @@ impl Sender {
             }
             Route::Peer(leader) => {
                 let request = forward::encode_request(self.replica.group, &attempt.sub_batch);
-                // An answer that never comes must not hold the bytes of a sub-batch that is settled.
+                // A call that never completes must not pin the bytes of a settled sub-batch.
                 attempt.sub_batch.commands = Bytes::new();
                 let deadline = if resends_late_writes() {
                     Duration::from_secs(5)
@@ -181,7 +176,7 @@ impl Sender {
     }
 }
 
-/// What a peer's reply, or its absence, says of a forwarded sub-batch.
+/// Converts the result of a forward call.
 fn answer_of(leader: NodeId, reply: Result<Bytes, BusError>) -> HandOverResult {
     match reply {
         Ok(reply) => forward::decode_reply(reply).unwrap_or_else(|error| {

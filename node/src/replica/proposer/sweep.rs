@@ -1,10 +1,9 @@
-//! Makes keys whose time has come disappear from every replica.
+//! Removes expired keys on all replicas.
 //!
-//! Replicas know only the time that the log tells them, and it stands still while nobody writes. So the
-//! leader looks every [`PERIOD`] whether a deadline has passed by now, and then writes a sweep: its
-//! entry carries the time, and it removes the dead. Times to live and dates are swept apart, since wall
-//! clocks may be set. A cluster without due deadlines writes nothing. Why reads do not do this:
-//! docs/adr/0010.
+//! The replicated clock advances only with log entries. So the leader checks every [`PERIOD`] for a
+//! passed deadline and only then proposes a sweep, which carries the time and removes expired keys.
+//! TTLs and absolute deadlines are swept separately, since wall clocks may change. docs/adr/0010
+//! explains why reads do not expire keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +18,10 @@ use tokio::time::MissedTickBehavior;
 use super::outbox::WriteOutcome;
 use crate::replica::Replica;
 
-/// How long a key may stay after its deadline, but for the time that a write takes.
+/// Maximum time that a key outlives its deadline, plus the latency of one write.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// How long one sweep waits for a majority before the next look.
+/// Commit timeout of one sweep.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 /// Before all deadlines, on both time scales.
@@ -32,7 +31,7 @@ const FIRST: [Deadline; 2] = [Deadline::Clock(StampMillis::new(0)), Deadline::Da
 pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
     let mut ticks = tokio::time::interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Nothing is left before them: what is written later has later deadlines.
+    // No deadline is left before these: later writes have later deadlines.
     let mut from = FIRST;
     let mut unix_offset = 0;
     loop {
@@ -41,7 +40,7 @@ pub(crate) async fn run(replica: Arc<Replica>, executor: Arc<dyn Executor>) {
             from = FIRST;
             continue;
         }
-        // Wall clocks that were set back let dates come up again.
+        // After wall clocks go back, earlier absolute deadlines can appear again.
         let now = replica.raft.now();
         if now.unix_offset != unix_offset {
             unix_offset = now.unix_offset;
@@ -74,7 +73,7 @@ async fn is_due(replica: &Replica, executor: &dyn Executor, from: Deadline) -> b
     }
 }
 
-/// Removes some dead keys; tells from when on deadlines are left, unless that is not known.
+/// Removes a batch of expired keys. Returns the deadline to continue from, if known.
 async fn sweep(replica: &Replica, from: Deadline) -> Option<Deadline> {
     let sweep = Operation::Sweep {
         from,

@@ -1,5 +1,4 @@
-//! The way of forwarded writes as a whole: the real outboxes and the real queue of the leader, in
-//! simulated time.
+//! Tests write forwarding with real outboxes and the real leader queue, in simulated time.
 
 mod cluster;
 mod faults;

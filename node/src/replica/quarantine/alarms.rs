@@ -1,4 +1,4 @@
-//! Which members are known to be stopped by damage.
+//! The members that are known to be quarantined.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -11,10 +11,9 @@ use crate::base::lock::lock;
 /// Members that are remembered: more than a group may have.
 const NODES_MAX: usize = 1024;
 
-/// What this node knows of quarantined members. In memory only: after a restart the others tell it
-/// again.
+/// Quarantine notices. In memory only: peers send them again after a restart.
 ///
-/// Invariants: no notice is of this node, or of a boot that ended before a later one was seen.
+/// Invariant: no notice is about this node, or about a boot older than the one in `seen`.
 pub(crate) struct Alarms {
     own: NodeId,
     state: Mutex<State>,
@@ -28,7 +27,6 @@ struct State {
 }
 
 impl Alarms {
-    /// Of the node `own`.
     pub(crate) fn new(own: NodeId) -> Self {
         Self {
             own,
@@ -36,7 +34,7 @@ impl Alarms {
         }
     }
 
-    /// Takes news; true when it is new.
+    /// Records a notice. Returns true if it is new.
     pub(crate) fn raise(&self, notice: &Notice) -> bool {
         let mut state = lock(&self.state);
         let seen = state.seen.get(&notice.node);
@@ -50,7 +48,7 @@ impl Alarms {
         true
     }
 
-    /// `node` runs, in this boot: it was started on a directory that is not quarantined.
+    /// Clears the alarm if `node` runs in a later boot, as its directory is then not quarantined.
     pub(crate) fn runs(&self, node: NodeId, boot: Boot) {
         let mut state = lock(&self.state);
         let is_back = state
@@ -71,7 +69,7 @@ impl Alarms {
         state.seen.retain(|node, _| is_member(*node));
     }
 
-    /// All that is known, by node.
+    /// All notices, sorted by node id.
     pub(crate) fn raised(&self) -> Vec<Notice> {
         lock(&self.state).raised.values().cloned().collect()
     }

@@ -1,4 +1,4 @@
-//! Ends the part of a node whose disk cannot be trusted.
+//! Takes a node with a corrupt disk out of service.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,17 +15,15 @@ use tokio::time::{Instant, sleep, timeout};
 use super::notice::{self, Notice};
 use super::replacement_text;
 
-/// Time for Raft to stop, for the members to be told and for the marker, all at once. A disk or a
-/// network that does not answer must not keep the node.
+/// Total timeout to stop Raft, notify members and write the marker, even if disk or network hang.
 const END_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Time within which a member is told. One that is missed hears of it from another.
+/// Timeout for notifying a member. If it fails, another member relays the notice.
 const TELL_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Pause before a member that cannot be reached is tried again.
 const TELL_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a fence works with.
 pub(crate) struct FenceParts {
     pub(crate) node: NodeId,
     pub(crate) boot: Boot,
@@ -35,7 +33,7 @@ pub(crate) struct FenceParts {
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// Hears of damage in the database of a node.
+/// Watches the node's database for corruption.
 pub(crate) struct Fence {
     found: watch::Receiver<Option<Arc<Damage>>>,
     marked: watch::Receiver<bool>,
@@ -60,14 +58,12 @@ impl Fence {
         }
     }
 
-    /// What was found.
     pub(crate) fn damage(&self) -> Option<Arc<Damage>> {
         self.found.borrow().clone()
     }
 
-    /// Waits for damage and then ends this node's part: no vote, no leadership, nothing counted on
-    /// it. Leadership is not handed over: that would take the log that is in doubt, and the others
-    /// elect.
+    /// Waits for corruption, then stops Raft. Leadership is not transferred, because that would use
+    /// the untrusted log; the other members hold an election.
     pub(crate) async fn run(&self, parts: FenceParts) {
         happened(&self.found, Option::is_some).await;
         let Some(damage) = self.damage() else {
@@ -93,7 +89,7 @@ impl Fence {
         self.ended.send_replace(true);
     }
 
-    /// Resolves when the node has done what it still could, with the reason for its end.
+    /// Resolves with the exit reason when the quarantine steps have finished.
     pub(crate) async fn ended(&self) -> String {
         happened(&self.ended.subscribe(), |is| *is).await;
         let damage = self.damage().map(|damage| damage.to_string());
@@ -101,7 +97,7 @@ impl Fence {
     }
 }
 
-/// Waits for ever when the other end is gone: with a database that was closed.
+/// Waits for a condition; forever if the sender was dropped with a closed database.
 async fn happened<T>(event: &watch::Receiver<T>, is: impl FnMut(&T) -> bool) {
     let mut event = event.clone();
     if event.wait_for(is).await.is_err() {
@@ -127,7 +123,7 @@ async fn tell_all(parts: &FenceParts, damage: &Damage, members: &BTreeMap<NodeId
     join_all(told).await;
 }
 
-/// Tries until the member has heard it, or until the time is over.
+/// Retries until the member replies or the timeout expires.
 async fn tell<Answer>(member: NodeId, call: impl Fn() -> Answer)
 where
     Answer: Future<Output = Result<bytes::Bytes, BusError>>,

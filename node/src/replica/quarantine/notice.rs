@@ -1,6 +1,6 @@
-//! The message by which members learn that one of them cannot be trusted any more.
+//! The peer message that reports a quarantined member.
 //!
-//! The bytes are drawn in docs/formats/peer.md, part 3.
+//! Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{Boot, EnvelopeError, GroupId, NODE_KIND_FIRST, NodeId, PeerReply, PeerRequest};
@@ -21,11 +21,9 @@ const FAULT_BYTES_MAX: usize = 1024;
 /// A member that was stopped by damage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Notice {
-    /// Which.
     pub(crate) node: NodeId,
-    /// The boot that ended by it: a later one is well.
+    /// The boot that was quarantined. A later boot is healthy.
     pub(crate) boot: Boot,
-    /// What was found.
     pub(crate) quarantine: Quarantine,
 }
 
@@ -92,8 +90,7 @@ fn decode_body(mut body: Bytes) -> Option<Notice> {
     })
 }
 
-/// The boot of the node that answers: if it is the one that the notice is about, and its boot is a
-/// later one, the news is old.
+/// The reply carries the responder's boot. A later boot of the reported node ends the alarm.
 pub(crate) fn encode_reply(wall: WallMillis, boot: Boot) -> Bytes {
     PeerReply {
         kind: QUARANTINED,

@@ -1,4 +1,4 @@
-//! Passes news of quarantined members on, and finds out who is back.
+//! Relays quarantine notices and detects when a member returns.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +10,12 @@ use tokio::time::sleep;
 use super::Alarms;
 use super::notice::{self, Notice};
 
-/// How often. Only news of a kind that wants a person is passed on, so this is rarely anything at
-/// all; a member that is back is noticed within this time.
+/// Relay interval, which bounds the time to notice a return. Usually there is nothing to relay.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Time for a member to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// What passing on works with.
 pub(crate) struct PassOnParts {
     pub(crate) node: NodeId,
     pub(crate) group: GroupId,
@@ -26,8 +24,7 @@ pub(crate) struct PassOnParts {
     pub(crate) alarms: Arc<Alarms>,
 }
 
-/// Tells all members of each alarm, the member in question too: it answers when it is back. Never
-/// ends by itself.
+/// Keeps sending each notice to all members. The quarantined one replies once it is back.
 pub(crate) async fn pass_on(parts: PassOnParts) {
     loop {
         sleep(INTERVAL).await;
@@ -52,7 +49,7 @@ async fn pass_to(parts: &PassOnParts, notice: &Notice, member: NodeId) {
         .bus
         .call(member, PeerClass::Control, request, ANSWER_TIME_MAX)
         .await;
-    // Most often the one in question is down, as it should be; nobody else is missed either.
+    // Errors are ignored: the quarantined member is normally down.
     if let Ok(Ok(boot)) = answer.map(notice::decode_reply)
         && member == notice.node
     {

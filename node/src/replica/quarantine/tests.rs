@@ -1,4 +1,4 @@
-//! The message survives and is bounded, and alarms end when their member is back.
+//! Tests the notice encoding, and that alarms clear when their member returns.
 
 use bytes::Bytes;
 use kelp_raft::{Boot, GroupId, NodeId, PeerRequest};

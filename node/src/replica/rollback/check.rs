@@ -1,4 +1,4 @@
-//! When a node that starts may take part, and when its disk must have been further. Pure.
+//! Decides, without I/O, whether a starting node may join Raft or its disk was rolled back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,41 +6,40 @@ use kelp_raft::{Boot, NodeId};
 
 use super::position::{DiskPosition, FoundDisk};
 
-/// What another node said.
+/// A peer's report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Heard {
-    /// How far the disk of this node was, as the other one remembers it. Nothing if it runs a program that remembers nothing.
+    /// This node's disk position as the peer remembers it; the default for an older binary.
     pub(super) remembered: DiskPosition,
     /// Whether it hears from a leader, or leads.
     pub(super) has_leader: bool,
 }
 
-/// What a node that starts knows.
+/// The inputs of the decision.
 pub(super) struct StartCheck<'a> {
     pub(super) own: NodeId,
     pub(super) disk: FoundDisk,
-    /// The sets of voters in its log, of each of which a majority elects.
+    /// The voter sets in its log. An election needs a majority of each.
     pub(super) voters: &'a [BTreeSet<NodeId>],
     /// All other nodes that it knows.
     pub(super) others: &'a BTreeSet<NodeId>,
     pub(super) heard: &'a BTreeMap<NodeId, Heard>,
-    /// Whether members that are there had the time to answer. What only others know is missed then, and a cluster
-    /// that has lost a node for good goes on.
+    /// Whether live members had time to reply. The check then proceeds without the others, so that
+    /// a permanently lost node does not block it, and misses a rollback that only they know of.
     pub(super) had_time: bool,
 }
 
-/// What follows from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// More nodes have to answer.
     Wait,
-    /// Nobody who is there knows of anything later than the disk holds.
+    /// No peer that replied knows a later position than the disk has.
     GoOn,
-    /// The disk went back.
+    /// The disk was rolled back.
     GoneBack {
-        /// Who knows.
+        /// The peer that reported it.
         by: NodeId,
-        /// How far it was.
+        /// The position that the peer remembers.
         known: DiskPosition,
     },
 }
@@ -83,7 +82,7 @@ impl StartCheck<'_> {
         Verdict::Wait
     }
 
-    /// Whether this node and those that have answered could elect a leader. A node that knows no voters is none.
+    /// Whether this node and those that replied could elect a leader.
     fn is_majority(&self) -> bool {
         self.voters.iter().all(|set| {
             let present = set

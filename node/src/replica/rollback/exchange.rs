@@ -1,5 +1,4 @@
-//! Tells the others how far this disk is, hears what they remember of it, and lets the node take part
-//! once that fits.
+//! Exchanges disk positions with the peers, and opens the gate once the rollback check passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -24,19 +23,18 @@ use super::message::{FEATURES_MIN, Positions};
 use super::position::{DiskPosition, FoundDisk};
 use crate::base::lock::lock;
 
-/// How often others are told of a change. What a node acknowledges within that time before it is cut off is not remembered.
+/// Report interval. Entries acknowledged this shortly before a disconnect are not remembered.
 const TELL_EVERY: Duration = Duration::from_millis(250);
 
 /// Pause before a node that starts asks the others again.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 
-/// Time for an answer; the other node may have to write something down first.
+/// Reply timeout. The peer may have to sync its disk first.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A leader that has not been heard of for this many election timeouts is none.
+/// A leader that is silent for this many election timeouts does not count.
 const SILENT_AFTER_ELECTIONS: u32 = 2;
 
-/// What an exchange works with.
 pub(crate) struct ExchangeParts {
     pub(crate) node: NodeId,
     pub(crate) group: GroupId,
@@ -55,20 +53,20 @@ pub(crate) struct ExchangeParts {
 /// The exchange of positions between this node and all others.
 pub(crate) struct Exchange {
     parts: ExchangeParts,
-    /// The disk as it was found.
+    /// The disk state at startup.
     disk: FoundDisk,
-    /// The number of this start, once it is on the disk.
+    /// The new boot number, once it is durable.
     counted: OnceLock<Boot>,
-    /// What others said since the start.
+    /// The peers' reports since startup.
     heard: Mutex<BTreeMap<NodeId, Heard>>,
-    /// A leader that knows, only now, that the disk was further, and how far.
+    /// A leader that reported a rollback after the gate opened, and the position it remembers.
     missed: Mutex<Option<(NodeId, DiskPosition)>>,
-    /// Told when somebody said something that matters.
+    /// Notified when `heard` or `missed` changes.
     news: Notify,
 }
 
 impl Exchange {
-    /// To be made before a message of a peer can reach the replica.
+    /// Must be called before a peer message can reach the replica.
     pub(crate) fn new(parts: ExchangeParts) -> Self {
         let disk = FoundDisk {
             boot: parts.database.boot(),
@@ -84,11 +82,11 @@ impl Exchange {
         }
     }
 
-    /// Lets the node take part at once if it has nobody to ask or nothing to forget: a single voter needs no message to lead,
-    /// and nothing that is numbered by a start may be in the log before the start is counted. Blocks.
+    /// Opens the gate now if the node is new or the only voter. A single voter leads without any
+    /// message, and the boot number must be durable before it appears in the log. Blocks.
     ///
     /// # Errors
-    /// The start cannot be counted.
+    /// The boot number cannot be persisted.
     pub(crate) fn begin(&self) -> Result<(), StorageError> {
         if self.verdict(false) == Verdict::GoOn {
             let counted = self.parts.database.raise_boot()?;
@@ -112,7 +110,7 @@ impl Exchange {
         }
     }
 
-    /// Answers what `from` says.
+    /// Handles a position request.
     pub(crate) fn answer(
         self: &Arc<Self>,
         from: NodeId,
@@ -122,7 +120,7 @@ impl Exchange {
         let told = told.map_err(|error| HandleError::Malformed(error.to_string()))?;
         let exchange = Arc::clone(self);
         let answer = async move {
-            // What was known before: a start that nobody has checked must not wipe it out.
+            // Reply with the earlier knowledge: an unchecked boot must not overwrite it.
             let positions = exchange.positions(from);
             exchange.take(from, &told).await;
             Ok(positions.encode_reply(exchange.parts.clock.wall()))
@@ -152,7 +150,7 @@ impl Exchange {
         }
     }
 
-    /// Opens the gate once the others have nothing against it; never if the disk went back.
+    /// Opens the gate once the check passes. Never returns after a rollback.
     async fn join(&self, told: &mut BTreeMap<NodeId, DiskPosition>) {
         if let Some((by, known)) = self.check().await {
             self.leave(by, known).await;
@@ -161,19 +159,19 @@ impl Exchange {
         let database = self.parts.database.clone();
         let counted = kelp_seams::blocking(&*self.parts.executor, move || database.raise_boot());
         let Ok(Ok(counted)) = counted.await else {
-            // The database tells what is wrong with it, and the process ends.
+            // The database reports its own failure, and the process exits.
             return std::future::pending().await;
         };
         self.counted.get_or_init(|| counted);
-        // Whoever is there knows of this start before anybody counts on what the node says in it.
+        // Live peers must know this boot before they rely on any message from it.
         let present: BTreeSet<NodeId> = lock(&self.heard).keys().copied().collect();
         self.tell(&present, told, self.parts.election_max).await;
         self.parts.gate.open();
     }
 
-    /// Waits until this node may take part; answers who knows that its disk was further, and how far, if somebody does.
+    /// Waits for the verdict. After a rollback, returns the peer and the position it remembers.
     async fn check(&self) -> Option<(NodeId, DiskPosition)> {
-        // Who takes longer than this could not follow a leader either.
+        // A slower peer could not follow a leader either.
         let mut patience = pin!(sleep(self.parts.election_max));
         let mut had_time = false;
         let mut has_said = false;
@@ -184,7 +182,7 @@ impl Exchange {
                     Verdict::GoOn => return None,
                     Verdict::GoneBack { .. } if mutant!("trust_old_disk") => return None,
                     Verdict::GoneBack { by, known } => {
-                        // Others may know of a later start.
+                        // Others may know of a later boot.
                         asked.await;
                         return Some(match self.verdict(had_time) {
                             Verdict::GoneBack { by, known } => (by, known),
@@ -222,7 +220,7 @@ impl Exchange {
         .verdict()
     }
 
-    /// Asks all others once. Who has answered before may hear from a leader by now.
+    /// Queries all peers once, including those that replied: they may have a leader by now.
     async fn ask(&self) {
         let others = self.others();
         let asked = others
@@ -232,14 +230,14 @@ impl Exchange {
         sleep(ASK_PAUSE).await;
     }
 
-    /// Those of `others` that have not said anything since the start.
+    /// The peers that have not reported since startup.
     fn silent(&self, mut others: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         let heard = lock(&self.heard);
         others.retain(|other| !heard.contains_key(other));
         others
     }
 
-    /// Tells `others` how far this disk is, unless they know; `told` is what each has heard.
+    /// Sends this disk's position to peers that lack it. `told` has the last one that each got.
     async fn tell(
         &self,
         others: &BTreeSet<NodeId>,
@@ -260,7 +258,7 @@ impl Exchange {
         }
     }
 
-    /// Exchanges positions with `peer`; answers what it was told, if it was.
+    /// Exchanges positions with `peer`. On success, returns the position that was sent.
     async fn exchange(&self, peer: NodeId, deadline: Duration) -> Option<DiskPosition> {
         let positions = self.positions(peer);
         let request = positions.encode_request(self.parts.group);
@@ -270,7 +268,7 @@ impl Exchange {
         let reply = match reply.await {
             Ok(reply) => reply,
             Err(BusError::Outdated) => {
-                // It is there, and its program remembers nothing.
+                // The peer is alive, but its binary does not track positions.
                 self.hear(peer, Heard::default());
                 return None;
             }
@@ -308,8 +306,8 @@ impl Exchange {
         self.news.notify_one();
     }
 
-    /// Whether `from` leads this node and knows that the disk had more of its entries. It was not asked when the node
-    /// started, and could never send the node what follows: openraft takes for granted that nobody loses entries.
+    /// Whether the leader `from` remembers more of its entries than this disk has. It missed the
+    /// startup check, and could never replicate to this node: openraft assumes no lost entries.
     fn follows_with_less(&self, from: NodeId, remembered: &DiskPosition) -> bool {
         let disk = FoundDisk {
             boot: self.parts.database.boot(),
@@ -319,7 +317,7 @@ impl Exchange {
         disk.lacks_of_its_leader(remembered) && leads()
     }
 
-    /// What `peer` is told.
+    /// The message for `peer`.
     fn positions(&self, peer: NodeId) -> Positions {
         Positions {
             own: self.own(),
@@ -328,7 +326,7 @@ impl Exchange {
         }
     }
 
-    /// How far this disk is. A start counts when it is on the disk: others never forget it.
+    /// This disk's position. A boot is reported only once durable, because peers never forget it.
     fn own(&self) -> DiskPosition {
         DiskPosition {
             boot: self.counted.get().copied().unwrap_or(self.disk.boot),
@@ -336,11 +334,11 @@ impl Exchange {
         }
     }
 
-    /// How far the disk of `peer` was, by all that this node knows.
+    /// The latest known disk position of `peer`, from all sources.
     fn remembered(&self, peer: NodeId) -> DiskPosition {
         let raft = &self.parts.raft;
         let told = self.parts.memory.of(peer);
-        // One that was replaced without noticing may not know that the peer began anew.
+        // A deposed leader may not know that the peer was rebuilt.
         let kept = self.has_leader().then(|| raft.kept_by(peer)).flatten();
         let acknowledged = DiskPosition {
             boot: told.boot,
@@ -369,7 +367,7 @@ impl Exchange {
         others
     }
 
-    /// Ends this node, since its disk was at `known` once.
+    /// Quarantines this node because its disk was rolled back from `known`.
     async fn leave(&self, by: NodeId, known: DiskPosition) {
         let damage = Damage {
             kind: DamageKind::Diverged,

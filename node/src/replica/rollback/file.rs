@@ -1,6 +1,6 @@
-//! The file PEERS: how far the disks of the other nodes were. Format page: `docs/formats/peers.md`.
+//! The PEERS file, with the disk positions of the other nodes. Format: `docs/formats/peers.md`.
 //!
-//! Two slots are written in turn, so that a write that broke off leaves the one before.
+//! Two slots are written alternately, so that a torn write leaves the previous one intact.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,7 +28,7 @@ pub(super) const NODES_MAX: usize = 64;
 
 const _: () = assert!(HEADER_BYTES + NODES_MAX * ENTRY_BYTES <= CHECK_AT);
 
-/// What the file holds.
+/// The content of the file.
 pub(super) type Known = BTreeMap<NodeId, DiskPosition>;
 
 /// The open file.
@@ -44,8 +44,7 @@ pub(super) struct PeersFile {
 }
 
 impl PeersFile {
-    /// Reads what is remembered in the data directory. What cannot be read is forgotten: then a disk that went back may
-    /// not be noticed, and nothing else is at stake.
+    /// Reads the file. An unreadable file counts as empty; the only risk is a missed rollback.
     pub(super) fn open(vfs: Arc<dyn Vfs>, directory: &Path, database: DatabaseId) -> (Self, Known) {
         let path = directory.join(FILE_NAME);
         let newest = read(&*vfs, &path, database).unwrap_or_else(|error| {
@@ -98,7 +97,7 @@ fn offset(sequence: u64) -> u64 {
     sequence % 2 * u64::try_from(SLOT_BYTES).expect("a page")
 }
 
-/// The newest content; none when there is no file, or no intact slot as after an interrupted first write.
+/// The newest content. `None` without a file or an intact slot, as after a torn first write.
 fn read(vfs: &dyn Vfs, path: &Path, database: DatabaseId) -> io::Result<Option<(u64, Known)>> {
     if !vfs.exists(path)? {
         return Ok(None);
@@ -146,7 +145,7 @@ fn encode(sequence: u64, database: DatabaseId, known: &Known) -> Vec<u8> {
     slot
 }
 
-/// The first bytes of the SHA-256 of what stands before them.
+/// The checksum: a truncated SHA-256 of the content.
 fn check_of(content: &[u8]) -> [u8; CHECK_BYTES] {
     let hash = Sha256::digest(content);
     std::array::from_fn(|index| hash[index])
@@ -182,7 +181,7 @@ fn decode_entry(mut entry: &[u8]) -> (NodeId, DiskPosition) {
     (node, DiskPosition { boot, last })
 }
 
-/// For fuzzers: reads a slot that may hold anything, as it is and with its check put right.
+/// For fuzzers: decodes arbitrary bytes as a slot, both unchanged and with a corrected checksum.
 pub(crate) fn read_any_slot(bytes: &[u8]) {
     let database = DatabaseId::from_bytes([7; 16]);
     let mut sealed = bytes.to_vec();

@@ -1,4 +1,4 @@
-//! Keeps a node out of Raft until the others have said what they know of its disk.
+//! Keeps a node out of Raft until its rollback check has passed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ impl Gate {
         self.open.send_replace(true);
     }
 
-    /// Holds true from the opening on.
+    /// Becomes true when the gate opens.
     pub(crate) fn watch(&self) -> watch::Receiver<bool> {
         self.open.subscribe()
     }
@@ -42,7 +42,7 @@ impl Gate {
     }
 }
 
-/// Carries nothing while the gate is closed.
+/// Fails all calls while the gate is closed.
 pub(crate) struct GatedBus {
     bus: Arc<dyn PeerBus>,
     gate: Arc<Gate>,

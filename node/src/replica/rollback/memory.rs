@@ -1,4 +1,4 @@
-//! What this node remembers of the disks of the others.
+//! Stores the disk positions of the peers.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -14,17 +14,17 @@ use super::file::{Known, NODES_MAX, PeersFile};
 use super::position::DiskPosition;
 use crate::base::lock::lock;
 
-/// How often new entries are written down: a power cut takes no more of them than these. Each time costs a sync.
+/// Save interval. Bounds the updates that a power loss discards; each save costs a sync.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 
-/// How long an answer waits for the disk. What was heard counts without it, until this node loses its memory.
+/// Maximum time that a reply waits for the save. An unsaved position still counts in memory.
 const SAVE_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// How far the disks of the other nodes were, as they have told this one. It outlives the process.
+/// The persistent disk positions that the peers have reported.
 pub(crate) struct Memory {
     state: Mutex<State>,
     file: Arc<Mutex<PeersFile>>,
-    /// Tells that something is to be written at once.
+    /// Requests an immediate save.
     urgent: Notify,
     /// The last change that is on the disk.
     saved: watch::Sender<u64>,
@@ -37,7 +37,7 @@ struct State {
 }
 
 impl Memory {
-    /// What the node of this directory remembers.
+    /// Loads the positions from the data directory.
     pub(crate) fn open(vfs: Arc<dyn Vfs>, directory: &Path, database: DatabaseId) -> Self {
         let (file, known) = PeersFile::open(vfs, directory, database);
         Self {
@@ -48,14 +48,13 @@ impl Memory {
         }
     }
 
-    /// How far the disk of `node` was.
+    /// The last known position of `node`.
     pub(super) fn of(&self, node: NodeId) -> DiskPosition {
         let state = lock(&self.state);
         state.known.get(&node).copied().unwrap_or_default()
     }
 
-    /// Takes note of how far the disk of `node` is. A new start of it is on the disk when this returns, unless that takes
-    /// too long.
+    /// Records the position of `node`. A new boot is durable on return, unless the save times out.
     pub(super) async fn note(&self, node: NodeId, position: DiskPosition) {
         let Some(change) = self.change(node, position) else {
             return;
@@ -68,7 +67,7 @@ impl Memory {
         }
     }
 
-    /// Answers which change it is, when that must not wait.
+    /// Applies the update. Returns its change number if it must be saved immediately.
     fn change(&self, node: NodeId, position: DiskPosition) -> Option<u64> {
         let mut state = lock(&self.state);
         let known = state.known.get(&node).copied();
@@ -90,7 +89,7 @@ impl Memory {
         }
     }
 
-    /// Writes down what is new, until the executor ends.
+    /// Saves changes until the executor stops.
     pub(super) async fn save(&self, executor: &dyn Executor) {
         let mut fails = false;
         loop {

@@ -1,5 +1,4 @@
-//! Two nodes tell each other how far their disks are, and what they remember of the other one. The
-//! bytes are drawn in docs/formats/peer.md, part 3.
+//! The peer message that exchanges disk positions. Format: docs/formats/peer.md, part 3.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::{Boot, EnvelopeError, GroupId, NODE_KIND_FIRST, PeerReply, PeerRequest};
@@ -11,15 +10,15 @@ use super::position::DiskPosition;
 /// Kind of the message.
 pub(crate) const POSITIONS: u8 = NODE_KIND_FIRST + 8;
 
-/// Programs before this feature version close the connection on the message.
+/// Binaries before this feature version close the connection on this message.
 pub(super) const FEATURES_MIN: u32 = 6;
 
-/// What one node tells another, as a request and as a reply.
+/// The body of both request and reply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Positions {
-    /// How far the disk of the sender is.
+    /// The sender's disk position.
     pub(crate) own: DiskPosition,
-    /// How far the disk of the receiver was, as the sender remembers it.
+    /// The receiver's disk position, as the sender remembers it.
     pub(crate) remembered: DiskPosition,
     /// Whether the sender hears from a leader, or leads.
     pub(crate) has_leader: bool,

@@ -1,16 +1,13 @@
-//! How far a disk is, and when it must have been further.
+//! Disk positions, and the comparison that detects a rollback.
 
 use kelp_raft::{Boot, DiskEnd};
 use kelp_storage::{EntryTerm, LogIndex, LogPosition};
 
-/// How far the disk of a node was at some time. A disk that keeps what was synced never goes back
-/// from it.
+/// The durable progress of a node's disk. It never decreases if the disk keeps synced data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskPosition {
-    /// How often the node had been started on it.
     pub(crate) boot: Boot,
-    /// The last entry that it keeps for good: durable, and proposed by the leader that the node had
-    /// voted for last.
+    /// The last entry that is durable and was proposed by the leader that the node last voted for.
     pub(crate) last: Option<LogPosition>,
 }
 
@@ -26,7 +23,7 @@ impl DiskPosition {
     }
 }
 
-/// A disk as a node finds it when it starts, before the start is counted.
+/// The disk state at startup, before the boot number is incremented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FoundDisk {
     pub(crate) boot: Boot,
@@ -37,7 +34,7 @@ impl FoundDisk {
     /// Whether the disk was at `known` once and does not hold it any more.
     pub(crate) fn lacks(&self, known: &DiskPosition) -> bool {
         if self.boot != known.boot {
-            // What was durable before a later start is there when that start is.
+            // A disk with a later boot also has everything that was durable before it.
             return self.boot < known.boot;
         }
         let Some(kept) = known.last else {
@@ -47,8 +44,7 @@ impl FoundDisk {
         order(self.end.last) < order(Some(kept)) && self.end.vote <= Some(kept.term)
     }
 
-    /// Whether the leader that the disk has voted for last knows of entries of its own that the disk acknowledged in this
-    /// start and does not hold.
+    /// Whether the disk lacks entries of its current leader that it acknowledged in this boot.
     pub(crate) fn lacks_of_its_leader(&self, known: &DiskPosition) -> bool {
         let proposer = known.last.map(|last| last.term);
         proposer.is_some()
@@ -58,7 +54,7 @@ impl FoundDisk {
     }
 }
 
-/// Raft's order of entries: by who proposed them, then by index.
+/// Raft's order of entries: by term and leader, then by index.
 fn order(position: Option<LogPosition>) -> Option<(EntryTerm, LogIndex)> {
     position.map(|position| (position.term, position.index))
 }

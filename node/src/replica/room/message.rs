@@ -1,5 +1,4 @@
-//! What a node tells the leader of its disk, and what the leader answers for the cluster. The bytes are
-//! drawn in docs/formats/peer.md, part 3.
+//! A node's disk report and the leader's reply. Format: docs/formats/peer.md, part 3.
 
 use std::sync::Arc;
 
@@ -28,7 +27,7 @@ pub(super) fn encode_request(group: GroupId, is_full: bool) -> Bytes {
     .encode()
 }
 
-/// Whether the disk of the node that asks is full.
+/// Returns whether the sender's disk is full.
 pub(crate) fn decode_request(body: &Bytes) -> Result<bool, RoomError> {
     match &body[..] {
         [0] => Ok(false),
@@ -37,7 +36,7 @@ pub(crate) fn decode_request(body: &Bytes) -> Result<bool, RoomError> {
     }
 }
 
-/// Says whether the node that answers leads, and why the cluster takes no more data, if so.
+/// Encodes whether this node leads, and the cluster's refusal, if any.
 pub(crate) fn encode_reply(wall: WallMillis, leads: bool, refusal: Option<&str>) -> Bytes {
     let text = refusal.unwrap_or_default();
     let mut body = BytesMut::with_capacity(1 + text.len());
@@ -51,7 +50,6 @@ pub(crate) fn encode_reply(wall: WallMillis, leads: bool, refusal: Option<&str>)
     .encode()
 }
 
-/// Why the cluster takes no more data, if so; `None` within when another node has to be asked.
 pub(super) fn decode_reply(reply: Bytes) -> Result<Answer, RoomError> {
     let PeerReply { kind, mut body, .. } = PeerReply::decode(reply)?;
     let leads = body.try_get_u8().map_err(|_| RoomError::Malformed)?;
@@ -64,12 +62,12 @@ pub(super) fn decode_reply(reply: Bytes) -> Result<Answer, RoomError> {
     }
 }
 
-/// What a node was answered.
+/// The reply to a disk report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Answer {
-    /// The one that was asked does not lead.
+    /// The receiver is not the leader.
     AskAnother,
-    /// The cluster takes more data.
+    /// The cluster accepts more data.
     Room,
     /// It does not, for this reason.
     Refused(Arc<str>),

@@ -1,4 +1,4 @@
-//! The task that looks at the disk of a node, and asks the leader about those of the others.
+//! The task that polls free disk space and exchanges it with the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,28 +11,25 @@ use tokio::time::sleep;
 use super::message::{self, Answer};
 use super::{REPORT_AGE_MAX, Room};
 
-/// How often a disk is looked at. At a gigabyte a second the reserve lasts for half of it.
+/// Poll interval. At a gigabyte per second the reserve lasts for half of it.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Time for the leader to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A leader without room looks for another one this often.
+/// Interval at which a leader with a full disk tries to transfer leadership.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(10);
 
-/// There is room again once so much more than the limit is free, in parts of it; else a disk that is
-/// just full would be so again at once.
+/// Hysteresis: a full disk clears once free space exceeds the limit by this fraction of it.
 const CLEARS_ABOVE_DIVISOR: u64 = 4;
 
-/// What the task works with.
 pub(crate) struct MonitorParts {
     pub(crate) group: GroupId,
     pub(crate) raft: Raft,
     pub(crate) bus: Arc<dyn PeerBus>,
     pub(crate) room: Arc<Room>,
-    /// Whose log needs the disk.
     pub(crate) database: Database,
-    /// What is given away when the last bytes are gone.
+    /// Released when the disk is almost completely full.
     pub(crate) reserve: Reserve,
     /// No data is added while less than this is free; 0 for never.
     pub(crate) free_bytes_min: u64,
@@ -40,7 +37,7 @@ pub(crate) struct MonitorParts {
     pub(crate) executor: Arc<dyn Executor>,
 }
 
-/// Looks again and again until the node ends.
+/// Polls until the node stops.
 pub(crate) async fn watch(parts: MonitorParts) {
     let mut monitor = Monitor {
         parts,
@@ -61,11 +58,11 @@ pub(crate) async fn watch(parts: MonitorParts) {
 struct Monitor {
     parts: MonitorParts,
     is_full: bool,
-    /// When this node last tried to be rid of the leadership.
+    /// The time of the last leadership transfer attempt.
     handed_over: Option<Monotonic>,
-    /// What a leader last said of the cluster, and when.
+    /// The leader's last decision and its time.
     heard: Option<(Monotonic, Option<Arc<str>>)>,
-    /// The system did not say how much is free, which was logged.
+    /// Whether a failure to read the free space was already logged.
     cannot_look: bool,
 }
 
@@ -88,7 +85,7 @@ impl Monitor {
         if let Some(said) = said {
             self.heard = Some((now, said));
         }
-        // Between two leaders the last word holds for a while, or each election would end the refusal.
+        // Keep the last decision for a while, or each election would end the refusal.
         let heard = self.heard.as_ref();
         let heard = heard.filter(|(at, _)| now.saturating_duration_since(*at) <= REPORT_AGE_MAX);
         let of_cluster = heard.and_then(|(_, said)| said.clone());
@@ -97,8 +94,8 @@ impl Monitor {
         self.parts.room.decide(of_cluster.or(own));
     }
 
-    /// Looks at the disk, and gives the reserve away or takes it back. `None` if that failed. A file system that
-    /// does not say counts as one with space, until a write fails.
+    /// Reads the free space, and releases or restores the reserve. Returns `None` on failure. A
+    /// file system that does not support the query counts as having space until a write fails.
     async fn free_bytes(&mut self) -> Option<u64> {
         let reserve = self.parts.reserve.clone();
         let min = self.parts.free_bytes_min;
@@ -113,7 +110,7 @@ impl Monitor {
                 Ok(())
             };
             if let Err(error) = kept {
-                // It works without, too.
+                // The node also works without the reserve.
                 tracing::debug!(%error, "the reserve of the disk is not as it should be");
             }
             Ok::<_, std::io::Error>(free)
@@ -133,8 +130,7 @@ impl Monitor {
         }
     }
 
-    /// Decides for the cluster. A leader without room lets another one lead, if there is one: the log
-    /// has to be written somewhere.
+    /// Decides for the cluster. A leader with a full disk transfers leadership if it can.
     async fn lead(&mut self, status: &RaftStatus, now: Monotonic) -> Option<Arc<str>> {
         let refusal = self
             .parts
@@ -161,8 +157,7 @@ impl Monitor {
         refusal
     }
 
-    /// Tells the leader how the disk is, and hears why the cluster takes no data, if so. `None` without an
-    /// answer.
+    /// Reports to the leader and returns its refusal, if any. `None` without a leader's reply.
     async fn ask(&self, leader: Option<NodeId>) -> Option<Option<Arc<str>>> {
         let request = message::encode_request(self.parts.group, self.is_full);
         let reply = self

@@ -1,11 +1,11 @@
-//! A bundle: all that one node or client needs to prove who it is, as a folder of three files.
+//! A bundle: the three credential files of one node or client.
 
 use std::fmt;
 use std::path::Path;
 
 use super::{CertsError, bundle_paths, files};
 
-/// Whose bundle it is; decides the file names.
+/// Node or client. Determines the file names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BundleKind {
     /// `node.crt` and `node.key`.
@@ -23,12 +23,12 @@ impl BundleKind {
     }
 }
 
-/// A certificate, its key, and the authority that vouches for it, in PEM form.
+/// A certificate, its key and the CA certificate, in PEM form.
 #[derive(Clone)]
 pub struct Bundle {
-    /// Whose bundle it is.
+    /// Node or client.
     pub kind: BundleKind,
-    /// The authority's certificate.
+    /// The CA certificate.
     pub authority_pem: String,
     /// The certificate.
     pub certificate_pem: String,
@@ -37,11 +37,9 @@ pub struct Bundle {
 }
 
 impl Bundle {
-    /// Writes the bundle into `directory`, which is created if absent, for its owner alone; the key
-    /// gets mode 0600.
+    /// Writes the bundle. Creates `directory` with mode 0700 if absent; the key gets mode 0600.
     ///
-    /// Existing files are never overwritten: if there is one, nothing is written. The key is
-    /// written first, so a certificate that lies there has its key.
+    /// Writes nothing if any file exists. The key comes first, so a certificate always has its key.
     pub fn write(&self, directory: &Path) -> Result<(), CertsError> {
         files::create_directory(directory)?;
         let (authority, certificate, key) = bundle_paths(directory, self.kind);
@@ -51,7 +49,7 @@ impl Bundle {
         files::write_public(&authority, &self.authority_pem)
     }
 
-    /// Writes the bundle in place of the one that may lie in `directory`.
+    /// Writes the bundle, replacing any existing one.
     pub(crate) fn replace(&self, directory: &Path) -> Result<(), CertsError> {
         let (authority, certificate, key) = bundle_paths(directory, self.kind);
         for path in [authority, certificate, key] {

@@ -3,33 +3,33 @@
 use std::io;
 use std::path::PathBuf;
 
-/// What went wrong with certificate files or requests.
+/// An error with certificate files or requests.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertsError {
     /// The file exists; certificates and keys are never overwritten.
     #[error("{path} exists already and is not overwritten")]
     Exists {
-        /// The file that is in the way.
+        /// The existing file.
         path: PathBuf,
     },
-    /// The operating system refused.
+    /// An I/O error.
     #[error("cannot use {path}")]
     Io {
         /// The file or folder.
         path: PathBuf,
-        /// The system's reason.
+        /// The OS error.
         source: io::Error,
     },
-    /// The file is not what its name says.
+    /// The file cannot be parsed.
     #[error("{path} is malformed: {reason}")]
     Malformed {
         /// The file.
         path: PathBuf,
-        /// What was wrong with it.
+        /// The parse error.
         reason: String,
     },
-    /// Others than the owner and its group can use the private key.
+    /// The permissions of the private key are too open.
     #[error("private key {path} has mode {mode:03o}; others must have no access (chmod 600)")]
     KeyExposed {
         /// The key file.
@@ -43,7 +43,7 @@ pub enum CertsError {
         /// The key file.
         path: PathBuf,
     },
-    /// The certificate is not a Kelp authority.
+    /// The certificate is not a Kelp CA.
     #[error("{path} is not the certificate of a Kelp authority")]
     NotAuthority {
         /// The certificate file.

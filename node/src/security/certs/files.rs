@@ -1,8 +1,7 @@
 //! Certificate files on disk: created once, private keys for their owner only.
 //!
-//! These are an operator's files, not the database's: they need permission bits, which the storage
-//! `Vfs` has not, and no simulation crashes in the middle of them. So this is the one place outside
-//! `storage` that names `std::fs`.
+//! They use `std::fs` directly: they belong to the operator, need permission bits, which the
+//! storage `Vfs` lacks, and are not part of crash simulations.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -15,12 +14,11 @@ use super::CertsError;
 const FILE_BYTES_MAX: u64 = 256 * 1024;
 
 const MODE_PUBLIC: u32 = 0o644;
-/// Whoever serves as this node or issues for this cluster, nobody else.
+/// Owner only.
 const MODE_DIRECTORY: u32 = 0o700;
 const MODE_SECRET: u32 = 0o600;
 
-/// What nobody but the owner may do with a key, save that the group may read it (secret mounts of
-/// containers).
+/// Permission bits that a key must not have. Group read is allowed for container secret mounts.
 const MODE_FORBIDDEN: u32 = 0o037;
 
 #[expect(

@@ -1,4 +1,4 @@
-//! The names that certificates carry, and who they stand for.
+//! Maps between certificate names and identities.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -8,27 +8,26 @@ use rcgen::SanType;
 
 use super::CertsError;
 
-/// The domain of all internal names. `.internal` is reserved for private use, so no public
-/// authority can issue it.
+/// The domain of all internal names. `.internal` is reserved, so no public CA can issue it.
 const DOMAIN: &str = "kelp.internal";
 
-/// First word of the authority's common name; the cluster id follows.
+/// First word of the CA's common name; the cluster id follows.
 const AUTHORITY_PREFIX: &str = "kelp ";
 
 /// A DNS label has at most 63 characters (RFC 1035).
 const LABEL_CHARACTERS_MAX: usize = 63;
 
-/// Who a certificate stands for.
+/// The identity in a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Identity {
-    /// The authority of a cluster.
+    /// The CA of a cluster.
     Authority(ClusterId),
     /// A node of a cluster.
     Node(ClusterId, NodeId),
     /// A client of a cluster, by name.
     Client(ClusterId, String),
-    /// None of the above: made by another authority for another purpose.
+    /// Not a Kelp certificate.
     Foreign,
 }
 
@@ -77,7 +76,7 @@ pub(super) fn parse_name(name: &str) -> Option<Identity> {
         return same.then(|| Identity::Client(cluster, client.to_owned()));
     }
     let node = NodeId::new(u16::from_str(owner.strip_prefix('n')?).ok()?);
-    // Only the one spelling counts: "n01" is nobody.
+    // Only the canonical spelling is valid: "n01" is not.
     (node_name(cluster, node) == name).then_some(Identity::Node(cluster, node))
 }
 
@@ -89,8 +88,7 @@ pub(super) fn dns_san(name: &str) -> Result<SanType, CertsError> {
     Ok(SanType::DnsName(name))
 }
 
-/// A further name of a node's host. Internal names are refused, else one node's bundle could hold
-/// another's identity.
+/// An additional host name. Internal names are refused, so that no node can impersonate another.
 pub(super) fn host_san(host: &str) -> Result<SanType, CertsError> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));

@@ -1,5 +1,4 @@
-//! What a certificate says, for `kelp certs show`, for the expiry metric and for the checks at
-//! start.
+//! Parses certificates for `kelp certs show`, the expiry metric and startup checks.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -15,7 +14,7 @@ use super::{CertsError, Identity, files, names};
 /// The readable parts of one certificate.
 #[derive(Clone, Debug)]
 pub struct CertificateSummary {
-    /// Who it stands for.
+    /// The identity that it certifies.
     pub identity: Identity,
     /// The subject, as text.
     pub subject: String,
@@ -25,13 +24,13 @@ pub struct CertificateSummary {
     pub names: Vec<String>,
     /// The serial number in hexadecimal.
     pub serial: String,
-    /// First moment at which it is valid.
+    /// Start of the validity period.
     pub not_before: WallMillis,
-    /// Last moment at which it is valid.
+    /// End of the validity period, inclusive.
     pub not_after: WallMillis,
-    /// It may prove a server.
+    /// Whether it is valid for server authentication.
     pub server: bool,
-    /// It may prove a client.
+    /// Whether it is valid for client authentication.
     pub client: bool,
     pub(super) public_key: Vec<u8>,
 }
@@ -88,7 +87,7 @@ pub(crate) fn summarize_der(der: &CertificateDer<'_>) -> Result<CertificateSumma
     })
 }
 
-/// The one internal name among `names`. Two of them would be two identities, so they count as none.
+/// The identity of the only internal name. Several such names are ambiguous and count as foreign.
 fn leaf_identity(names: &[String]) -> Identity {
     let mut found = names.iter().filter_map(|name| names::parse_name(name));
     match (found.next(), found.next()) {

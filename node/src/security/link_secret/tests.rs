@@ -1,4 +1,4 @@
-//! When secrets count, and what they seal.
+//! Tests the MAC and the expiry of secrets.
 
 use kelp_seams::ManualClock;
 
@@ -9,7 +9,7 @@ fn held(slot: &Arc<SecretSlot>, seed: u8, clock: &Arc<ManualClock>) -> HeldSecre
     HeldSecret::new(slot, LinkSecret::of_seed(seed), &clock)
 }
 
-/// The last nanosecond of the afterlife is still to come.
+/// One nanosecond less than the grace period.
 const ALMOST: Duration = SECRET_AFTERLIFE.saturating_sub(Duration::from_nanos(1));
 
 fn id(seed: u8) -> HeartbeatKeyId {

@@ -1,4 +1,4 @@
-//! Trust in any node of one cluster, for a dialler that does not know yet which one is there.
+//! A verifier that accepts any node of the cluster, for dialling an address with an unknown id.
 
 use std::sync::Arc;
 
@@ -11,18 +11,18 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, Signatu
 use super::{TlsError, TlsMaterial};
 use crate::security::certs::{Identity, node_name, summarize_der};
 
-/// A node was found, and it is of another cluster.
+/// The dialled node belongs to another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("node {node} of cluster {cluster} is there, which is another cluster")]
 pub struct ForeignNode {
-    /// Which.
+    /// Its node id.
     pub node: NodeId,
-    /// Where it belongs.
+    /// Its cluster.
     pub cluster: ClusterId,
 }
 
 impl ForeignNode {
-    /// The foreign node that a handshake has met, if it failed for that.
+    /// Extracts the foreign node from a handshake error, if that was the cause.
     pub(crate) fn met(error: &std::io::Error) -> Option<Self> {
         match error.get_ref()?.downcast_ref()? {
             Error::InvalidCertificate(CertificateError::Other(OtherError(other))) => {
@@ -33,8 +33,7 @@ impl ForeignNode {
     }
 }
 
-/// Checks everything that the usual verifier checks, for the name that the certificate itself states,
-/// which must be that of a node of the cluster.
+/// Runs the standard checks against the certificate's own name, which must be a cluster node's.
 #[derive(Debug)]
 pub(super) struct AnyNode {
     cluster: ClusterId,

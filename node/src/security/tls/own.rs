@@ -1,5 +1,4 @@
-//! TLS from a node's host to the node's own ports, for `kelp health`: whoever may read the node's
-//! bundle may ask how it is.
+//! TLS to a node's own ports for `kelp health`, authenticated with the node's bundle.
 
 use std::io;
 use std::sync::Arc;
@@ -14,14 +13,14 @@ use super::peer::client_config;
 use super::{TlsError, TlsMaterial};
 use crate::security::certs::node_name;
 
-/// Dials the ports of the node that a bundle stands for.
+/// Connects to the node that owns a bundle.
 pub struct OwnTls {
     connector: TlsConnector,
     name: ServerName<'static>,
 }
 
 impl OwnTls {
-    /// Prepares for the ports of `node` of `cluster`, whose bundle `material` is.
+    /// `material` must be the bundle of `node` in `cluster`.
     pub fn new(
         material: &TlsMaterial,
         cluster: ClusterId,
@@ -35,7 +34,7 @@ impl OwnTls {
         })
     }
 
-    /// Shakes hands; shows the node's own certificate. The caller bounds the time.
+    /// Runs the handshake with the node's own certificate. The caller sets the timeout.
     pub async fn connect<S>(&self, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,

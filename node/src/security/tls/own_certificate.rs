@@ -1,7 +1,7 @@
-//! The certificate that a node shows, which can be replaced while the node runs.
+//! The node's certificate, which can be replaced at runtime.
 //!
-//! Every TLS configuration of the node asks here in each handshake. So a renewed certificate holds for all new
-//! connections of all ports, in both directions, and connections that are open go on.
+//! It is resolved in each handshake, so a renewal applies to all new inbound and outbound
+//! connections. Open connections are not affected.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(super) struct Certified {
     pub(super) summary: Arc<CertificateSummary>,
 }
 
-/// What the node shows now, and who waits for the next one.
+/// The current certificate, with change notification.
 #[derive(Debug)]
 pub(super) struct OwnCertificate {
     current: watch::Sender<Certified>,
@@ -49,26 +49,25 @@ impl OwnCertificate {
     }
 }
 
-/// Tells when a node shows another certificate.
+/// A subscription to certificate renewals.
 pub(crate) struct Renewals(watch::Receiver<Certified>);
 
 impl Renewals {
     /// Resolves when the certificate was replaced since the last time. Cancel-safe.
     pub(crate) async fn next(&mut self) {
         if self.0.changed().await.is_err() {
-            // Nobody is left who could replace it.
+            // The sender was dropped, so no renewal can follow.
             std::future::pending::<()>().await;
         }
     }
 }
 
 impl TlsMaterial {
-    /// Shows the certificate of `bundle` in all handshakes from now on, and returns what it says. The authorities that
-    /// the node trusts stay those that it was started with.
+    /// Uses the certificate of `bundle` for new handshakes. The trusted CAs do not change.
     ///
     /// # Errors
-    /// The certificate stands for another node, has another key, or would be refused by nodes that trust the same
-    /// authorities: the one in use stays.
+    /// The certificate is another node's, does not match its key, or fails verification against the
+    /// trusted CAs. The current one stays in use.
     pub fn renew(&self, bundle: &Bundle) -> Result<Arc<CertificateSummary>, TlsError> {
         let renewed = certified(bundle, &self.provider)?;
         let current = self.own.current();
@@ -87,7 +86,7 @@ impl TlsMaterial {
         Ok(summary)
     }
 
-    /// Whether nodes that trust the same authorities take `chain`, on both sides of a connection.
+    /// Verifies `chain` against the trusted CAs, as both a client and a server certificate.
     fn check_accepted(
         &self,
         chain: &[CertificateDer<'_>],

@@ -1,5 +1,4 @@
-//! TLS between nodes: both sides prove which node of which cluster they are before any other byte
-//! is read.
+//! Mutual TLS between nodes: both sides authenticate their node id and cluster.
 //!
 //! The dialler demands the name of the node that it wants; rustls checks it during the handshake.
 //! The acceptor learns from the peer hello who the dialler claims to be and calls
@@ -33,13 +32,12 @@ pub struct PeerTls {
     node: NodeId,
     acceptor: TlsAcceptor,
     connector: TlsConnector,
-    /// Takes any node of the cluster.
+    /// Accepts any node of the cluster.
     inquirer: TlsConnector,
 }
 
 impl PeerTls {
-    /// Prepares both directions for `node` of `cluster`, and checks that the certificate is that
-    /// node's own.
+    /// Builds the client and server configurations. Checks that the certificate is that of `node`.
     pub fn new(material: &TlsMaterial, cluster: ClusterId, node: NodeId) -> Result<Self, TlsError> {
         check_own_identity(material, cluster, node)?;
         let mut inquiry = client_config(material, ALPN_PEER)?;
@@ -56,17 +54,17 @@ impl PeerTls {
         })
     }
 
-    /// The cluster whose nodes are let in.
+    /// The cluster whose nodes are accepted.
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// The node that this side proves to be.
+    /// The id of this node.
     pub fn node(&self) -> NodeId {
         self.node
     }
 
-    /// Shakes hands as the side that was dialled. The caller bounds the time.
+    /// Runs the server handshake. The caller sets the timeout.
     pub async fn accept<S>(&self, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -76,7 +74,7 @@ impl PeerTls {
         ))
     }
 
-    /// Shakes hands as the dialling side and accepts nobody but `peer`. The caller bounds the time.
+    /// Runs the client handshake and accepts only `peer`. The caller sets the timeout.
     pub async fn connect<S>(&self, peer: NodeId, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -87,13 +85,12 @@ impl PeerTls {
         Ok(TlsStream::Client(connected))
     }
 
-    /// Shakes hands as the dialling side with whatever node of the cluster is there, and says which it
-    /// is. The caller bounds the time.
+    /// Connects to any node of the cluster and returns its id. The caller sets the timeout.
     pub async fn identify<S>(&self, stream: S) -> io::Result<(NodeId, TlsStream<S>)>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        // The verifier takes the name from the certificate; this one only has to be one.
+        // The verifier uses the certificate's own name, so any valid name works here.
         let name = ServerName::try_from(node_name(self.cluster, self.node));
         let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
         let connected = self.inquirer.connect(name, stream).await?;
@@ -107,8 +104,7 @@ impl PeerTls {
         }
     }
 
-    /// The secret that both ends of `stream` have in common, for datagrams of its dialler, given who
-    /// the other side is.
+    /// Exports the secret that authenticates the dialler's datagrams.
     pub(crate) fn secret<S>(
         &self,
         stream: &TlsStream<S>,
@@ -121,8 +117,7 @@ impl PeerTls {
         }
     }
 
-    /// Checks that the certificate of the other side of `stream` is that of node `claimed` of this
-    /// cluster.
+    /// Checks that the peer's certificate belongs to node `claimed` of this cluster.
     ///
     /// The chain was verified by the handshake; this is the check of the name.
     pub fn verify_peer<S>(&self, stream: &TlsStream<S>, claimed: NodeId) -> Result<(), TlsError> {
@@ -177,7 +172,7 @@ fn server_config(material: &TlsMaterial) -> Result<ServerConfig, TlsError> {
     Ok(config)
 }
 
-/// How a node dials: shows its own certificate, trusts the cluster's authority alone.
+/// The dialling configuration: presents the node's certificate and trusts only the cluster CA.
 pub(super) fn client_config(material: &TlsMaterial, alpn: &[u8]) -> Result<ClientConfig, TlsError> {
     let mut config = ClientConfig::builder_with_details(
         Arc::clone(&material.provider),

@@ -1,5 +1,4 @@
-//! TLS of the ports that clients and operators use: optional where the node allows plaintext, by
-//! the first byte.
+//! TLS for the client-facing ports. The first byte selects TLS or, if allowed, plaintext.
 
 use std::io;
 use std::pin::Pin;
@@ -20,17 +19,16 @@ use crate::base::closing;
 use crate::security::certs::{Identity, summarize_der};
 use crate::security::door_reason::DoorReason;
 
-/// Whether clients must show a certificate of the cluster's authority.
+/// Whether clients must present a certificate from the cluster CA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// A certificate is checked when it is shown; a client without one is let in and must log in
-    /// otherwise.
+    /// A certificate is verified if presented; a client without one is accepted.
     Optional,
-    /// No certificate, no connection.
+    /// A client without a certificate is rejected.
     Required,
 }
 
-/// How one listening port answers new connections. Cheap to clone.
+/// The TLS mode of one listening port. Cheap to clone.
 #[derive(Clone)]
 pub struct PortTls {
     acceptor: Option<TlsAcceptor>,
@@ -48,7 +46,7 @@ impl PortTls {
 
     /// A port that speaks TLS 1.3, and also plaintext if `plaintext` says so.
     ///
-    /// `alpn` is offered to clients that ask for it; clients that send no ALPN are let in.
+    /// `alpn` lists the offered protocols. Clients without ALPN are accepted.
     pub fn new(
         material: &TlsMaterial,
         auth: ClientAuth,
@@ -62,13 +60,12 @@ impl PortTls {
         })
     }
 
-    /// Whether a connection without TLS is let in.
+    /// Whether plaintext connections are accepted.
     pub fn allows_plaintext(&self) -> bool {
         self.plaintext
     }
 
-    /// Looks at the first byte, shakes hands if it announces TLS, and refuses what the port does
-    /// not speak.
+    /// Detects TLS by the first byte and runs the handshake. Rejects a mode that is not enabled.
     ///
     /// Cancel safe in the sense that dropping it closes the connection. The caller bounds the time.
     pub async fn accept(&self, stream: BoxStream) -> io::Result<PortStream> {
@@ -81,8 +78,7 @@ impl PortTls {
         }
     }
 
-    /// Like [`PortTls::accept`], but a connection in plaintext that the port does not serve comes
-    /// back, so that it can be told so.
+    /// Like [`PortTls::accept`], but returns a rejected plaintext stream, for an error reply.
     pub async fn meet(&self, stream: BoxStream) -> io::Result<Accepted> {
         let (first, stream) = sniff(stream).await?;
         match (first, &self.acceptor) {
@@ -107,7 +103,7 @@ impl PortTls {
     }
 }
 
-/// What became of a new connection.
+/// The result of accepting a connection.
 pub enum Accepted {
     /// It can be served.
     Ready(PortStream),
@@ -124,8 +120,7 @@ pub enum PortStream {
 }
 
 impl PortStream {
-    /// Who the other side proved to be; `None` without TLS, without a certificate, or with a
-    /// foreign one.
+    /// The client's identity; `None` without TLS, without a certificate, or with a foreign one.
     pub fn identity(&self) -> Option<Identity> {
         let Self::Tls(stream) = self else {
             return None;
@@ -164,8 +159,7 @@ fn server_config(
     .with_protocol_versions(&[&TLS13])?
     .with_client_cert_verifier(Arc::new(NamingVerifier(verifier)))
     .with_cert_resolver(Arc::clone(&material.own) as _);
-    // A resumed session would keep a login that a rotated authority no longer grants, and
-    // connections are long-lived.
+    // No resumption: it would outlive a CA rotation, and connections are long-lived anyway.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;

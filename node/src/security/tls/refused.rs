@@ -1,5 +1,4 @@
-//! Clients that are refused during the TLS handshake: why, who they claimed to be, and that they hear the
-//! reason.
+//! Failed TLS handshakes: records the reason and the certificate name, and delivers the alert.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +15,7 @@ use crate::base::closing;
 use crate::security::certs::summarize_der;
 use crate::security::door_reason::DoorReason;
 
-/// The name in the certificate that was refused, for whoever runs the handshake.
+/// Passes the name of a rejected certificate from the verifier to the handshake task.
 type Shown = Arc<Mutex<Option<String>>>;
 
 tokio::task_local! {
@@ -27,7 +26,7 @@ tokio::task_local! {
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
 pub struct RefusedClient {
-    /// Why.
+    /// The reason for the refusal.
     pub reason: DoorReason,
     /// The name in the certificate that it showed.
     pub certificate: Option<String>,
@@ -35,12 +34,12 @@ pub struct RefusedClient {
 }
 
 impl RefusedClient {
-    /// The refused client that an error tells of; `None` when the connection just broke.
+    /// Extracts the refusal from an error; `None` for other connection errors.
     pub fn of(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }
 
-    /// A client that speaks what the port does not.
+    /// The error for TLS on a plaintext-only port, or the reverse.
     pub(super) fn by_port(reason: DoorReason, text: &'static str) -> io::Error {
         let refused = Self {
             reason,
@@ -81,8 +80,7 @@ fn reason_of(error: &Error) -> DoorReason {
     }
 }
 
-/// Shakes hands with a client. One that is refused is told why: its connection stays open until it has read
-/// that, since closing it with unread bytes would take the words away.
+/// Runs the server handshake. On failure closes gracefully, because a reset could drop the alert.
 pub(super) async fn accept<S>(acceptor: &TlsAcceptor, stream: S) -> io::Result<TlsStream<S>>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -100,7 +98,7 @@ where
     }
 }
 
-/// Checks the certificates of clients as another verifier does, and keeps the names of those that it refuses.
+/// Wraps a client certificate verifier and records the names of rejected certificates.
 #[derive(Debug)]
 pub(super) struct NamingVerifier(pub(super) Arc<dyn ClientCertVerifier>);
 
@@ -129,7 +127,7 @@ impl ClientCertVerifier for NamingVerifier {
                 let name = summary.names.into_iter().next();
                 name.unwrap_or(summary.subject)
             });
-            // Outside of a handshake of `accept` nobody wants to know.
+            // Fails only outside `accept`, where the name is not needed.
             let _ = SHOWN.try_with(|shown| {
                 *shown.lock().unwrap_or_else(PoisonError::into_inner) = name.ok();
             });

@@ -1,4 +1,4 @@
-//! Tells TLS from plaintext by the first byte of a connection, and gives that byte back.
+//! Distinguishes TLS from plaintext by peeking at the first byte of a connection.
 
 use std::io;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 /// First byte of every TLS connection: the content type of a handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// What the first byte of a connection announces.
+/// The protocol that the first byte indicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstByte {
     /// A TLS handshake.
@@ -18,7 +18,7 @@ pub enum FirstByte {
     Plaintext,
 }
 
-/// A stream whose first byte was looked at and is still there to be read.
+/// A stream that replays its peeked first byte.
 #[derive(Debug)]
 pub struct Sniffed<S> {
     first: Option<u8>,

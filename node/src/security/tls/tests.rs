@@ -180,7 +180,7 @@ async fn a_refused_client_hears_why_and_the_port_knows_who_it_was() {
         (None, DoorReason::NoCertificate, "CertificateRequired", None),
     ] {
         let (near, far) = pipe();
-        // With TLS 1.3 the client takes the connection for good until it reads from it.
+        // With TLS 1.3 the client sees the rejection only on its first read.
         let client = async {
             let mut dialled = dial(near, &authority, shown).await?;
             dialled.read_u8().await

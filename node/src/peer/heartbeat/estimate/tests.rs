@@ -59,7 +59,7 @@ impl Pair {
         };
         let now = self.now();
         self.estimate.add(&echo, answered, now);
-        // Echoed again before a newer one: it tells nothing new.
+        // A repeated echo adds no sample.
         self.pass(1);
         let now = self.now();
         self.estimate.add(&echo, stamp(&self.there), now);

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Looks every half second, as the task does.
+/// Polls every half second, as the task does.
 struct Watch {
     silence: Silence,
     heard: Option<Monotonic>,

@@ -1,4 +1,4 @@
-//! Two machines that hand datagrams to each other.
+//! Two state machines that exchange datagrams.
 
 use bytes::BytesMut;
 use kelp_seams::{Clock, ManualClock, Monotonic, WallMillis};
@@ -8,7 +8,7 @@ use super::*;
 use crate::peer::heartbeat::exchange::{Exchange, Moment};
 use crate::peer::heartbeat::liveness::{Lost, PeerLiveness, RefusedHeartbeat};
 
-/// Nodes 1 and 2, with clocks of their own that run alike.
+/// Nodes 1 and 2, with separate clocks at the same rate.
 struct Pair {
     exchanges: [Exchange; 2],
     clocks: [ManualClock; 2],
@@ -67,7 +67,7 @@ impl Pair {
         all.remove(0)
     }
 
-    /// Heartbeats in both directions for some time, 2 ms under way.
+    /// Exchanges heartbeats with a latency of 2 ms.
     fn talk(&mut self, rounds: u32) {
         for _ in 0..rounds {
             let datagrams = [self.beat(1), self.beat(2)];
@@ -160,7 +160,7 @@ fn a_seal_with_the_secret_of_another_direction_is_wrong() {
     let wrong = |_: NodeId, _| Some(secret(2, 1));
     let refused = pair.exchanges[1].receive(&datagram, now, wrong);
     assert_eq!(refused, Err(RefusedHeartbeat::Mac));
-    // The sender's own datagram, sent back to it, names a key that it does not take.
+    // A datagram reflected to its sender is refused.
     assert_eq!(pair.receive(1, &bytes), Err(RefusedHeartbeat::UnknownNode));
 }
 
@@ -206,7 +206,7 @@ fn lost_heartbeats_are_counted_on_both_sides() {
         (245..=260).contains(&lost_there.permille()),
         "{lost_there:?}"
     );
-    // The rest is silence.
+    // No more heartbeats arrive.
     pair.pass(5_000);
     assert!(pair.seen(1).lost.unwrap().permille() >= 480);
     pair.pass(60_000);
@@ -222,7 +222,7 @@ fn a_restarted_peer_begins_anew() {
     pair.exchanges[0] = Exchange::new(identity(1, 6));
     pair.exchanges[0].set_peers(&peers(&[2]));
     let new = pair.beat(1);
-    // What the peer echoes of the boot before is not taken for an echo of this one.
+    // An echo from the previous boot is ignored.
     let back = pair.beat(2);
     assert_eq!(pair.receive(1, &back), Ok(()));
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Datagrams in memory: delivered at once, bounded, and lost as a test says.
+//! An in-memory datagram network with immediate delivery, bounded buffers and scripted loss.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::base::lock::lock;
 
-/// Datagrams that one socket holds, like the buffer of a system.
+/// Capacity of a socket's receive buffer, in datagrams.
 pub(super) const HELD_MAX: usize = 256;
 
 type Packet = (Vec<u8>, SocketAddr);
@@ -29,7 +29,7 @@ pub(super) struct Network {
     names: Mutex<HashMap<String, SocketAddr>>,
 }
 
-/// One node's way to the network.
+/// The transport of one node.
 pub(super) struct Door(pub(super) Arc<Network>);
 
 impl Network {

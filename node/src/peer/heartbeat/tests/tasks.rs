@@ -1,4 +1,4 @@
-//! Whole nodes' heartbeats over a network in memory, in paused time.
+//! Tests the heartbeat tasks over an in-memory network, in paused time.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Mutex;
@@ -31,7 +31,7 @@ impl Clock for PausedClock {
     }
 }
 
-/// A node whose links are what a test says.
+/// A node with scripted link state.
 struct Scripted {
     number: u16,
     members: BTreeSet<NodeId>,

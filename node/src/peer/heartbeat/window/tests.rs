@@ -8,7 +8,7 @@ fn arrived(sequences: &[u64]) -> Window {
     window
 }
 
-/// What arrived of how many; zeros before anything did.
+/// Received and expected counts; zeros before the first arrival.
 fn tally(window: &Window, overdue: u64) -> (u16, u16) {
     let lost = window.tally(overdue);
     lost.map_or((0, 0), |lost| (lost.received, lost.window))

@@ -1,16 +1,16 @@
-//! Where a scan goes on: the bytes that a client gives back for the next page.
+//! The scan cursor, which a client sends back to get the next page.
 //!
 //! The cursor is opaque to clients:
 //!
 //! ```text
 //! version u8 | group u32 | epoch u64 | prefix bytes u16 | last key
-//! version 2: as version 1, but before the last key: node u16 | moment u64
+//! version 2: as version 1, but before the last key: node u16 | snapshot u64
 //! ```
 //!
-//! A cursor of version 2 belongs to a scan of one moment, which the named node holds on to.
+//! A version 2 cursor belongs to a snapshot scan; the named node holds the snapshot.
 //!
-//! The prefix bytes say how much of the last key every key of the scan begins with; a scan in
-//! reverse, whose cursor takes the place of its prefix, has its lower end from them.
+//! `prefix bytes` is the length of the scan's prefix within the last key. A reverse scan, whose
+//! cursor replaces the prefix in the request, derives its lower bound from it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_raft::NodeId;
@@ -26,7 +26,7 @@ const GROUP: u32 = 0;
 /// Invariants: `prefix_bytes` is at most the length of `last_key`, which is not empty.
 pub(super) struct Cursor<'a> {
     pub(super) prefix_bytes: u16,
-    /// The node that holds on to the moment of the scan, and its number there.
+    /// The node that holds the scan snapshot, and the snapshot's number.
     pub(super) moment: Option<(NodeId, u64)>,
     pub(super) last_key: &'a [u8],
 }

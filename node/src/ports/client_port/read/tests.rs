@@ -1,4 +1,4 @@
-//! Pages of scans between which many keys were removed.
+//! Tests scan pages over many deleted keys.
 
 use std::path::Path;
 
@@ -74,7 +74,7 @@ fn mark() -> RequestMark {
     }
 }
 
-/// The keys of a page, and where the next one goes on.
+/// The keys of a page, and the position for the next one.
 fn page(reply: &[u8]) -> (Vec<Bytes>, Option<Bytes>) {
     let decoded = decode_response(reply, &FrameLimits::FULL).unwrap();
     let DecodeResponse::Frame { response, .. } = decoded else {

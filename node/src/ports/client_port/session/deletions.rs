@@ -1,12 +1,11 @@
-//! Which requests delete so much that the log says who asked for it.
+//! Audit logging of bulk deletes.
 
 use kelp_wire::{Operation, Operations};
 
 use super::{RequestMark, Session};
 use crate::observe::logs::AUDIT_TARGET;
 
-/// Keys that one request deletes before it is worth a line. Programs that clean up after themselves delete fewer
-/// at a time.
+/// A request that deletes this many keys is audited. Routine cleanups delete fewer.
 pub(crate) const KEYS_MANY: usize = 1_000;
 
 /// Whether these steps delete a range, or many keys.
@@ -19,7 +18,7 @@ fn delete_much(operations: Operations<'_>) -> bool {
 }
 
 impl Session {
-    /// Logs who asks for steps that delete much, and has the slow log keep them.
+    /// Logs the client of a bulk delete and marks the request for the slow log.
     pub(super) fn note_deletions(
         &self,
         mark: RequestMark,

@@ -1,4 +1,4 @@
-//! From a decoded request to a job: greetings, refusals at the door, and what is asked of whom.
+//! Handles a decoded request: hello, admission checks and dispatch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +70,7 @@ impl Session {
         Flow::Continue
     }
 
-    /// Answers a frame that is no request.
+    /// Replies to an invalid request.
     fn fault(&mut self, id: RequestId, opcode: u8, status: Status, text: &str) {
         self.port.metrics.refused(status);
         let fields = ResponseFields::default();
@@ -84,7 +84,7 @@ impl Session {
         );
     }
 
-    /// A stranger whose hello is malformed has no business here.
+    /// A malformed hello closes an unauthenticated connection.
     fn flow_after_fault(&self) -> Flow {
         if self.is_greeted() {
             Flow::Continue
@@ -297,7 +297,7 @@ impl Session {
         }
     }
 
-    /// One that changes nothing is a read and needs no place in the log.
+    /// A read-only transaction is served as a read and bypasses the log.
     fn transaction(
         &mut self,
         mark: RequestMark,
@@ -365,7 +365,7 @@ impl Session {
         Flow::Continue
     }
 
-    /// False when the node holds too much already; the request is refused then.
+    /// Refuses the request and returns false if the memory budget is exhausted.
     fn admits(&mut self, mark: RequestMark) -> bool {
         let has_room = self.holdings.has_room();
         if !has_room {
@@ -423,7 +423,7 @@ impl Session {
         };
         match self.lane.replica().raft.stale_view(max_age, mark.token) {
             Ok(Some(view)) => self.lane.serve(mark, read, view),
-            // A round will tell; it serves all that wait for one.
+            // The local state is too stale: wait for a shared ReadIndex round.
             Ok(None) => self.lane.ask(mark, footprint, deadline, read),
             Err(error) => self.refuse_broken(mark, &error),
         }

@@ -1,4 +1,4 @@
-//! From what a client says to what the log says. Both formats live on their own.
+//! Converts wire types to log types. The two formats evolve independently.
 //!
 //! The lists of a request that was decoded are within the limits of the log, too.
 

@@ -1,4 +1,4 @@
-//! The end of a client's patience: all that it waits for is answered soon, with what is known of it.
+//! Times out all requests of a connection, so that each soon gets its outcome as far as known.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::Lane;
 use crate::replica::proposer::Waiter;
 
 impl<M: Copy, R> Lane<M, R> {
-    /// Ends the time of everything that is under way; [`Lane::expire`] and the proposer tell the rest.
+    /// Moves all deadlines to `now`. [`Lane::expire`] and the proposer then report the outcomes.
     pub(crate) fn give_up(&mut self, now: Monotonic) {
         let reads = self.waiting.iter_mut().chain(&mut self.running);
         let rides = self.rides.iter_mut().map(|(_, job)| job);

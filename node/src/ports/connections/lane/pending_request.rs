@@ -6,7 +6,7 @@ use kelp_raft::StateError;
 
 use crate::ports::connections::mailbox::{Letter, Mailbox, ServedRead};
 
-/// A pending request whose reply another task delivers. It must be finished, or its request is never answered.
+/// A request whose reply another task delivers. It must be finished, or no reply is ever sent.
 pub(crate) struct PendingRequest {
     token: u32,
     mailbox: Arc<Mailbox>,
@@ -17,7 +17,6 @@ impl PendingRequest {
         Self { token, mailbox }
     }
 
-    /// Hands the reply over.
     pub(crate) fn finish(self, result: Result<ServedRead, StateError>) {
         let token = self.token;
         self.mailbox.post(Letter::Served { token, result });

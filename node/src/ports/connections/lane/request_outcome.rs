@@ -1,21 +1,19 @@
-//! What a lane tells of a request, and why it refuses one.
+//! The outcomes and refusal reasons that a lane reports.
 
 use kelp_raft::StateError;
 
 use crate::ports::connections::mailbox::ServedRead;
 use crate::replica::proposer::outbox::WriteOutcome;
 
-/// What became of a write or a read.
 pub(crate) enum RequestOutcome {
-    /// The write has this outcome.
     Written(WriteOutcome),
-    /// The read has been to the disk.
+    /// A disk read or another pending request has finished.
     Served(Result<ServedRead, StateError>),
     /// It was not executed.
     Refused(LaneRefusal),
 }
 
-/// Why something was surely not executed before it left the connection.
+/// The reason why the lane refused a request. It was certainly not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LaneRefusal {
     /// There has been no leader for too long.
@@ -26,12 +24,12 @@ pub(crate) enum LaneRefusal {
     LateRead,
     /// The deadline of a write has passed while it waited for an earlier read, or for the proposer.
     LateWrite,
-    /// This node never had the state that the read was to see.
+    /// This node skipped the state that the piggybacked read had to see.
     RideLost,
 }
 
 impl LaneRefusal {
-    /// What to tell a client, but for [`Leaderless`](Self::Leaderless), whose text the port knows.
+    /// The error message. For [`Leaderless`](Self::Leaderless) the port has a more detailed one.
     pub(crate) fn text(self) -> &'static str {
         match self {
             Self::Leaderless => "no leader",

@@ -1,4 +1,4 @@
-//! What the health port says before, while and after a node runs, and to whom.
+//! Tests the health port before, while and after a node runs.
 
 use kelp_client::{BoxStream, TokioTransport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -84,7 +84,7 @@ async fn clients_that_say_nothing_do_not_keep_probes_out() {
         silent.push(connect(&port).await);
     }
     assert_eq!(ask(&port, "GET /livez").await.0, 200);
-    // The oldest made way.
+    // The oldest connection was evicted.
     let mut oldest = silent.swap_remove(0);
     assert!(
         matches!(oldest.read_u8().await, Err(error) if error.kind() != io::ErrorKind::TimedOut)

@@ -1,4 +1,4 @@
-//! Who is at the other end of a connection, and the CLIENT commands about it.
+//! Client metadata and the CLIENT commands.
 
 use std::net::SocketAddr;
 
@@ -8,8 +8,7 @@ use kelp_wire::RespArguments;
 use super::{Mark, Session, answer, wrong_count};
 use crate::ports::connections::caller::Caller;
 
-/// Bytes of a client's name and of what it says of its library; Redis has no bound, a list of
-/// connections wants one.
+/// Maximum length of a client name or library field. Redis has no limit; a listing needs one.
 const NAME_BYTES_MAX: usize = 256;
 
 const HELP: &[&str] = &[
@@ -34,11 +33,10 @@ const HELP: &[&str] = &[
     "    Print this help.",
 ];
 
-/// What is known of the client of a connection.
 pub(in crate::ports::redis_port) struct Client {
     pub(super) id: u64,
     address: SocketAddr,
-    /// Who it is in logs.
+    /// Its identity in logs.
     pub(super) caller: Caller,
     since: Monotonic,
     pub(super) name: String,
@@ -68,7 +66,7 @@ impl Client {
         self.address
     }
 
-    /// Takes a name, which must not break the line of a list.
+    /// Sets the name, which must be safe to print in CLIENT LIST.
     pub(super) fn set_name(&mut self, name: &[u8]) -> Result<(), &'static str> {
         let text = "ERR Client names cannot contain spaces, newlines or special characters.";
         self.name = plain(name).ok_or(text)?;
@@ -166,7 +164,7 @@ impl Session {
         )
     }
 
-    /// Redis' own words for a subcommand that nobody knows.
+    /// Replies with the Redis error for an unknown subcommand.
     pub(super) fn unknown_subcommand(
         &mut self,
         mark: Mark,

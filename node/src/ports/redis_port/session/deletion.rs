@@ -1,6 +1,6 @@
-//! DEL and UNLINK of more keys than one command of the log can have, piece by piece.
+//! Splits a DEL or UNLINK that exceeds one log command into chunks.
 //!
-//! Other clients can see the pieces. Commands behind it on the same connection wait.
+//! It is not atomic for other clients. Later commands on the same connection wait.
 
 use std::collections::VecDeque;
 
@@ -13,20 +13,20 @@ use super::{Mark, Session, Wait};
 use crate::ports::redis_port::answer::{outcome_text, refusal_text};
 use crate::replica::proposer::outbox::WriteOutcome;
 
-/// Keys of a piece. Each may be read from the disk while the commands of others wait.
+/// Keys per chunk. Each may need a disk read while other commands wait.
 const PIECE_KEYS: usize = 10_000;
 
-/// What is left to delete.
+/// The progress of a chunked delete.
 pub(super) struct Deletion {
     database: u8,
-    /// The front is under way.
+    /// The first chunk is in flight.
     pieces: VecDeque<Batch>,
     /// Keys that existed; none before the first piece is done.
     deleted: Option<usize>,
 }
 
 impl Session {
-    /// Deletes all keys, or none if one of them is no key.
+    /// Deletes all keys, or none if one of them is invalid.
     pub(super) fn delete_in_pieces(&mut self, mut mark: Mark, arguments: RespArguments<'_>) {
         let mut pieces = VecDeque::new();
         let mut piece = BatchBuilder::new();
@@ -80,7 +80,7 @@ impl Session {
         self.delete_piece(mark);
     }
 
-    /// Replies with an error that does not say "not executed" of a deletion that was begun.
+    /// Replies with an error, which is `INDOUBT` if a chunk was already executed.
     pub(super) fn give_up_deleting(&mut self, mark: Mark, text: &str) {
         let deletion = self.deletion.take();
         if deletion.is_some_and(|deletion| deletion.deleted.is_some()) {

@@ -1,7 +1,6 @@
 //! The commands that give keys a deadline, and the options of SET.
 //!
-//! Times are those of the replicated clock, so all nodes let a key go at the same entry of the log
-//! (docs/adr/0010).
+//! Times use the replicated clock, so all nodes expire a key at the same entry (docs/adr/0010).
 
 use bytes::Bytes;
 use kelp_raft::{ConditionRef, Expiry, OperationRef, StampMillis};
@@ -15,7 +14,6 @@ use crate::ports::redis_port::read::Read;
 
 const MILLIS_PER_SECOND: i64 = 1_000;
 
-/// What SET is to do beside writing the value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SetOptions {
     pub(super) condition: Option<ConditionRef<'static>>,
@@ -23,7 +21,7 @@ pub(super) struct SetOptions {
 }
 
 impl SetOptions {
-    /// Reads what stands behind the value: [NX | XX] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL].
+    /// Parses the options: [NX | XX] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL].
     ///
     /// # Errors
     /// The text to refuse the command with.
@@ -85,7 +83,7 @@ impl Session {
         self.write(mark, Answer::Ok, &OperationRef::Put { key, value, expiry });
     }
 
-    /// EXPIRE key seconds and its kin; a time that has passed deletes the key.
+    /// EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT. A time in the past deletes the key.
     pub(super) fn expire(&mut self, mark: Mark, kind: Kind, arguments: RespArguments<'_>) {
         let key = arguments.get(1).unwrap_or_default();
         if arguments.len() > 3 {
@@ -138,7 +136,7 @@ impl Session {
     }
 }
 
-/// A deadline of so many units; none when that is not a time to come.
+/// Converts a time to an expiry. Returns `None` if it is not positive or overflows.
 fn after_or_at(number: i64, millis_per_unit: i64, is_absolute: bool) -> Option<Expiry> {
     let millis = number.checked_mul(millis_per_unit)?;
     let millis = u64::try_from(millis).ok().filter(|millis| *millis > 0)?;

@@ -1,8 +1,8 @@
-//! Clearing databases, piece by piece.
+//! FLUSHDB and FLUSHALL, executed in chunks.
 //!
-//! One command of the log removes a bounded number of keys, so a large database takes several. All
-//! keys that were there when the command came are gone at its end, unless they were written anew in
-//! the meantime; other clients can see the pieces. Commands behind it on the same connection wait.
+//! One log command deletes a bounded number of keys, so a flush is not atomic for other clients. At
+//! its end all keys that existed at its start are gone, unless they were written again. Later
+//! commands on the same connection wait.
 
 use bytes::Bytes;
 use kelp_raft::{CommandReply, OperationRef, ReplyStatus};
@@ -18,13 +18,13 @@ use crate::replica::proposer::outbox::WriteOutcome;
 /// Bytes of the count in the answer to a removed range; the next key follows.
 const COUNT_BYTES: usize = 4;
 
-/// What is left to clear.
+/// The progress of a flush.
 pub(super) struct Flush {
     database: u8,
     database_last: u8,
-    /// Where the next piece begins; empty: with the database.
+    /// The first key of the next chunk; empty for the start of the database.
     next: Bytes,
-    /// Whether a piece is gone.
+    /// Whether a chunk was executed.
     has_begun: bool,
 }
 
@@ -101,7 +101,7 @@ impl Session {
         self.submit(mark, database, &[operation]);
     }
 
-    /// Replies. No error that says "not executed" stands for a flush that was begun.
+    /// Replies. An error becomes `INDOUBT` if a chunk was already executed.
     pub(super) fn end_flush(&mut self, mark: Mark, error: Option<&str>) {
         let has_begun = self.flush.take().is_some_and(|flush| flush.has_begun);
         match error {
@@ -120,7 +120,7 @@ pub(super) fn begun_text(text: &str) -> String {
     )
 }
 
-/// The key that a removed range goes on from, empty at its end; none when the range was refused.
+/// The next key of a range delete; empty at the end, `None` if it was refused.
 fn next_key(reply: &CommandReply) -> Option<Bytes> {
     let removed = reply.status == ReplyStatus::Ok && reply.value.len() >= COUNT_BYTES;
     removed.then(|| reply.value.slice(COUNT_BYTES..))

@@ -1,4 +1,4 @@
-//! What a client says to get to know the node: PING, HELLO, AUTH, SELECT, RESET.
+//! Connection commands: PING, HELLO, AUTH, SELECT, RESET.
 
 use kelp_wire::{RespArguments, RespVersion};
 
@@ -10,7 +10,7 @@ use crate::ports::redis_port::session::keys::integer;
 /// Databases of a connection to choose from, as in Redis.
 pub(in crate::ports::redis_port) const DATABASE_COUNT: u8 = 16;
 
-/// The user that everybody is.
+/// The only user.
 const USER: &[u8] = b"default";
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
@@ -27,7 +27,7 @@ impl Session {
         }
     }
 
-    /// HELLO [version [AUTH user password] [SETNAME name]]: all of it holds or none.
+    /// HELLO [version [AUTH user password] [SETNAME name]]. Applies all options or none.
     pub(super) fn hello(&mut self, mut mark: Mark, arguments: RespArguments<'_>) {
         let version = match arguments.get(1).map(integer) {
             None => Ok(self.version),
@@ -77,7 +77,7 @@ impl Session {
             encoder.integer(version.number());
             encoder.bulk(b"id");
             encoder.integer(id);
-            // Every node takes every command, so each is a master of its own to its clients.
+            // Every node accepts every command, so each appears as a standalone master.
             for (key, value) in [("mode", "standalone"), ("role", "master")] {
                 encoder.bulk(key.as_bytes());
                 encoder.bulk(value.as_bytes());
@@ -87,7 +87,7 @@ impl Session {
         });
     }
 
-    /// There are no passwords, so the one user there is may have any when it is named.
+    /// There are no passwords: `AUTH default` succeeds with any.
     pub(super) fn auth(&mut self, mark: Mark, arguments: RespArguments<'_>) {
         match (arguments.len(), arguments.get(1)) {
             (2, _) => self.error(mark, NO_PASSWORD),

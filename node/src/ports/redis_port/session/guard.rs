@@ -1,4 +1,4 @@
-//! What is decided by the name of a command alone, before anything else is looked at.
+//! Early checks that reject transactions and other protocols.
 
 use std::fmt::Display;
 
@@ -19,8 +19,7 @@ const IN_TRANSACTION: &str =
 
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
 
-/// Lines of HTTP that no Redis client sends. A web page can make a browser send commands in the
-/// body of a request, behind these.
+/// Detects cross-protocol attacks: a web page can make a browser send commands in an HTTP body.
 const HTTP: [&[u8]; 2] = [b"POST", b"Host:"];
 
 /// Whether a command is the beginning of an HTTP request.
@@ -29,9 +28,8 @@ pub(super) fn is_http(name: &[u8]) -> bool {
 }
 
 impl Session {
-    /// Refuses a transaction whole: a client that sends one does not look at the reply to MULTI
-    /// before it sends the commands, and counts on none of them being executed when that fails.
-    /// False for a command that is none of a transaction.
+    /// Refuses every command of a transaction: clients send them without waiting for the reply to
+    /// MULTI, and expect none to run if it fails. Returns false outside a transaction.
     pub(super) fn refuses_transaction(&mut self, name: &[u8], mark: Mark) -> bool {
         let is = |command: &str| name.eq_ignore_ascii_case(command.as_bytes());
         if is("MULTI") {
@@ -58,15 +56,14 @@ impl Session {
         true
     }
 
-    /// Ends the connection of a browser, without a word that a page could read.
+    /// Closes an HTTP connection without a reply that a web page could read.
     pub(super) fn leave_browser(&mut self) -> Flow {
         self.note_wrong_protocol(&"it sent an HTTP request");
         self.context.metrics.failed();
         Flow::Close
     }
 
-    /// Refuses a client whose first bytes are of the client port's protocol: they begin no command, and the client
-    /// would wait for an answer in vain.
+    /// Refuses a client of the binary protocol, which would otherwise wait forever for a reply.
     pub(super) fn refuses_binary(&mut self, input: &[u8]) -> bool {
         let is_binary = input.first() == Some(&MAGIC) && self.slots.is_unused();
         if is_binary {

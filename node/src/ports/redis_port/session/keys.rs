@@ -22,13 +22,13 @@ use crate::ports::redis_port::read::{Read, ReadJob, ScanJob};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Keys of a page of a scan that names no number.
+/// The default COUNT of SCAN.
 const PAGE_KEYS: usize = 10;
 
-/// The most keys of a page: it is served in one go.
+/// The maximum COUNT, because a page is served in one step.
 const PAGE_KEYS_MAX: usize = 10_000;
 
-/// Time for another node to say where a scan stands; then it begins again.
+/// Timeout of a cursor lookup on another node. The scan then restarts.
 const CURSOR_DEADLINE: Duration = Duration::from_secs(1);
 
 impl Session {
@@ -82,7 +82,7 @@ impl Session {
         self.write(mark, Answer::OneOrZero, &operation);
     }
 
-    /// MSET key value [key value ...]: all of it is executed at once, whatever the number of keys.
+    /// MSET key value [key value ...]: atomic for any number of keys.
     pub(super) fn set_all(&mut self, mark: Mark, arguments: RespArguments<'_>) {
         if arguments.len().is_multiple_of(2) {
             return self.error(mark, &wrong_count("mset"));
@@ -207,7 +207,7 @@ impl Session {
         self.ask_for_cursor(mark, cursor);
     }
 
-    /// Takes another node's answer to where the scan stands.
+    /// Continues a scan with the result of the cursor lookup.
     pub(super) fn go_on_scanning(&mut self, mut mark: Mark, found: Result<ServedRead, StateError>) {
         mark.wait = Wait::Read;
         let Some(job) = self.scan.take() else {
@@ -218,7 +218,7 @@ impl Session {
         self.scan_from(mark, job, position);
     }
 
-    /// A place that nobody knows any more is the beginning.
+    /// An unknown position restarts the scan.
     fn scan_from(&mut self, mark: Mark, mut job: ScanJob, position: Option<Position>) {
         let here = position.filter(|position| position.database == self.database);
         job.after = here.map(|position| position.key);
@@ -228,7 +228,7 @@ impl Session {
     fn ask_for_cursor(&mut self, mark: Mark, cursor: Cursor) {
         let pending_request = self.lane.pending_request(mark);
         let context = Arc::clone(&self.context);
-        // It ends by itself in about a second, and nobody waits for it but this session.
+        // Detached: the task ends within about a second, and only this session waits for it.
         tokio::spawn(async move {
             let request = cursors::encode_request(context.peers.group, cursor.entry);
             let links = &context.peers.links;
@@ -276,7 +276,7 @@ impl Session {
     pub(super) fn submit(&mut self, mark: Mark, database: u8, operations: &[OperationRef<'_>]) {
         let now = self.context.port.clock.monotonic();
         if matches!(mark.wait, Wait::Flush | Wait::Deletion) {
-            // Each piece has time of its own.
+            // Each chunk has its own timeout.
             self.reply_clock.begin(now);
             self.reply_clock.allow(PIECE_TIME_MAX);
         } else {
@@ -317,8 +317,8 @@ impl Session {
     }
 }
 
-/// Time for writes that are executed together. To copy and execute megabytes, or tens of thousands of keys, takes a slow
-/// cluster seconds, and who sends that much in one command waits for it.
+/// The reply timeout of an atomic write. Megabytes or tens of thousands of keys take seconds on a
+/// slow cluster, and a client that sends that much expects to wait.
 fn time_for(operations: &[OperationRef<'_>]) -> Duration {
     let seconds = operations.iter().map(|operation| {
         let keys = match operation {
@@ -330,7 +330,7 @@ fn time_for(operations: &[OperationRef<'_>]) -> Duration {
     REPLY_TIME_MAX + Duration::from_secs(seconds.sum::<usize>() as u64)
 }
 
-/// Why a write is refused at the door.
+/// Validates key and value sizes. Returns the error, if any.
 pub(super) fn fault(operation: &OperationRef<'_>) -> Option<String> {
     let (key, value_bytes) = match operation {
         OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => {

@@ -1,20 +1,19 @@
-//! How long a client has been waiting for its next reply.
+//! The timeout for a client's next reply.
 //!
-//! Redis clients name no deadline. Those that wait in vain send the command again, go-redis after 3 s and redis-py after
-//! 5 s, also one that was executed. So they hear before that what is known of it. In a long pipeline each reply begins the
-//! time anew: a command does not fail because there are many before it.
+//! Redis clients send no deadline. After their own timeout (go-redis 3 s, redis-py 5 s) they resend
+//! a command, even an executed one, so the node must reply earlier. Each reply restarts the timer,
+//! so that a command does not fail because of a long pipeline before it.
 
 use std::time::Duration;
 
 use kelp_seams::Monotonic;
 
-/// With it replies come within 2.5 s: the time is looked at every 50 ms.
+/// Checked every 50 ms, so replies come within 2.5 s.
 pub(super) const REPLY_TIME_MAX: Duration = Duration::from_millis(2_400);
 
-/// Time for one piece of a command that takes several entries of the log: its client has to wait for all of them.
+/// Timeout for each chunk of a command that takes several log entries.
 pub(super) const PIECE_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// See the module.
 pub(super) struct ReplyClock {
     /// The command whose reply is the next one.
     next: u64,
@@ -37,12 +36,12 @@ impl ReplyClock {
         self.time_max = REPLY_TIME_MAX;
     }
 
-    /// Something is under way that may take so long.
+    /// Extends the timeout to at least `time`.
     pub(super) fn allow(&mut self, time: Duration) {
         self.time_max = self.time_max.max(time);
     }
 
-    /// The client has got all replies before that to the command `next`.
+    /// Records that all commands before `next` have their replies.
     pub(super) fn replied(&mut self, next: u64, now: Monotonic) {
         if next != self.next {
             self.next = next;
@@ -50,7 +49,7 @@ impl ReplyClock {
         }
     }
 
-    /// Whether the client has waited for too long; once for each time.
+    /// Returns whether the timeout has expired, and then restarts it.
     pub(super) fn is_over(&mut self, now: Monotonic) -> bool {
         let is_over = now.saturating_duration_since(self.since) >= self.time_max;
         if is_over {

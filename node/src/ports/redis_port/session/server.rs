@@ -1,4 +1,4 @@
-//! What clients ask about the node and its commands: COMMAND, CONFIG, INFO.
+//! Server commands: COMMAND, CONFIG, INFO.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::ports::redis_port::glob::{Glob, PATTERN_BYTES_MAX};
 use crate::ports::redis_port::info::{Report, Sections};
 use kelp_raft::VALUE_BYTES_MAX;
 
-/// Patterns of one CONFIG GET that are looked at: more than there are parameters.
+/// Maximum patterns evaluated per CONFIG GET: more than there are parameters.
 const PATTERNS_MAX: usize = 64;
 
 const COMMAND_HELP: &[&str] = &[
@@ -112,7 +112,7 @@ impl Session {
         }
     }
 
-    /// What Redis would have to be told to behave like this node, as far as clients ask for it.
+    /// The Redis settings that match this node's behaviour, for those that clients query.
     fn parameters(&self) -> Vec<(&'static str, String)> {
         let text = |text: &str| text.to_owned();
         vec![
@@ -134,7 +134,7 @@ impl Session {
         ]
     }
 
-    /// INFO [section ...]: what this node knows by itself, so that it answers without a leader.
+    /// INFO [section ...]. Uses only local state, so it works without a leader.
     pub(super) fn info(&mut self, mark: Mark, arguments: RespArguments<'_>) {
         let names: Vec<_> = arguments.from(1).collect();
         let sections = Sections::new(&names);
@@ -154,8 +154,7 @@ impl Session {
     }
 }
 
-/// The element of COMMAND for one command: name, arity, flags, keys, and what is not told: access
-/// categories, tips, key specifications, subcommands.
+/// One element of COMMAND. ACL categories, tips, key specifications and subcommands are empty.
 fn describe(spec: &Spec, encoder: &mut RespEncoder<'_>) {
     encoder.array(10);
     encoder.bulk(spec.name.as_bytes());

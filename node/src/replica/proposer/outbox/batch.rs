@@ -1,5 +1,4 @@
-//! The parts of the outbox: the open sub-batch, which collects, and closed ones, which wait for an
-//! answer.
+//! The open sub-batch, which collects writes, and closed ones, which wait for their outcome.
 
 use bytes::BytesMut;
 use kelp_raft::{CommandReply, Commands, ReplyStatus, SendPermit, SubBatch};
@@ -9,16 +8,16 @@ use super::window::HandOver;
 use super::{Outcomes, Refusal, WriteOutcome};
 
 pub(super) struct Pending<W> {
-    /// `None` once it has been told that the outcome is unknown.
+    /// `None` once the outcome was reported as unknown.
     pub(super) waiter: Option<W>,
     pub(super) deadline: Monotonic,
-    /// How many commands the write consists of: one, or several that no reader may see a part of.
+    /// The number of commands in this atomic write.
     pub(super) command_count: u32,
     pub(super) command_end: usize,
 }
 
 impl<W> Pending<W> {
-    /// Takes the replies to its commands: the first refusal counts for all, for they are executed or refused alike.
+    /// Takes the replies to its commands. They succeed or fail together; the first error counts.
     pub(super) fn take_reply(
         &self,
         replies: &mut impl Iterator<Item = CommandReply>,
@@ -40,19 +39,19 @@ pub(super) struct Batch<W> {
 
 pub(super) struct Closed<W> {
     pub(super) sub_batch: SubBatch,
-    /// Emptied when the waiters have been told.
+    /// Emptied when the waiters have been notified.
     pub(super) pending: Vec<Pending<W>>,
     pub(super) deadline_first: Option<Monotonic>,
-    /// Hand-overs of which nobody knows whether they execute.
+    /// The attempts that may still execute.
     pub(super) uncertain: Vec<SendPermit>,
-    /// The newest of them, while its answer is waited for.
+    /// The newest attempt, while its reply is awaited.
     pub(super) under_way: Option<UnderWay>,
-    /// Whether it was ever handed over.
+    /// Whether it was ever sent.
     pub(super) handed_over: bool,
     pub(super) answered: bool,
 }
 
-/// A copy that a leader has, or that is on its way there.
+/// An attempt in flight.
 pub(super) struct UnderWay {
     pub(super) permit: SendPermit,
     pub(super) hand_over: HandOver,
@@ -94,7 +93,7 @@ impl<W> Batch<W> {
         command_end - before
     }
 
-    /// Takes the newest write away, if there are others before it.
+    /// Splits off the newest write, unless it is the only one.
     pub(super) fn split_last(&mut self) -> Option<Self> {
         let start = self.pending.iter().nth_back(1)?.command_end;
         let mut last = self.pending.pop()?;
@@ -110,8 +109,7 @@ impl<W> Batch<W> {
         })
     }
 
-    /// Removes the commands that would have no answer within their deadlines if it came at
-    /// `answered_at`. Returns how many bytes that freed.
+    /// Removes commands that expire by `answered_at`. Returns the bytes freed.
     pub(super) fn remove_expired(
         &mut self,
         now: Monotonic,
@@ -150,8 +148,7 @@ impl<W> Closed<W> {
         self.sub_batch.commands.len()
     }
 
-    /// Tells the waiters whose deadlines have passed that nobody knows their outcome. The commands
-    /// stay: what was handed over once is handed over unchanged.
+    /// Reports "unknown" to expired waiters. The commands stay: a sent sub-batch never changes.
     pub(super) fn tell_expired(&mut self, now: Monotonic, told: &mut Outcomes<W>) {
         for pending in self
             .pending
@@ -168,7 +165,7 @@ impl<W> Closed<W> {
         self.deadline_first = first_deadline(&self.pending);
     }
 
-    /// As [`Batch::remove_expired`]; nobody was handed the commands.
+    /// Like [`Batch::remove_expired`], for a sub-batch that was not sent.
     pub(super) fn remove_expired(
         &mut self,
         now: Monotonic,

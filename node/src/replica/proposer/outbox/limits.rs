@@ -1,4 +1,4 @@
-//! How much the outbox takes, and when it closes a sub-batch.
+//! The capacity and batching limits of the outbox.
 
 use std::time::Duration;
 
@@ -9,17 +9,16 @@ pub(crate) struct OutboxLimits {
     pub(crate) sub_batch_count_max: usize,
     /// Bytes of unanswered commands; beyond it new requests are refused as not executed.
     pub(crate) bytes_max: usize,
-    /// While answers take longer than this, less is handed over at once. A commit takes milliseconds, or
-    /// 100 of them between continents; deadlines of clients are seconds.
+    /// The window shrinks while replies take longer than this. A commit takes milliseconds, or 100
+    /// ms between continents; client deadlines are seconds.
     pub(crate) answer_time_max: Duration,
     /// An open sub-batch of this size is closed: a larger command goes alone.
     pub(crate) sub_batch_bytes_target: usize,
     /// Commands of one sub-batch, so that a sub-batch always fits into one entry.
     pub(crate) command_count_max: usize,
-    /// While this many sub-batches are under way the open one keeps collecting: batches grow with
-    /// the load instead of with a timer.
+    /// With this many in flight the open sub-batch keeps collecting, so batches grow with the load.
     pub(crate) sent_before_collecting: usize,
-    /// Sub-batches under way at once; only cuts between reads and writes make so many.
+    /// Maximum sub-batches in flight. Reached only when piggybacked reads close them early.
     pub(crate) sent_count_max: usize,
 }
 

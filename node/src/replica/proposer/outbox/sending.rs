@@ -1,21 +1,20 @@
-//! The outbox towards the leader: what is handed over next, and what an answer or a failure changes.
+//! The sending side of the outbox: selects the next sub-batch and handles replies and failures.
 
 use kelp_raft::{BatchNumber, CommandReply, LogIndex, SendPermit, SubBatch, SubBatchOutcome};
 
 use super::batch::{Closed, UnderWay};
 use super::{Fenced, Outbox, Outcomes, WriteOutcome};
 
-/// One hand-over of a sub-batch to a leader.
+/// One attempt to send a sub-batch to a leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Attempt {
     pub(crate) sub_batch: SubBatch,
     /// To be claimed before the sub-batch leaves the node or enters the log.
     pub(crate) permit: SendPermit,
-    /// Whether it was handed over before.
+    /// Whether it was sent before.
     pub(crate) is_repeated: bool,
 }
 
-/// How a hand-over failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AttemptFailure {
     /// This copy surely never executes.
@@ -25,8 +24,7 @@ pub(crate) enum AttemptFailure {
 }
 
 impl<W, R> Outbox<W, R> {
-    /// The next sub-batch to hand to the leader, if the window has room for it. The open one is
-    /// closed when few are under way.
+    /// The next sub-batch, if the window allows it. Closes the open one if few are in flight.
     pub(crate) fn next_to_send(&mut self) -> Option<Attempt> {
         while self
             .closed
@@ -69,7 +67,7 @@ impl<W, R> Outbox<W, R> {
         })
     }
 
-    /// Takes the answer that the state machine gave for one hand-over.
+    /// Handles the state machine's outcome for one attempt.
     ///
     /// # Errors
     /// [`Fenced`]: the process must stop.
@@ -98,8 +96,7 @@ impl<W, R> Outbox<W, R> {
         Ok(told.unwrap_or_default())
     }
 
-    /// Takes the outcome that this node's own applier found, unless it is known already. So no write
-    /// depends on the way back from the leader.
+    /// Handles an outcome from the local applier, so that no write depends on the leader's reply.
     ///
     /// # Errors
     /// [`Fenced`]: the process must stop.
@@ -114,14 +111,14 @@ impl<W, R> Outbox<W, R> {
                 Some(replies.iter().cloned())
             }
             SubBatchOutcome::ExecutedForgotten => None,
-            // Another copy may still execute. The leader tells which one did not.
+            // Another copy may still execute. The leader's reply identifies the failed one.
             SubBatchOutcome::Gap { .. } => return Ok(None),
             SubBatchOutcome::StaleBoot => return Err(Fenced),
         };
         Ok(self.settle(batch, replies, index))
     }
 
-    /// Tells the waiters of an executed sub-batch; without replies, when those are no longer known.
+    /// Completes an executed sub-batch. `replies` is `None` if they are no longer known.
     fn settle(
         &mut self,
         batch: BatchNumber,
@@ -153,10 +150,8 @@ impl<W, R> Outbox<W, R> {
         Some(told)
     }
 
-    /// Takes note that a hand-over failed. Unless a later copy is under way, the sub-batch is handed
-    /// over again, and with it all behind it, which the state machine would not take without it.
-    /// What lies before it is at the leader and stays there. Whether there is something to hand over
-    /// again.
+    /// Records a failed attempt and returns whether a resend is due. Unless a later copy is in
+    /// flight, this sub-batch and all later ones are resent: the state machine rejects gaps.
     pub(crate) fn attempt_failed(&mut self, attempt: &Attempt, failure: AttemptFailure) -> bool {
         let Some(at) = self.position(attempt.sub_batch.id.batch) else {
             return false;
@@ -180,7 +175,7 @@ impl<W, R> Outbox<W, R> {
         true
     }
 
-    /// Hands all unanswered sub-batches over again, in order: the route has changed.
+    /// Schedules all unanswered sub-batches for resending, in order, after a route change.
     pub(crate) fn rewind(&mut self) {
         for closed in &mut self.closed {
             closed.under_way = None;
@@ -189,8 +184,8 @@ impl<W, R> Outbox<W, R> {
         self.sent = 0;
     }
 
-    /// Takes back what was handed over but still waits on its way out, from the end of the queue to
-    /// the place `from`. Links keep the order, so nothing that left lies behind what did not.
+    /// Withdraws attempts that are still queued locally, from the last one back to index `from`.
+    /// Links keep the order, so these attempts form a suffix.
     pub(super) fn withdraw(&mut self, from: usize) {
         for (at, closed) in self.closed.iter_mut().enumerate().skip(from).rev() {
             if closed.answered || !closed.uncertain.iter().all(SendPermit::withdraw) {

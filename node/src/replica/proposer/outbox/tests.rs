@@ -1,4 +1,4 @@
-//! The outbox against hand-made leaders: order, re-sending, deadlines, riders.
+//! Tests the outbox against scripted leaders: order, resending, deadlines, piggybacked reads.
 
 use bytes::BufMut;
 use kelp_raft::{OperationRef, ReplyStatus, Revision, SubBatchOutcome};

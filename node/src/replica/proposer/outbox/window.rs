@@ -1,14 +1,11 @@
-//! How much of this node's writes may be on its way at once: a congestion window.
+//! The congestion window for this node's writes.
 //!
-//! What a node has handed over waits at the leader, in one queue with the writes of all nodes, and
-//! cannot be taken back. So a node hands over no more than the cluster commits for it in a second. The
-//! rest waits here, where it can still be refused as surely not executed.
+//! Sent writes wait in the leader's shared queue and cannot be withdrawn. So a node sends only what
+//! the cluster commits for it in a second. The rest waits here, where it can still be refused.
 //!
-//! How much that is follows from the time that answers take, as the sender of a network stream finds out
-//! what the network carries. Each answer brings the window to what would have been answered after the
-//! longest time that is allowed: what was on its way, times that time, divided by the time it took. So
-//! it doubles while answers are fast, and shrinks at once when they are late. On top comes
-//! [`BYTES_STEP`], the same on all nodes, which makes their shares of what the cluster commits equal.
+//! Each reply sets the window to bytes in flight x target latency / measured latency. So it doubles
+//! while replies are fast and shrinks immediately when they are late. Adding [`BYTES_STEP`] on
+//! every node makes the nodes' shares of the throughput converge.
 
 use std::time::Duration;
 
@@ -16,28 +13,27 @@ use kelp_seams::Monotonic;
 
 use super::OutboxLimits;
 
-/// The window of a node that has yet to learn how fast its cluster is. A fast one doubles it within
-/// milliseconds, a slow one has committed it before clients give up.
+/// The initial window. A fast cluster doubles it within milliseconds; a slow one commits it before
+/// clients time out.
 const BYTES_START: usize = 128 << 10;
 
-/// What a window has however late the answers are. With those of seven nodes, a cluster that commits
-/// 100 KiB per second still answers before clients give up.
+/// The additive step and minimum window. With seven nodes, a cluster that commits 100 KiB per
+/// second still replies before clients time out.
 const BYTES_STEP: usize = 32 << 10;
 
-/// What a sub-batch costs beside its commands, so that the window bounds their count, too.
+/// Fixed cost per sub-batch, so that the window also bounds their number.
 const SUB_BATCH_COST: usize = 2 << 10;
 
 /// The smallest size at which a sub-batch is closed while the window is small.
 const SUB_BATCH_BYTES_MIN: usize = 16 << 10;
 
-/// Invariant: `under_way` is the sum of the costs of all hand-overs that were neither answered nor
-/// given back.
+/// Invariant: `under_way` is the total cost of attempts that were neither answered nor released.
 pub(super) struct Window {
     bytes: usize,
     bytes_max: usize,
     answer_time_max: Duration,
     under_way: usize,
-    /// How often the window has shrunk. It does so once for all that was on its way.
+    /// Counts reductions. The window shrinks only once for all attempts in flight at that time.
     round: u64,
     /// How long the next answer is likely to take.
     answer_time: Duration,
@@ -45,14 +41,14 @@ pub(super) struct Window {
     now: Option<Monotonic>,
 }
 
-/// A hand-over that waits for its answer.
+/// The window's record of an attempt in flight.
 #[derive(Debug)]
 pub(super) struct HandOver {
     cost: usize,
-    /// What was under way with it.
+    /// The bytes in flight when it was sent, including its own.
     under_way: usize,
     round: u64,
-    /// None if its answer says nothing of the cluster's speed.
+    /// The send time; `None` if it gives no valid latency sample.
     since: Option<Monotonic>,
 }
 
@@ -69,20 +65,18 @@ impl Window {
         }
     }
 
-    /// Takes note of the time; a small part of a second must lie between two calls.
+    /// Sets the time. Must be called many times per second.
     pub(super) fn tick(&mut self, now: Monotonic) {
         self.now = Some(now);
     }
 
-    /// Whether a sub-batch of so many bytes may be handed over now. One may always be under way,
-    /// whatever its size; those whose commands have expired cost nothing.
+    /// Whether a sub-batch may be sent now. One of any size, and empty ones, are always allowed.
     pub(super) fn admits(&self, command_bytes: usize) -> bool {
         let cost = cost_of(command_bytes);
         self.under_way == 0 || cost == 0 || self.under_way + cost <= self.bytes
     }
 
-    /// Takes note of a hand-over. The answer to a repeated one may be that to its first copy, so it
-    /// says nothing of the cluster's speed.
+    /// Records an attempt. A resend gives no latency sample: the reply may be to the first copy.
     pub(super) fn hand_over(&mut self, command_bytes: usize, is_repeated: bool) -> HandOver {
         let cost = cost_of(command_bytes);
         self.under_way += cost;
@@ -94,7 +88,6 @@ impl Window {
         }
     }
 
-    /// The answer has come.
     pub(super) fn answered(&mut self, hand_over: &HandOver) {
         if let Some(took) = self.time_since(hand_over) {
             self.learn(hand_over, took);
@@ -102,7 +95,7 @@ impl Window {
         self.give_back(hand_over);
     }
 
-    /// Nobody will answer.
+    /// Records an attempt that will get no reply.
     pub(super) fn lost(&mut self, hand_over: &HandOver) {
         let waited = self.time_since(hand_over);
         if let Some(waited) = waited.filter(|waited| *waited > self.answer_time_max) {
@@ -111,33 +104,32 @@ impl Window {
         self.give_back(hand_over);
     }
 
-    /// It was refused or taken back, and says nothing of the cluster's speed.
+    /// Releases a refused or withdrawn attempt, without a latency sample.
     pub(super) fn give_back(&mut self, hand_over: &HandOver) {
         self.under_way -= hand_over.cost;
     }
 
-    /// Nothing is under way any more.
+    /// Releases all attempts.
     pub(super) fn clear(&mut self) {
         self.under_way = 0;
     }
 
-    /// When a command that is handed over now will be answered, if answers take long: one with an earlier
-    /// deadline would execute for nobody. While nothing is under way, the next command finds out.
+    /// The expected reply time of a command sent now, if replies are slow; an earlier deadline
+    /// cannot be met. `None` while nothing is in flight, so that the next command is a probe.
     pub(super) fn answer_expected_at(&self) -> Option<Monotonic> {
         let is_slow = self.under_way > 0 && self.answer_time > self.answer_time_max / 4;
         let expected = self.answer_time * 5 / 4;
         self.now.filter(|_| is_slow).map(|now| now + expected)
     }
 
-    /// Whether the answers to so many bytes would be late, if they go on as the last ones did. A window that is still
-    /// small has yet to show that they are not.
+    /// Whether `bytes` would be answered late at the recent rate. Pessimistic for a small window.
     pub(super) fn takes_long_for(&self, bytes: usize) -> bool {
         let window_time = self.answer_time.max(self.answer_time_max / 4);
         let late = self.answer_time_max.saturating_mul(3) / 2;
         window_time.as_micros() * bytes as u128 > late.as_micros() * self.bytes as u128
     }
 
-    /// The size at which a sub-batch is closed: some fit into the window.
+    /// The size at which a sub-batch is closed, so that several fit into the window.
     pub(super) fn sub_batch_bytes(&self, target: usize) -> usize {
         target.min(SUB_BATCH_BYTES_MIN.max(self.bytes / 8))
     }
@@ -154,8 +146,7 @@ impl Window {
             self.round += 1;
             self.bytes = fitting;
         } else {
-            // It goes back slowly to what is used, so that a cluster that becomes slow is not handed at
-            // once what a burst long ago had needed.
+            // Decay towards actual use, so that an old burst's window cannot flood a slow cluster.
             let kept = BYTES_START.max(self.bytes - self.bytes / 64);
             self.bytes = fitting.max(kept.min(self.bytes));
         }
@@ -170,8 +161,7 @@ impl Window {
     }
 }
 
-/// The window with which an answer takes the `allowed` time, after one `took` so long with `used` bytes
-/// under way; at most about twice as much as that.
+/// Scales `used` by `allowed` / `took`, at most by 2, and adds the step.
 fn scaled(used: usize, allowed: Duration, took: Duration) -> usize {
     let scaled = if took <= allowed / 2 {
         2 * used
@@ -202,7 +192,7 @@ mod tests {
         Window::new(&OutboxLimits::default())
     }
 
-    /// Hands over as much as the window admits and answers it after `millis`.
+    /// Fills the window and answers everything after `millis`.
     fn round(window: &mut Window, now: &mut u64, millis: u64) -> usize {
         let mut under_way = Vec::new();
         while window.admits(16 << 10) {

@@ -72,7 +72,7 @@ fn a_copy_gets_the_outcome_of_the_one_that_waits_or_is_in_the_log() {
     settle(&mut queue, entry, 7);
     assert_eq!(third.try_recv(), Ok(Ok(executed(7))));
 
-    // The log says what became of one that is not here any more.
+    // A copy that arrives after its original was applied gets its outcome through the log.
     let mut late = push(&mut queue, sub_batch(2, 1, 1));
     assert_eq!(commit(&mut queue, 8), [1]);
     assert_eq!(late.try_recv(), Ok(Ok(executed(8))));

@@ -25,7 +25,7 @@ const RETRY_MILLIS: u64 = 10;
 /// Default deadline of clients.
 pub(super) const DEADLINE: Duration = Duration::from_secs(5);
 
-/// Entries under way at once, as in production.
+/// Entries in flight, as in production.
 const IN_FLIGHT_MAX: usize = 4;
 
 /// How long a message takes, and how much later than the leader a follower applies.
@@ -72,13 +72,13 @@ pub(super) struct Cluster {
     nodes: Vec<Node>,
     leader: usize,
     queue: Queue,
-    /// Whether the queue may have answered somebody since it was looked at.
+    /// Whether the queue may have sent replies since the last poll.
     has_answers: bool,
     committing: VecDeque<Committing>,
     credit: u64,
     index: u64,
     writes: Vec<Write>,
-    /// What was executed, to compare copies with.
+    /// The executed sub-batches, for comparison with duplicates.
     executed: BTreeMap<SubBatchId, Vec<usize>>,
     pub(super) executed_bytes: u64,
     pub(super) repeated_bytes: u64,
@@ -137,7 +137,7 @@ impl Cluster {
         pushed.is_ok()
     }
 
-    /// All nodes are given as much as they take.
+    /// Fills the outboxes of all nodes.
     pub(super) fn flood(&mut self) {
         for node in 0..self.nodes.len() {
             while self.write(node, DEADLINE) {}
@@ -293,7 +293,7 @@ impl Cluster {
             .collect();
         for (sub_batch, outcome) in entry.sub_batches.iter().zip(&outcomes) {
             let node = usize::from(sub_batch.id.node.get()) - 1;
-            // What the leader proposed itself is told by the answer alone.
+            // The leader learns the outcome of its own proposals only from the reply.
             if node != self.leader || !committed.is_answered {
                 let due = self.now + APPLY_LAG_MILLIS;
                 let applied = (due, sub_batch.id.batch, outcome.clone(), index);
@@ -396,7 +396,7 @@ impl Cluster {
         done
     }
 
-    /// Checks that everybody was told the truth.
+    /// Checks that every reported outcome is correct.
     pub(super) fn counts(&self) -> Counts {
         let mut counts = Counts::default();
         for (id, write) in self.writes.iter().enumerate() {

@@ -6,7 +6,7 @@ use kelp_seams::{Rng, SeededRng};
 
 use super::cluster::Cluster;
 
-/// What a cluster commits in a millisecond: too little, just enough, or more than is written.
+/// Commit rates: below, at and above the write rate.
 const BYTES_PER_MILLI: [u64; 3] = [20, 300, 5_000];
 
 #[test]

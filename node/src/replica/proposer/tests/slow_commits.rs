@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use super::cluster::{Cluster, Counts, DEADLINE};
 
-/// All nodes take writes of 16 KiB as fast as they can, for a while, from a cluster that commits so
-/// many KiB per second. Then they stop.
+/// Floods all nodes with 16 KiB writes at the given commit rate, then stops.
 fn check(nodes: u16, kibibytes_per_second: u64) {
     let bytes_per_milli = kibibytes_per_second * 1_024 / 1_000;
     let mut cluster = Cluster::new(nodes, bytes_per_milli, 16 << 10);
@@ -43,7 +42,7 @@ fn writes_are_acknowledged_however_slow_commits_are() {
 #[test]
 fn nodes_share_what_a_slow_cluster_commits() {
     let mut cluster = Cluster::new(3, 10_000, 16 << 10);
-    // One node learns that the cluster is fast before that ends.
+    // One node grows its window before the cluster becomes slow.
     cluster.pass(
         Duration::from_secs(2),
         |cluster| {

@@ -1,4 +1,4 @@
-//! The end of a node whose disk does not answer any more.
+//! Tests the quarantine of a node whose disk hangs.
 
 use std::path::Path;
 use std::sync::{Mutex, mpsc as threads};
@@ -21,7 +21,6 @@ use crate::replica::features::KNOWN_FEATURES;
 const GROUP: GroupId = GroupId::new(0);
 const NODE: NodeId = NodeId::new(1);
 
-/// A bus of a node that knows nobody.
 struct NoPeers;
 
 impl PeerBus for NoPeers {
@@ -36,7 +35,7 @@ impl PeerBus for NoPeers {
     }
 }
 
-/// Holds the applier's thread, as a read does that the disk never answers.
+/// Blocks the applier's thread, like a hung disk read.
 struct Holding {
     held: mpsc::UnboundedSender<()>,
     /// Ends with the test.
@@ -52,7 +51,7 @@ impl ApplyObserver for Holding {
     fn installed(&self, _index: LogIndex, _own_last: Option<(Boot, BatchNumber)>) {}
 }
 
-/// A replica that leads itself.
+/// The leader of a single-node group.
 async fn leader(database: &Database, seams: &Seams, observer: Holding) -> Raft {
     let options = RaftOptions {
         node: NODE,

@@ -2,7 +2,7 @@ use kelp_raft::DiskEnd;
 
 use super::*;
 
-/// What is known about a node 3 that was started four times before.
+/// The state of a node 3 that was started four times before.
 struct Case {
     boot: u64,
     voters: Vec<BTreeSet<NodeId>>,

@@ -78,7 +78,7 @@ proptest::proptest! {
     #[test]
     fn arbitrary_slots_never_panic(bytes: Vec<u8>) {
         read_any_slot(&bytes);
-        // With the start of a slot, the entries are reached.
+        // A valid header lets the decoder reach the entries.
         let mut slot = encode(3, DATABASE, &Known::new());
         slot.truncate(HEADER_BYTES);
         slot[6] = 9;
