@@ -373,7 +373,7 @@ fn open_database(
         .is_ok_and(|free| free < reserve.bytes())
         && let Err(error) = reserve.release()
     {
-        tracing::warn!(%error, "cannot give the reserve of the disk away");
+        tracing::warn!(%error, "cannot release the disk reserve");
     }
     let database = readable_by_all(&options.database);
     Ok(Database::open(&options.directory, database, seams.clone())?)

@@ -56,7 +56,7 @@ families! {
     CLIENT_CONNECTIONS = Gauge "kelp_client_connections" ["state"]
         "Open client connections, by whether they have said hello (greeted) or not (new).";
     CLIENT_REFUSED = Counter "kelp_client_refused_connections_total" ["reason"]
-        "Client connections that were turned away, on all ports, by reason.";
+        "Client connections that were rejected, on all ports, by reason.";
     CLIENT_HELD_BYTES = Gauge "kelp_client_held_bytes" []
         "Bytes that client connections hold for requests, replies and half-read frames.";
 
@@ -76,7 +76,7 @@ families! {
     OUTBOX_SENT_AGAIN = Counter "kelp_proposer_sent_again_batches_total" []
         "Sub-batches that were handed to a leader again, after a broken link or another leader.";
     PACKED_ENTRIES = Counter "kelp_proposer_packed_entries_total" []
-        "Log entries that this node packed for Raft, as the leader or in the belief to be it.";
+        "Log entries that this node packed for Raft, as the actual or presumed leader.";
     EXPIRED_KEYS = Counter "kelp_proposer_expired_keys_total" []
         "Keys that this node, while it led, removed because their deadline had passed.";
     PACKED_COMMANDS = Counter "kelp_proposer_packed_commands_total" []
@@ -111,7 +111,7 @@ families! {
     FLUSH_FAILURES = Counter "kelp_storage_flush_failures_total" []
         "Flushes that failed and were tried again.";
     STALLS = Counter "kelp_storage_stalls_total" []
-        "How often writes had to wait for room in memtables or in level 0.";
+        "Write stalls caused by full memtables or a full level 0.";
 
     COMPACTIONS = Counter "kelp_storage_compactions_total" []
         "Compactions that were installed.";
@@ -130,11 +130,11 @@ families! {
     ZOMBIE_TABLES = Gauge "kelp_storage_zombie_tables" []
         "Tables that were replaced and that only open views need, or that wait to be removed.";
     ZOMBIE_BYTES = Gauge "kelp_storage_zombie_bytes" []
-        "Bytes of such tables.";
+        "Zombie table bytes.";
     MANIFEST_BYTES = Gauge "kelp_storage_manifest_bytes" []
         "Length of the manifest, the list of tables.";
     MANIFEST_ROLLS = Counter "kelp_storage_manifest_rolls_total" []
-        "How often the manifest was written anew.";
+        "How often the manifest was rewritten.";
 
     BLOCK_CACHE_BYTES = Gauge "kelp_storage_block_cache_bytes" []
         "Memory of cached blocks of tables.";
@@ -149,7 +149,7 @@ families! {
     SCRUB_BYTES = Counter "kelp_storage_scrub_read_bytes_total" []
         "Bytes that the scrub has read again to find damage.";
     SCRUB_FILES = Counter "kelp_storage_scrub_files_total" []
-        "Files that the scrub has found whole.";
+        "Files that the scrub found intact.";
     SCRUB_PASSES = Counter "kelp_storage_scrub_passes_total" []
         "Passes of the scrub over all files that have ended.";
     SCRUB_AGE = Gauge "kelp_storage_scrub_age_seconds" []
@@ -159,7 +159,7 @@ families! {
     DISK_FREE = Gauge "kelp_storage_disk_free_bytes" []
         "Bytes that the disk of the data directory has left; absent while unknown.";
     DISK_FULL = Gauge "kelp_storage_disk_full" []
-        "1 while the node's disk has less free than it keeps for itself, or writes that add data are refused, else 0.";
+        "1 while the node's disk is below its minimum free space, or writes that add data are refused, else 0.";
     POISONED = Gauge "kelp_storage_poisoned" []
         "1 after a failed write or sync has ended writing for good, else 0.";
 
@@ -191,15 +191,15 @@ families! {
     RAFT_LOG_BYTES = Gauge "kelp_raft_log_bytes" ["group"]
         "Bytes of the entries that the log keeps.";
     RAFT_SNAPSHOTS_SENT = Counter "kelp_raft_snapshots_sent_total" ["group"]
-        "Snapshots that were sent to peers, whole.";
+        "Snapshots completely sent to peers.";
     RAFT_SNAPSHOTS_INSTALLED = Counter "kelp_raft_snapshots_installed_total" ["group"]
-        "Snapshots that this node took over.";
+        "Snapshots that this node installed.";
     RAFT_FEATURES = Gauge "kelp_raft_feature_version" ["group"]
-        "What the cluster may use of that which new versions bring; raised once all members know it.";
+        "The feature version of the cluster; raised once all members support a newer one.";
     RAFT_SENDING = Gauge "kelp_raft_snapshot_sending_ratio" ["group", "peer"]
-        "How much of a snapshot the peer has that is being sent to it, 0 to 1; absent otherwise.";
+        "Progress of the snapshot transfer to the peer, 0 to 1; absent otherwise.";
     RAFT_DIFFERING = Gauge "kelp_raft_differing_members" ["group"]
-        "Voters whose replica held something else than this node's when it looked last; 0 is right.";
+        "Voters whose hash differed from this node's in the last comparison; 0 is healthy.";
     RAFT_AGREEMENTS = Counter "kelp_raft_agreements_total" ["group"]
         "Comparisons in which a majority of the voters held the same as this node.";
     RAFT_SNAPSHOT_BYTES = Counter "kelp_raft_snapshot_bytes_total" ["group", "direction"]
@@ -242,18 +242,18 @@ families! {
     HEARTBEAT_BLOCKED = Gauge "kelp_heartbeat_blocked" ["peer"]
         "1 while the peer is reached over TCP and its heartbeats do not arrive, else 0.";
     HEARTBEAT_DROPPED = Counter "kelp_heartbeat_dropped_total" []
-        "Datagrams dropped unseen: not taken by the socket, or beyond what is looked at.";
+        "Datagrams dropped because sending failed or the receive rate limit was hit.";
     TELEMETRY_DATAGRAMS = Counter "kelp_telemetry_datagrams_total" []
         "Telemetry datagrams that arrived, whether or not telemetry is kept.";
     TELEMETRY_DROPPED = Counter "kelp_telemetry_dropped_total" []
-        "Telemetry from places it is not taken from, malformed pairs, and names beyond the limit.";
+        "Telemetry from disallowed sources, malformed pairs, and names beyond the limit.";
     TELEMETRY_VALUE = Gauge "kelp_telemetry_value" ["name"]
         "Values that programs beside the node sent in the last five minutes, by name.";
 
     NODE_INFO = Gauge "kelp_node_build_info" ["version", "node"]
         "Always 1; the labels tell the program's version and the node's id.";
     NODE_START = Gauge "kelp_node_start_timestamp_seconds" []
-        "Unix time at which the node started, by its own clock; also where the system hides that of processes.";
+        "Unix time at which the node started, by its own clock; available even without process metrics.";
     CLOCK_AHEAD = Gauge "kelp_node_clock_ahead_seconds" []
         "By how much this node's wall clock is ahead of most others; absent while none is heard.";
     BACKUP_TAKEN = Gauge "kelp_node_last_backup_timestamp_seconds" []
@@ -263,5 +263,5 @@ families! {
     NODE_CPU = Counter "kelp_node_cpu_seconds_total" []
         "Processor time of the process, finer than that of the process family.";
     CERTIFICATE_EXPIRY = Gauge "kelp_node_certificate_expiry_timestamp_seconds" []
-        "Unix time at which the node's certificate expires, or its authority's before it; absent while unknown.";
+        "Unix time at which the node's certificate expires, or its CA's if earlier; absent while unknown.";
 }

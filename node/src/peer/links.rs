@@ -120,7 +120,7 @@ impl PeerLinks {
         let is_own = peer == self.inner.context.tls.node();
         let record = (!is_own).then(|| self.inner.book.record(peer)).flatten();
         if let Some(next) = record.and_then(|record| record.next_address(address)) {
-            tracing::debug!(%peer, address = next, "a peer that is not reached is looked for elsewhere");
+            tracing::debug!(%peer, address = next, "trying another address for an unreachable peer");
             self.set_peer_address(peer, next);
         }
     }

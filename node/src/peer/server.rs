@@ -154,7 +154,7 @@ impl Acceptor {
             admitted = self.admit(stream) => admitted,
             () = place.lost() => Err(Refused::new(
                 RefusalReason::Busy,
-                "too many connections that have not said who they are",
+                "too many unauthenticated connections",
             )),
         };
         drop(place);

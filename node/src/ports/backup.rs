@@ -216,7 +216,7 @@ async fn forget_silent(desk: Weak<BackupService>, number: u64) {
             let forgotten = copies.remove(&number);
             drop(copies);
             drop(forgotten);
-            tracing::warn!("a backup broke off and is forgotten");
+            tracing::warn!("an idle backup has expired");
             return;
         }
         wait = SILENCE_MAX

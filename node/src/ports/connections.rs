@@ -25,6 +25,6 @@ pub(crate) fn log_panic(ended: Result<(), JoinError>) {
     if let Err(error) = ended
         && error.is_panic()
     {
-        tracing::error!(%error, "a connection failed on a bug; the node goes on");
+        tracing::error!(%error, "a connection panicked; the node continues");
     }
 }

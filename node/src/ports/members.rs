@@ -280,7 +280,7 @@ fn refusal(error: &MemberError) -> Answer {
         MemberError::NotMember(_) => (Status::Refused, ": `kelp member list` shows all"),
         MemberError::Changed { .. } => (
             Status::Refused,
-            ": somebody else is at work, look at `kelp member list` and decide anew",
+            ": another change came first, check `kelp member list` and decide again",
         ),
         MemberError::IdUsed { .. } => (
             Status::Refused,

@@ -74,7 +74,7 @@ impl Room {
         let mut refusal = lock(&self.refusal);
         match (&*refusal, &reason) {
             (None, Some(reason)) => tracing::error!(%reason, "writes that add data are refused"),
-            (Some(_), None) => tracing::info!("there is room again, all writes are taken"),
+            (Some(_), None) => tracing::info!("disk space is free, writes are accepted"),
             _ => {}
         }
         self.is_tight.store(reason.is_some(), Ordering::Relaxed);

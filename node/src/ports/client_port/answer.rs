@@ -151,7 +151,7 @@ fn text_of(status: ReplyStatus) -> &'static str {
         ReplyStatus::NotANumber => "the value is not a whole number in decimal digits",
         ReplyStatus::OutOfRange => "the sum would not fit 64 bits",
         ReplyStatus::SessionExpired => "the session is forgotten; open a new one",
-        ReplyStatus::TryAgain => "other commands took all that a log entry may do; send it again",
+        ReplyStatus::TryAgain => "other commands used up the log entry's budget; send it again",
         ReplyStatus::UnknownOpcode | ReplyStatus::UnknownFlags => {
             "not every node of the cluster knows this command yet"
         }

@@ -283,7 +283,7 @@ impl ScanJob {
         }
         if let Ok(Some(Status::Overloaded)) = served {
             let text =
-                "this node holds on to as many scans of one moment as it may; try again later";
+                "this node has reached its limit of open snapshot scans; try again later";
             answer::plain_refusal(out, mark, Status::Overloaded, text);
         }
         served

@@ -287,7 +287,7 @@ impl<M: Copy, R> Lane<M, R> {
 
     fn send(&mut self, absent: Absent<M>) -> PendingRequest {
         let token = self.errands.insert(absent);
-        let token = u32::try_from(token).expect("errands are few");
+        let token = u32::try_from(token).expect("few are pending");
         PendingRequest::new(token, Arc::clone(&self.mailbox))
     }
 

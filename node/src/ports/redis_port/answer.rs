@@ -102,7 +102,7 @@ pub(super) fn refusal_text(reply: &CommandReply) -> Option<String> {
         ReplyStatus::NotANumber => NOT_AN_INTEGER,
         ReplyStatus::OutOfRange => "ERR increment or decrement would overflow",
         ReplyStatus::TryAgain => {
-            "TRYAGAIN the log entry has done all that one may; not executed, send it again"
+            "TRYAGAIN the log entry reached its work limit; not executed, send it again"
         }
         ReplyStatus::KeyEmpty => "ERR the key is empty",
         ReplyStatus::KeyTooLong => "ERR the key is too long",

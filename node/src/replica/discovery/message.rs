@@ -33,7 +33,7 @@ pub(crate) struct Found {
 /// Bytes that are not a message of this version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DiscoveryError {
-    #[error("malformed question or answer of a node that looks for others")]
+    #[error("malformed discovery message")]
     Malformed,
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),

@@ -141,7 +141,7 @@ impl SearchParts {
         match message::decode_reply(reply.ok()?) {
             Ok(found) => Some(found),
             Err(error) => {
-                tracing::warn!(%peer, %error, "a peer was asked for the others");
+                tracing::warn!(%peer, %error, "malformed discovery reply");
                 None
             }
         }

@@ -36,7 +36,7 @@ pub(crate) async fn raise(parts: RaiseParts) {
         let used = match parts.replica.raft.state().view().features() {
             Ok(used) => used,
             Err(error) => {
-                tracing::error!(%error, "the state does not tell the feature version");
+                tracing::error!(%error, "cannot read the feature version");
                 continue;
             }
         };
@@ -79,7 +79,7 @@ async fn ask(parts: &RaiseParts, node: NodeId) -> Option<KnownFeatures> {
     match message::decode_reply(answer.await.ok()?) {
         Ok(known) => Some(known),
         Err(error) => {
-            tracing::warn!(peer = %node, %error, "a member does not tell what it knows");
+            tracing::warn!(peer = %node, %error, "malformed feature version reply");
             None
         }
     }

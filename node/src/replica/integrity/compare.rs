@@ -144,7 +144,7 @@ async fn ask(
     match message::decode_reply(answer.await.ok()?) {
         Ok(hash) => hash,
         Err(error) => {
-            tracing::warn!(peer = %node, %error, "a replica does not tell its hash");
+            tracing::warn!(peer = %node, %error, "malformed hash reply");
             None
         }
     }

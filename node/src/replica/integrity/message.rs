@@ -19,7 +19,7 @@ pub(crate) enum Subject {
 /// Bytes that are not a message of this version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HashesError {
-    #[error("malformed question for a hash, or answer to one")]
+    #[error("malformed hash request or reply")]
     Malformed,
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),

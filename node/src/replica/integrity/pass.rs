@@ -68,7 +68,7 @@ pub(crate) async fn pass(parts: PassParts) {
         let last = match view.hash_pass() {
             Ok(last) => last,
             Err(error) => {
-                tracing::error!(%error, "the state does not tell what was hashed last");
+                tracing::error!(%error, "cannot read the progress of the hash pass");
                 continue;
             }
         };

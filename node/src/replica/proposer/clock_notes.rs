@@ -24,7 +24,7 @@ pub(crate) async fn run(replica: Arc<Replica>) {
         let notes = match replica.raft.clock_notes() {
             Ok(notes) => notes,
             Err(error) => {
-                tracing::error!(%error, "the state does not tell what is known of clocks");
+                tracing::error!(%error, "cannot read the clock state");
                 continue;
             }
         };

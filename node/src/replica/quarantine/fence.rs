@@ -84,7 +84,7 @@ impl Fence {
             )
         };
         if timeout(END_TIME_MAX, end).await.is_err() {
-            tracing::warn!("the quarantine was not told, or not marked, everywhere in time");
+            tracing::warn!("timed out reporting or recording the quarantine");
         }
         self.ended.send_replace(true);
     }

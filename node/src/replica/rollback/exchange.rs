@@ -280,7 +280,7 @@ impl Exchange {
                 Some(positions.own)
             }
             Err(error) => {
-                tracing::warn!(%peer, %error, "a peer was told how far this disk is");
+                tracing::warn!(%peer, %error, "malformed disk position reply");
                 None
             }
         }
@@ -386,7 +386,7 @@ impl Exchange {
         let leave = move || database.quarantine_gone_back(&damage, known.boot);
         let left = kelp_seams::blocking(&*self.parts.executor, leave).await;
         if let Ok(Err(error)) = left {
-            tracing::error!(%error, "the disk does not take note that it went back");
+            tracing::error!(%error, "cannot record the disk rollback");
         }
     }
 }

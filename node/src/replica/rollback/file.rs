@@ -48,7 +48,7 @@ impl PeersFile {
     pub(super) fn open(vfs: Arc<dyn Vfs>, directory: &Path, database: DatabaseId) -> (Self, Known) {
         let path = directory.join(FILE_NAME);
         let newest = read(&*vfs, &path, database).unwrap_or_else(|error| {
-            tracing::warn!(%error, "what this node knew of the disks of others cannot be read");
+            tracing::warn!(%error, "cannot read the disk positions of peers");
             None
         });
         let (sequence, known) = newest.unwrap_or_default();

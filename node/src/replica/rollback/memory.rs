@@ -63,7 +63,7 @@ impl Memory {
         let mut saved = self.saved.subscribe();
         let saved = saved.wait_for(|saved| *saved >= change);
         if timeout(SAVE_TIME_MAX, saved).await.is_err() {
-            tracing::warn!(%node, "a start of a peer is not written down yet");
+            tracing::warn!(%node, "a peer's boot number is not saved yet");
         }
     }
 
@@ -114,7 +114,7 @@ impl Memory {
                 }
                 Ok(Err(error)) => {
                     if !std::mem::replace(&mut fails, true) {
-                        tracing::warn!(%error, "cannot write down how far the disks of others are");
+                        tracing::warn!(%error, "cannot save the disk positions of peers");
                     }
                 }
             }

@@ -12,7 +12,7 @@ pub(crate) const ROOM: u8 = NODE_KIND_FIRST + 5;
 /// Bytes that are not a message of this version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RoomError {
-    #[error("malformed word about the room on disks")]
+    #[error("malformed disk space message")]
     Malformed,
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),

@@ -111,7 +111,7 @@ impl Monitor {
             };
             if let Err(error) = kept {
                 // The node also works without the reserve.
-                tracing::debug!(%error, "the reserve of the disk is not as it should be");
+                tracing::debug!(%error, "cannot hold or release the disk reserve");
             }
             Ok::<_, std::io::Error>(free)
         });
