@@ -18,10 +18,7 @@ pub(crate) enum CodecError {
     Truncated(&'static str),
     /// A field holds a value that the format does not define.
     #[error("{field} has undefined value {value}")]
-    Undefined {
-        field: &'static str,
-        value: u64,
-    },
+    Undefined { field: &'static str, value: u64 },
     /// Bytes follow the last field.
     #[error("{0} bytes follow the last field")]
     Trailing(usize),

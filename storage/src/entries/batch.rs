@@ -58,9 +58,15 @@ impl Change {
 /// One entry of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
-    Point { key: Bytes, change: Change },
+    Point {
+        key: Bytes,
+        change: Change,
+    },
     /// Deletes the keys in `start..end`.
-    DeleteRange { start: Bytes, end: Bytes },
+    DeleteRange {
+        start: Bytes,
+        end: Bytes,
+    },
 }
 
 impl Operation {

@@ -282,8 +282,7 @@ impl ScanJob {
             out.truncate(start);
         }
         if let Ok(Some(Status::Overloaded)) = served {
-            let text =
-                "this node has reached its limit of open snapshot scans; try again later";
+            let text = "this node has reached its limit of open snapshot scans; try again later";
             answer::plain_refusal(out, mark, Status::Overloaded, text);
         }
         served

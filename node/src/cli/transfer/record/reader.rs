@@ -28,10 +28,7 @@ pub(crate) const LINE_BYTES_MAX: usize = 6 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) +
 pub(crate) enum ReadError {
     /// The input could not be read.
     #[error("line {line}: cannot read: {error}")]
-    Input {
-        line: u64,
-        error: io::Error,
-    },
+    Input { line: u64, error: io::Error },
     /// A line is not a valid record.
     #[error("line {line}: {error}")]
     Line {
