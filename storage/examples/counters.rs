@@ -19,7 +19,7 @@ use kelp_storage::{
 const SOON: WriteOptions = WriteOptions::new(Durability::Interval(Duration::from_millis(250)));
 
 /// Adds one to the counter `name` and returns what it was.
-fn raise(counters: &Keyspace, name: &str) -> Result<u64, StorageError> {
+fn increment(counters: &Keyspace, name: &str) -> Result<u64, StorageError> {
     loop {
         let old = counters.view().get(name.as_bytes())?;
         let count = old.as_deref().map_or(0, parse);
@@ -47,7 +47,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             scope.spawn(|| {
                 for visit in 0..250 {
                     let page = if visit % 5 == 0 { "about" } else { "home" };
-                    raise(&counters, page).expect("the disk works");
+                    increment(&counters, page).expect("the disk works");
                 }
             });
         }

@@ -32,7 +32,7 @@ const QUEUE_PARTS: u64 = 10;
 
 /// How long to wait for background work after a delete, and how often to poll disk usage.
 const WAIT: Duration = Duration::from_secs(40);
-const LOOK: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_secs(1);
 
 struct Bench {
     seams: Seams,
@@ -167,7 +167,7 @@ impl Bench {
             if elapsed > WAIT {
                 return Ok(());
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL);
         }
     }
 

@@ -36,7 +36,7 @@ impl Queue {
     }
 
     fn add(&self, job: &str) -> Result<(), StorageError> {
-        until_first(|| {
+        retry_on_conflict(|| {
             let keyspaces = [&self.jobs, &self.next];
             let mut transaction = self.database.begin(Isolation::Snapshot, &keyspaces)?;
             let next = transaction.get(&self.next, b"")?;
@@ -48,7 +48,7 @@ impl Queue {
     }
 
     fn take(&self) -> Result<Option<String>, StorageError> {
-        until_first(|| {
+        retry_on_conflict(|| {
             let mut transaction = self.database.begin(Isolation::Snapshot, &[&self.jobs])?;
             let all = (Bound::Unbounded, Bound::Unbounded);
             let mut jobs = transaction.range(&self.jobs, all, Direction::Forward)?;
@@ -63,7 +63,7 @@ impl Queue {
 }
 
 /// Retries `attempt` while it conflicts.
-fn until_first<T>(attempt: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
+fn retry_on_conflict<T>(attempt: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
     loop {
         match attempt() {
             Err(StorageError::Conflict) => {}

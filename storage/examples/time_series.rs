@@ -70,6 +70,6 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 #[test]
-fn old_measurements_go_and_windows_are_whole() {
+fn old_measurements_are_deleted_and_windows_are_complete() {
     main().unwrap();
 }

@@ -366,7 +366,7 @@ impl Database {
     /// submissions and writes are still accepted.
     pub fn admission_open(&self) -> bool {
         let shared = &self.shared;
-        shared.wal.counters.queued_bytes() < WAL_ADMISSION_BYTES && shared.keyspaces.have_room()
+        shared.wal.counters.queued_bytes() < WAL_ADMISSION_BYTES && shared.keyspaces.accept_writes()
     }
 }
 

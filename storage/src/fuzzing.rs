@@ -26,7 +26,7 @@ use crate::tables::manifest::frame::{
 };
 use crate::tables::pinned::Description;
 use crate::tables::sstable::{
-    Birth, BlockCache, EntryCursor, Properties, SstableFile, SstableReader, made_up,
+    Birth, BlockCache, EntryCursor, Properties, SstableFile, SstableReader, synthetic,
 };
 
 /// The database id assumed for all inputs.
@@ -324,7 +324,7 @@ pub fn sstable(bytes: &[u8]) {
 
 /// Like [`sstable`], with a table whose only data block is `bytes`.
 pub fn sstable_block(bytes: &[u8]) {
-    sstable(&made_up::table(BIRTH, bytes, &[], None));
+    sstable(&synthetic::table(BIRTH, bytes, &[], None));
 }
 
 /// A block with one entry (empty key and value), its restart point and the trailer.
@@ -332,12 +332,12 @@ const BLOCK: [u8; 11] = [0, 0, 0, 1, 1, 0, 0, 1, 0, 0, 0];
 
 /// Like [`sstable`], with a table whose filter is `bytes`.
 pub fn sstable_filter(bytes: &[u8]) {
-    sstable(&made_up::table(BIRTH, &BLOCK, bytes, None));
+    sstable(&synthetic::table(BIRTH, &BLOCK, bytes, None));
 }
 
 /// Like [`sstable`], with a table whose index is `bytes`.
 pub fn sstable_index(bytes: &[u8]) {
-    sstable(&made_up::table(BIRTH, &BLOCK, &[], Some(bytes)));
+    sstable(&synthetic::table(BIRTH, &BLOCK, &[], Some(bytes)));
 }
 
 /// Decodes table properties and encodes them again.
@@ -365,7 +365,7 @@ mod tests {
     use crate::golden;
 
     #[test]
-    fn a_damaged_golden_log_is_whole_once_resealed() {
+    fn a_damaged_golden_log_is_valid_once_resealed() {
         let mut bytes = golden::load("000001.wal");
         // A payload byte of the first entry.
         bytes[150] ^= 1;
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn the_golden_manifest_description_and_backup_pass_their_doors() {
+    fn the_golden_manifest_description_and_backup_pass_their_fuzz_targets() {
         for bytes in [golden::load("backup.bin"), Vec::new()] {
             backup(&bytes);
             backup_resealed(&bytes);
@@ -417,13 +417,13 @@ mod tests {
             SstableReader::open(&disk, directory, table, Arc::new(BlockCache::new(0)))
         };
         let block = [0, 1, 1, 1, 5, b'k', b'v', 0, 0, 1, 0, 0, 0];
-        let reader = open(&made_up::table(BIRTH, &block, &[], None)).unwrap();
+        let reader = open(&synthetic::table(BIRTH, &block, &[], None)).unwrap();
         let found = reader.get(b"k", SequenceNumber::MAX).unwrap();
         assert_eq!(found.unwrap().value, "v");
-        let reader = open(&made_up::table(BIRTH, b"no block", &[], None)).unwrap();
+        let reader = open(&synthetic::table(BIRTH, b"no block", &[], None)).unwrap();
         assert!(reader.get(b"k", SequenceNumber::MAX).is_err());
-        assert!(open(&made_up::table(BIRTH, &block, b"no filter", None)).is_err());
-        assert!(open(&made_up::table(BIRTH, &block, &[], Some(b"no index"))).is_err());
+        assert!(open(&synthetic::table(BIRTH, &block, b"no filter", None)).is_err());
+        assert!(open(&synthetic::table(BIRTH, &block, &[], Some(b"no index"))).is_err());
         for bytes in [golden::load("000005.sst"), Vec::new()] {
             sstable(&bytes);
             sstable_block(&bytes);

@@ -24,8 +24,8 @@ pub(crate) mod read_view;
 mod recent_writes;
 mod registry;
 pub(crate) mod replay;
-mod room;
 mod sources;
+mod stalls;
 pub(crate) mod subject;
 #[cfg(test)]
 mod tests;
@@ -39,7 +39,7 @@ use std::sync::Arc;
 use kelp_seams::{Completion, WallMillis};
 
 use self::recent_writes::RecentWrites;
-use self::room::Room;
+use self::stalls::StallWaiters;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::base::event;
@@ -47,7 +47,7 @@ use crate::entries::batch::WriteBatch;
 use crate::entries::memtable::Memtable;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::flush_control::FlushControl;
-use crate::keyspace::pace::Schedule;
+use crate::keyspace::pace::Throttle;
 use crate::keyspace::read_view::ReadView;
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::wal::keyspaces::KeyspaceMark;
@@ -61,7 +61,7 @@ pub use atomic_batch::AtomicBatch;
 pub use check::KeyspaceFault;
 pub(crate) use deleted_runs::DeletedRuns;
 pub use logged::Logged;
-pub(crate) use recent_writes::Beginning;
+pub(crate) use recent_writes::WriteTracking;
 pub(crate) use registry::Keyspaces;
 pub(crate) use sources::Sources;
 pub use written::Written;
@@ -108,7 +108,7 @@ struct Shared {
     writer: Mutex<()>,
     /// Replaced as a whole. Readers hold the lock for one clone of the `Arc`.
     sources: RwLock<Arc<Sources>>,
-    room: Room,
+    stalls: StallWaiters,
     flush_wanted: AtomicBool,
     listener: Mutex<Option<FlushListener>>,
     /// Called once, after the next flush.
@@ -119,7 +119,7 @@ struct Shared {
     /// Writes tracked for the conflict checks of open transactions.
     recent: Arc<RecentWrites>,
     /// How far writers are ahead of flushes and compactions.
-    schedule: Schedule,
+    throttle: Throttle,
     /// The time that [`Keyspace::remove_expired`] was given, in milliseconds.
     expired_by: AtomicU64,
 }
@@ -145,14 +145,14 @@ impl Keyspace {
                 limits,
                 writer: Mutex::new(()),
                 sources: RwLock::new(Arc::new(sources)),
-                room: Room::default(),
+                stalls: StallWaiters::default(),
                 flush_wanted: AtomicBool::new(false),
                 listener: Mutex::new(None),
                 flush_waiters: Mutex::default(),
                 control,
                 log,
                 recent: Arc::default(),
-                schedule: Schedule::default(),
+                throttle: Throttle::default(),
                 expired_by: AtomicU64::new(0),
             }),
         }
@@ -223,22 +223,22 @@ impl Keyspace {
     /// [`write`](Self::write) would fail anyway.
     pub fn has_room(&self) -> bool {
         self.shared.control.is_closed()
-            || self.sources().have_room(&self.shared.limits)
+            || self.sources().accept_writes(&self.shared.limits)
             || self.shared.control.check().is_err()
     }
 
     /// Runs `wake` as soon as there is no write stall, or the database is closed.
     pub fn on_room(&self, wake: Box<dyn FnOnce() + Send>) {
         let wake: Completion = Box::new(|| event::call("on_room", wake));
-        if let Some(wake) = self.shared.room.wait(wake, false, || self.has_room()) {
+        if let Some(wake) = self.shared.stalls.wait(wake, false, || self.has_room()) {
             wake();
         }
     }
 
     /// Like `on_room`, but also runs `wake` if a full disk prevents flushing.
-    pub(crate) fn on_room_or_full(&self, wake: Completion) {
+    pub(crate) fn on_resume_or_full(&self, wake: Completion) {
         let ends = || self.has_room() || self.shared.control.is_full();
-        if let Some(wake) = self.shared.room.wait(wake, true, ends) {
+        if let Some(wake) = self.shared.stalls.wait(wake, true, ends) {
             wake();
         }
     }
@@ -284,7 +284,7 @@ impl Keyspace {
     /// Takes the callbacks of waiters that can now proceed.
     pub(crate) fn take_wakes(&self) -> Vec<Completion> {
         let is_full = self.shared.control.is_full();
-        let mut wakes = self.shared.room.take(|| self.has_room(), is_full);
+        let mut wakes = self.shared.stalls.take(|| self.has_room(), is_full);
         if self.check().is_err() {
             wakes.extend(self.take_flush_waiters());
         }
@@ -368,9 +368,9 @@ impl Keyspace {
             .write()
             .unwrap_or_else(PoisonError::into_inner);
         let changed = Arc::new(change(&sources));
-        let has_room = changed.have_room(&shared.limits);
+        let has_room = changed.accept_writes(&shared.limits);
         let before = std::mem::replace(&mut *sources, changed);
-        let stalled = shared.room.note(has_room);
+        let stalled = shared.stalls.note(has_room);
         drop(sources);
         // Free the old sources outside the lock.
         drop(before);

@@ -75,7 +75,7 @@ fn write_until_killed(directory: &Path) {
 }
 
 #[test]
-fn a_killed_process_loses_nothing_that_it_was_told_to_be_safe() {
+fn a_killed_process_loses_no_acknowledged_write() {
     if let Some(directory) = std::env::var_os(DIRECTORY) {
         return write_until_killed(Path::new(&directory));
     }
@@ -83,10 +83,7 @@ fn a_killed_process_loses_nothing_that_it_was_told_to_be_safe() {
     let mut safe = 0;
     for kill in 1..=KILLS {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args([
-                "--exact",
-                "a_killed_process_loses_nothing_that_it_was_told_to_be_safe",
-            ])
+            .args(["--exact", "a_killed_process_loses_no_acknowledged_write"])
             .arg("--nocapture")
             .env(DIRECTORY, directory.path())
             .stdout(Stdio::piped())

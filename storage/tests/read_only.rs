@@ -24,7 +24,7 @@ const DIRECTORY: &str = "KELP_READ_ONLY_TEST_DIRECTORY";
 const NOBODY: u32 = 65_534;
 
 /// Reads the database as a user without write permission.
-fn look(directory: &Path) -> String {
+fn read_database(directory: &Path) -> String {
     let written = fs::write(directory.join("new"), "");
     assert_eq!(written.unwrap_err().kind(), ErrorKind::PermissionDenied);
     let seams = Seams::system().unwrap();
@@ -41,7 +41,7 @@ fn look(directory: &Path) -> String {
 }
 
 /// Reads the database in a child process that does not run as root.
-fn ask(program: &Path, directory: &Path) -> String {
+fn read_in_child(program: &Path, directory: &Path) -> String {
     let mut command = Command::new(program);
     command
         .args(["--exact", "data_can_be_read_by_those_who_cannot_write"])
@@ -63,7 +63,7 @@ fn allow(path: &Path, mode: u32) {
 #[test]
 fn data_can_be_read_by_those_who_cannot_write() {
     if let Some(directory) = std::env::var_os(DIRECTORY) {
-        return println!("{}", look(Path::new(&directory)));
+        return println!("{}", read_database(Path::new(&directory)));
     }
     let home = tempfile::tempdir().unwrap();
     allow(home.path(), 0o755);
@@ -83,10 +83,10 @@ fn data_can_be_read_by_those_who_cannot_write() {
     }
     allow(&directory, 0o555);
 
-    assert!(ask(&program, &directory).contains("it is open"));
+    assert!(read_in_child(&program, &directory).contains("it is open"));
     database.close();
     drop((keyspace, database));
-    let seen = ask(&program, &directory);
+    let seen = read_in_child(&program, &directory);
     assert!(seen.contains("[b\"1\", b\"2\"] and 1 table"), "{seen}");
     allow(&directory, 0o755);
 }

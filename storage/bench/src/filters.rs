@@ -33,9 +33,9 @@ pub fn compare(rounds: u64) -> Result<()> {
             if round == 0 {
                 fill(&database, &keyspace)?;
             }
-            look(&keyspace, 1)?;
+            lookup_absent(&keyspace, 1)?;
             let begun = Instant::now();
-            look(&keyspace, round + 2)?;
+            lookup_absent(&keyspace, round + 2)?;
             times[which].push(begun.elapsed().as_secs_f64() * 1e9 / LOOKUPS as f64);
         }
     }
@@ -62,7 +62,7 @@ fn fill(database: &Database, keyspace: &Keyspace) -> Result<()> {
 }
 
 /// Looks up absent keys between existing ones.
-fn look(keyspace: &Keyspace, seed: u64) -> Result<()> {
+fn lookup_absent(keyspace: &Keyspace, seed: u64) -> Result<()> {
     let rng = SeededRng::new(seed);
     for _ in 0..LOOKUPS {
         let absent = key(rng.next_u64() % RECORDS * 2 + 1);

@@ -66,7 +66,7 @@ pub const MIXES: &[(&str, bool, Workload)] = &[
 ];
 
 /// Background writes per second.
-const BESIDE: u64 = 20_000;
+const WRITE_RATE: u64 = 20_000;
 
 /// The same reads as above, while another thread writes at a fixed rate.
 fn read_while_writing(engine: &dyn Engine, scale: &Scale) -> Result<f64> {
@@ -77,7 +77,7 @@ fn read_while_writing(engine: &dyn Engine, scale: &Scale) -> Result<f64> {
             let started = Instant::now();
             let mut written = 0;
             while !done.load(Ordering::Relaxed) {
-                let due = (started.elapsed().as_secs_f64() * BESIDE as f64) as u64;
+                let due = (started.elapsed().as_secs_f64() * WRITE_RATE as f64) as u64;
                 for _ in written..due {
                     engine.put(&key(rng.next_u64() % scale.records), values.next(), false)?;
                 }

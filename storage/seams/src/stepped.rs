@@ -45,8 +45,8 @@ impl SteppedExecutor {
     pub fn step_one(&self) -> bool {
         let work = lock(&self.shared).blocking.pop_front();
         if let Some(work) = work {
-            let tell = work();
-            tell();
+            let complete = work();
+            complete();
             return true;
         }
         let Some((index, mut job)) = self.take_ready() else {

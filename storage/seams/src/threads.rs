@@ -251,8 +251,8 @@ impl Pool {
                 queue.idle -= 1;
             };
             drop(queue);
-            let tell = work();
-            tell();
+            let complete = work();
+            complete();
         }
     }
 }

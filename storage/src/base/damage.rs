@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use kelp_seams::WallMillis;
 
 use crate::base::error::{
-    Corruption, MISSING, OpenError, StorageError, fault_text, file_error, of_system,
+    Corruption, MISSING, OpenError, StorageError, fault_text, file_error, os_cause,
 };
 
 /// Errors that indicate a media failure: EIO, ENXIO, ENODATA, EBADMSG, EUCLEAN, EREMOTEIO. Others
@@ -190,7 +190,7 @@ impl From<Corruption> for Damage {
 
 /// Whether the error is a media failure and not a transient condition.
 pub(crate) fn is_medium_error(error: &io::Error) -> bool {
-    of_system(error)
+    os_cause(error)
         .raw_os_error()
         .is_some_and(|number| MEDIUM_ERRORS.contains(&number))
 }

@@ -52,15 +52,15 @@ struct FileError {
 }
 
 /// The underlying OS error, without the added file context.
-pub(crate) fn of_system(error: &io::Error) -> &io::Error {
+pub(crate) fn os_cause(error: &io::Error) -> &io::Error {
     let Some(inner) = error.get_ref() else {
         return error;
     };
     if let Some(file) = inner.downcast_ref::<FileError>() {
-        return of_system(&file.source);
+        return os_cause(&file.source);
     }
     let shared = inner.downcast_ref::<Arc<io::Error>>();
-    shared.map_or(error, |shared| of_system(shared))
+    shared.map_or(error, |shared| os_cause(shared))
 }
 
 /// Formats an error with its chain of causes, without duplicates.
@@ -245,7 +245,7 @@ impl StorageError {
 
 /// The failure of `action` on the file at `path`, unless `source` names a file already.
 pub(crate) fn file_error(action: &'static str, path: &Path, source: io::Error) -> io::Error {
-    if !std::ptr::eq(of_system(&source), &raw const source) {
+    if !std::ptr::eq(os_cause(&source), &raw const source) {
         return source;
     }
     let kind = source.kind();
@@ -308,7 +308,7 @@ pub enum OpenError {
     /// Corrupt or unreadable data was found earlier, at open or in use; see
     /// [`StorageError::Damaged`]. The replica must be replaced. If a file was only unreadable, the
     /// operator may repair the disk, remove QUARANTINE and retry.
-    #[error("{} is quarantined: {}", directory.display(), told(quarantine.as_deref()))]
+    #[error("{} is quarantined: {}", directory.display(), reason(quarantine.as_deref()))]
     Quarantined {
         /// The directory.
         directory: PathBuf,
@@ -334,7 +334,7 @@ pub enum OpenError {
     },
 }
 
-fn told(quarantine: Option<&Quarantine>) -> String {
+fn reason(quarantine: Option<&Quarantine>) -> String {
     let unknown = || "its file QUARANTINE does not say why".to_owned();
     quarantine.map_or_else(unknown, |quarantine| quarantine.damage.to_string())
 }
@@ -384,7 +384,7 @@ mod tests {
             panic!("{again}");
         };
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
-        assert_eq!(of_system(&error).raw_os_error(), Some(13));
+        assert_eq!(os_cause(&error).raw_os_error(), Some(13));
         let poisoned = StorageError::Poisoned(Arc::new(file_error("write", path, denied())));
         assert_eq!(
             poisoned.to_string(),

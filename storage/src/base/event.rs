@@ -53,31 +53,31 @@ pub enum Event {
 pub type EventListener = Arc<dyn Fn(&Event) + Send + Sync>;
 
 thread_local! {
-    static TELLING: Cell<bool> = const { Cell::new(false) };
+    static NOTIFYING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Sets [`TELLING`] until it is dropped. A listener may cause another event.
-struct Telling {
+/// Sets [`NOTIFYING`] until it is dropped. A listener may cause another event.
+struct Notifying {
     before: bool,
 }
 
-impl Telling {
+impl Notifying {
     fn begin() -> Self {
-        let before = TELLING.replace(true);
+        let before = NOTIFYING.replace(true);
         Self { before }
     }
 }
 
-impl Drop for Telling {
+impl Drop for Notifying {
     fn drop(&mut self) {
-        TELLING.set(self.before);
+        NOTIFYING.set(self.before);
     }
 }
 
 /// Whether this thread is running listeners. If so it must not wait in a write stall, because it
 /// may be the thread that ends the stall.
-pub(crate) fn is_telling() -> bool {
-    TELLING.get()
+pub(crate) fn is_notifying() -> bool {
+    NOTIFYING.get()
 }
 
 /// Calls the application's listener `name`. A panic is caught and logged, because the thread
@@ -99,14 +99,14 @@ impl Events {
 
     /// A completion that notifies all listeners, if any. Run it without locks, because listeners
     /// may call the database.
-    pub(crate) fn telling(&self, event: impl FnOnce() -> Event) -> Option<Completion> {
+    pub(crate) fn notifier(&self, event: impl FnOnce() -> Event) -> Option<Completion> {
         let listeners = self.lock().clone();
         if listeners.is_empty() {
             return None;
         }
         let event = event();
         Some(Box::new(move || {
-            let _telling = Telling::begin();
+            let _notifying = Notifying::begin();
             for listener in listeners {
                 call("on_event", || listener(&event));
             }

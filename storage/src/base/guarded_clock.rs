@@ -23,14 +23,14 @@ const JUMP_MILLIS_MAX: u64 = 60 * 60 * 1_000;
 
 /// How long a first reading that is far ahead may be corrected. Clocks are set from the network within minutes after a
 /// machine has started.
-const PROVED_AFTER: Duration = Duration::from_hours(1);
+const TRUSTED_AFTER: Duration = Duration::from_hours(1);
 
 /// A wall clock that guards against data loss from clock jumps.
 pub(crate) struct GuardedClock {
     clock: Arc<dyn Clock>,
     last: Mutex<Reading>,
     jumped: AtomicBool,
-    told: AtomicBool,
+    was_read: AtomicBool,
 }
 
 /// Invariant: `settled` is never after `time`.
@@ -52,7 +52,7 @@ enum Trust {
     /// Its first reading was far ahead, at this time. It may be corrected.
     FarAhead(Boottime),
     /// It is trusted.
-    Proved,
+    Trusted,
 }
 
 impl Reading {
@@ -63,7 +63,7 @@ impl Reading {
         } else if wall.get() > settled.get().saturating_add(JUMP_MILLIS_MAX) {
             Trust::FarAhead(at)
         } else {
-            Trust::Proved
+            Trust::Trusted
         };
         let time = wall.max(settled);
         Self {
@@ -83,7 +83,7 @@ impl Reading {
         match self.trust {
             Trust::Behind => wall.get() >= expected,
             Trust::FarAhead(_) => is_far_behind(wall, expected),
-            Trust::Proved => false,
+            Trust::Trusted => false,
         }
     }
 }
@@ -100,7 +100,7 @@ impl GuardedClock {
             clock,
             last: Mutex::new(Reading::first(wall, at, floor.unwrap_or(wall))),
             jumped: AtomicBool::new(false),
-            told: AtomicBool::new(false),
+            was_read: AtomicBool::new(false),
         }
     }
 
@@ -115,16 +115,16 @@ impl GuardedClock {
     }
 
     fn read(&self) -> Reading {
-        self.told.store(true, Ordering::Relaxed);
+        self.was_read.store(true, Ordering::Relaxed);
         let (at, wall) = (self.clock.boottime(), self.clock.wall());
         let mut last = self.lock();
         let elapsed = at.saturating_duration_since(last.at).as_millis();
         let elapsed = u64::try_from(elapsed).unwrap_or(u64::MAX);
         let expected = last.time.get().saturating_add(elapsed);
         if let Trust::FarAhead(since) = last.trust
-            && at.saturating_duration_since(since) >= PROVED_AFTER
+            && at.saturating_duration_since(since) >= TRUSTED_AFTER
         {
-            last.trust = Trust::Proved;
+            last.trust = Trust::Trusted;
         }
         if last.is_corrected(wall, expected) {
             *last = Reading::first(wall, at, last.settled);
@@ -155,8 +155,8 @@ impl GuardedClock {
     }
 
     /// Whether the clock was read, so that its time must be persisted.
-    pub(crate) fn has_told(&self) -> bool {
-        self.told.load(Ordering::Relaxed)
+    pub(crate) fn was_read(&self) -> bool {
+        self.was_read.load(Ordering::Relaxed)
     }
 
     /// Whether a forward jump of the wall clock is being ignored.
@@ -170,7 +170,7 @@ impl GuardedClock {
         last.time = last.time.max(self.clock.wall());
         last.at = self.clock.boottime();
         last.settled = last.time;
-        last.trust = Trust::Proved;
+        last.trust = Trust::Trusted;
         self.jumped.store(false, Ordering::Relaxed);
     }
 
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_never_goes_back_and_jumps_ahead_are_not_believed() {
+    fn time_never_goes_back_and_forward_jumps_are_ignored() {
         let clock = Arc::new(ManualClock::new());
         clock.set_wall(WallMillis::new(1_000_000));
         let floor = WallMillis::new(2_000_000);

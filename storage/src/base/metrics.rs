@@ -173,14 +173,14 @@ impl Counters {
     }
 
     /// Marks the start of a wait for a write and sync, unless one is in progress.
-    pub(crate) fn disk_asked(&self, now: Monotonic) {
+    pub(crate) fn disk_wait_began(&self, now: Monotonic) {
         if self.waiting_since.load(Ordering::Relaxed) == NEVER {
             self.waiting_since.store(now.as_nanos(), Ordering::Relaxed);
         }
     }
 
     /// Marks the end of the wait, on success or failure.
-    pub(crate) fn disk_answered(&self) {
+    pub(crate) fn disk_wait_ended(&self) {
         self.waiting_since.store(NEVER, Ordering::Relaxed);
     }
 

@@ -174,11 +174,11 @@ impl BackupFile {
             hasher.update(&piece[..count]);
             length += long(count);
         }
-        Ok(self.judge(length, hasher.digest()))
+        Ok(self.mismatch(length, hasher.digest()))
     }
 
     /// Returns the mismatch if `length` or `hash` is not the expected one.
-    fn judge(&self, length: u64, hash: u64) -> Option<&'static str> {
+    fn mismatch(&self, length: u64, hash: u64) -> Option<&'static str> {
         if length != self.bytes {
             return Some("it has another length");
         }

@@ -22,8 +22,8 @@ impl Database {
         drop(identity);
         if let Err(StorageError::Poisoned(error)) = &raised {
             let error = io::Error::new(error.kind(), Arc::clone(error));
-            for tell in end_writing(&self.shared.wal, Vec::new(), error) {
-                tell();
+            for callback in end_writing(&self.shared.wal, Vec::new(), error) {
+                callback();
             }
         }
         raised

@@ -67,20 +67,20 @@ impl Inspection {
     /// Lists the records of the write-ahead log, up to the first unreadable one.
     ///
     /// # Errors
-    /// [`OpenError::Io`], or the first error from `say`.
+    /// [`OpenError::Io`], or the first error from `emit`.
     pub fn wal<E: From<OpenError>>(
         &self,
-        mut say: impl FnMut(String) -> Result<(), E>,
+        mut emit: impl FnMut(String) -> Result<(), E>,
     ) -> Result<(), E> {
         for name in self.files(FileNumber::from_wal_name)? {
             let path = self.directory.join(&name);
             let file = self.vfs.open(&path).map_err(OpenError::io("open", &path))?;
             let number = FileNumber::from_wal_name(&name).unwrap_or(FileNumber::new(0));
-            say(name)?;
+            emit(name)?;
             let end = walk(&*file, self.identity.database, number, |offset, payload| {
-                say(format!("  {offset:>10} {}", record_line(payload)))
+                emit(format!("  {offset:>10} {}", record_line(payload)))
             });
-            say(format!("  {}", end.map_err(OpenError::io("read", &path))??))?;
+            emit(format!("  {}", end.map_err(OpenError::io("read", &path))??))?;
         }
         Ok(())
     }
@@ -91,7 +91,7 @@ impl Inspection {
     /// [`OpenError`]: the write-ahead log is damaged; [`wal`](Self::wal) shows where.
     pub fn logs<E: From<OpenError>>(
         &self,
-        mut say: impl FnMut(String) -> Result<(), E>,
+        mut emit: impl FnMut(String) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut found = Replayed::default();
         let database = self.identity.database;
@@ -100,7 +100,7 @@ impl Inspection {
             let index = |position: Option<LogPosition>| {
                 position.map_or("none".to_owned(), |position| position.index.to_string())
             };
-            say(format!(
+            emit(format!(
                 "log {number}: purged {}, first {}, committed {}, last {}, vote {}",
                 index(state.purged),
                 index(state.first()),
@@ -115,19 +115,19 @@ impl Inspection {
     /// Lists the records of the manifest, which define the tables of each keyspace.
     ///
     /// # Errors
-    /// [`OpenError`], or the first error from `say`.
+    /// [`OpenError`], or the first error from `emit`.
     pub fn manifest<E: From<OpenError>>(
         &self,
-        mut say: impl FnMut(String) -> Result<(), E>,
+        mut emit: impl FnMut(String) -> Result<(), E>,
     ) -> Result<(), E> {
         let loaded = manifest::load(&*self.vfs, &self.directory, self.identity.database)?;
         let Some(loaded) = loaded else {
-            return say("there is no manifest: the database has no keyspaces".to_owned());
+            return emit("there is no manifest: the database has no keyspaces".to_owned());
         };
-        say(loaded.path.display().to_string())?;
+        emit(loaded.path.display().to_string())?;
         for (offset, edit) in loaded.edits {
             for record in edit {
-                say(format!("  {offset:>10} {}", manifest_line(&record)))?;
+                emit(format!("  {offset:>10} {}", manifest_line(&record)))?;
             }
         }
         Ok(())
@@ -136,11 +136,11 @@ impl Inspection {
     /// Lists every entry of table `name`.
     ///
     /// # Errors
-    /// [`OpenError`], or the first error from `say`.
+    /// [`OpenError`], or the first error from `emit`.
     pub fn table<E: From<OpenError>>(
         &self,
         name: &str,
-        mut say: impl FnMut(String) -> Result<(), E>,
+        mut emit: impl FnMut(String) -> Result<(), E>,
     ) -> Result<(), E> {
         let path = self.directory.join(name);
         let number = FileNumber::from_sstable_name(name).ok_or_else(|| {
@@ -154,7 +154,7 @@ impl Inspection {
         let reader = SstableReader::open_any(&*self.vfs, &self.directory, number, cache)
             .map_err(OpenError::from)?;
         let properties = reader.properties();
-        say(format!(
+        emit(format!(
             "{} versions of {} keys, {} tombstones, {} bytes",
             properties.entry_count,
             properties.user_key_count,
@@ -165,7 +165,7 @@ impl Inspection {
         cursor.seek_first().map_err(OpenError::from)?;
         while let Some((key, trailer)) = cursor.entry() {
             let bytes = cursor.value().map_or(0, |value| value.len());
-            say(format!(
+            emit(format!(
                 "  {} {:?} number {} of {bytes} bytes",
                 key.escape_ascii(),
                 trailer.kind(),

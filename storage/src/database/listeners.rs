@@ -4,7 +4,7 @@ use std::io;
 
 use super::Database;
 use crate::base::damage::Damage;
-use crate::base::error::of_system;
+use crate::base::error::os_cause;
 use crate::base::event::{self, EventListener};
 
 impl Database {
@@ -28,8 +28,7 @@ impl Database {
     /// one already has. Nothing becomes durable after that, and the process must exit. It runs on a
     /// job's thread and must not block. Some of these failures reach no other callback.
     pub fn on_poisoned(&self, listener: Box<dyn FnOnce(&io::Error) + Send>) {
-        let listener =
-            |error: &io::Error| event::call("on_poisoned", || listener(of_system(error)));
+        let listener = |error: &io::Error| event::call("on_poisoned", || listener(os_cause(error)));
         self.shared.wal.poison.on_poisoned(Box::new(listener));
     }
 

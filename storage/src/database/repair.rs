@@ -190,14 +190,14 @@ fn save_tables(
             link(&*seams.vfs, &inspection.path(&name), &new.join(&name), None)?;
         }
     }
-    let is_whole = |record: &Record| match record {
+    let is_intact = |record: &Record| match record {
         Record::AddTable { table, .. } => !broken.contains(&table.number),
         Record::RemoveTable { number, .. } => !broken.contains(number),
         _ => true,
     };
     let edits = loaded.edits.iter().filter_map(|(_, edit)| {
-        let whole = edit.iter().filter(|record| is_whole(record));
-        let edit: Edit = whole.cloned().collect();
+        let intact = edit.iter().filter(|record| is_intact(record));
+        let edit: Edit = intact.cloned().collect();
         // An edit may have had nothing but broken tables.
         (!edit.is_empty()).then_some(edit)
     });
@@ -222,8 +222,8 @@ fn save_log(
     let vfs = &*database.shared.seams.vfs;
     let id = inspection.identity().database;
     let directory = inspection.path("");
-    let judged = recover::read(vfs, &directory, id, None, &mut Replayed::default());
-    if let Err(fault) = judged {
+    let checked = recover::read(vfs, &directory, id, None, &mut Replayed::default());
+    if let Err(fault) = checked {
         faults.push(fault.to_string());
     }
     let mut named = BTreeMap::new();

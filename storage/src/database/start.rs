@@ -13,13 +13,13 @@ use crate::disk::identity::Identity;
 use crate::disk::quarantine::{DamageWatch, Fence, QuarantineJob, QuarantineParts};
 use crate::entries::memtable::Reclaimer;
 use crate::keyspace::flush_control::FlushControl;
-use crate::keyspace::pace::Relief;
+use crate::keyspace::pace::L0Forecast;
 use crate::keyspace::replay::{ReplayKeyspaces, ReplayedKeyspace};
 use crate::keyspace::subject::Subject;
 use crate::keyspace::{Keyspace, KeyspaceParts, Keyspaces, Limits};
 use crate::log::hard_state::HardState;
 use crate::log::wal::Wal;
-use crate::log::wal::files::{Keeper, WalFile, WalFiles};
+use crate::log::wal::files::{FileJob, WalFile, WalFiles};
 use crate::log::wal::flusher::{Flusher, Writer};
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::wal::queue::{Queue, QueueStart};
@@ -94,7 +94,7 @@ pub(super) fn start(
     ));
     let logs = share(states, &wal, &options);
     let keyspaces = Arc::<Keyspaces>::default();
-    let tables = Arc::<Relief>::default();
+    let tables = Arc::<L0Forecast>::default();
     let compaction = start_compaction(&options, &seams, &keyspaces, &catalog, &tables);
     let flush_parts = FlushParts {
         keyspaces: Arc::clone(&keyspaces),
@@ -162,12 +162,12 @@ fn resume(keyspaces: &Keyspaces, flush: &FlushControl, compaction: &Compaction) 
 /// Starts the job that creates and removes log files, and attaches it and the flusher.
 fn start_keeper(seams: &Seams, wal: &Wal, flusher: JobHandle) {
     let notify = flusher.clone();
-    let keeper = Keeper {
+    let file_job = FileJob {
         files: Arc::clone(&wal.files),
         notify_flusher: Box::new(move || notify.notify()),
     };
-    let keeper = seams.executor.spawn_idle("wal-keeper", Box::new(keeper));
-    wal.attach(flusher, keeper);
+    let file_job = seams.executor.spawn_idle("wal-keeper", Box::new(file_job));
+    wal.attach(flusher, file_job);
 }
 
 fn start_compaction(
@@ -175,7 +175,7 @@ fn start_compaction(
     seams: &Seams,
     keyspaces: &Arc<Keyspaces>,
     catalog: &Arc<Catalog>,
-    tables: &Arc<Relief>,
+    tables: &Arc<L0Forecast>,
 ) -> Compaction {
     let counters = Arc::<CompactionCounters>::default();
     let keyspaces = Arc::clone(keyspaces);
@@ -200,7 +200,7 @@ fn start_flush(
     seams: &Seams,
     damage: &Arc<DamageWatch>,
     reclaimer: &Arc<Reclaimer>,
-    tables: Arc<Relief>,
+    tables: Arc<L0Forecast>,
 ) -> Arc<FlushControl> {
     let poison = Arc::clone(&parts.wal.poison);
     let control = Arc::new(FlushControl::new(

@@ -23,8 +23,8 @@ const LEFT_BY_MERGES_DIVISOR: u64 = 4;
 const LEFT_BY_MERGES_MAX: u64 = 64 << 20;
 
 /// Free space is checked again after this many bytes, or this fraction of the reserve.
-const LOOK_BYTES_MAX: u64 = 16 << 20;
-const LOOK_DIVISOR: u64 = 8;
+const RECHECK_BYTES_MAX: u64 = 16 << 20;
+const RECHECK_DIVISOR: u64 = 8;
 
 /// Tracks the free space on a directory's volume.
 pub(crate) struct DiskSpace {
@@ -67,8 +67,8 @@ impl DiskSpace {
         let free = free.saturating_add(self.merged.load(Ordering::Relaxed));
         let kept = self.reserve_bytes.saturating_add(unflushed());
         let left = (free.saturating_sub(kept) / 2).checked_sub(bytes);
-        let until_look = (self.reserve_bytes / LOOK_DIVISOR).min(LOOK_BYTES_MAX);
-        let claimable = left.unwrap_or(0).min(until_look);
+        let until_recheck = (self.reserve_bytes / RECHECK_DIVISOR).min(RECHECK_BYTES_MAX);
+        let claimable = left.unwrap_or(0).min(until_recheck);
         self.claimable.store(claimable, Ordering::Relaxed);
         self.is_short.store(left.is_none(), Ordering::Relaxed);
         left.is_some()

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_with_too_little_room_holds_nothing() {
+    fn nothing_is_reserved_on_a_full_disk() {
         let faults = FaultFs::over(MemFs::new());
         let reserve = on(faults.clone());
         faults.add(FaultRule {

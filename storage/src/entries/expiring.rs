@@ -19,13 +19,13 @@ impl Expiring {
     }
 
     /// Whether `encoded` is long enough to hold an expiry time.
-    pub(crate) fn has_room(encoded: &[u8]) -> bool {
+    pub(crate) fn is_long_enough(encoded: &[u8]) -> bool {
         encoded.len() >= TIME_BYTES
     }
 
     /// `None` if `bytes` is too short.
     pub(crate) fn from_encoded(bytes: Bytes) -> Option<Self> {
-        Self::has_room(&bytes).then_some(Self(bytes))
+        Self::is_long_enough(&bytes).then_some(Self(bytes))
     }
 
     pub(crate) fn encoded(&self) -> &Bytes {

@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn writers_stop_taking_note_when_no_scan_is_helped() {
+    fn writers_stop_tracking_when_no_scan_benefits() {
         let runs = wanted();
         runs.add(run("b", "d"), at(12), NOW);
         for sequence in (13..).take(UNUSED_PUTS_MAX + 1) {

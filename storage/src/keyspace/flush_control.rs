@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kelp_seams::JobHandle;
 
-use super::install_request::{Answer, InstallRequest};
+use super::install_request::{InstallCallback, InstallRequest};
 use crate::base::error::StorageError;
 use crate::base::event::Events;
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::disk::quarantine::DamageWatch;
 use crate::entries::memtable::Reclaimer;
 use crate::keyspace::Keyspace;
-use crate::keyspace::pace::{Drain, Relief};
+use crate::keyspace::pace::{L0Forecast, Throughput};
 use crate::log::wal::poison::PoisonWatch;
 use crate::tables::staged::StagedVersion;
 
@@ -28,8 +28,8 @@ pub(crate) struct FlushControl {
     counters: Counters,
     events: Arc<Events>,
     /// The flush rate and the L0 drain forecast, for write throttling.
-    memtables: Drain,
-    tables: Arc<Relief>,
+    memtables: Throughput,
+    tables: Arc<L0Forecast>,
     installs: Mutex<VecDeque<InstallRequest>>,
     /// Whether the last flush failed because the disk was full.
     full: AtomicBool,
@@ -74,7 +74,7 @@ impl FlushControl {
         damage: Arc<DamageWatch>,
         poison: Arc<PoisonWatch>,
         reclaimer: Arc<Reclaimer>,
-        tables: Arc<Relief>,
+        tables: Arc<L0Forecast>,
         events: Arc<Events>,
     ) -> Self {
         Self {
@@ -126,11 +126,11 @@ impl FlushControl {
         &self.counters
     }
 
-    pub(crate) fn memtables(&self) -> &Drain {
+    pub(crate) fn memtables(&self) -> &Throughput {
         &self.memtables
     }
 
-    pub(crate) fn tables(&self) -> &Relief {
+    pub(crate) fn tables(&self) -> &L0Forecast {
         &self.tables
     }
 
@@ -149,7 +149,12 @@ impl FlushControl {
     }
 
     /// Queues an install, or fails it if the database is closed.
-    pub(crate) fn install(&self, keyspace: Keyspace, staged: StagedVersion, answer: Answer) {
+    pub(crate) fn install(
+        &self,
+        keyspace: Keyspace,
+        staged: StagedVersion,
+        answer: InstallCallback,
+    ) {
         let request = InstallRequest::new(keyspace, staged, answer);
         let mut installs = self.installs();
         if self.is_closed() {

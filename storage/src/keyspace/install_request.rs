@@ -5,17 +5,17 @@ use crate::keyspace::Keyspace;
 use crate::tables::staged::StagedVersion;
 
 /// Called once with the outcome.
-pub(crate) type Answer = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
+pub(crate) type InstallCallback = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
 
 /// A pending install. Dropping it reports that the database was closed.
 pub(crate) struct InstallRequest {
     keyspace: Keyspace,
     staged: Option<StagedVersion>,
-    answer: Option<Answer>,
+    answer: Option<InstallCallback>,
 }
 
 impl InstallRequest {
-    pub(crate) fn new(keyspace: Keyspace, staged: StagedVersion, answer: Answer) -> Self {
+    pub(crate) fn new(keyspace: Keyspace, staged: StagedVersion, answer: InstallCallback) -> Self {
         Self {
             keyspace,
             staged: Some(staged),

@@ -44,11 +44,11 @@ impl Average {
 
 /// The recent throughput of a background job.
 #[derive(Debug, Default)]
-pub(crate) struct Drain {
+pub(crate) struct Throughput {
     nanos_per_mebibyte: Average,
 }
 
-impl Drain {
+impl Throughput {
     /// Records that processing `bytes` took `elapsed`.
     pub(crate) fn measured(&self, bytes: u64, elapsed: Duration) {
         if bytes < MEASURED_BYTES_MIN {
@@ -67,7 +67,7 @@ impl Drain {
     }
 
     /// The delay for a write of `bytes` under `pressure`.
-    pub(crate) fn price(&self, bytes: usize, pressure: Pressure) -> Duration {
+    pub(crate) fn delay(&self, bytes: usize, pressure: Pressure) -> Duration {
         if pressure <= PACED_FROM {
             return Duration::ZERO;
         }
@@ -84,7 +84,7 @@ impl Drain {
 /// The L0 count alone is a poor signal because it oscillates: many tables leave at the end of a
 /// compaction that may take many seconds, and deeper levels are compacted in between.
 #[derive(Debug, Default)]
-pub(crate) struct Relief {
+pub(crate) struct L0Forecast {
     nanos: AtomicU64,
     /// The average time per table leaving L0, including other compactions in between.
     nanos_per_table: Average,
@@ -101,7 +101,7 @@ pub(crate) struct Level0 {
     pub(crate) memtable_bytes: u64,
 }
 
-impl Relief {
+impl L0Forecast {
     /// Forecasts that tables leave after `time`. Zero means that none will.
     pub(crate) fn expect_in(&self, time: Duration) {
         self.nanos.store(nanos(time), Ordering::Relaxed);
@@ -115,7 +115,7 @@ impl Relief {
     /// The delay for a write of `bytes`, which is the larger of:
     /// - the L0 drain time for these bytes, scaled from 0 at 1/3 of the stall limit to 1 at 2/3;
     /// - the delay that makes the remaining L0 capacity last until tables next leave.
-    pub(crate) fn price(&self, bytes: usize, level: Level0) -> Duration {
+    pub(crate) fn delay(&self, bytes: usize, level: Level0) -> Duration {
         let until = u128::from(self.nanos.load(Ordering::Relaxed));
         if until == 0 {
             return Duration::ZERO;
@@ -125,14 +125,14 @@ impl Relief {
         let per_table = u128::from(self.nanos_per_table.get());
         let in_the_long_run = per_table * u128::from(above) / u128::from(stop);
         // The table that is being filled may be the last one.
-        let room = stop.saturating_sub(level.tables).max(1);
-        let until_relief = until / u128::from(room);
-        let per_table = in_the_long_run.max(until_relief);
+        let tables_left = stop.saturating_sub(level.tables).max(1);
+        let until_drain = until / u128::from(tables_left);
+        let per_table = in_the_long_run.max(until_drain);
         // A larger batch has a memtable of its own.
         let memtable_bytes = level.memtable_bytes.max(1);
         let bytes = long(bytes).min(memtable_bytes);
-        let price = per_table * u128::from(bytes) / u128::from(memtable_bytes);
-        Duration::from_nanos(u64::try_from(price).unwrap_or(u64::MAX))
+        let delay = per_table * u128::from(bytes) / u128::from(memtable_bytes);
+        Duration::from_nanos(u64::try_from(delay).unwrap_or(u64::MAX))
     }
 }
 
@@ -143,9 +143,9 @@ fn nanos(time: Duration) -> u64 {
 /// Accumulates write delays. Time between writes counts towards them, so a writer below the target
 /// rate never waits. Delays under a millisecond are batched, as such short sleeps cost too much.
 #[derive(Debug, Default)]
-pub(crate) struct Schedule {
+pub(crate) struct Throttle {
     /// The clock time, in nanoseconds, at which all delays so far have elapsed.
-    paid_at: AtomicU64,
+    next_write_at: AtomicU64,
 }
 
 const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -156,16 +156,16 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Smaller samples measure sync latency, not throughput.
 const MEASURED_BYTES_MIN: u64 = 1 << 20;
 
-impl Schedule {
-    /// Adds the delay `price` at `now`, and returns how long the writer must pause.
-    pub(crate) fn add(&self, price: Duration, now: Monotonic) -> Option<Duration> {
-        let (price, now) = (nanos(price), now.as_nanos());
+impl Throttle {
+    /// Adds the delay `delay` at `now`, and returns how long the writer must pause.
+    pub(crate) fn add(&self, delay: Duration, now: Monotonic) -> Option<Duration> {
+        let (delay, now) = (nanos(delay), now.as_nanos());
         let latest = now.saturating_add(nanos(PAUSE_MAX));
-        let next = |paid_at: u64| paid_at.max(now).saturating_add(price).min(latest);
+        let next = |next_write_at: u64| next_write_at.max(now).saturating_add(delay).min(latest);
         let (set, get) = (Ordering::Relaxed, Ordering::Relaxed);
         let before = self
-            .paid_at
-            .fetch_update(set, get, |paid_at| Some(next(paid_at)));
+            .next_write_at
+            .fetch_update(set, get, |next_write_at| Some(next(next_write_at)));
         let ahead = next(before.unwrap_or_default()) - now;
         let pause = Duration::from_nanos(ahead);
         (pause >= PAUSE_MIN).then_some(pause)
@@ -177,63 +177,63 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_use_more_time_the_less_room_is_left() {
-        let drain = Drain::default();
+    fn write_delays_grow_with_pressure() {
+        let drain = Throughput::default();
         assert_eq!(
-            drain.price(1 << 20, 999),
+            drain.delay(1 << 20, 999),
             Duration::ZERO,
             "nothing is known"
         );
         drain.measured(10 << 20, Duration::from_millis(100));
-        let price = |pressure| drain.price(1 << 20, pressure).as_millis();
-        let prices = [0, 600, 700, 800, 1_000, 5_000].map(price);
-        assert_eq!(prices, [0, 0, 5, 10, 20, 20]);
+        let delay = |pressure| drain.delay(1 << 20, pressure).as_millis();
+        let delays = [0, 600, 700, 800, 1_000, 5_000].map(delay);
+        assert_eq!(delays, [0, 0, 5, 10, 20, 20]);
         drain.measured(10 << 20, Duration::from_millis(500));
-        assert_eq!(price(800), 20);
+        assert_eq!(delay(800), 20);
         assert_eq!(drain.time_for(3 << 20), Duration::from_millis(60));
     }
 
     #[test]
     fn writers_keep_the_pace_at_which_tables_leave() {
-        let relief = Relief::default();
-        relief.left(10, Duration::from_secs(3));
-        let price = |tables| {
+        let l0_forecast = L0Forecast::default();
+        l0_forecast.left(10, Duration::from_secs(3));
+        let delay = |tables| {
             let level = Level0 {
                 tables,
                 stop_tables: 30,
                 memtable_bytes: 1 << 20,
             };
-            relief.price(1 << 20, level).as_millis()
+            l0_forecast.delay(1 << 20, level).as_millis()
         };
-        assert_eq!(price(25), 0, "none has to leave");
-        relief.expect_in(Duration::from_secs(1));
-        let prices = [0, 10, 15, 20, 25].map(price);
-        assert_eq!(prices, [33, 50, 150, 300, 450]);
-        relief.expect_in(Duration::from_secs(8));
+        assert_eq!(delay(25), 0, "none has to leave");
+        l0_forecast.expect_in(Duration::from_secs(1));
+        let delays = [0, 10, 15, 20, 25].map(delay);
+        assert_eq!(delays, [33, 50, 150, 300, 450]);
+        l0_forecast.expect_in(Duration::from_secs(8));
         assert_eq!(
-            [0, 25, 29, 30, 40].map(price),
+            [0, 25, 29, 30, 40].map(delay),
             [266, 1_600, 8_000, 8_000, 8_000]
         );
     }
 
     #[test]
-    fn whoever_is_slower_than_the_pace_never_waits() {
-        let (schedule, price) = (Schedule::default(), Duration::from_micros(500));
+    fn a_writer_below_the_target_rate_never_waits() {
+        let (throttle, delay) = (Throttle::default(), Duration::from_micros(500));
         let mut now = Monotonic::from_nanos(1 << 40);
         for _ in 0..1_000 {
-            assert_eq!(schedule.add(price, now), None);
-            now = now + price;
+            assert_eq!(throttle.add(delay, now), None);
+            now = now + delay;
         }
         let mut waited = Duration::ZERO;
         for _ in 0..1_000 {
-            let pause = schedule.add(price, now).unwrap_or_default();
+            let pause = throttle.add(delay, now).unwrap_or_default();
             waited += pause;
             now = now + pause;
         }
-        let due = price * 1_000;
+        let due = delay * 1_000;
         assert!(waited <= due && waited + PAUSE_MIN >= due, "{waited:?}");
-        let far = schedule.add(Duration::from_hours(1), now);
-        let next = schedule.add(price, now);
+        let far = throttle.add(Duration::from_hours(1), now);
+        let next = throttle.add(delay, now);
         assert_eq!([far, next], [Some(PAUSE_MAX); 2]);
     }
 }

@@ -35,7 +35,7 @@ struct Recent {
 }
 
 /// A guard that keeps writes tracked from the start of a transaction.
-pub(crate) struct Beginning {
+pub(crate) struct WriteTracking {
     writes: Arc<RecentWrites>,
     sequence: SequenceNumber,
     replaced: u64,
@@ -43,7 +43,7 @@ pub(crate) struct Beginning {
 
 impl RecentWrites {
     /// Starts tracking after `sequence`, the last write. The caller holds the writer lock.
-    pub(crate) fn begin(self: &Arc<Self>, sequence: SequenceNumber) -> Beginning {
+    pub(crate) fn begin(self: &Arc<Self>, sequence: SequenceNumber) -> WriteTracking {
         let is_first = self.open.fetch_add(1, Ordering::SeqCst) == 0;
         let mut recent = self.lock();
         if is_first {
@@ -51,7 +51,7 @@ impl RecentWrites {
         }
         let replaced = recent.replaced;
         drop(recent);
-        Beginning {
+        WriteTracking {
             writes: Arc::clone(self),
             sequence,
             replaced,
@@ -97,7 +97,7 @@ impl Recent {
     }
 }
 
-impl Beginning {
+impl WriteTracking {
     /// Whether a key within `bounds` was written since the start. True if that is unknown.
     pub(crate) fn was_written(&self, bounds: &(Bound<Bytes>, Bound<Bytes>)) -> bool {
         let recent = self.writes.lock();
@@ -126,7 +126,7 @@ impl Beginning {
     }
 }
 
-impl Drop for Beginning {
+impl Drop for WriteTracking {
     fn drop(&mut self) {
         if self.writes.open.fetch_sub(1, Ordering::SeqCst) == 1 {
             let mut recent = self.writes.lock();

@@ -51,7 +51,7 @@ impl Keyspaces {
     }
 
     /// Whether no keyspace is in a write stall.
-    pub(crate) fn have_room(&self) -> bool {
+    pub(crate) fn accept_writes(&self) -> bool {
         self.lock().values().all(Keyspace::has_room)
     }
 

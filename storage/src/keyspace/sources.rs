@@ -84,7 +84,7 @@ impl Sources {
     }
 
     /// Whether the frozen memtables and L0 are both below their write stall limits.
-    pub(super) fn have_room(&self, limits: &Limits) -> bool {
+    pub(super) fn accept_writes(&self, limits: &Limits) -> bool {
         self.frozen.len() < limits.memtables_max
             && self.version.level(0).len() < limits.level_0_stop_tables
     }

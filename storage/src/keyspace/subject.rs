@@ -38,12 +38,12 @@ impl Subject for Keyspace {
     }
 
     fn expired_by(&self) -> WallMillis {
-        let told = || WallMillis::new(self.shared.expired_by.load(Ordering::Relaxed));
+        let from_caller = || WallMillis::new(self.shared.expired_by.load(Ordering::Relaxed));
         let log = self.shared.log.as_ref();
         match log {
             Some(log) if self.sources().expires() => log.time().settled(),
             Some(_) => WallMillis::default(),
-            None => told(),
+            None => from_caller(),
         }
     }
 
@@ -52,6 +52,6 @@ impl Subject for Keyspace {
     }
 
     fn take_refused(&self) -> Vec<Completion> {
-        self.shared.room.take(|| self.has_room(), true)
+        self.shared.stalls.take(|| self.has_room(), true)
     }
 }

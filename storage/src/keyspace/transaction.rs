@@ -16,7 +16,7 @@ use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::{RangeIterator, ReadView};
-use crate::keyspace::{Beginning, Keyspace, Logged, write};
+use crate::keyspace::{Keyspace, Logged, WriteTracking, write};
 use crate::log::wal::group_commit::GroupCommit;
 
 /// The isolation level of a transaction.
@@ -43,7 +43,7 @@ pub struct Transaction {
 struct Part {
     keyspace: Keyspace,
     view: ReadView,
-    beginning: Beginning,
+    tracking: WriteTracking,
     writes: BTreeMap<Bytes, Option<Bytes>>,
     /// The read set, kept only for serializable transactions.
     reads: Vec<Bounds>,
@@ -56,10 +56,10 @@ impl Transaction {
         keyspaces: &[&Keyspace],
     ) -> Result<Self, StorageError> {
         let begun = write::begin(&log, keyspaces)?;
-        let part = |(keyspace, view, beginning)| Part {
+        let part = |(keyspace, view, tracking)| Part {
             keyspace,
             view,
-            beginning,
+            tracking,
             writes: BTreeMap::new(),
             reads: Vec::new(),
         };
@@ -167,13 +167,13 @@ impl Transaction {
             // A read-only transaction saw a consistent snapshot and needs no check.
             if writes && !reads.is_empty() {
                 parts.push((part.keyspace, batch));
-                checks.push((part.beginning, reads));
+                checks.push((part.tracking, reads));
             }
         }
         write::write_atomically(&self.log, &parts, options, || {
             let mut all = checks.iter();
             let is_late = all
-                .any(|(beginning, reads)| reads.iter().any(|bounds| beginning.was_written(bounds)));
+                .any(|(tracking, reads)| reads.iter().any(|bounds| tracking.was_written(bounds)));
             if is_late {
                 return Err(StorageError::Conflict);
             }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::{Beginning, Keyspace, Logged, Sources, Written};
+use super::{Keyspace, Logged, Sources, WriteTracking, Written};
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::base::event::{self, Event};
@@ -22,7 +22,7 @@ use crate::log::wal::batch_record::{BatchPlace, EncodedBatch};
 use crate::log::wal::group_commit::GroupCommit;
 
 /// A keyspace's writer lock, and the sequence numbers for its part of a batch.
-struct Turn<'a> {
+struct WriteGuard<'a> {
     keyspace: &'a Keyspace,
     writer: MutexGuard<'a, ()>,
     sources: Arc<Sources>,
@@ -30,7 +30,7 @@ struct Turn<'a> {
     last: SequenceNumber,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> WriteGuard<'a> {
     /// Takes the writer lock, and freezes the memtable if the non-empty `batch` does not fit.
     fn take(keyspace: &'a Keyspace, batch: &WriteBatch) -> Self {
         let writer = keyspace.shared.lock_writer();
@@ -119,17 +119,17 @@ impl Keyspace {
             let log = Arc::clone(log);
             return Ok(self.nothing_written(Some(Logged { log, end })));
         }
-        self.wait_for_room(options, &batch)?;
+        self.throttle_write(options, &batch)?;
         let encoded = EncodedBatch::new(std::iter::once(&batch));
         log.check()?;
         check_space(log, std::iter::once(&batch))?;
-        let turn = Turn::take(self, &batch);
-        let parts = std::iter::once((turn.place(), turn.last));
+        let guard = WriteGuard::take(self, &batch);
+        let parts = std::iter::once((guard.place(), guard.last));
         let (start, end) = log.submit(encoded, parts)?;
-        turn.insert(batch, Some(start));
+        guard.insert(batch, Some(start));
         let log = Arc::clone(log);
         let logged = Logged { log, end };
-        let written = turn.end(Some(logged.clone()));
+        let written = guard.end(Some(logged.clone()));
         logged.wait(options.durability)?;
         Ok(written)
     }
@@ -138,9 +138,9 @@ impl Keyspace {
         if batch.is_empty() {
             return self.nothing_written(None);
         }
-        let turn = Turn::take(self, &batch);
-        turn.insert(batch, None);
-        turn.end(None)
+        let guard = WriteGuard::take(self, &batch);
+        guard.insert(batch, None);
+        guard.end(None)
     }
 
     fn nothing_written(&self, logged: Option<Logged>) -> Written {
@@ -165,12 +165,16 @@ impl Keyspace {
 
     /// Throttles the write, or blocks during a write stall. On a full disk a stall may never end,
     /// so puts are refused, while deletes proceed because they let compaction free space.
-    fn wait_for_room(&self, options: WriteOptions, batch: &WriteBatch) -> Result<(), StorageError> {
+    fn throttle_write(
+        &self,
+        options: WriteOptions,
+        batch: &WriteBatch,
+    ) -> Result<(), StorageError> {
         let (shared, Some(log)) = (&self.shared, &self.shared.log) else {
             return Ok(());
         };
         let (sources, limits) = (self.sources(), &shared.limits);
-        let is_stopped = !sources.have_room(limits) && !self.has_room();
+        let is_stopped = !sources.accept_writes(limits) && !self.has_room();
         let only_deletes = batch.only_deletes();
         if is_stopped && log.is_short_of_space() {
             match sources.stall(limits) {
@@ -180,7 +184,7 @@ impl Keyspace {
                 Stall::Memtables | Stall::Paced => {}
             }
         }
-        if options.no_stall || event::is_telling() {
+        if options.no_stall || event::is_notifying() {
             return if is_stopped {
                 Err(StorageError::Stalled)
             } else {
@@ -190,11 +194,11 @@ impl Keyspace {
         let control = &shared.control;
         if !is_stopped {
             let bytes = Memtable::bytes_of(batch);
-            let flushes = control.memtables().price(bytes, sources.pressure(limits));
-            let compactions = control.tables().price(bytes, sources.level_0(limits));
-            let price = flushes.max(compactions);
-            if !price.is_zero()
-                && let Some(pause) = shared.schedule.add(price, log.now())
+            let flushes = control.memtables().delay(bytes, sources.pressure(limits));
+            let compactions = control.tables().delay(bytes, sources.level_0(limits));
+            let delay = flushes.max(compactions);
+            if !delay.is_zero()
+                && let Some(pause) = shared.throttle.add(delay, log.now())
             {
                 log.pause(pause);
                 control.counters().count_wait(Stall::Paced, pause);
@@ -204,7 +208,7 @@ impl Keyspace {
         let stall = sources.stall(limits);
         let begun = log.now();
         let (wake, woken) = mpsc::channel();
-        self.on_room_or_full(Box::new(move || {
+        self.on_resume_or_full(Box::new(move || {
             // The receiver is gone if the writer has given up.
             let _ = wake.send(());
         }));
@@ -212,12 +216,12 @@ impl Keyspace {
         let _ = woken.recv();
         let waited = log.now().saturating_duration_since(begun);
         control.counters().count_wait(stall, waited);
-        let told = control.events().telling(|| Event::Stalled {
+        let notification = control.events().notifier(|| Event::Stalled {
             keyspace: self.name().to_owned(),
             waited,
         });
-        if let Some(tell) = told {
-            tell();
+        if let Some(callback) = notification {
+            callback();
         }
         let is_refused = control.is_full() || (log.is_short_of_space() && !only_deletes);
         if is_refused && !self.has_room() {
@@ -251,7 +255,7 @@ pub(crate) fn write_atomically(
         check_limits(part)?;
         keyspace.shared.control.check()?;
         keyspace.check_log(log)?;
-        keyspace.wait_for_room(options, part)?;
+        keyspace.throttle_write(options, part)?;
     }
     let mut logged = Logged {
         log: Arc::clone(log),
@@ -267,28 +271,28 @@ pub(crate) fn write_atomically(
     let encoded = EncodedBatch::new(batches.iter().copied());
     log.check()?;
     check_space(log, batches.iter().copied())?;
-    let (mut turns, mut held) = (Vec::with_capacity(count), Vec::new());
+    let (mut guards, mut held) = (Vec::with_capacity(count), Vec::new());
     for (keyspace, part) in parts {
         if part.is_empty() {
             held.push(keyspace.shared.lock_writer());
         } else {
-            turns.push(Turn::take(keyspace, part));
+            guards.push(WriteGuard::take(keyspace, part));
         }
     }
     check()?;
-    let places = turns.iter().map(|turn| (turn.place(), turn.last));
+    let places = guards.iter().map(|guard| (guard.place(), guard.last));
     let (start, end) = log.submit(encoded, places)?;
-    for (turn, part) in turns.iter().zip(batches) {
-        turn.insert(part.clone(), Some(start));
+    for (guard, part) in guards.iter().zip(batches) {
+        guard.insert(part.clone(), Some(start));
     }
-    drop((turns, held));
+    drop((guards, held));
     logged.end = end;
     logged.wait(options.durability)?;
     Ok(logged)
 }
 
 /// A keyspace, a view of it, and the guard that tracks later writes.
-type Begun = (Keyspace, ReadView, Beginning);
+type Begun = (Keyspace, ReadView, WriteTracking);
 
 /// Begins a transaction: returns consistent views of all keyspaces, sorted by name.
 pub(crate) fn begin(
@@ -302,8 +306,8 @@ pub(crate) fn begin(
     let writers = lock_writers(&in_order);
     let begun = in_order.iter().map(|keyspace| {
         let view = keyspace.view();
-        let beginning = keyspace.shared.recent.begin(view.sequence());
-        ((*keyspace).clone(), view, beginning)
+        let tracking = keyspace.shared.recent.begin(view.sequence());
+        ((*keyspace).clone(), view, tracking)
     });
     let begun = begun.collect();
     drop(writers);

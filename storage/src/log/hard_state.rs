@@ -66,9 +66,9 @@ pub(crate) struct HardState {
 /// The result of verifying the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SlotsFound {
-    Whole,
+    Intact,
     /// The newest slot was damaged and has been rewritten.
-    Mended,
+    Repaired,
     /// The newest slot is damaged and could not be rewritten.
     Damaged,
 }
@@ -225,16 +225,16 @@ impl HardState {
 
     /// Verifies the newest slot on disk and rewrites it from memory if it is damaged. That is safe
     /// because there is a second slot.
-    pub(crate) fn look(&self) -> io::Result<SlotsFound> {
+    pub(crate) fn verify(&self) -> io::Result<SlotsFound> {
         let mut state = match self.state.try_lock() {
             Ok(state) => state,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
             // Another thread is writing a new slot.
-            Err(TryLockError::WouldBlock) => return Ok(SlotsFound::Whole),
+            Err(TryLockError::WouldBlock) => return Ok(SlotsFound::Intact),
         };
         let sequence = state.content.sequence;
-        if self.holds(sequence)? || self.holds(sequence)? {
-            return Ok(SlotsFound::Whole);
+        if self.is_intact(sequence)? || self.is_intact(sequence)? {
+            return Ok(SlotsFound::Intact);
         }
         if state.failed.is_some() {
             return Ok(SlotsFound::Damaged);
@@ -249,15 +249,15 @@ impl HardState {
             state.failed = Some(Arc::new(file_error("write", &self.path, error)));
             return Ok(SlotsFound::Damaged);
         }
-        Ok(if self.holds(sequence)? {
-            SlotsFound::Mended
+        Ok(if self.is_intact(sequence)? {
+            SlotsFound::Repaired
         } else {
             SlotsFound::Damaged
         })
     }
 
     /// Whether the slot of `sequence` is intact. An unreadable one is not, but may be rewritable.
-    fn holds(&self, sequence: u64) -> io::Result<bool> {
+    fn is_intact(&self, sequence: u64) -> io::Result<bool> {
         match read_slot(&*self.file, sequence % 2) {
             Err(error) if is_medium_error(&error) => Ok(false),
             read => Ok(read?.is_ok_and(|slot| slot.sequence == sequence)),

@@ -361,7 +361,7 @@ proptest! {
 }
 
 #[test]
-fn marks_tell_what_the_disk_has_acknowledged() {
+fn marks_report_the_durable_position() {
     let (log, executor) = filled(3, 10);
     let marks = log.marks();
     assert_eq!(marks.durable, Some(entry(2, 10).position()));

@@ -52,7 +52,7 @@ pub(crate) struct Wal {
     /// For threads that wait until something is written or synced.
     progress: Progress,
     flusher: OnceLock<JobHandle>,
-    keeper: OnceLock<JobHandle>,
+    file_job: OnceLock<JobHandle>,
 }
 
 /// Files of the log that are kept until this is dropped.
@@ -95,14 +95,14 @@ impl Wal {
             poison: Arc::default(),
             progress: Progress::default(),
             flusher: OnceLock::new(),
-            keeper: OnceLock::new(),
+            file_job: OnceLock::new(),
         }
     }
 
     /// Starts the background work.
-    pub(crate) fn attach(&self, flusher: JobHandle, keeper: JobHandle) {
+    pub(crate) fn attach(&self, flusher: JobHandle, file_job: JobHandle) {
         let _ = self.flusher.set(flusher);
-        let _ = self.keeper.set(keeper);
+        let _ = self.file_job.set(file_job);
     }
 
     /// Lets `push` queue records. A callback wakes the flusher at once. Without one, the records
@@ -145,9 +145,9 @@ impl Wal {
         }
     }
 
-    pub(crate) fn notify_keeper(&self) {
-        if let Some(keeper) = self.keeper.get() {
-            keeper.notify();
+    pub(crate) fn notify_file_job(&self) {
+        if let Some(file_job) = self.file_job.get() {
+            file_job.notify();
         }
     }
 
@@ -191,7 +191,7 @@ impl Wal {
 
     /// Stops the background jobs and waits for them.
     pub(crate) fn stop_jobs(&self) {
-        for job in [self.flusher.get(), self.keeper.get()]
+        for job in [self.flusher.get(), self.file_job.get()]
             .into_iter()
             .flatten()
         {

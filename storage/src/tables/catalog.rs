@@ -52,7 +52,7 @@ pub(crate) struct TableChange {
     /// The last sequence number that the tables now cover. It never decreases.
     pub(crate) last_sequence: Option<SequenceNumber>,
     /// Whether to place the new tables in the deepest level that has no overlap above it.
-    pub(crate) sinks: bool,
+    pub(crate) to_deepest: bool,
 }
 
 /// The outcome of an edit.
@@ -215,11 +215,11 @@ impl Catalog {
     }
 
     /// Writes the current state as the first manifest of `directory`. Returns its versions, which
-    /// pin their tables, and the result of `look`, which runs under the same lock.
+    /// pin their tables, and the result of `inspect`, which runs under the same lock.
     pub(crate) fn write_state<T>(
         &self,
         directory: &Path,
-        look: impl FnOnce() -> Result<T, StorageError>,
+        inspect: impl FnOnce() -> Result<T, StorageError>,
     ) -> Result<(Vec<Arc<Version>>, T), StorageError> {
         let inner = self.lock();
         let number = self.next_number();
@@ -232,7 +232,7 @@ impl Catalog {
         );
         let written = writer.roll(number, &inner.state(number.next()), &[]);
         written.map_err(append_error)?;
-        let found = look()?;
+        let found = inspect()?;
         let versions = inner.keyspaces.values();
         let versions = versions.map(|entry| Arc::clone(&entry.version));
         Ok((versions.collect(), found))
@@ -257,7 +257,7 @@ impl Catalog {
 
     /// Persists the expiry time if a reader has used it, so expired values stay so after a restart.
     pub(crate) fn remember_time(&self) {
-        if !self.time.has_told() || self.is_closed() {
+        if !self.time.was_read() || self.is_closed() {
             return;
         }
         if let Err(error) = self.append(&mut self.lock(), Edit::new()) {
@@ -295,12 +295,12 @@ impl Catalog {
 
     /// The manifest in use.
     pub(crate) fn manifest_part(&self) -> Locked<Option<ManifestPart>> {
-        self.try_look(|inner| inner.writer.part())
+        self.try_inspect(|inner| inner.writer.part())
     }
 
     /// The table with the lowest number above `number`, of all versions.
     pub(crate) fn table_after(&self, number: FileNumber) -> Locked<Option<Arc<Table>>> {
-        self.try_look(|inner| {
+        self.try_inspect(|inner| {
             let versions = inner.keyspaces.values().map(|entry| &entry.version);
             let tables = versions.flat_map(|version| version.tables());
             let later = tables.filter(|(_, table)| table.meta().number > number);
@@ -329,9 +329,9 @@ impl Catalog {
     }
 
     /// Reads the state, unless an edit holds the lock, since that may be waiting for the disk.
-    fn try_look<T>(&self, look: impl FnOnce(&Inner) -> T) -> Locked<T> {
+    fn try_inspect<T>(&self, inspect: impl FnOnce(&Inner) -> T) -> Locked<T> {
         match self.inner.try_lock() {
-            Ok(inner) => Locked::Got(look(&inner)),
+            Ok(inner) => Locked::Got(inspect(&inner)),
             Err(TryLockError::WouldBlock) => Locked::Busy,
             Err(TryLockError::Poisoned(_)) => panic!("no edit panics"),
         }
@@ -346,12 +346,13 @@ impl Catalog {
         edit.insert(0, Record::NextNumber(next));
         inner.note_time(&self.time);
         edit.extend(inner.time.map(Record::Time));
-        if !inner.writer.has_room(&edit) {
+        if !inner.writer.fits(&edit) {
             self.roll(inner, &edit)?;
         }
         let appended = inner.writer.append(&edit);
         if appended.is_err() {
-            self.dead_files.doubt(edit.iter().filter_map(added_file));
+            self.dead_files
+                .mark_in_doubt(edit.iter().filter_map(added_file));
         }
         appended.map_err(|error| self.manifest_error(error))
     }
@@ -391,7 +392,7 @@ impl Catalog {
 impl Inner {
     /// Records the expiry time if a reader has used it.
     fn note_time(&mut self, clock: &GuardedClock) {
-        if clock.has_told() {
+        if clock.was_read() {
             self.time = Some(clock.settled());
         }
     }

@@ -24,10 +24,10 @@ mod error;
 mod filter;
 mod format;
 mod index;
-pub(crate) mod made_up;
 mod open_files;
 mod properties;
 mod reader;
+pub(crate) mod synthetic;
 mod writer;
 
 #[cfg(test)]

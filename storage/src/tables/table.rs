@@ -172,7 +172,8 @@ impl fmt::Debug for Table {
 impl Drop for Table {
     fn drop(&mut self) {
         if *self.dead.get_mut() {
-            self.dead_files.bury(self.meta.number, self.meta.bytes);
+            self.dead_files
+                .remove_table(self.meta.number, self.meta.bytes);
         }
     }
 }

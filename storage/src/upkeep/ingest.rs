@@ -35,7 +35,7 @@ pub struct Ingest {
     output: TableOutput,
     last: Option<Bytes>,
     /// The error that lost entries and so aborted the load.
-    void: Option<StorageError>,
+    aborted: Option<StorageError>,
 }
 
 /// The dependencies of an ingest.
@@ -54,7 +54,7 @@ impl Ingest {
             output: TableOutput::new(&parts.catalog, &version, table_bytes, RangeSet::default()),
             parts,
             last: None,
-            void: None,
+            aborted: None,
         }
     }
 
@@ -95,7 +95,7 @@ impl Ingest {
         self.output.delete(&properties.deleted);
         let copied = self.copy(&table);
         self.last = Some(properties.largest.clone());
-        copied.inspect_err(|error| self.void = Some(error.clone()))
+        copied.inspect_err(|error| self.aborted = Some(error.clone()))
     }
 
     fn copy(&mut self, table: &Arc<SstableReader>) -> Result<(), StorageError> {
@@ -109,7 +109,7 @@ impl Ingest {
     }
 
     fn check(&self) -> Result<(), StorageError> {
-        self.void.clone().map_or(Ok(()), Err)
+        self.aborted.clone().map_or(Ok(()), Err)
     }
 
     fn add_as(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
@@ -137,7 +137,7 @@ impl Ingest {
         let number = u64::from(kind != Kind::Put);
         let trailer = Trailer::new(SequenceNumber::new(number), kind);
         if let Err(error) = self.output.add(key, trailer, value) {
-            self.void = Some(error.clone());
+            self.aborted = Some(error.clone());
             return Err(error);
         }
         self.last = Some(Bytes::copy_from_slice(key));
@@ -151,7 +151,7 @@ impl Ingest {
     /// # Errors
     /// As for [`Keyspace::write_with`]; [`StorageError::Conflict`] when others write all the time. Nothing is visible then.
     pub fn finish(mut self) -> Result<(), StorageError> {
-        if let Some(error) = self.void.take() {
+        if let Some(error) = self.aborted.take() {
             return Err(error);
         }
         let tables = self.output.finish()?;
@@ -172,7 +172,7 @@ impl Ingest {
             self.parts.commits.sync_queued()?;
             let change = TableChange {
                 added: tables.iter().map(|table| (0, table.clone())).collect(),
-                sinks: true,
+                to_deepest: true,
                 ..TableChange::default()
             };
             let publish = |version: &Arc<Version>| replacement.publish(version);
@@ -188,12 +188,12 @@ impl Ingest {
                 self.output.keep();
                 self.parts.compaction.notify();
                 drop(replacement);
-                let told = self.parts.catalog.events().telling(|| Event::Ingested {
+                let notification = self.parts.catalog.events().notifier(|| Event::Ingested {
                     keyspace: self.keyspace.name().to_owned(),
                     bytes: tables.iter().map(|table| table.bytes).sum(),
                 });
-                if let Some(tell) = told {
-                    tell();
+                if let Some(callback) = notification {
+                    callback();
                 }
                 return Ok(());
             }

@@ -26,7 +26,7 @@ use std::time::Duration;
 use kelp_seams::{Clock, Job, Monotonic, Next, Step};
 
 pub(crate) use self::counters::ScrubCounters;
-use self::files::Turn;
+use self::files::NextFile;
 pub(crate) use self::files::{ScrubFiles, ScrubFilesParts};
 use crate::base::damage::{ReadError, Suspect};
 use crate::disk::check::Check;
@@ -106,18 +106,18 @@ impl ScrubJob {
             return self.begin_file(now);
         };
         match check.step(STEP_BYTES) {
-            Ok(look) => {
-                self.parts.counters.read(look.bytes);
-                if look.is_done {
+            Ok(progress) => {
+                self.parts.counters.read(progress.bytes);
+                if progress.is_done {
                     self.again = false;
                     self.parts.counters.file_done();
                 } else {
                     self.check = Some(check);
                 }
-                self.parts.options.time_of(look.bytes)
+                self.parts.options.time_of(progress.bytes)
             }
             Err(error) => {
-                self.doubt(check, error);
+                self.handle_error(check, error);
                 BUSY_PAUSE
             }
         }
@@ -125,7 +125,7 @@ impl ScrubJob {
 
     /// Rechecks a file after one failure and reports damage after two. On an error that does not
     /// indicate damage, skips the file until the next pass.
-    fn doubt(&mut self, mut check: Box<dyn Check>, error: ReadError) {
+    fn handle_error(&mut self, mut check: Box<dyn Check>, error: ReadError) {
         let Some(damage) = error.damage() else {
             let error = crate::base::error::StorageError::from(error);
             tracing::warn!(%error, "a file could not be scrubbed");
@@ -150,12 +150,12 @@ impl ScrubJob {
             self.parts.files.begin_pass();
         }
         match self.parts.files.next() {
-            Turn::File(check) => {
+            NextFile::File(check) => {
                 self.check = Some(check);
                 Duration::ZERO
             }
-            Turn::Busy => BUSY_PAUSE,
-            Turn::End => {
+            NextFile::Busy => BUSY_PAUSE,
+            NextFile::End => {
                 let began = self.began.take().unwrap_or(now);
                 self.parts.counters.pass_done(now);
                 let elapsed = now.saturating_duration_since(began);

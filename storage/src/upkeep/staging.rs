@@ -30,7 +30,7 @@ pub struct Staging {
     /// One per table of the description.
     files: Vec<StagedFile>,
     /// The error that aborted the staging.
-    void: Option<StorageError>,
+    aborted: Option<StorageError>,
     finished: bool,
 }
 
@@ -77,7 +77,7 @@ impl Staging {
             files: description.tables.iter().map(file).collect(),
             catalog: Arc::clone(catalog),
             description,
-            void: None,
+            aborted: None,
             finished: false,
         })
     }
@@ -106,7 +106,7 @@ impl Staging {
     /// [`StorageError::Corruption`]: the file does not match the description. This or a failed sync
     /// aborts the staging, and every later call returns the same error. [`StorageError::Closed`].
     pub fn write(&mut self, index: usize, offset: u64, bytes: &[u8]) -> Result<(), StorageError> {
-        if let Some(error) = &self.void {
+        if let Some(error) = &self.aborted {
             return Err(error.clone());
         }
         if self.catalog.is_closed() {
@@ -125,8 +125,8 @@ impl Staging {
         match file.write(&self.catalog, bytes) {
             Ok(()) => Ok(()),
             Err(WriteError::Write(error)) => Err(error),
-            Err(WriteError::Void(error)) => {
-                self.void = Some(error.clone());
+            Err(WriteError::Fatal(error)) => {
+                self.aborted = Some(error.clone());
                 Err(error)
             }
         }
@@ -137,7 +137,7 @@ impl Staging {
     /// # Errors
     /// As for [`Staging::write`]; the files are removed.
     pub fn finish(mut self) -> Result<StagedVersion, StorageError> {
-        if let Some(error) = &self.void {
+        if let Some(error) = &self.aborted {
             return Err(error.clone());
         }
         for (index, file) in self.files.iter().enumerate() {
@@ -197,7 +197,7 @@ impl std::fmt::Debug for Staging {
 enum WriteError {
     /// The same bytes may be written again.
     Write(StorageError),
-    Void(StorageError),
+    Fatal(StorageError),
 }
 
 impl StagedFile {
@@ -224,20 +224,20 @@ impl StagedFile {
         open.hasher.update(bytes);
         open.written += long(bytes.len());
         let (written, hash) = (open.written, open.hasher.digest());
-        let whole = written == self.bytes;
-        if whole && hash != self.hash {
+        let complete = written == self.bytes;
+        if complete && hash != self.hash {
             let fault = "the file is not the one that was described";
-            return Err(WriteError::Void(Corruption::new(path, 0, fault).into()));
+            return Err(WriteError::Fatal(Corruption::new(path, 0, fault).into()));
         }
         let FileState::Open(open) = &mut self.state else {
             return Ok(());
         };
-        if whole || open.written - open.synced >= SYNC_BYTES {
+        if complete || open.written - open.synced >= SYNC_BYTES {
             let synced = open.file.sync_data();
-            synced.map_err(|error| WriteError::Void(error.into()))?;
+            synced.map_err(|error| WriteError::Fatal(error.into()))?;
             open.synced = open.written;
         }
-        if whole {
+        if complete {
             self.state = FileState::Done;
         }
         Ok(())

@@ -98,18 +98,18 @@ impl Engine for Kelp {
     }
 
     fn put_in_flight(&self, pairs: &[(Vec<u8>, Vec<u8>)], in_flight: usize) -> Result<()> {
-        let mut under_way = VecDeque::with_capacity(in_flight);
+        let mut pending = VecDeque::with_capacity(in_flight);
         for (key, value) in pairs {
             let buffered = WriteOptions::new(Durability::Buffered);
             let written = self.keyspace.write_with(one(key, value), buffered)?;
-            under_way.extend(written.logged().cloned());
-            if under_way.len() == in_flight
-                && let Some(oldest) = under_way.pop_front()
+            pending.extend(written.logged().cloned());
+            if pending.len() == in_flight
+                && let Some(oldest) = pending.pop_front()
             {
                 oldest.persist()?;
             }
         }
-        under_way
+        pending
             .back()
             .map_or(Ok(()), kelp_storage::Logged::persist)?;
         Ok(())

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn manual_clock_moves_only_when_told() {
+fn manual_clock_moves_only_when_advanced() {
     let clock = ManualClock::new();
     clock.advance(Duration::from_micros(700));
     clock.advance(Duration::from_micros(700));

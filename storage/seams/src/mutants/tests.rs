@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn names_are_sorted_and_stand_once() {
+fn names_are_sorted_and_unique() {
     let mut sorted = MUTANT_NAMES.to_vec();
     sorted.sort_unstable();
     sorted.dedup();
@@ -9,7 +9,7 @@ fn names_are_sorted_and_stand_once() {
 }
 
 #[test]
-fn a_name_is_known_as_a_whole() {
+fn names_must_match_exactly() {
     assert!(is_mutant("ack_before_fsync"));
     assert!(!is_mutant("ack_before"));
     assert!(!is_mutant("ack_before_fsync_"));
@@ -18,7 +18,7 @@ fn a_name_is_known_as_a_whole() {
 
 #[cfg(not(kelp_mutants))]
 #[test]
-fn usual_builds_know_no_mutant() {
+fn normal_builds_have_no_mutant() {
     assert_eq!(chosen_mutant(), None);
     assert!(!crate::mutant!("ack_before_fsync"));
 }

@@ -21,7 +21,7 @@ impl Job for Send1 {
     }
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn a_job_is_stepped_at_spawn_and_after_each_notification() {
@@ -29,13 +29,13 @@ fn a_job_is_stepped_at_spawn_and_after_each_notification() {
     let (sender, receiver) = mpsc::channel();
     let handle = executor.spawn("test-job", Box::new(Send1(sender, Next::Idle)));
     for _ in 0..3 {
-        assert_eq!(receiver.recv_timeout(PATIENCE), Ok("step"));
-        assert_eq!(receiver.recv_timeout(PATIENCE), Ok("completion"));
+        assert_eq!(receiver.recv_timeout(TIMEOUT), Ok("step"));
+        assert_eq!(receiver.recv_timeout(TIMEOUT), Ok("completion"));
         handle.notify();
     }
     handle.stop();
     handle.stop();
-    while receiver.recv_timeout(PATIENCE).is_ok() {}
+    while receiver.recv_timeout(TIMEOUT).is_ok() {}
     assert_eq!(
         receiver.try_recv(),
         Err(mpsc::TryRecvError::Disconnected),
@@ -51,7 +51,7 @@ fn a_timer_fires_without_notification() {
     let (sender, receiver) = mpsc::channel();
     let handle = executor.spawn("timer-job", Box::new(Send1(sender, Next::At(due))));
     for _ in 0..4 {
-        assert!(receiver.recv_timeout(PATIENCE).is_ok());
+        assert!(receiver.recv_timeout(TIMEOUT).is_ok());
     }
     handle.stop();
 }
@@ -64,7 +64,7 @@ fn blocking_work_runs_on_another_thread() {
     drop(blocking(&executor, move || {
         sender.send(thread::current().id())
     }));
-    assert_ne!(receiver.recv_timeout(PATIENCE).unwrap(), here);
+    assert_ne!(receiver.recv_timeout(TIMEOUT).unwrap(), here);
 }
 
 struct StopSelf {
@@ -89,7 +89,7 @@ fn a_job_may_stop_itself() {
     let handle = executor.spawn("self-stop", Box::new(StopSelf { own, _alive: alive }));
     give.send(handle).unwrap();
     assert_eq!(
-        gone.recv_timeout(PATIENCE),
+        gone.recv_timeout(TIMEOUT),
         Err(mpsc::RecvTimeoutError::Disconnected)
     );
 }

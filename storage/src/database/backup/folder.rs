@@ -274,7 +274,7 @@ impl CopyingFile {
     /// # Errors
     /// [`BackupError::Damaged`], [`BackupError::Io`].
     pub fn finish(mut self) -> Result<(), BackupError> {
-        let fault = self.wanted.judge(self.written, self.hasher.digest());
+        let fault = self.wanted.mismatch(self.written, self.hasher.digest());
         if let Some(fault) = fault {
             return Err(BackupError::Damaged {
                 path: self.part.clone(),

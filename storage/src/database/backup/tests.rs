@@ -4,7 +4,7 @@ use std::sync::Arc;
 use super::*;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::golden;
-use crate::tables::catalog::tests::shelf::{Shelf, flush, merge, state};
+use crate::tables::catalog::tests::fixture::{Fixture, flush, merge, state};
 use crate::tables::pinned::PinnedVersion;
 
 const ENOSPC: i32 = 28;
@@ -52,8 +52,8 @@ fn count(disk: &MemFs, ending: &str) -> usize {
 
 #[test]
 fn a_later_backup_copies_what_is_new_and_removes_what_is_not_needed() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     flush(&catalog, &["a", "b"], 1);
     let first = PinnedVersion::new(flush(&catalog, &["c"], 2));
     let disk = MemFs::new();
@@ -74,9 +74,9 @@ fn a_later_backup_copies_what_is_new_and_removes_what_is_not_needed() {
 }
 
 #[test]
-fn a_backup_that_breaks_off_leaves_the_one_before_it() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+fn an_interrupted_backup_keeps_the_previous_one() {
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let first = PinnedVersion::new(flush(&catalog, &["a"], 1));
     let disk = MemFs::new();
     take(&first, &folder(&disk)).unwrap();
@@ -105,8 +105,8 @@ fn a_backup_that_breaks_off_leaves_the_one_before_it() {
 
 #[test]
 fn damage_is_named() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let pinned = PinnedVersion::new(flush(&catalog, &["a"], 1));
     let file = backup_of(&pinned).files().unwrap().remove(0);
     let path = Path::new("/backup").join(&file.name);
@@ -129,8 +129,8 @@ fn damage_is_named() {
 
 #[test]
 fn a_copy_with_other_bytes_does_not_get_the_name() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let pinned = PinnedVersion::new(flush(&catalog, &["a"], 1));
     let file = backup_of(&pinned).files().unwrap().remove(0);
     let disk = MemFs::new();

@@ -124,7 +124,7 @@ impl Running {
 
     /// Asserts that the database is healthy, also after a reopen.
     #[track_caller]
-    fn must_be_well(self) {
+    fn must_be_healthy(self) {
         assert_eq!(self.database.damage(), None);
         self.put("b").unwrap();
         self.log.append(vec![entry(6, "more")], must()).unwrap();
@@ -161,14 +161,17 @@ fn is_refused_for_ever(disk: &MemFs) -> bool {
         let Err(OpenError::Quarantined { quarantine, .. }) = opened else {
             panic!("opened, or refused for something else");
         };
-        let told = quarantine.unwrap().damage;
-        assert_eq!((told.offset, &told.fault), (found.offset, &found.fault));
+        let reported = quarantine.unwrap().damage;
+        assert_eq!(
+            (reported.offset, &reported.fault),
+            (found.offset, &found.fault)
+        );
     }
     true
 }
 
 #[test]
-fn damage_that_a_start_has_found_does_not_pass_for_whole_once_it_looks_so() {
+fn damage_found_at_open_stays_quarantined_after_it_disappears() {
     let (disk, _) = closed();
     let path = directory().join(HARD_STATE);
     let whole = content(&disk, &path);
@@ -350,17 +353,17 @@ fn a_read_error_that_does_not_repeat_is_forgotten() {
     let range = LogIndex::new(0)..LogIndex::new(1);
     assert_eq!(running.log.read(range, usize::MAX).unwrap().len(), 1);
     assert_eq!(running.database.metrics().rereads, 2);
-    running.must_be_well();
+    running.must_be_healthy();
 }
 
 #[test]
-fn an_error_of_the_moment_is_told_to_the_reader_alone() {
+fn a_transient_error_is_reported_only_to_the_reader() {
     for errno in [NO_MEMORY, NO_SPACE] {
         let running = Running::new();
         running.fail_reads("*", 9, errno);
         assert!(matches!(running.get(), Err(StorageError::Io(_))));
         running.faults.clear();
-        running.must_be_well();
+        running.must_be_healthy();
     }
 }
 
@@ -402,9 +405,9 @@ fn a_marker_that_cannot_be_written_does_not_stop_the_fence() {
             let running = Running::new();
             running.damage_table();
             let heard = Outcomes::default();
-            for tell in [Database::on_damage, Database::on_quarantined] {
+            for register in [Database::on_damage, Database::on_quarantined] {
                 let callback = heard.callback();
-                tell(&running.database, Box::new(move |_| callback(Ok(()))));
+                register(&running.database, Box::new(move |_| callback(Ok(()))));
             }
             running.faults.add(FaultRule {
                 operation: Some(operation),
@@ -423,7 +426,7 @@ fn a_marker_that_cannot_be_written_does_not_stop_the_fence() {
 }
 
 #[test]
-fn a_power_cut_while_the_marker_is_written_leaves_it_or_a_directory_that_finds_out_anew() {
+fn a_power_cut_keeps_the_marker_or_the_damage_is_found_again() {
     let running = Running::new();
     let table = running.damage_table();
     let cuts: Arc<Mutex<Vec<MemFs>>> = Arc::default();
@@ -443,7 +446,7 @@ fn a_power_cut_while_the_marker_is_written_leaves_it_or_a_directory_that_finds_o
 }
 
 #[test]
-fn who_waits_for_room_is_told_to_go_on_and_refused() {
+fn damage_wakes_and_refuses_a_stalled_writer() {
     let running = Running::new();
     running.damage_table();
     running.faults.add(FaultRule {

@@ -6,7 +6,7 @@ use kelp_seams::SeededRng;
 use super::operations::{Operation, State, Subject};
 use super::stage::Stage;
 use super::*;
-use crate::base::error::of_system;
+use crate::base::error::os_cause;
 use crate::disk::vfs::{Fault, FaultFs, FaultRule};
 
 const EIO: i32 = 5;
@@ -61,7 +61,7 @@ fn each_operation_fails_with(errno: i32) {
                 Subject::copied(&cut, &target).check(&expected, &place);
             }
             Err(StorageError::DiskFull { .. }) if errno == ENOSPC => {}
-            Err(StorageError::Io(error)) if of_system(error).raw_os_error() == Some(errno) => {}
+            Err(StorageError::Io(error)) if os_cause(error).raw_os_error() == Some(errno) => {}
             Err(other) => panic!("{place}: {other:?}"),
         }
         if made.is_err() {

@@ -68,7 +68,7 @@ fn a_vote_that_races_the_end_is_durable_or_refused() {
 }
 
 #[test]
-fn a_submission_whose_seal_fails_is_told_so() {
+fn a_failed_seal_is_reported_to_the_submission() {
     let disk = MemFs::new();
     let faults = FaultFs::new(Arc::new(disk.clone()));
     let stage = Stage::new(Arc::new(faults.clone()));

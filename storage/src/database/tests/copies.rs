@@ -26,7 +26,7 @@ fn count(view: &ReadView) -> usize {
 }
 
 #[test]
-fn a_checkpoint_is_the_database_at_that_moment() {
+fn a_checkpoint_is_a_point_in_time_copy() {
     let disk = MemFs::new();
     let stage = Stage::new(Arc::new(disk.clone()));
     let database = stage.open().unwrap();
@@ -82,7 +82,7 @@ fn a_checkpoint_ends_also_when_a_file_of_the_log_has_just_begun() {
 }
 
 #[test]
-fn listeners_hear_what_a_database_does_by_itself() {
+fn listeners_receive_background_events() {
     let stage = Stage::new(Arc::new(MemFs::new()));
     let database = stage.open().unwrap();
     let keyspace = database.keyspace("test").unwrap();
@@ -117,7 +117,7 @@ fn listeners_hear_what_a_database_does_by_itself() {
 }
 
 #[test]
-fn looking_at_a_database_writes_nothing() {
+fn a_read_only_open_writes_nothing() {
     let disk = MemFs::new();
     let stage = Stage::new(Arc::new(disk.clone()));
     let database = stage.open().unwrap();
@@ -133,8 +133,8 @@ fn looking_at_a_database_writes_nothing() {
     own.flush();
     stage.executor.run_until_idle();
     let options = DatabaseOptions::for_tests();
-    let look = || ReadOnlyDatabase::open(directory(), &options, &stage.seams);
-    assert!(matches!(look(), Err(OpenError::Locked { .. })));
+    let open_read_only = || ReadOnlyDatabase::open(directory(), &options, &stage.seams);
+    assert!(matches!(open_read_only(), Err(OpenError::Locked { .. })));
     let killed = disk.kill_clone();
     let killed_stage = Stage::new(Arc::new(killed.clone()));
     let before = killed.files();
@@ -194,7 +194,7 @@ fn repairing(disk: &MemFs) -> Seams {
 }
 
 #[test]
-fn a_repair_saves_what_is_whole_and_says_what_is_lost() {
+fn a_repair_saves_intact_data_and_reports_losses() {
     let disk = MemFs::new();
     let stage = Stage::new(Arc::new(disk.clone()));
     let database = stage.open().unwrap();
@@ -354,9 +354,9 @@ fn a_listener_that_writes_is_refused_before_it_waits_for_its_own_thread() {
     let database = stage.open().unwrap();
     let keyspace = database.keyspace("test").unwrap();
     let refused = Arc::new(Mutex::new(None));
-    let (told, writer) = (Arc::clone(&refused), keyspace.clone());
+    let (reported, writer) = (Arc::clone(&refused), keyspace.clone());
     database.on_event(Arc::new(move |_| {
-        let mut refused = told.lock().unwrap();
+        let mut refused = reported.lock().unwrap();
         for key in 0..100_000_u32 {
             if refused.is_some() {
                 return;

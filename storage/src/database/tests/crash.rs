@@ -219,8 +219,8 @@ impl Workload {
         let cut = self.disk.crash_clone(&rng);
         let image = Image::take(cut, false, &self.history.lock().unwrap());
         // The image has no pending writes, so its crash clone is a copy that the open may change.
-        let look = Stage::new(Arc::new(image.disk.crash_clone(&rng)));
-        let database = look.open().unwrap();
+        let probe = Stage::new(Arc::new(image.disk.crash_clone(&rng)));
+        let database = probe.open().unwrap();
         let found = states(&database);
         let history = self.history.lock().unwrap();
         assert!(
@@ -357,11 +357,11 @@ fn check(image: &Image, history: &History, rng: &SeededRng) {
     let stage = Stage::new(Arc::new(after));
     let database = stage.open().unwrap();
     assert_eq!(Shown::by(&database), shown, "what was shown is durable");
-    check_goes_on(&stage, database, shown.states);
+    check_writable(&stage, database, shown.states);
 }
 
 /// A recovered log accepts and keeps new entries.
-fn check_goes_on(stage: &Stage, database: Database, found: State) {
+fn check_writable(stage: &Stage, database: Database, found: State) {
     let log = database.log(LogNumber::new(0)).unwrap();
     let index = log
         .last()

@@ -200,7 +200,7 @@ impl Rng for Zero {
     }
 }
 
-fn append_in_vain(entry: &LogEntry) -> impl Fn(&Database) + use<> {
+fn failing_append(entry: &LogEntry) -> impl Fn(&Database) + use<> {
     let entry = entry.clone();
     move |database| {
         let log = database.log(LogNumber::new(0)).unwrap();
@@ -216,7 +216,7 @@ fn append_in_vain(entry: &LogEntry) -> impl Fn(&Database) + use<> {
 fn what_a_start_shows_after_a_failed_sync_is_durable() {
     // The second one fills the file, so that it is sealed in the same write.
     for entry in [entry(0, vec![1; 700]), entry(0, vec![1; 5_000])] {
-        let [shown, found] = restart_after_lost_sync("*.wal", append_in_vain(&entry));
+        let [shown, found] = restart_after_lost_sync("*.wal", failing_append(&entry));
         assert_eq!(shown.0.entries, [entry], "the system still shows the bytes");
         assert_eq!(found, shown);
     }
@@ -351,7 +351,7 @@ fn a_vote_that_hard_state_does_not_take_is_not_durable() {
 }
 
 #[test]
-fn whoever_listens_hears_of_a_failed_write_which_has_no_callback() {
+fn the_poison_listener_gets_a_failed_write_without_a_callback() {
     let faults = FaultFs::over(MemFs::new());
     let stage = Stage::new(Arc::new(faults.clone()));
     let database = stage.open().unwrap();
@@ -360,10 +360,10 @@ fn whoever_listens_hears_of_a_failed_write_which_has_no_callback() {
     log.append(vec![entry(0, vec![7; 10])], outcomes.callback())
         .unwrap();
     stage.executor.run_until_idle();
-    let told = Arc::new(Mutex::new(Vec::new()));
+    let reported = Arc::new(Mutex::new(Vec::new()));
     let listen = || {
-        let told = Arc::clone(&told);
-        let listener = move |error: &io::Error| told.lock().unwrap().push(error.raw_os_error());
+        let reported = Arc::clone(&reported);
+        let listener = move |error: &io::Error| reported.lock().unwrap().push(error.raw_os_error());
         database.on_poisoned(Box::new(listener));
     };
     listen();
@@ -371,11 +371,15 @@ fn whoever_listens_hears_of_a_failed_write_which_has_no_callback() {
         name: Some("*.wal".to_owned()),
         ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(EIO))
     });
-    assert_eq!(*told.lock().unwrap(), []);
+    assert_eq!(*reported.lock().unwrap(), []);
     log.put_committed(position(0)).unwrap();
     settle(&stage);
-    assert_eq!(*told.lock().unwrap(), [Some(EIO)]);
+    assert_eq!(*reported.lock().unwrap(), [Some(EIO)]);
     assert_eq!(outcomes.counts(), (1, 0), "nobody else was told");
     listen();
-    assert_eq!(*told.lock().unwrap(), [Some(EIO); 2], "later ones at once");
+    assert_eq!(
+        *reported.lock().unwrap(),
+        [Some(EIO); 2],
+        "later ones at once"
+    );
 }

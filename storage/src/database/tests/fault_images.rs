@@ -75,11 +75,11 @@ fn each_operation_fails_with(errno: i32) {
 }
 
 #[test]
-fn an_error_anywhere_leaves_all_keyspaces_at_one_moment() {
+fn an_error_anywhere_leaves_all_keyspaces_consistent() {
     each_operation_fails_with(EIO);
 }
 
 #[test]
-fn no_space_anywhere_leaves_all_keyspaces_at_one_moment() {
+fn no_space_anywhere_leaves_all_keyspaces_consistent() {
     each_operation_fails_with(ENOSPC);
 }

@@ -13,7 +13,7 @@ use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::Cached;
 
 /// Ample time on any machine for a call that does not wait for the disk.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Longer than the usual block, so that each value has a block of its own.
 const VALUE_BYTES: usize = 5_000;
@@ -226,7 +226,7 @@ impl Bench {
     }
 
     fn await_hang(&self, operation: Operation) {
-        assert_eq!(self.reached.recv_timeout(PATIENCE), Ok(operation));
+        assert_eq!(self.reached.recv_timeout(TIMEOUT), Ok(operation));
     }
 
     /// Returns the result of `call`, run on another thread while the disk hangs.
@@ -241,7 +241,7 @@ impl Bench {
             // The receiver is gone if the test has failed.
             let _ = sender.send(call(&keyspace));
         }));
-        let answer = answer.recv_timeout(PATIENCE);
+        let answer = answer.recv_timeout(TIMEOUT);
         answer.expect("nothing here waits for the disk").unwrap()
     }
 }

@@ -17,12 +17,12 @@ fn a_listener_that_panics_ends_neither_the_process_nor_the_database() {
     };
     let database = Database::open(directory(), DatabaseOptions::for_tests(), seams).unwrap();
     let keyspace = database.keyspace("test").unwrap();
-    let (tell, heard) = mpsc::channel();
-    let flushed = tell.clone();
+    let (sender, heard) = mpsc::channel();
+    let flushed = sender.clone();
     database.on_event(Arc::new(|_| panic!("the first listener")));
     database.on_event(Arc::new(move |event| {
         if let Event::Flushed { .. } = event {
-            tell.send("event").unwrap();
+            sender.send("event").unwrap();
         }
     }));
     keyspace.on_flushed(Arc::new(move || {

@@ -18,9 +18,9 @@ use crate::disk::vfs::MemFs;
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::transaction::Swap;
 
-const ORDERS: usize = 800;
+const INTERLEAVINGS: usize = 800;
 /// The most scheduling steps before the power loss. Usually all writes are done by then.
-const MOMENT_MAX: u32 = 200;
+const CRASH_STEP_MAX: u32 = 200;
 
 /// Runs each job on a shuttle thread. The clock is frozen, so only a notification wakes a job.
 struct Threads;
@@ -28,7 +28,7 @@ struct Threads;
 #[derive(Default)]
 struct Signals {
     /// Whether it was notified, and whether it was stopped.
-    told: Mutex<(bool, bool)>,
+    flags: Mutex<(bool, bool)>,
     changed: Condvar,
 }
 
@@ -43,14 +43,14 @@ fn run_job(mut job: Box<dyn Job>, signals: &Signals) {
         for completion in step.completions {
             completion();
         }
-        let mut told = signals.told.lock().unwrap();
-        while step.next != Next::Again && !told.0 && !told.1 {
-            told = signals.changed.wait(told).unwrap();
+        let mut flags = signals.flags.lock().unwrap();
+        while step.next != Next::Again && !flags.0 && !flags.1 {
+            flags = signals.changed.wait(flags).unwrap();
         }
-        if told.1 {
+        if flags.1 {
             return;
         }
-        told.0 = false;
+        flags.0 = false;
     }
 }
 
@@ -72,12 +72,12 @@ impl Executor for Threads {
 
 impl JobControl for Control {
     fn notify(&self) {
-        self.signals.told.lock().unwrap().0 = true;
+        self.signals.flags.lock().unwrap().0 = true;
         self.signals.changed.notify_one();
     }
 
     fn stop(&self) {
-        self.signals.told.lock().unwrap().1 = true;
+        self.signals.flags.lock().unwrap().1 = true;
         self.signals.changed.notify_one();
         let thread = self.thread.lock().unwrap().take();
         if let Some(thread) = thread
@@ -131,7 +131,7 @@ fn acknowledged_writes_survive() {
     let (before, images) = {
         let acknowledged = Arc::clone(&acknowledged);
         let cut = thread::spawn(move || {
-            for _ in 0..thread_rng().gen_range(0..MOMENT_MAX) {
+            for _ in 0..thread_rng().gen_range(0..CRASH_STEP_MAX) {
                 thread::yield_now();
             }
             let before = acknowledged.lock().unwrap().clone();
@@ -155,7 +155,7 @@ fn acknowledged_writes_survive() {
 }
 
 /// A writer changes two keys at a time, concurrently with flushes, compactions and a reader.
-fn views_are_whole() {
+fn views_are_atomic() {
     let disk = MemFs::new();
     let database = open(&disk);
     let keyspace = database.keyspace("test").unwrap();
@@ -244,7 +244,7 @@ fn checkpoints_can_be_opened() {
 }
 
 /// The database is closed while a writer waits for the disk and a checkpoint for the log.
-fn closing_leaves_nobody_behind() {
+fn close_wakes_all_waiters() {
     let database = open(&MemFs::new());
     let keyspace = database.keyspace("test").unwrap();
     let writer = thread::spawn(move || {
@@ -261,7 +261,7 @@ fn closing_leaves_nobody_behind() {
 }
 
 fn in_many_orders(run: fn()) {
-    shuttle::check_random(run, ORDERS);
+    shuttle::check_random(run, INTERLEAVINGS);
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn writers_jobs_and_a_power_cut_in_every_order() {
 
 #[test]
 fn views_and_changes_of_tables_in_every_order() {
-    in_many_orders(views_are_whole);
+    in_many_orders(views_are_atomic);
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn swaps_in_every_order() {
     in_many_orders(no_increment_is_lost);
     // PCT finds bugs that need few context switches (Burckhardt et al., ASPLOS 2010). It starves
     // threads, so it suits only runs without polling loops.
-    shuttle::check_pct(no_increment_is_lost, 4 * ORDERS, 4);
+    shuttle::check_pct(no_increment_is_lost, 4 * INTERLEAVINGS, 4);
 }
 
 #[test]
@@ -288,6 +288,6 @@ fn a_checkpoint_and_changes_in_every_order() {
 }
 
 #[test]
-fn an_end_in_every_order() {
-    in_many_orders(closing_leaves_nobody_behind);
+fn closing_in_every_order() {
+    in_many_orders(close_wakes_all_waiters);
 }

@@ -206,7 +206,7 @@ fn damage_is_found_at_any_moment_while_a_long_file_gives_way_to_a_short_one() {
 }
 
 #[test]
-fn on_a_full_disk_the_last_sync_is_proved_without_more_room() {
+fn on_a_full_disk_the_last_sync_is_proved_without_more_space() {
     let disk = MemFs::with_capacity(64 << 10);
     let stage = Stage::new(Arc::new(disk.clone()));
     let options = DatabaseOptions {

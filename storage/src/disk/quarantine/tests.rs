@@ -38,17 +38,17 @@ fn disk() -> MemFs {
 
 /// The outcome of an open.
 #[derive(Debug, PartialEq)]
-enum Told {
-    Welcome,
+enum Outcome {
+    Accepted,
     Refused,
     RefusedFor(Quarantine),
 }
 
-fn told(disk: &dyn Vfs) -> Told {
+fn outcome(disk: &dyn Vfs) -> Outcome {
     match Quarantine::refuse(disk, directory()) {
-        Ok(()) => Told::Welcome,
+        Ok(()) => Outcome::Accepted,
         Err(OpenError::Quarantined { quarantine, .. }) => {
-            quarantine.map_or(Told::Refused, |found| Told::RefusedFor(*found))
+            quarantine.map_or(Outcome::Refused, |found| Outcome::RefusedFor(*found))
         }
         Err(other) => panic!("{other}"),
     }
@@ -80,7 +80,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_marker_is_not_believed(position: prop::sample::Index, bit in 0..8_u8) {
+    fn a_changed_marker_is_rejected(position: prop::sample::Index, bit in 0..8_u8) {
         let mut bytes = marker().encode();
         let position = position.index(bytes.len());
         bytes[position] ^= 1 << bit;
@@ -97,12 +97,12 @@ proptest! {
 #[test]
 fn a_marker_refuses_the_directory_and_the_first_one_stays() {
     let disk = disk();
-    assert_eq!(told(&disk), Told::Welcome);
+    assert_eq!(outcome(&disk), Outcome::Accepted);
     marker().store(&disk, directory()).unwrap();
-    assert_eq!(told(&disk), Told::RefusedFor(marker()));
+    assert_eq!(outcome(&disk), Outcome::RefusedFor(marker()));
     let later = Quarantine::new(&damage(), WallMillis::new(7));
     later.store(&disk, directory()).unwrap();
-    assert_eq!(told(&disk), Told::RefusedFor(marker()));
+    assert_eq!(outcome(&disk), Outcome::RefusedFor(marker()));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn part_of_a_marker_refuses_as_well() {
         let disk = disk();
         let file = disk.create(&directory().join("QUARANTINE")).unwrap();
         file.write_at(&whole[..length], 0).unwrap();
-        assert_eq!(told(&disk), Told::Refused, "{length} bytes of it");
+        assert_eq!(outcome(&disk), Outcome::Refused, "{length} bytes of it");
     }
     let disk = disk();
     marker().store(&disk, directory()).unwrap();
@@ -122,7 +122,7 @@ fn part_of_a_marker_refuses_as_well() {
         0,
         Fault::Errno(5),
     ));
-    assert_eq!(told(&unreadable), Told::Refused);
+    assert_eq!(outcome(&unreadable), Outcome::Refused);
 }
 
 #[test]
@@ -142,13 +142,13 @@ fn a_marker_of_which_only_the_name_is_durable_refuses() {
     ));
     marker().store(&failing, directory()).unwrap_err();
     assert_eq!(*names.lock().unwrap(), [true], "the name was synced first");
-    assert_eq!(told(&disk), Told::Refused);
+    assert_eq!(outcome(&disk), Outcome::Refused);
 }
 
 #[derive(Debug)]
-struct Trouble(Option<Damage>);
+struct FakeError(Option<Damage>);
 
-impl Suspect for Trouble {
+impl Suspect for FakeError {
     fn damage(&self) -> Option<Damage> {
         self.0.clone()
     }
@@ -161,7 +161,7 @@ fn only_what_fails_twice_is_damage() {
     let mut once = || {
         looks += 1;
         if looks == 1 {
-            Err(Trouble(Some(damage())))
+            Err(FakeError(Some(damage())))
         } else {
             Ok(looks)
         }
@@ -169,18 +169,18 @@ fn only_what_fails_twice_is_damage() {
     assert_eq!(watch.read_twice(&mut once).unwrap(), 2);
     assert_eq!((watch.rereads(), watch.damage()), (1, None));
     watch
-        .read_twice(|| Err::<(), _>(Trouble(None)))
+        .read_twice(|| Err::<(), _>(FakeError(None)))
         .unwrap_err();
     assert_eq!((watch.rereads(), watch.damage()), (1, None));
     watch
-        .read_twice(|| Err::<(), _>(Trouble(Some(damage()))))
+        .read_twice(|| Err::<(), _>(FakeError(Some(damage()))))
         .unwrap_err();
     assert_eq!(watch.rereads(), 2);
     assert_eq!(watch.damage().map(|found| &**found), Some(&damage()));
 }
 
 #[test]
-fn the_first_damage_stays_and_each_listener_hears_of_it_once() {
+fn the_first_damage_stays_and_each_listener_runs_once() {
     let watch = DamageWatch::default();
     let heard = Arc::new(AtomicUsize::new(0));
     let listen = |watch: &DamageWatch| {
@@ -203,7 +203,7 @@ fn the_first_damage_stays_and_each_listener_hears_of_it_once() {
 }
 
 #[test]
-fn errors_of_the_moment_say_nothing_of_the_disk() {
+fn transient_errors_are_not_damage() {
     let unreadable = |number| {
         let error = io::Error::from_raw_os_error(number);
         Damage::unreadable("/data/000001.wal", 8, &error).is_some()

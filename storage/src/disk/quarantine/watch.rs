@@ -60,7 +60,7 @@ impl DamageWatch {
             fault = kept.fault,
             "the data cannot be trusted: the database has stopped"
         );
-        self.found.tell(kept);
+        self.found.notify(kept);
         if let Some(job) = self.job.get() {
             job.notify();
         }
@@ -156,7 +156,7 @@ impl DamageWatch {
     /// Records that writing the marker was attempted.
     pub(super) fn marked(&self) {
         if let Some(damage) = self.damage.get() {
-            self.marked.tell(damage);
+            self.marked.notify(damage);
         }
     }
 }
@@ -172,7 +172,7 @@ impl Listeners {
         listener(&damage);
     }
 
-    fn tell(&self, damage: &Arc<Damage>) {
+    fn notify(&self, damage: &Arc<Damage>) {
         let mut waiting = self.lock();
         waiting.happened = Some(Arc::clone(damage));
         let listeners = std::mem::take(&mut waiting.listeners);

@@ -202,7 +202,7 @@ impl FaultFs {
         Ok(())
     }
 
-    fn mend_sectors(&self, path: &Path, written: &Range<u64>) {
+    fn repair_sectors(&self, path: &Path, written: &Range<u64>) {
         self.lock().unreadable.retain(|(name, bytes)| {
             name != path || bytes.start < written.start || written.end < bytes.end
         });
@@ -309,7 +309,7 @@ impl VfsFile for FaultFile {
         match self.faults.fault(FaultOperation::Write, &self.path) {
             None => {
                 self.inner.write_at(data, offset)?;
-                self.faults.mend_sectors(&self.path, &range(offset, data));
+                self.faults.repair_sectors(&self.path, &range(offset, data));
                 Ok(())
             }
             Some(fault) => {

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kelp_seams::Rng;
 
-use self::crash::Drawn;
+use self::crash::RandomCrash;
 pub use self::crash::{Crash, CrashPart, EveryCrash};
 use self::file::{Content, MemFile};
 use self::held::Syncs;
@@ -80,7 +80,7 @@ impl MemFs {
     /// Sectors have 512 or 4,096 bytes. Lost data in a file that grew reads as zeros or garbage.
     #[must_use]
     pub fn crash_clone(&self, rng: &dyn Rng) -> Self {
-        self.crash_before(u64::MAX, &mut Drawn::new(rng))
+        self.crash_before(u64::MAX, &mut RandomCrash::new(rng))
     }
 
     /// A copy after a power loss before change number `before`; `crash` chooses what survives.

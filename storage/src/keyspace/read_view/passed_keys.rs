@@ -11,7 +11,7 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::DeletedRuns;
 
 /// The run cache is consulted after this many deleted keys, and then at each doubling.
-const STEPS_BEFORE_LOOK: usize = 8;
+const STEPS_BEFORE_LOOKUP: usize = 8;
 
 /// The shortest run worth caching. A scan passes a shorter one in microseconds.
 const RUN_KEYS_MIN: usize = 64;
@@ -51,7 +51,7 @@ impl PassedKeys {
     /// Records the deleted `key`. Returns a cached run around it that the scan can skip.
     pub(super) fn pass(&mut self, key: Bytes) -> Option<(Bytes, Bytes)> {
         self.steps += 1;
-        let asks = self.steps >= STEPS_BEFORE_LOOK && self.steps.is_power_of_two();
+        let asks = self.steps >= STEPS_BEFORE_LOOKUP && self.steps.is_power_of_two();
         let known = if asks {
             self.runs.find(&key, self.sequence, self.time)
         } else {
@@ -64,7 +64,7 @@ impl PassedKeys {
         if known.is_some() {
             self.steps = 0;
         } else if self.steps.is_multiple_of(PART_KEYS) {
-            self.tell();
+            self.record_run();
         }
         known
     }
@@ -72,13 +72,13 @@ impl PassedKeys {
     /// The scan has come to an entry, or to its end.
     pub(super) fn end(&mut self) {
         if self.steps >= RUN_KEYS_MIN {
-            self.tell();
+            self.record_run();
         }
         self.steps = 0;
         self.ends = None;
     }
 
-    fn tell(&self) {
+    fn record_run(&self) {
         let Some((first, last)) = &self.ends else {
             return;
         };

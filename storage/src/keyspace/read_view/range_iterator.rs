@@ -23,7 +23,7 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::version::VersionCursor;
 
 /// Keys of a deleted range to step over before seeking past it, which costs a search per source.
-const STEPS_BEFORE_LEAP: usize = 8;
+const STEPS_BEFORE_SEEK: usize = 8;
 
 /// An owned scan over a [`ReadView`](super::ReadView), which it keeps alive. Yields key and value.
 /// It is fused, and ends after any error except [`StorageError::ManyDeleted`].
@@ -139,7 +139,7 @@ impl RangeIterator {
             return Ok(Some((key, change)));
         };
         self.steps += 1;
-        if self.steps > STEPS_BEFORE_LEAP {
+        if self.steps > STEPS_BEFORE_SEEK {
             merge.skip(by + 1, &range)?;
         }
         Ok(Some((key, Change::Delete)))

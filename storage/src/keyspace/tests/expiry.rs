@@ -104,7 +104,7 @@ fn a_view_within_a_batch_has_the_time_at_which_it_was_made() {
 }
 
 #[test]
-fn who_writes_from_a_log_of_its_own_says_what_compaction_removes() {
+fn the_caller_sets_the_expiry_time_of_an_unlogged_keyspace() {
     let stage = Stage::new(Arc::new(MemFs::new()));
     let database = stage.open().unwrap();
     let replicated = database.unlogged_keyspace("state").unwrap();

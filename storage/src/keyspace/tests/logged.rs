@@ -331,7 +331,7 @@ fn the_loss_of_a_log_file_that_a_keyspace_needs_is_corruption() {
 }
 
 #[test]
-fn a_writer_that_will_not_wait_for_room_is_refused() {
+fn a_no_stall_write_is_refused_during_a_stall() {
     let bench = Bench::new();
     let users = bench.keyspace("users");
     let mut written = 0;
@@ -354,7 +354,7 @@ fn a_writer_that_will_not_wait_for_room_is_refused() {
 }
 
 #[test]
-fn a_full_disk_refuses_writes_until_there_is_room() {
+fn a_full_disk_refuses_writes_until_there_is_space() {
     let bench = Bench::new();
     let users = bench.keyspace("users");
     users.write(one("before", "")).unwrap();
@@ -403,7 +403,7 @@ fn a_failed_sync_ends_writing_and_reads_go_on() {
 }
 
 #[test]
-fn callbacks_run_in_order_whoever_writes() {
+fn callbacks_run_in_order_whichever_thread_writes() {
     let bench = Bench::new();
     let users = bench.keyspace("users");
     let outcomes = Outcomes::default();
@@ -413,13 +413,13 @@ fn callbacks_run_in_order_whoever_writes() {
         let written = users
             .write_with(one(&format!("{number}"), ""), buffered)
             .unwrap();
-        let (next, told) = (Arc::clone(&next), outcomes.callback());
+        let (next, report) = (Arc::clone(&next), outcomes.callback());
         written
             .logged()
             .unwrap()
             .on_persisted(Box::new(move |result| {
                 assert_eq!(next.fetch_add(1, Ordering::SeqCst), number);
-                told(result);
+                report(result);
             }));
         if number % 3 == 0 {
             // This thread writes the whole group, but the flusher still runs the callbacks.

@@ -72,8 +72,8 @@ impl Bench {
             thread::scope(|scope| {
                 let writer = scope.spawn(write);
                 while !writer.is_finished() {
-                    if self.keyspace.shared.room.is_awaited() {
-                        self.go_on();
+                    if self.keyspace.shared.stalls.is_awaited() {
+                        self.step_job();
                     } else {
                         thread::yield_now();
                     }
@@ -84,7 +84,7 @@ impl Bench {
     }
 
     /// Runs one job step, advancing the clock to when it is due.
-    fn go_on(&self) {
+    fn step_job(&self) {
         RUNS_JOBS.set(true);
         let has_stepped = self.stage.executor.step_one();
         RUNS_JOBS.set(false);
@@ -174,7 +174,7 @@ fn writers_are_slowed_down_before_too_many_tables_stop_them() {
         bench.stage.executor.run_until_idle();
     }
     while bench.metrics().compactions == 0 {
-        bench.go_on();
+        bench.step_job();
     }
     let before = bench.metrics();
     assert_eq!((before.paced_time, before.stalls), Default::default());

@@ -61,7 +61,7 @@ proptest! {
 }
 
 #[test]
-fn a_count_without_room_for_more_is_damage() {
+fn a_count_near_overflow_is_damage() {
     let empty = Slot::empty(DatabaseId::from_bytes([7; 16]));
     let (sequence, boot) = (slot::COUNT_MAX + 1, slot::COUNT_MAX + 1);
     for slot in [

@@ -5,7 +5,7 @@ use super::scan::{Boundary, Frame, Scanner, read_header};
 use crate::base::codec::{index, long};
 use crate::base::damage::ReadError;
 use crate::base::error::Corruption;
-use crate::disk::check::{Check, Look};
+use crate::disk::check::{Check, CheckStep};
 use crate::log::wal::format::FILE_HEADER_BYTES;
 
 /// Walks over one file.
@@ -47,7 +47,7 @@ impl WalCheck {
 }
 
 impl Check for WalCheck {
-    fn step(&mut self, bytes_max: usize) -> Result<Look, ReadError> {
+    fn step(&mut self, bytes_max: usize) -> Result<CheckStep, ReadError> {
         let start = match self.boundary {
             Some(boundary) => boundary,
             None => self.begin()?,
@@ -71,7 +71,7 @@ impl Check for WalCheck {
             }
         };
         self.boundary = Some(scanner.boundary());
-        Ok(Look {
+        Ok(CheckStep {
             bytes: index(scanner.offset - start.offset),
             is_done,
         })

@@ -188,7 +188,7 @@ impl WalFiles {
     }
 
     /// Resets file lengths to the minimum, because the log has no live data.
-    pub(crate) fn begin_anew(&self) {
+    pub(crate) fn reset_length(&self) {
         self.made.store(0, Ordering::Relaxed);
         // The preallocated file is too long; `create` truncates it.
         lock(&self.next).ready = None;
@@ -389,13 +389,13 @@ impl Located {
 }
 
 /// The file job: preallocates and deletes files, so that commits do not wait for either.
-pub(crate) struct Keeper {
+pub(crate) struct FileJob {
     pub(crate) files: Arc<WalFiles>,
     /// Wakes the flusher, which may be waiting for a file.
     pub(crate) notify_flusher: Box<dyn Fn() + Send>,
 }
 
-impl Job for Keeper {
+impl Job for FileJob {
     fn step(&mut self) -> Step {
         if self.files.prepare() {
             (self.notify_flusher)();

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use kelp_seams::{Clock, Completion, Job, Monotonic, Next, Step, mutant};
 
-use self::witness::free_place;
+use self::witness::witness_offset;
 use super::Wal;
 use super::files::{FIRST_FILE_BYTES, Prepared};
 use super::group::Group;
@@ -64,9 +64,9 @@ pub(crate) struct Writer {
 
 /// The result of trying to write a group.
 enum Outcome {
-    /// Written or permanently failed. `answered` runs before the callbacks.
+    /// Written or permanently failed. `io_done` runs before the callbacks.
     Over {
-        answered: Option<Completion>,
+        io_done: Option<Completion>,
         callbacks: Vec<Completion>,
     },
     /// To be retried, see [`Failure`].
@@ -79,7 +79,7 @@ pub(super) enum Waits {
     /// The next file is being created.
     File,
     /// The disk is full.
-    Room,
+    Space,
 }
 
 enum Failure {
@@ -122,15 +122,12 @@ impl Writer {
             },
         };
         match self.write_group(group) {
-            Outcome::Over {
-                answered,
-                callbacks,
-            } => Step {
+            Outcome::Over { io_done, callbacks } => Step {
                 next: Next::Again,
-                completions: answered.into_iter().chain(callbacks).collect(),
+                completions: io_done.into_iter().chain(callbacks).collect(),
             },
             Outcome::Waits(Waits::File) => Step::then(Next::Idle),
-            Outcome::Waits(Waits::Room) => {
+            Outcome::Waits(Waits::Space) => {
                 Step::then(Next::At(self.clock.monotonic() + NO_SPACE_RETRY))
             }
         }
@@ -147,12 +144,9 @@ impl Writer {
             },
         };
         match self.write_group(group) {
-            Outcome::Over {
-                answered,
-                callbacks,
-            } => {
-                if let Some(answered) = answered {
-                    answered();
+            Outcome::Over { io_done, callbacks } => {
+                if let Some(io_done) = io_done {
+                    io_done();
                 }
                 self.undelivered.extend(callbacks);
                 Ok(())
@@ -167,12 +161,12 @@ impl Writer {
     }
 
     fn write_group(&mut self, mut group: Group) -> Outcome {
-        self.wal.counters.disk_asked(self.clock.monotonic());
+        self.wal.counters.disk_wait_began(self.clock.monotonic());
         match self.write(&mut group) {
             Ok(()) => {
-                let (answered, callbacks) = self.finish(group);
+                let (io_done, callbacks) = self.finish(group);
                 Outcome::Over {
-                    answered: Some(answered),
+                    io_done: Some(io_done),
                     callbacks,
                 }
             }
@@ -182,13 +176,13 @@ impl Writer {
                 Outcome::Waits(Waits::File)
             }
             Err(Failure::NoSpace) => {
-                self.wal.counters.disk_answered();
+                self.wal.counters.disk_wait_ended();
                 self.pending = Some(group);
                 self.wal.counters.set_disk_full(true);
-                Outcome::Waits(Waits::Room)
+                Outcome::Waits(Waits::Space)
             }
             Err(Failure::Broken(error)) => Outcome::Over {
-                answered: None,
+                io_done: None,
                 callbacks: self.fail(group, error),
             },
         }
@@ -234,14 +228,14 @@ impl Writer {
         if mutant!("late_witness") {
             return Ok(());
         }
-        self.bear_witness(group)
+        self.write_witness(group)
     }
 
     fn write_frames(&mut self, group: &mut Group) -> Result<(), Failure> {
         let file = self.file(group)?;
         if self.witness_at < group.end_offset() && !mutant!("late_witness") {
             // These frames overwrite the witness and may share a sector with the data it covers.
-            self.bear_witness(group)?;
+            self.write_witness(group)?;
         }
         group.encode_frames(self.synced);
         if let Some(header) = &group.new_header {
@@ -255,7 +249,7 @@ impl Writer {
         };
         written.map_err(classify)?;
         self.unwitnessed = false;
-        if group.last_frame_offset() >= free_place(self.synced) {
+        if group.last_frame_offset() >= witness_offset(self.synced) {
             // The last frame now serves as a permanent witness.
             self.witness_at = u64::MAX;
         }
@@ -332,13 +326,13 @@ impl Writer {
         self.active_at = self.clock.monotonic();
         let retired = group.sync && self.wal.files.retire(group.live_from);
         if group.ends_early {
-            self.wal.files.begin_anew();
+            self.wal.files.reset_length();
         }
         let wanted = group
             .next_file
             .is_some_and(|next| self.wal.files.want(next));
         if wanted || retired {
-            self.wal.notify_keeper();
+            self.wal.notify_file_job();
         }
         self.wal.counters.unqueued(group.waiting_bytes);
         let Group {
@@ -346,15 +340,15 @@ impl Writer {
         } = group;
         self.wal.lock().give_back(bytes);
         let (wal, end) = (Arc::clone(&self.wal), self.wal.files.written());
-        let answered = move || {
-            wal.counters.disk_answered();
+        let io_done = move || {
+            wal.counters.disk_wait_ended();
             if group.sync {
                 wal.files.set_durable(end);
             }
         };
         // Do not acknowledge the write if damage was found on this disk.
         let callbacks = complete(callbacks, self.wal.damage.check());
-        (Box::new(answered), callbacks)
+        (Box::new(io_done), callbacks)
     }
 
     fn fail(&mut self, group: Group, error: io::Error) -> Vec<Completion> {
@@ -392,8 +386,8 @@ impl Writer {
         group.sync = true;
         match self.write(&mut group) {
             Ok(()) => {
-                let (answered, callbacks) = self.finish(group);
-                std::iter::once(answered).chain(callbacks).collect()
+                let (io_done, callbacks) = self.finish(group);
+                std::iter::once(io_done).chain(callbacks).collect()
             }
             // The file job has stopped, so `Busy` cannot occur, and a close cannot wait for space.
             Err(Failure::Busy | Failure::NoSpace) => {
@@ -479,7 +473,7 @@ pub(crate) fn end_writing(
     let mut completions = complete(callbacks, Err(error));
     // The failed write may have had no callback, so always notify the listeners.
     let poison = Arc::clone(&wal.poison);
-    completions.push(Box::new(move || poison.tell()));
+    completions.push(Box::new(move || poison.notify()));
     completions
 }
 

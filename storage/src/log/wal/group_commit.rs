@@ -204,13 +204,13 @@ impl GroupCommit {
         let has_undelivered = writer.has_undelivered();
         drop(writer);
         self.wal.moved();
-        if has_undelivered || helped == Err(Waits::Room) {
+        if has_undelivered || helped == Err(Waits::Space) {
             self.wal.notify_flusher();
         }
         match helped {
             Ok(()) => Ok(true),
             Err(Waits::File) => Ok(false),
-            Err(Waits::Room) => Err(StorageError::DiskFull { is_visible: true }),
+            Err(Waits::Space) => Err(StorageError::DiskFull { is_visible: true }),
         }
     }
 }

@@ -30,7 +30,7 @@ impl KeyspaceMarks {
     }
 
     /// Notes a record at `lsn` that advances a keyspace to `last`.
-    pub(crate) fn went_on(&mut self, place: BatchPlace, last: SequenceNumber, lsn: Lsn) {
+    pub(crate) fn advance(&mut self, place: BatchPlace, last: SequenceNumber, lsn: Lsn) {
         let mark = self.0.entry(place.keyspace).or_insert(KeyspaceMark {
             last,
             needed_from: None,

@@ -23,7 +23,7 @@ pub(crate) struct PoisonWatch {
 #[derive(Default)]
 struct Listeners {
     waiting: Vec<PoisonListener>,
-    told: bool,
+    notified: bool,
 }
 
 impl PoisonWatch {
@@ -34,7 +34,7 @@ impl PoisonWatch {
     }
 
     /// Runs the listeners. The caller must hold no lock.
-    pub(super) fn tell(&self) {
+    pub(super) fn notify(&self) {
         let Some(error) = self.error.get() else {
             return;
         };
@@ -43,7 +43,7 @@ impl PoisonWatch {
                 .listeners
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            listeners.told = true;
+            listeners.notified = true;
             std::mem::take(&mut listeners.waiting)
         };
         for listener in waiting {
@@ -66,7 +66,7 @@ impl PoisonWatch {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         match self.error.get() {
-            Some(error) if listeners.told => {
+            Some(error) if listeners.notified => {
                 drop(listeners);
                 listener(error);
             }

@@ -227,7 +227,7 @@ impl Queue {
             self.push_pieces(&payload)
         };
         for (place, last) in parts {
-            self.keyspaces.went_on(place, last, start);
+            self.keyspaces.advance(place, last, start);
         }
         (start, self.end())
     }

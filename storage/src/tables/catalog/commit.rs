@@ -30,7 +30,7 @@ impl Catalog {
             added,
             removed,
             last_sequence,
-            sinks,
+            to_deepest,
         } = change;
         let Some(current) = self.lock().version(id) else {
             return Ok(Committed::Declined);
@@ -42,7 +42,7 @@ impl Catalog {
         };
         let old = Arc::clone(old);
         let mut added = with_epochs(added, &old);
-        if sinks {
+        if to_deepest {
             let level = lowest_free(&old, &added);
             for (place, _) in &mut added {
                 *place = level;

@@ -46,7 +46,7 @@ impl DeadFiles {
     }
 
     /// Queues a dead table for removal after its last reader has dropped it.
-    pub(crate) fn bury(&self, number: FileNumber, bytes: u64) {
+    pub(crate) fn remove_table(&self, number: FileNumber, bytes: u64) {
         self.zombie_tables.fetch_sub(1, Ordering::Relaxed);
         self.zombie_bytes.fetch_sub(bytes, Ordering::Relaxed);
         self.remove([number.sstable_name()]);
@@ -68,7 +68,7 @@ impl DeadFiles {
 
     /// Keeps `names` until [`DeadFiles::release`], as a crash may bring back an edit that needs
     /// them. Other files are still removed, so that a full disk can recover.
-    pub(super) fn doubt(&self, names: impl IntoIterator<Item = String>) {
+    pub(super) fn mark_in_doubt(&self, names: impl IntoIterator<Item = String>) {
         lock(&self.queue).in_doubt.extend(names);
     }
 

@@ -3,6 +3,6 @@
 mod commit;
 mod crash;
 mod fault;
+pub(crate) mod fixture;
 mod lifetime;
 mod open;
-pub(crate) mod shelf;

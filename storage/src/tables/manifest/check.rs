@@ -3,13 +3,11 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::frame::{
-    FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, WholeFrame, whole_frame_bytes,
-};
+use super::frame::{FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, FrameStatus, check_frame};
 use crate::base::codec::{index, long};
 use crate::base::damage::ReadError;
 use crate::base::error::Corruption;
-use crate::disk::check::{Check, Look};
+use crate::disk::check::{Check, CheckStep};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
@@ -66,7 +64,7 @@ impl ManifestCheck {
 }
 
 impl Check for ManifestCheck {
-    fn step(&mut self, bytes_max: usize) -> Result<Look, ReadError> {
+    fn step(&mut self, bytes_max: usize) -> Result<CheckStep, ReadError> {
         if self.offset == 0 {
             self.check_header()?;
             self.offset = long(FILE_HEADER_BYTES);
@@ -76,24 +74,24 @@ impl Check for ManifestCheck {
         let salt = Salt::new(self.part.database, self.part.number);
         let mut position = 0;
         while bytes.len() - position >= FRAME_HEADER_BYTES {
-            match whole_frame_bytes(&bytes[position..], self.offset, salt) {
-                WholeFrame::Whole(length) => {
+            match check_frame(&bytes[position..], self.offset, salt) {
+                FrameStatus::Intact(length) => {
                     position += length;
                     self.offset += long(length);
                 }
                 // A frame larger than a step is read in full, one at a time.
-                WholeFrame::Longer(length) if position == 0 && long(length) <= left => {
+                FrameStatus::Longer(length) if position == 0 && long(length) <= left => {
                     bytes = self.read(long(length))?;
                 }
-                WholeFrame::Longer(length) if self.offset + long(length) <= self.part.end => break,
-                WholeFrame::Longer(_) => return Err(self.corrupt("a frame is cut off")),
-                WholeFrame::Damaged(fault) => return Err(self.corrupt(fault)),
+                FrameStatus::Longer(length) if self.offset + long(length) <= self.part.end => break,
+                FrameStatus::Longer(_) => return Err(self.corrupt("a frame is cut off")),
+                FrameStatus::Damaged(fault) => return Err(self.corrupt(fault)),
             }
         }
         if position == 0 && self.offset < self.part.end {
             return Err(self.corrupt("a frame is cut off"));
         }
-        Ok(Look {
+        Ok(CheckStep {
             bytes: bytes.len(),
             is_done: self.offset >= self.part.end,
         })

@@ -125,7 +125,7 @@ pub(super) struct Frame<'a> {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Frames<'a> {
-    pub(super) whole: Vec<Frame<'a>>,
+    pub(super) intact: Vec<Frame<'a>>,
     /// The end of the last intact frame.
     pub(super) end: usize,
     /// Whether a torn frame follows.
@@ -153,7 +153,7 @@ pub(super) fn read_frames<'a>(
         let tail = match frame_at(file, start, salt) {
             Place::Frame { payload, end } => {
                 let offset = long(start);
-                found.whole.push(Frame { offset, payload });
+                found.intact.push(Frame { offset, payload });
                 found.end = end;
                 continue;
             }
@@ -175,29 +175,29 @@ pub(super) fn read_frames<'a>(
 }
 
 /// The result of checking a frame that is known to have been written.
-pub(super) enum WholeFrame {
+pub(super) enum FrameStatus {
     /// An intact frame of this length.
-    Whole(usize),
+    Intact(usize),
     /// The beginning of a frame of this length.
     Longer(usize),
     Damaged(&'static str),
 }
 
 /// Checks the frame at the start of `bytes`, which were read from file offset `offset`.
-pub(super) fn whole_frame_bytes(bytes: &[u8], offset: u64, salt: Salt) -> WholeFrame {
+pub(super) fn check_frame(bytes: &[u8], offset: u64, salt: Salt) -> FrameStatus {
     let Some((header, behind)) = bytes.split_first_chunk::<FRAME_HEADER_BYTES>() else {
-        return WholeFrame::Longer(FRAME_HEADER_BYTES);
+        return FrameStatus::Longer(FRAME_HEADER_BYTES);
     };
     let Some((payload_bytes, check)) = decode_header(header, offset, salt) else {
-        return WholeFrame::Damaged("the header of a frame does not match its check");
+        return FrameStatus::Damaged("the header of a frame does not match its check");
     };
     let length = frame_bytes(payload_bytes);
     match behind.get(..length - FRAME_HEADER_BYTES) {
-        None => WholeFrame::Longer(length),
+        None => FrameStatus::Longer(length),
         Some(body) if salt.apply(crc32fast::hash(body), offset) == check => {
-            WholeFrame::Whole(length)
+            FrameStatus::Intact(length)
         }
-        Some(_) => WholeFrame::Damaged("a frame does not match its check"),
+        Some(_) => FrameStatus::Damaged("a frame does not match its check"),
     }
 }
 

@@ -100,12 +100,12 @@ pub(crate) fn load_number(
     }
     let corrupt = |fault: FrameFault| Corruption::new(&path, fault.offset, fault.fault);
     let found = read_frames(&bytes, &header).map_err(corrupt)?;
-    let mut edits = Vec::with_capacity(found.whole.len());
-    for frame in &found.whole {
+    let mut edits = Vec::with_capacity(found.intact.len());
+    for frame in &found.intact {
         let corrupt = |fault: edit::EditFault| Corruption::new(&path, frame.offset, fault.0);
         edits.push((frame.offset, edit::decode(frame.payload).map_err(corrupt)?));
     }
-    let last = found.whole.last().map_or(0, |frame| frame.offset);
+    let last = found.intact.last().map_or(0, |frame| frame.offset);
     Ok(Loaded {
         number,
         edits,

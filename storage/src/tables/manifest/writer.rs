@@ -148,7 +148,7 @@ impl ManifestWriter {
     }
 
     /// Whether `edit` fits in the open file.
-    pub(crate) fn has_room(&self, edit: &[Record]) -> bool {
+    pub(crate) fn fits(&self, edit: &[Record]) -> bool {
         let bytes = long(frame_bytes(edit::encode(edit).len()));
         let left = |open: &OpenFile| open.file_bytes - open.end;
         self.open.as_ref().is_some_and(|open| bytes <= left(open))
@@ -159,7 +159,7 @@ impl ManifestWriter {
     /// # Panics
     /// If the edit does not fit.
     pub(crate) fn append(&mut self, edit: &[Record]) -> Result<(), AppendError> {
-        assert!(self.has_room(edit), "the caller makes room");
+        assert!(self.fits(edit), "the caller makes room");
         let mut open = self.open.take().expect("there is room in a file");
         let mut frame = Vec::new();
         let salt = Salt::new(self.database, open.number);

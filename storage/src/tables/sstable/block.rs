@@ -21,7 +21,7 @@ use crate::entries::internal_key::{Kind, Trailer, compare};
 pub(super) use builder::BlockBuilder;
 pub(super) use cursor::BlockCursor;
 pub(super) use fences::Fences;
-use hash_index::Lead;
+use hash_index::Probe;
 
 /// Entries from one restart point to the next: few enough to walk, enough to share prefixes.
 const RESTART_ENTRIES: usize = 16;
@@ -121,10 +121,10 @@ impl Block {
         trailer: Trailer,
     ) -> Result<Option<Place>, BlockFault> {
         let buckets = &self.bytes[self.buckets.0..self.buckets.1];
-        let found = match hash_index::lead(buckets, hash) {
-            Lead::Absent => None,
-            Lead::Restart(restart) => self.find_from(restart, user_key, trailer)?,
-            Lead::Unknown => self.find(user_key, trailer)?,
+        let found = match hash_index::probe(buckets, hash) {
+            Probe::Absent => None,
+            Probe::Restart(restart) => self.find_from(restart, user_key, trailer)?,
+            Probe::Unknown => self.find(user_key, trailer)?,
         };
         Ok(found.filter(|place| place.is_user_key))
     }
@@ -249,7 +249,7 @@ impl Block {
         let suffix = reader.take(suffix_bytes)?;
         let value_start = self.entries_end - reader.rest().len();
         let value = reader.take(value_bytes)?;
-        if trailer.kind() == Kind::PutUntil && !Expiring::has_room(value) {
+        if trailer.kind() == Kind::PutUntil && !Expiring::is_long_enough(value) {
             return None;
         }
         Some(Entry {

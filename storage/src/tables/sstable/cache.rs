@@ -52,7 +52,7 @@ impl ReadCounters {
         self.filter_useful.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn passed_in_vain(&self) {
+    pub(super) fn false_positive(&self) {
         self.filter_false_positives.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -276,7 +276,7 @@ impl Footer {
     }
 
     /// The offset below which all index entries must point.
-    pub(super) fn index_leads_below(&self) -> u64 {
+    pub(super) fn index_offset(&self) -> u64 {
         self.index.offset
     }
 }

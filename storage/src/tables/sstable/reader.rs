@@ -122,7 +122,7 @@ impl SstableReader {
             salt: footer.salt,
             index,
             fences,
-            index_offset: footer.index_leads_below(),
+            index_offset: footer.index_offset(),
             two_level_index: footer.two_level_index,
             filter,
             properties,
@@ -226,7 +226,7 @@ impl SstableReader {
 
     /// Reports and returns corruption that has no specific offset.
     pub(crate) fn corruption(&self, fault: impl Into<String>) -> SstableError {
-        self.tell(Corruption::new(&self.path, 0, fault).into())
+        self.report_damage(Corruption::new(&self.path, 0, fault).into())
     }
 
     /// The memory that index, filter and deleted ranges take for as long as the table is open.
@@ -282,7 +282,7 @@ impl SstableReader {
                 return Ok(CachedLookup::Absent);
             }
         }
-        let mut handle = self.leads_to(&self.index, self.index_offset, entry)?;
+        let mut handle = self.child_handle(&self.index, self.index_offset, entry)?;
         if self.two_level_index {
             let Some(partition) = load(handle)? else {
                 return Ok(CachedLookup::NeedsDisk);
@@ -290,7 +290,7 @@ impl SstableReader {
             let entry = partition
                 .find(user_key, trailer)
                 .map_err(|fault| self.corrupt(handle.offset, fault))?;
-            handle = self.leads_to(&partition, handle.offset, entry)?;
+            handle = self.child_handle(&partition, handle.offset, entry)?;
         }
         let Some(block) = load(handle)? else {
             return Ok(CachedLookup::NeedsDisk);
@@ -299,7 +299,7 @@ impl SstableReader {
             .find_key(user_key, hash, trailer)
             .map_err(|fault| self.corrupt(handle.offset, fault))?;
         if place.is_none() && self.filter.is_some() {
-            self.cache.counters().passed_in_vain();
+            self.cache.counters().false_positive();
         }
         let found = place.map(|place| Found {
             sequence: place.trailer.sequence(),
@@ -310,7 +310,7 @@ impl SstableReader {
     }
 
     /// The handle in `entry` of the index block at `offset`. A missing entry is corruption.
-    fn leads_to(
+    fn child_handle(
         &self,
         index: &Block,
         offset: u64,
@@ -384,11 +384,11 @@ impl SstableReader {
 
     /// A fault in the block at `offset`.
     pub(super) fn corrupt(&self, offset: u64, fault: BlockFault) -> SstableError {
-        self.tell(Corruption::new(&self.path, offset, fault.0).into())
+        self.report_damage(Corruption::new(&self.path, offset, fault.0).into())
     }
 
     /// Reports damage without a reread: the bytes passed their checksum, so they would not change.
-    fn tell(&self, error: SstableError) -> SstableError {
+    fn report_damage(&self, error: SstableError) -> SstableError {
         if let (Some(watch), Some(damage)) = (self.watch.get(), error.damage()) {
             watch.report(&damage);
         }

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::disk::vfs::MemFs;
 use crate::entries::batch::Change;
-use crate::tables::catalog::tests::shelf::{Shelf, published, state, write_changes};
+use crate::tables::catalog::tests::fixture::{Fixture, published, state, write_changes};
 use crate::tables::catalog::{Catalog, TableChange};
 
 /// The keys of one flush, and whether each is deleted.
@@ -112,8 +112,8 @@ proptest! {
         table_keys in 1..5_usize,
         bounds in vec((any_bound(), any_bound()), 4),
     ) {
-        let shelf = Shelf::new(MemFs::new());
-        let catalog = shelf.open().unwrap();
+        let fixture = Fixture::new(MemFs::new());
+        let catalog = fixture.open().unwrap();
         let mut model = Model::new();
         for (sequence, (level, flush)) in (1..).zip([(6, &bottom), (2, &middle)]) {
             add(&catalog, level, table_keys, sequence, flush);
@@ -145,8 +145,8 @@ proptest! {
 
 #[test]
 fn a_scan_opens_tables_only_as_it_comes_to_them() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let flush: Flush = (0..100).map(|key| (vec![key], false)).collect();
     add(&catalog, 1, 1, 1, &flush);
     let version = state(&catalog);
@@ -154,7 +154,7 @@ fn a_scan_opens_tables_only_as_it_comes_to_them() {
     // A table in the middle is damaged; a scan that stops before does not meet it.
     let meta = version.level(1)[50].meta();
     let path = catalog.directory().join(meta.number.sstable_name());
-    shelf.disk.corrupt(&path, |bytes| bytes[0] ^= 1).unwrap();
+    fixture.disk.corrupt(&path, |bytes| bytes[0] ^= 1).unwrap();
     let everything = (Bound::Unbounded, Bound::Unbounded);
     for (direction, stops) in [(Direction::Forward, 50), (Direction::Reverse, 49)] {
         let mut cursors = version.cursors(SequenceNumber::MAX, &everything, direction);
@@ -170,8 +170,8 @@ fn a_scan_opens_tables_only_as_it_comes_to_them() {
 
 #[test]
 fn a_view_of_the_past_sees_no_newer_table() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let flush: Flush = [(b"k".to_vec(), false)].into();
     add(&catalog, 6, 1, 4, &flush);
     add(&catalog, 0, 1, 9, &flush);

@@ -3,8 +3,8 @@
 use kelp_seams::WallMillis;
 
 use super::CompactionOptions;
-use super::pick::{has_to_sink, has_waste_in_l0};
-use super::shape::{BOTTOM, Described, SCORE_DUE, Shape, bytes, shape};
+use super::pick::{has_waste_in_l0, must_push_down};
+use super::shape::{BOTTOM, SCORE_DUE, Shape, TableInfo, bytes, shape};
 use super::tiered::pick_tiered;
 use crate::tables::catalog::CompactionStyle;
 use crate::tables::version::Version;
@@ -23,21 +23,22 @@ pub(super) fn debt(version: &Version, options: &CompactionOptions, now: WallMill
 }
 
 /// The bytes to merge only to reclaim deleted data, regardless of level targets.
-pub(super) fn debt_of_deletes<T: Described>(
+pub(super) fn debt_of_deletes<T: TableInfo>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
     now: WallMillis,
 ) -> u64 {
     let of_level = |level| {
-        let sinking = levels.level(level).iter();
-        let sinking = sinking.filter(move |table| has_to_sink(levels, level, &***table, now));
-        sinking.map(move |table| {
+        let pushed_down = levels.level(level).iter();
+        let pushed_down =
+            pushed_down.filter(move |table| must_push_down(levels, level, &***table, now));
+        pushed_down.map(move |table| {
             let meta = table.meta();
             let met = levels.overlapping(level + 1, &meta.smallest, &meta.largest);
             meta.bytes.saturating_add(bytes(met))
         })
     };
-    let sinking = (1..BOTTOM).flat_map(of_level);
+    let pushed_down = (1..BOTTOM).flat_map(of_level);
     let is_within = levels.score_of_l0(options) < SCORE_DUE;
     let from_l0 = if is_within && has_waste_in_l0(levels, now) {
         let base = levels.targets(options).base;
@@ -45,5 +46,5 @@ pub(super) fn debt_of_deletes<T: Described>(
     } else {
         0
     };
-    sinking.fold(from_l0, u64::saturating_add)
+    pushed_down.fold(from_l0, u64::saturating_add)
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use kelp_seams::{Clock, Completion, Job, Monotonic, Next, Step, WallMillis};
 
 use super::debt::debt;
-use super::pick::{Compaction, Turns, pick, pick_from_l0};
+use super::pick::{Compaction, RoundRobin, pick, pick_from_l0};
 use super::retry::Retry;
 use super::run::{Failure, Progress, Run};
 use super::shape::{Score, shape};
@@ -21,7 +21,7 @@ use crate::base::error::StorageError;
 use crate::base::event::Event;
 use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
-use crate::keyspace::pace::{Drain, Relief};
+use crate::keyspace::pace::{L0Forecast, Throughput};
 use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{Catalog, Committed, CompactionStyle, TableChange};
 use crate::tables::sstable::SstableError;
@@ -32,10 +32,10 @@ use crate::tables::version::Version;
 const STEP_BYTES: usize = 1 << 20;
 
 /// A deep merge is suspended when L0 reaches 1/N of the stall limit, where throttling begins.
-const PRESSING_PARTS: usize = 3;
+const URGENT_DIVISOR: usize = 3;
 
 /// How often tables are checked for expired values. Reclaiming space lags by up to this.
-const EXPIRY_LOOK: Duration = Duration::from_mins(1);
+const EXPIRY_POLL: Duration = Duration::from_mins(1);
 
 /// Lists the keyspaces.
 type Subjects = Box<dyn Fn() -> Vec<Arc<dyn Subject>> + Send>;
@@ -54,17 +54,17 @@ pub(crate) struct Compactor {
     clock: Arc<dyn Clock>,
     counters: Arc<CompactionCounters>,
     /// How fast inputs are merged.
-    speed: Drain,
+    speed: Throughput,
     /// The L0 drain forecast that throttles writers.
-    relief: Arc<Relief>,
+    l0_forecast: Arc<L0Forecast>,
     /// When tables last left L0, or L0 became due. `None` while it is not due.
-    relieved: Option<Monotonic>,
-    turns: BTreeMap<KeyspaceId, Turns>,
+    last_drained: Option<Monotonic>,
+    rotation: BTreeMap<KeyspaceId, RoundRobin>,
     /// Keyspaces with corrupt inputs, which stay halted until the database closes.
     halted: BTreeSet<KeyspaceId>,
     work: Option<Work>,
     /// The compaction that was suspended for `work`.
-    aside: Option<Aside>,
+    suspended: Option<Suspended>,
     /// When the rate limit allows the next step.
     resume: Option<Monotonic>,
     retry: Retry,
@@ -80,14 +80,14 @@ struct Work {
     run: Run,
     begun: Monotonic,
     /// It cannot be suspended again before it has read this many bytes.
-    steady_until: u64,
+    suspend_after: u64,
 }
 
 /// An urgent L0 compaction, with its keyspace and version.
 type Urgent = (Arc<dyn Subject>, Arc<Version>, Compaction<Table>);
 
 /// A deep compaction that is suspended for an L0 compaction.
-struct Aside {
+struct Suspended {
     work: Work,
     since: Monotonic,
     /// The input size of that L0 compaction.
@@ -109,7 +109,7 @@ impl Compactor {
         options: CompactionOptions,
         clock: Arc<dyn Clock>,
         counters: Arc<CompactionCounters>,
-        relief: Arc<Relief>,
+        l0_forecast: Arc<L0Forecast>,
     ) -> Self {
         Self {
             catalog,
@@ -117,13 +117,13 @@ impl Compactor {
             options,
             clock,
             counters,
-            speed: Drain::default(),
-            relief,
-            relieved: None,
-            turns: BTreeMap::new(),
+            speed: Throughput::default(),
+            l0_forecast,
+            last_drained: None,
+            rotation: BTreeMap::new(),
             halted: BTreeSet::new(),
             work: None,
-            aside: None,
+            suspended: None,
             resume: None,
             retry: Retry::default(),
             completions: Vec::new(),
@@ -138,7 +138,7 @@ impl Compactor {
         let subjects = (self.subjects)();
         let states: Vec<_> = subjects.iter().map(|subject| subject.version()).collect();
         let ids: BTreeSet<_> = states.iter().map(|version| version.id()).collect();
-        self.turns.retain(|id, _| ids.contains(id));
+        self.rotation.retain(|id, _| ids.contains(id));
         self.halted.retain(|id| ids.contains(id));
         let known = states.iter().zip(&subjects);
         let debt =
@@ -147,19 +147,19 @@ impl Compactor {
         let active = subjects.iter().zip(&states);
         let active = active.filter(|(_, version)| !self.halted.contains(&version.id()));
         let picked = active.filter_map(|(subject, version)| {
-            let none = Turns::default();
-            let turns = self.turns.get(&version.id()).unwrap_or(&none);
+            let none = RoundRobin::default();
+            let rotation = self.rotation.get(&version.id()).unwrap_or(&none);
             let now = subject.expired_by();
-            let (score, compaction) = pick_in(version, &options, turns, now)?;
+            let (score, compaction) = pick_in(version, &options, rotation, now)?;
             Some((score, subject, version, compaction))
         });
         let picked = picked.max_by_key(|picked| picked.0);
-        self.relief.expect_in(Duration::ZERO);
+        self.l0_forecast.expect_in(Duration::ZERO);
         let Some((_, subject, version, compaction)) = picked else {
-            self.relieved = None;
+            self.last_drained = None;
             return self.wait_for_expiry(&states);
         };
-        self.relieved.get_or_insert(self.clock.monotonic());
+        self.last_drained.get_or_insert(self.clock.monotonic());
         self.start(subject, version, compaction)
     }
 
@@ -185,7 +185,7 @@ impl Compactor {
                     compaction,
                     run,
                     begun: self.clock.monotonic(),
-                    steady_until: 0,
+                    suspend_after: 0,
                 };
                 self.forecast(&work);
                 self.work = Some(work);
@@ -201,19 +201,19 @@ impl Compactor {
             return Next::Idle;
         }
         self.catalog.remember_time();
-        Next::At(self.clock.monotonic() + EXPIRY_LOOK)
+        Next::At(self.clock.monotonic() + EXPIRY_POLL)
     }
 
     /// The L0 compaction that should preempt `work`, if any.
     fn urgent(&self, work: &Work) -> Option<Urgent> {
-        if work.compaction.upper_level == 0 || work.run.bytes_read() < work.steady_until {
+        if work.compaction.upper_level == 0 || work.run.bytes_read() < work.suspend_after {
             return None;
         }
         (self.subjects)().into_iter().find_map(|subject| {
             let version = subject.version();
-            let is_pressing = version.level(0).len() * PRESSING_PARTS >= self.options.l0_stop;
+            let is_urgent = version.level(0).len() * URGENT_DIVISOR >= self.options.l0_stop;
             let is_leveled = version.options().compaction == CompactionStyle::Leveled;
-            if !is_pressing || !is_leveled || self.halted.contains(&version.id()) {
+            if !is_urgent || !is_leveled || self.halted.contains(&version.id()) {
                 return None;
             }
             let (space, written) = (self.catalog.space(), work.run.bytes_written());
@@ -225,21 +225,21 @@ impl Compactor {
     }
 
     /// Resumes the suspended compaction.
-    fn return_to(&mut self, aside: Aside) -> Next {
-        let Aside {
+    fn unsuspend(&mut self, suspended: Suspended) -> Next {
+        let Suspended {
             mut work,
             since,
             bytes,
-        } = aside;
+        } = suspended;
         let pause = self.clock.monotonic().saturating_duration_since(since);
         work.begun = work.begun + pause;
-        work.steady_until = work.run.bytes_read().saturating_add(bytes);
+        work.suspend_after = work.run.bytes_read().saturating_add(bytes);
         self.forecast(&work);
         self.work = Some(work);
         Next::Again
     }
 
-    fn go_on(&mut self, mut work: Work) -> Next {
+    fn advance_work(&mut self, mut work: Work) -> Next {
         let (begun, before) = (self.clock.monotonic(), work.run.bytes_read());
         let progress = work.run.step(STEP_BYTES);
         let merged = work.run.bytes_read() - before;
@@ -250,7 +250,7 @@ impl Compactor {
             Ok(Progress::More) => {
                 if !self.has_space_for(&work) {
                     let error = StorageError::DiskFull { is_visible: false };
-                    return self.put_off(work.subject.name(), &error, work.run.numbers());
+                    return self.retry_later(work.subject.name(), &error, work.run.numbers());
                 }
                 self.forecast(&work);
                 self.work = Some(work);
@@ -263,14 +263,15 @@ impl Compactor {
                 let elapsed = now.saturating_duration_since(work.begun);
                 self.speed.measured(work.compaction.input_bytes(), elapsed);
                 if work.compaction.upper_level == 0 {
-                    let since = now.saturating_duration_since(self.relieved.unwrap_or(now));
-                    self.relief.left(long(work.compaction.upper.len()), since);
-                    self.relieved = Some(now);
+                    let since = now.saturating_duration_since(self.last_drained.unwrap_or(now));
+                    self.l0_forecast
+                        .left(long(work.compaction.upper.len()), since);
+                    self.last_drained = Some(now);
                 }
                 if let Some(resume) = self.resume {
                     // No table leaves L0 during the pause.
                     let pause = resume.saturating_duration_since(now);
-                    self.relief.expect_in(pause);
+                    self.l0_forecast.expect_in(pause);
                 }
                 self.commit(&*work.subject, work.id, &work.compaction, tables, numbers)
             }
@@ -280,9 +281,9 @@ impl Compactor {
 
     /// Whether the merge leaves enough disk space for writing deletes.
     fn has_space_for(&self, work: &Work) -> bool {
-        let aside = self.aside.as_ref();
-        let aside = aside.map_or(0, |aside| aside.work.run.bytes_written());
-        let written = work.run.bytes_written().saturating_add(aside);
+        let suspended = self.suspended.as_ref();
+        let suspended = suspended.map_or(0, |suspended| suspended.work.run.bytes_written());
+        let written = work.run.bytes_written().saturating_add(suspended);
         let space = self.catalog.space();
         space.note_merged(written);
         written <= space.merge_bytes_max(written)
@@ -308,13 +309,13 @@ impl Compactor {
             });
             if let Some(then) = due.max() {
                 left = then;
-                self.relieved.get_or_insert(self.clock.monotonic());
+                self.last_drained.get_or_insert(self.clock.monotonic());
             } else {
                 left = 0;
-                self.relieved = None;
+                self.last_drained = None;
             }
         }
-        self.relief.expect_in(self.speed.time_for(left));
+        self.l0_forecast.expect_in(self.speed.time_for(left));
     }
 
     /// Commits `tables` in place of the inputs. The new `files` are discarded if that fails.
@@ -331,7 +332,7 @@ impl Compactor {
         let (count, moved) = (tables.len(), compaction.trivial_move);
         let removed = compaction.inputs();
         let change = TableChange {
-            sinks: false,
+            to_deepest: false,
             added: tables
                 .into_iter()
                 .map(|table| (output_level, table))
@@ -348,17 +349,17 @@ impl Compactor {
                 if !moved {
                     self.counters.done(read, written);
                 }
-                self.turns.entry(id).or_default().done(compaction);
+                self.rotation.entry(id).or_default().done(compaction);
                 self.retry = Retry::default();
                 let (read_bytes, written_bytes) = if moved { (0, 0) } else { (read, written) };
-                let told = self.catalog.events().telling(|| Event::Compacted {
+                let notification = self.catalog.events().notifier(|| Event::Compacted {
                     keyspace: subject.name().to_owned(),
                     from_level: compaction.upper_level,
                     to_level: output_level,
                     read_bytes,
                     written_bytes,
                 });
-                self.completions.extend(told);
+                self.completions.extend(notification);
                 tracing::info!(
                     keyspace = subject.name(),
                     from_level = compaction.upper_level,
@@ -376,7 +377,7 @@ impl Compactor {
                 self.catalog.discard(files);
                 Next::Again
             }
-            Err(error) => self.put_off(subject.name(), &error, files),
+            Err(error) => self.retry_later(subject.name(), &error, files),
         }
     }
 
@@ -397,13 +398,13 @@ impl Compactor {
                 Next::Again
             }
             Failure::Input(error) | Failure::Output(error) => {
-                self.put_off(subject.name(), &error.clone().into(), files)
+                self.retry_later(subject.name(), &error.clone().into(), files)
             }
         }
     }
 
     /// Discards `files` and schedules a retry.
-    fn put_off(&mut self, keyspace: &str, error: &StorageError, files: &[FileNumber]) -> Next {
+    fn retry_later(&mut self, keyspace: &str, error: &StorageError, files: &[FileNumber]) -> Next {
         self.catalog.discard(files);
         self.counters.failed();
         let space = self.catalog.space();
@@ -431,13 +432,13 @@ impl Job for Compactor {
         }
         self.resume = None;
         self.retry.until = None;
-        let next = match (self.work.take(), self.aside.take()) {
+        let next = match (self.work.take(), self.suspended.take()) {
             (None, None) => self.begin(),
-            (None, Some(aside)) => self.return_to(aside),
+            (None, Some(suspended)) => self.unsuspend(suspended),
             (Some(work), None) => match self.urgent(&work) {
-                None => self.go_on(work),
+                None => self.advance_work(work),
                 Some((subject, version, compaction)) => {
-                    self.aside = Some(Aside {
+                    self.suspended = Some(Suspended {
                         work,
                         since: now,
                         bytes: compaction.input_bytes(),
@@ -445,9 +446,9 @@ impl Job for Compactor {
                     self.start(&subject, &version, compaction)
                 }
             },
-            (Some(work), aside) => {
-                self.aside = aside;
-                self.go_on(work)
+            (Some(work), suspended) => {
+                self.suspended = suspended;
+                self.advance_work(work)
             }
         };
         Step {
@@ -459,8 +460,8 @@ impl Job for Compactor {
 
 impl Drop for Compactor {
     fn drop(&mut self) {
-        let aside = self.aside.as_ref().map(|aside| &aside.work);
-        for work in self.work.iter().chain(aside) {
+        let suspended = self.suspended.as_ref().map(|suspended| &suspended.work);
+        for work in self.work.iter().chain(suspended) {
             self.catalog.discard(work.run.numbers());
         }
     }
@@ -470,11 +471,11 @@ impl Drop for Compactor {
 fn pick_in(
     version: &Version,
     options: &CompactionOptions,
-    turns: &Turns,
+    rotation: &RoundRobin,
     now: WallMillis,
 ) -> Option<(Score, Compaction<Table>)> {
     match version.options().compaction {
-        CompactionStyle::Leveled => pick(&shape(version), options, turns, now),
+        CompactionStyle::Leveled => pick(&shape(version), options, rotation, now),
         CompactionStyle::SizeTiered => pick_tiered(&shape(version), options, now),
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::shape::Described;
+use super::shape::TableInfo;
 use crate::disk::file_number::FileNumber;
 use crate::entries::internal_key::Trailer;
 use crate::entries::range_tombstone::RangeSet;
@@ -133,7 +133,7 @@ pub(super) struct Cutter {
 }
 
 impl Cutter {
-    pub(super) fn new<T: Described>(table_bytes: u64, grandparents: &[Arc<T>]) -> Self {
+    pub(super) fn new<T: TableInfo>(table_bytes: u64, grandparents: &[Arc<T>]) -> Self {
         let grandparents = grandparents.iter().map(|table| {
             let meta = table.meta();
             (meta.largest.clone(), meta.bytes)

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use kelp_seams::WallMillis;
 
 use super::CompactionOptions;
-use super::shape::{BOTTOM, Described, SCORE_DUE, Score, Shape, Targets, bytes, run_count, score};
+use super::shape::{BOTTOM, SCORE_DUE, Score, Shape, TableInfo, Targets, bytes, run_count, score};
 use crate::tables::hidden::Hidden;
 use crate::tables::table::TableMeta;
 use crate::tables::version::LEVELS;
@@ -51,7 +51,7 @@ pub(crate) struct Compaction<T> {
     pub(crate) trivial_move: bool,
 }
 
-impl<T: Described> Compaction<T> {
+impl<T: TableInfo> Compaction<T> {
     /// All inputs with their levels.
     pub(crate) fn inputs(&self) -> impl Iterator<Item = (usize, &Arc<T>)> {
         let upper = self.upper.iter().map(|table| (self.upper_level, table));
@@ -71,13 +71,13 @@ impl<T: Described> Compaction<T> {
 
 /// The last compacted key of each level, for round-robin among equally good tables.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Turns {
+pub(crate) struct RoundRobin {
     after: [Option<Bytes>; LEVELS],
 }
 
-impl Turns {
+impl RoundRobin {
     /// Records a finished compaction.
-    pub(crate) fn done<T: Described>(&mut self, compaction: &Compaction<T>) {
+    pub(crate) fn done<T: TableInfo>(&mut self, compaction: &Compaction<T>) {
         if let Some(last) = compaction.upper.last() {
             self.after[compaction.upper_level] = Some(last.meta().largest.clone());
         }
@@ -90,10 +90,10 @@ impl Turns {
 }
 
 /// The most urgent compaction and its score, if any. Values expired by `now` count as garbage.
-pub(crate) fn pick<T: Described>(
+pub(crate) fn pick<T: TableInfo>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
-    turns: &Turns,
+    rotation: &RoundRobin,
     now: WallMillis,
 ) -> Option<(Score, Compaction<T>)> {
     let targets = levels.targets(options);
@@ -102,16 +102,16 @@ pub(crate) fn pick<T: Described>(
         let upper = if level == 0 {
             group(levels.level(0), options)
         } else {
-            cheapest(levels, level, turns, |_| true)
+            cheapest(levels, level, rotation, |_| true)
         };
         let output = if level == 0 { targets.base } else { level + 1 };
         let some = !upper.is_empty();
         some.then(|| (score, complete(levels, options, level, upper, output)))
     });
-    let sinking = || {
+    let pushed_down = || {
         (1..BOTTOM).find_map(|level| {
-            let has_to_sink = |table: &T| has_to_sink(levels, level, table, now);
-            sink(levels, options, level, turns, has_to_sink)
+            let must_push_down = |table: &T| must_push_down(levels, level, table, now);
+            push_down(levels, options, level, rotation, must_push_down)
         })
     };
     let from_l0 = || {
@@ -126,7 +126,7 @@ pub(crate) fn pick<T: Described>(
         let wasteful = levels.level(BOTTOM).iter().find(expired)?;
         Some(rewrite(BOTTOM, vec![Arc::clone(wasteful)]))
     };
-    let others: [&dyn Fn() -> Option<Compaction<T>>; 3] = [&sinking, &from_l0, &rewritten];
+    let others: [&dyn Fn() -> Option<Compaction<T>>; 3] = [&pushed_down, &from_l0, &rewritten];
     let others = others.into_iter().filter_map(|pick| Some((0, pick()?)));
     let candidates: Box<dyn Iterator<Item = _>> = if options.frees_first {
         Box::new(others.chain(due))
@@ -143,32 +143,32 @@ pub(crate) fn pick<T: Described>(
     // Nothing fits. Compact deeper levels first: a smaller output level needs less merge space.
     let (score, too_large) = too_large?;
     let deeper = (1..BOTTOM).rev().find_map(|level| {
-        let sinking = sink(levels, options, level, turns, |_| true)?;
-        has_space(&sinking, options).then_some(sinking)
+        let pushed_down = push_down(levels, options, level, rotation, |_| true)?;
+        has_space(&pushed_down, options).then_some(pushed_down)
     });
     Some((score, deeper.unwrap_or(too_large)))
 }
 
 /// Whether the volume has space for what `compaction` may write.
-fn has_space<T: Described>(compaction: &Compaction<T>, options: &CompactionOptions) -> bool {
+fn has_space<T: TableInfo>(compaction: &Compaction<T>, options: &CompactionOptions) -> bool {
     compaction.trivial_move || compaction.input_bytes() <= options.merge_bytes_max
 }
 
 /// Moves one of the `wanted` tables of `level` down, if there is one.
-fn sink<T: Described>(
+fn push_down<T: TableInfo>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
     level: usize,
-    turns: &Turns,
+    rotation: &RoundRobin,
     wanted: impl Fn(&T) -> bool,
 ) -> Option<Compaction<T>> {
-    let upper = cheapest(levels, level, turns, wanted);
+    let upper = cheapest(levels, level, rotation, wanted);
     let some = !upper.is_empty();
     some.then(|| complete(levels, options, level, upper, level + 1))
 }
 
 /// Whether a table should move down to reclaim space, even if its level is within target.
-pub(super) fn has_to_sink<T: Described>(
+pub(super) fn must_push_down<T: TableInfo>(
     levels: &Shape<'_, T>,
     level: usize,
     table: &T,
@@ -179,7 +179,7 @@ pub(super) fn has_to_sink<T: Described>(
 }
 
 /// Whether an L0 table is half expired, or L0 tables hide much data, singly or together.
-pub(super) fn has_waste_in_l0<T: Described>(levels: &Shape<'_, T>, now: WallMillis) -> bool {
+pub(super) fn has_waste_in_l0<T: TableInfo>(levels: &Shape<'_, T>, now: WallMillis) -> bool {
     let mut all = Hidden::default();
     for table in levels.level(0) {
         let hidden = levels.hidden_by(0, table);
@@ -196,7 +196,7 @@ pub(super) fn has_waste_in_l0<T: Described>(levels: &Shape<'_, T>, now: WallMill
 }
 
 /// The next L0 compaction, if one is due and fits on the disk.
-pub(super) fn pick_from_l0<T: Described>(
+pub(super) fn pick_from_l0<T: TableInfo>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
 ) -> Option<Compaction<T>> {
@@ -225,7 +225,7 @@ pub(super) fn rewrite<T>(level: usize, tables: Vec<Arc<T>>) -> Compaction<T> {
 
 /// The levels that need compaction, most urgent first. Each score is divided by that of the level
 /// below, so an overfull lower level goes first.
-fn due<T: Described>(
+fn due<T: TableInfo>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
     targets: &Targets,
@@ -244,7 +244,7 @@ fn due<T: Described>(
 }
 
 /// Whether the range tombstones of `newer` cover a whole table in a deeper level.
-fn deletes_a_table<T: Described>(levels: &Shape<'_, T>, newer: &T) -> bool {
+fn deletes_a_table<T: TableInfo>(levels: &Shape<'_, T>, newer: &T) -> bool {
     let meta = newer.meta();
     newer.deletes_ranges()
         && (1..LEVELS).any(|level| {
@@ -255,7 +255,7 @@ fn deletes_a_table<T: Described>(levels: &Shape<'_, T>, newer: &T) -> bool {
 
 /// The L0 inputs, newest first: the oldest tables of the deepest overlapping group, up to the size
 /// limit. The remaining tables are newer or disjoint, so nothing moves below older data.
-fn group<T: Described>(newest_first: &[Arc<T>], options: &CompactionOptions) -> Vec<Arc<T>> {
+fn group<T: TableInfo>(newest_first: &[Arc<T>], options: &CompactionOptions) -> Vec<Arc<T>> {
     let mut by_key: Vec<usize> = (0..newest_first.len()).collect();
     by_key.sort_by(|&left, &right| {
         let key = |index: usize| &newest_first[index].meta().smallest;
@@ -290,10 +290,10 @@ fn group<T: Described>(newest_first: &[Arc<T>], options: &CompactionOptions) -> 
 }
 
 /// The `wanted` table of `level`, if any, with the least overlap below per byte. Ties rotate.
-fn cheapest<T: Described>(
+fn cheapest<T: TableInfo>(
     levels: &Shape<'_, T>,
     level: usize,
-    turns: &Turns,
+    rotation: &RoundRobin,
     wanted: impl Fn(&T) -> bool,
 ) -> Vec<Arc<T>> {
     let tables = levels.level(level).iter();
@@ -302,20 +302,23 @@ fn cheapest<T: Described>(
         .min_by_key(|table| {
             let meta = table.meta();
             let met = levels.overlapping(level + 1, &meta.smallest, &meta.largest);
-            (score(bytes(met), meta.bytes), turns.has_passed(level, meta))
+            (
+                score(bytes(met), meta.bytes),
+                rotation.has_passed(level, meta),
+            )
         });
     best.cloned().into_iter().collect()
 }
 
 /// Builds the full compaction for the given upper inputs.
-pub(super) fn complete<T: Described>(
+pub(super) fn complete<T: TableInfo>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
     upper_level: usize,
     upper: Vec<Arc<T>>,
     output_level: usize,
 ) -> Compaction<T> {
-    let (smallest, largest) = hull(&upper);
+    let (smallest, largest) = key_range(&upper);
     let lower = with_small_neighbours(levels, options, output_level, &upper);
     let (mut first, mut last) = (smallest, largest);
     for table in lower {
@@ -351,13 +354,13 @@ pub(super) fn complete<T: Described>(
 
 /// The output-level tables that overlap `upper`, plus neighbours no larger than the inputs so far,
 /// while the total fits one table. Small disjoint tables thus coalesce with few rewrites per byte.
-fn with_small_neighbours<'a, T: Described>(
+fn with_small_neighbours<'a, T: TableInfo>(
     levels: &Shape<'a, T>,
     options: &CompactionOptions,
     output_level: usize,
     upper: &[Arc<T>],
 ) -> &'a [Arc<T>] {
-    let (smallest, largest) = hull(upper);
+    let (smallest, largest) = key_range(upper);
     let tables = levels.level(output_level);
     let Range { mut start, mut end } = levels.places(output_level, smallest, largest);
     let mut taken = bytes(upper).saturating_add(bytes(&tables[start..end]));
@@ -380,7 +383,7 @@ fn with_small_neighbours<'a, T: Described>(
 }
 
 /// The smallest and largest key of `tables`, which must not be empty.
-fn hull<T: Described>(tables: &[Arc<T>]) -> (&Bytes, &Bytes) {
+fn key_range<T: TableInfo>(tables: &[Arc<T>]) -> (&Bytes, &Bytes) {
     let metas = || tables.iter().map(|table| table.meta());
     let smallest = metas().map(|meta| &meta.smallest).min();
     let largest = metas().map(|meta| &meta.largest).max();

@@ -12,14 +12,14 @@ use bytes::Bytes;
 use kelp_seams::mutant;
 
 use super::pick::Compaction;
-use super::shape::{Described, Shape};
+use super::shape::{Shape, TableInfo};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::version::LEVELS;
 
 /// The decision for one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Decision {
     Drop,
     /// It is written with this trailer.
     Keep(Trailer),
@@ -35,7 +35,7 @@ pub(super) struct Retention<T> {
     last_key: Option<Vec<u8>>,
 }
 
-impl<T: Described> Retention<T> {
+impl<T: TableInfo> Retention<T> {
     pub(super) fn new(older: OlderTables<T>) -> Self {
         Self {
             older,
@@ -44,11 +44,15 @@ impl<T: Described> Retention<T> {
     }
 
     /// Decides whether to keep the next version.
-    pub(super) fn fate(&mut self, user_key: &[u8], trailer: Trailer) -> Result<Fate, OutOfOrder> {
+    pub(super) fn decision(
+        &mut self,
+        user_key: &[u8],
+        trailer: Trailer,
+    ) -> Result<Decision, OutOfOrder> {
         match &mut self.last_key {
             Some(last) => match user_key.cmp(last.as_slice()) {
                 Ordering::Less => return Err(OutOfOrder),
-                Ordering::Equal => return Ok(Fate::Drop),
+                Ordering::Equal => return Ok(Decision::Drop),
                 Ordering::Greater => {
                     last.clear();
                     last.extend_from_slice(user_key);
@@ -58,14 +62,14 @@ impl<T: Described> Retention<T> {
         }
         let hides = self.older.may_hold(user_key);
         if hides && mutant!("drop_tombstone_early") && trailer.kind() == Kind::Delete {
-            return Ok(Fate::Drop);
+            return Ok(Decision::Drop);
         }
         if hides {
-            return Ok(Fate::Keep(trailer));
+            return Ok(Decision::Keep(trailer));
         }
         Ok(match trailer.kind() {
-            Kind::Delete => Fate::Drop,
-            kind => Fate::Keep(Trailer::new(SequenceNumber::ZERO, kind)),
+            Kind::Delete => Decision::Drop,
+            kind => Decision::Keep(Trailer::new(SequenceNumber::ZERO, kind)),
         })
     }
 }
@@ -76,10 +80,10 @@ pub(super) struct OlderTables<T> {
     /// key.
     levels: Vec<(Vec<Arc<T>>, usize)>,
     /// The older L0 tables.
-    loose: Vec<Arc<T>>,
+    in_l0: Vec<Arc<T>>,
 }
 
-impl<T: Described> OlderTables<T> {
+impl<T: TableInfo> OlderTables<T> {
     pub(super) fn new(levels: &Shape<'_, T>, compaction: &Compaction<T>) -> Self {
         let is_input = |table: &Arc<T>| {
             let number = table.meta().number;
@@ -96,7 +100,7 @@ impl<T: Described> OlderTables<T> {
             _ => None,
         };
         // Tables above the inputs are newer; those between the inputs and the output are older.
-        let loose = levels.level(0).iter().filter(|table| {
+        let in_l0 = levels.level(0).iter().filter(|table| {
             newest_input.is_some_and(|newest| table.meta().epoch < newest) && !is_input(table)
         });
         let deeper = (compaction.upper_level.max(1)..LEVELS).map(|level| {
@@ -106,20 +110,20 @@ impl<T: Described> OlderTables<T> {
         });
         Self {
             levels: deeper.collect(),
-            loose: loose.cloned().collect(),
+            in_l0: in_l0.cloned().collect(),
         }
     }
 
     /// The first and the last key of each.
     pub(super) fn spans(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         let deeper = self.levels.iter().flat_map(|(tables, _)| tables);
-        let metas = self.loose.iter().chain(deeper).map(|table| table.meta());
+        let metas = self.in_l0.iter().chain(deeper).map(|table| table.meta());
         metas.map(|meta| (&meta.smallest, &meta.largest))
     }
 
     /// Whether one of the tables may hold `key`. Keys must be queried in ascending order.
     fn may_hold(&mut self, key: &[u8]) -> bool {
-        let mut held = self.loose.iter().any(|table| {
+        let mut held = self.in_l0.iter().any(|table| {
             let meta = table.meta();
             *meta.smallest <= *key && *key <= *meta.largest
         });

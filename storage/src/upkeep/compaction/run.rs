@@ -9,7 +9,7 @@ use kelp_seams::WallMillis;
 use super::merge::{Merge, Source};
 use super::output::{Cutter, Outputs};
 use super::pick::Compaction;
-use super::retention::{Fate, OlderTables, OutOfOrder, Retention};
+use super::retention::{Decision, OlderTables, OutOfOrder, Retention};
 use super::shape::shape;
 use crate::base::codec::long;
 use crate::disk::file_number::FileNumber;
@@ -125,15 +125,15 @@ impl Run {
             } else {
                 (trailer, value)
             };
-            let fate = self.retention.fate(user_key, trailer);
-            match fate {
+            let decision = self.retention.decision(user_key, trailer);
+            match decision {
                 Ok(_) if source.is_deleted(user_key) => self.entries_dropped += 1,
-                Ok(Fate::Keep(trailer)) => {
+                Ok(Decision::Keep(trailer)) => {
                     let added = self.outputs.add(user_key, trailer, &value);
                     added.map_err(Failure::Output)?;
                     self.entries_written += 1;
                 }
-                Ok(Fate::Drop) => self.entries_dropped += 1,
+                Ok(Decision::Drop) => self.entries_dropped += 1,
                 Err(OutOfOrder) => {
                     return Err(source.corrupt("the versions are not in order".to_owned()));
                 }

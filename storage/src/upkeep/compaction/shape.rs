@@ -20,7 +20,7 @@ use crate::tables::version::{LEVELS, Version};
 pub(super) const BOTTOM: usize = LEVELS - 1;
 
 /// The table information that compaction planning needs.
-pub(crate) trait Described {
+pub(crate) trait TableInfo {
     fn meta(&self) -> &TableMeta;
 
     /// Whether it deletes ranges of keys in older tables.
@@ -44,7 +44,7 @@ pub(crate) trait Described {
     }
 }
 
-impl Described for Table {
+impl TableInfo for Table {
     fn meta(&self) -> &TableMeta {
         Self::meta(self)
     }
@@ -89,7 +89,7 @@ pub(crate) fn shape(version: &Version) -> Shape<'_, Table> {
     Shape::new(std::array::from_fn(|level| version.level(level)))
 }
 
-impl<'a, T: Described> Shape<'a, T> {
+impl<'a, T: TableInfo> Shape<'a, T> {
     /// # Panics
     /// When two tables of a level from L1 on share a user key.
     pub(crate) fn new(levels: [&'a [Arc<T>]; LEVELS]) -> Self {
@@ -144,14 +144,14 @@ impl<'a, T: Described> Shape<'a, T> {
         if meta.tombstones == 0 && !table.deletes_ranges() {
             return Hidden::default();
         }
-        let loose = if level == 0 { self.0[0] } else { &[] };
-        let loose = loose.iter().filter(|other| {
+        let in_l0 = if level == 0 { self.0[0] } else { &[] };
+        let in_l0 = in_l0.iter().filter(|other| {
             let other = other.meta();
             other.epoch < meta.epoch && overlap(other, meta)
         });
         let deeper = (level + 1..LEVELS)
             .flat_map(|level| self.overlapping(level, &meta.smallest, &meta.largest));
-        let older = loose.chain(deeper);
+        let older = in_l0.chain(deeper);
         let older = older.map(|older| (older.meta(), table.deleted_bytes_of(older)));
         Hidden::in_tables(meta.tombstones, older)
     }
@@ -226,12 +226,12 @@ pub(super) fn score(part: u64, whole: u64) -> Score {
 }
 
 /// The length of `tables` together.
-pub(super) fn bytes<T: Described>(tables: &[Arc<T>]) -> u64 {
+pub(super) fn bytes<T: TableInfo>(tables: &[Arc<T>]) -> u64 {
     tables.iter().map(|table| table.meta().bytes).sum()
 }
 
 /// The number of sorted runs in L0, with each table stacked above all older ones it overlaps.
-pub(super) fn run_count<T: Described>(newest_first: &[Arc<T>]) -> usize {
+pub(super) fn run_count<T: TableInfo>(newest_first: &[Arc<T>]) -> usize {
     let mut heights: Vec<(&TableMeta, usize)> = Vec::with_capacity(newest_first.len());
     for table in newest_first.iter().rev() {
         let meta = table.meta();

@@ -1,6 +1,5 @@
 //! Compaction, from pure plans to whole databases.
 
-mod aside;
 mod crash;
 mod database;
 mod drop_rule;
@@ -12,6 +11,7 @@ mod rate;
 mod restart;
 mod shapes;
 mod stage;
+mod suspended;
 mod threads;
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
-use super::shape::{Described, Shape};
+use super::shape::{Shape, TableInfo};
 use super::*;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
@@ -28,7 +28,7 @@ use crate::tables::sstable::Birth;
 use crate::tables::table::TableMeta;
 use crate::tables::version::LEVELS;
 
-impl Described for TableMeta {
+impl TableInfo for TableMeta {
     fn meta(&self) -> &TableMeta {
         self
     }

@@ -12,13 +12,13 @@ use kelp_seams::WallMillis;
 
 use super::CompactionOptions;
 use super::pick::{Compaction, rewrite};
-use super::shape::{BOTTOM, Described, SCORE_DUE, Score, Shape};
+use super::shape::{BOTTOM, SCORE_DUE, Score, Shape, TableInfo};
 
 /// How many times the size of the oldest run all others may have together.
 const NEWER_FACTOR_MAX: u64 = 2;
 
 /// The next compaction and how urgent it is, if there is any.
-pub(super) fn pick_tiered<T: Described>(
+pub(super) fn pick_tiered<T: TableInfo>(
     levels: &Shape<'_, T>,
     options: &CompactionOptions,
     now: WallMillis,
@@ -62,7 +62,7 @@ pub(super) fn pick_tiered<T: Described>(
 }
 
 /// Whether a merge of everything would leave about half of the bytes.
-fn is_half_wasted<T: Described>(levels: &Shape<'_, T>, now: WallMillis) -> bool {
+fn is_half_wasted<T: TableInfo>(levels: &Shape<'_, T>, now: WallMillis) -> bool {
     let mut newer_ranges: Vec<&T> = Vec::new();
     let (mut wasted, mut all) = (0_u64, 0_u64);
     let tables =
@@ -87,7 +87,7 @@ fn is_half_wasted<T: Described>(levels: &Shape<'_, T>, now: WallMillis) -> bool 
 /// Merges all tables, of which there must be at least one, into one run.
 fn merge_all<T>(levels: &Shape<'_, T>, runs: &[usize]) -> Compaction<T>
 where
-    T: Described,
+    T: TableInfo,
 {
     let oldest = runs.last().copied().unwrap_or(BOTTOM);
     let mut inputs = (0..=oldest).filter(|level| !levels.level(*level).is_empty());

@@ -263,7 +263,7 @@ impl FlushJob {
                     self.parts.wal.release_files();
                 }
                 completions.extend(keyspace.take_flush_waiters());
-                completions.extend(self.control.events().telling(|| Event::Flushed {
+                completions.extend(self.control.events().notifier(|| Event::Flushed {
                     keyspace: keyspace.name().to_owned(),
                     bytes,
                 }));

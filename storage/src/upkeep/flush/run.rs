@@ -120,7 +120,7 @@ impl Flush {
         let tables = self.written.unwrap_or_default();
         let bytes = tables.iter().map(|table| table.bytes).sum();
         let change = TableChange {
-            sinks: false,
+            to_deepest: false,
             added: tables.into_iter().map(|table| (0, table)).collect(),
             removed: Vec::new(),
             last_sequence: Some(self.last_sequence),

@@ -5,7 +5,7 @@ mod exhaustive;
 mod fault;
 mod install;
 mod ranges;
-mod room;
+mod stalls;
 mod threads;
 
 use std::ops::Bound;
@@ -106,7 +106,7 @@ fn scan(view: &ReadView, direction: Direction) -> Result<Vec<(Bytes, Bytes)>, St
 }
 
 #[test]
-fn what_was_flushed_comes_back_and_numbers_go_on() {
+fn flushed_data_and_sequence_numbers_survive_a_reopen() {
     let bench = Bench::new();
     bench.put("a", "1");
     bench.put("b", "2");
@@ -122,15 +122,19 @@ fn what_was_flushed_comes_back_and_numbers_go_on() {
 }
 
 #[test]
-fn a_flush_gives_memory_back_and_tells_its_listener() {
+fn a_flush_frees_memory_and_notifies_its_listener() {
     let bench = Bench::new();
-    let told = Arc::new(AtomicUsize::new(0));
-    let inside = Arc::clone(&told);
+    let notified = Arc::new(AtomicUsize::new(0));
+    let inside = Arc::clone(&notified);
     bench.keyspace.on_flushed(Arc::new(move || {
         inside.fetch_add(1, Ordering::SeqCst);
     }));
     bench.flush();
-    assert_eq!(told.load(Ordering::SeqCst), 0, "there was nothing to flush");
+    assert_eq!(
+        notified.load(Ordering::SeqCst),
+        0,
+        "there was nothing to flush"
+    );
     for number in 0..30 {
         bench.put(&format!("key {number}"), vec![7; 100]);
     }
@@ -140,7 +144,7 @@ fn a_flush_gives_memory_back_and_tells_its_listener() {
     assert_eq!((metrics.memtable_bytes, metrics.memtables), (0, 0));
     assert_eq!(metrics.flushes, 1);
     assert_eq!(metrics.level_bytes.iter().sum::<u64>(), metrics.flush_bytes);
-    assert_eq!(told.load(Ordering::SeqCst), 1);
+    assert_eq!(notified.load(Ordering::SeqCst), 1);
 }
 
 #[test]

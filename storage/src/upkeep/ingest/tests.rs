@@ -157,7 +157,7 @@ fn ten_thousand_tables_are_read_and_opened_again() {
 }
 
 #[test]
-fn a_load_that_has_lost_entries_stays_void() {
+fn a_load_that_has_lost_entries_stays_aborted() {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk);
     let mut stage = Stage::new(Arc::new(faults.clone()));

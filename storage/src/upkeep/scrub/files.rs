@@ -52,7 +52,7 @@ enum Position {
 }
 
 /// The result of asking for the next file.
-pub(super) enum Turn {
+pub(super) enum NextFile {
     File(Box<dyn Check>),
     /// A catalog edit is in progress.
     Busy,
@@ -76,7 +76,7 @@ impl ScrubFiles {
         self.tables_end = self.parts.catalog.numbers_end();
     }
 
-    pub(super) fn next(&mut self) -> Turn {
+    pub(super) fn next(&mut self) -> NextFile {
         let first = FileNumber::new(0);
         match self.position {
             Position::Identity => {
@@ -90,14 +90,14 @@ impl ScrubFiles {
             Position::Current => {
                 self.position = Position::Manifest;
                 let catalog = Arc::clone(&self.parts.catalog);
-                Turn::File(Box::new(CurrentCheck::new(catalog)))
+                NextFile::File(Box::new(CurrentCheck::new(catalog)))
             }
             Position::Manifest => match self.parts.catalog.manifest_part() {
-                Locked::Busy => Turn::Busy,
+                Locked::Busy => NextFile::Busy,
                 Locked::Got(part) => {
                     self.position = Position::Log(first);
                     match part {
-                        Some(part) => Turn::File(Box::new(ManifestCheck::new(part))),
+                        Some(part) => NextFile::File(Box::new(ManifestCheck::new(part))),
                         None => self.next(),
                     }
                 }
@@ -110,37 +110,37 @@ impl ScrubFiles {
                     return self.next();
                 };
                 self.position = Position::Log(file.number);
-                Turn::File(Box::new(WalCheck::new(file, length)))
+                NextFile::File(Box::new(WalCheck::new(file, length)))
             }
             Position::Tables(after) => self.table(after),
-            Position::End => Turn::End,
+            Position::End => NextFile::End,
         }
     }
 
-    fn identity(&self) -> Turn {
+    fn identity(&self) -> NextFile {
         let (vfs, directory) = (Arc::clone(&self.parts.vfs), self.parts.directory.clone());
         let check = IdentityCheck::new(vfs, directory, self.parts.database);
-        Turn::File(Box::new(check))
+        NextFile::File(Box::new(check))
     }
 
-    fn hard_state(&self) -> Turn {
+    fn hard_state(&self) -> NextFile {
         let path = self.parts.directory.join(crate::log::hard_state::FILE_NAME);
         let hard_state = Arc::clone(&self.parts.hard_state);
-        Turn::File(Box::new(HardStateCheck::new(hard_state, path)))
+        NextFile::File(Box::new(HardStateCheck::new(hard_state, path)))
     }
 
-    fn table(&mut self, after: FileNumber) -> Turn {
+    fn table(&mut self, after: FileNumber) -> NextFile {
         let table = match self.parts.catalog.table_after(after) {
-            Locked::Busy => return Turn::Busy,
+            Locked::Busy => return NextFile::Busy,
             Locked::Got(table) => table,
         };
         let Some(table) = table.filter(|table| table.meta().number < self.tables_end) else {
             self.position = Position::End;
-            return Turn::End;
+            return NextFile::End;
         };
         let number = table.meta().number;
         self.position = Position::Tables(number);
         let path = self.parts.directory.join(number.sstable_name());
-        Turn::File(Box::new(TableCheck::new(table, path)))
+        NextFile::File(Box::new(TableCheck::new(table, path)))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::base::damage::ReadError;
 use crate::base::error::{Corruption, OpenError};
-use crate::disk::check::{Check, Look};
+use crate::disk::check::{Check, CheckStep};
 use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::vfs::Vfs;
 use crate::log::hard_state::{HardState, SLOTS_BYTES, SlotsFound};
@@ -33,7 +33,7 @@ impl IdentityCheck {
 }
 
 impl Check for IdentityCheck {
-    fn step(&mut self, _bytes_max: usize) -> Result<Look, ReadError> {
+    fn step(&mut self, _bytes_max: usize) -> Result<CheckStep, ReadError> {
         let path = self.directory.join(identity::FILE_NAME);
         let fault = match Identity::load(&*self.vfs, &self.directory).map_err(read_error)? {
             Some(found) if found.database == self.database => return Ok(done(SMALL_BYTES)),
@@ -59,14 +59,14 @@ impl HardStateCheck {
 }
 
 impl Check for HardStateCheck {
-    fn step(&mut self, _bytes_max: usize) -> Result<Look, ReadError> {
+    fn step(&mut self, _bytes_max: usize) -> Result<CheckStep, ReadError> {
         match self
             .hard_state
-            .look()
+            .verify()
             .map_err(ReadError::io(&self.path, 0))?
         {
-            SlotsFound::Whole => {}
-            SlotsFound::Mended => {
+            SlotsFound::Intact => {}
+            SlotsFound::Repaired => {
                 tracing::warn!("a damaged slot of the hard state was written again");
             }
             SlotsFound::Damaged => {
@@ -92,7 +92,7 @@ impl CurrentCheck {
 }
 
 impl Check for CurrentCheck {
-    fn step(&mut self, _bytes_max: usize) -> Result<Look, ReadError> {
+    fn step(&mut self, _bytes_max: usize) -> Result<CheckStep, ReadError> {
         self.catalog.check_current().map_err(read_error)?;
         Ok(done(SMALL_BYTES))
     }
@@ -100,8 +100,8 @@ impl Check for CurrentCheck {
     fn restart(&mut self) {}
 }
 
-fn done(bytes: usize) -> Look {
-    Look {
+fn done(bytes: usize) -> CheckStep {
+    CheckStep {
         bytes,
         is_done: true,
     }

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::base::codec::long;
 use crate::base::damage::ReadError;
 use crate::base::error::Corruption;
-use crate::disk::check::{Check, Look};
+use crate::disk::check::{Check, CheckStep};
 use crate::tables::sstable::SstableError;
 use crate::tables::table::Table;
 
@@ -33,7 +33,7 @@ impl TableCheck {
 }
 
 impl Check for TableCheck {
-    fn step(&mut self, bytes_max: usize) -> Result<Look, ReadError> {
+    fn step(&mut self, bytes_max: usize) -> Result<CheckStep, ReadError> {
         let piece = self.table.reader().read_file(self.offset, bytes_max);
         let piece = piece.map_err(read_error)?;
         self.hasher.update(&piece);
@@ -43,7 +43,7 @@ impl Check for TableCheck {
             let fault = "the file does not match its hash";
             return Err(Corruption::new(&self.path, 0, fault).into());
         }
-        Ok(Look {
+        Ok(CheckStep {
             bytes: piece.len(),
             is_done,
         })

@@ -120,19 +120,19 @@ impl Bench {
     }
 
     #[track_caller]
-    fn must_be_whole(&self) {
+    fn must_be_intact(&self) {
         self.scrub();
         assert_eq!(self.database.damage(), None);
     }
 }
 
 #[test]
-fn a_whole_database_is_scrubbed_again_and_again() {
+fn an_intact_database_is_scrubbed_periodically() {
     let bench = Bench::new();
     assert!(bench.files(".wal").len() >= 3, "some of them are closed");
     assert_eq!(bench.files(".sst").len(), 2);
     for pass in 1..4 {
-        bench.must_be_whole();
+        bench.must_be_intact();
         let metrics = bench.database.metrics();
         assert_eq!(metrics.scrub_passes, pass);
         // Identity, hard state, CURRENT, manifest, the tables and some files of the log.
@@ -213,7 +213,7 @@ fn a_damaged_slot_of_the_hard_state_is_written_again() {
         let bench = Bench::new();
         let path = directory().join("HARDSTATE");
         bench.flip(&path, slot + 70);
-        bench.must_be_whole();
+        bench.must_be_intact();
         bench.database.close();
         bench.stage.open().unwrap();
     }
@@ -225,7 +225,7 @@ fn an_unreadable_slot_of_the_hard_state_is_written_again() {
         let bench = Bench::new();
         let path = directory().join("HARDSTATE");
         bench.faults.lose_sector(&path, slot..slot + 4096);
-        bench.must_be_whole();
+        bench.must_be_intact();
         // The older slot waits for the next change.
         bench.database.raise_boot().unwrap();
         let file = bench.faults.open(&path).unwrap();
@@ -249,14 +249,14 @@ fn a_hard_state_that_takes_nothing_any_more_stops_the_database() {
 }
 
 #[test]
-fn what_fails_once_is_looked_at_again() {
+fn a_file_that_fails_once_is_checked_again() {
     for (name, errno) in [("*.sst", 5), ("*.wal", 5), ("MANIFEST*", 5), ("*.sst", 12)] {
         let bench = Bench::new();
         bench.faults.add(FaultRule {
             name: Some(name.to_owned()),
             ..FaultRule::once(Some(FaultOperation::Read), 0, Fault::Errno(errno))
         });
-        bench.must_be_whole();
+        bench.must_be_intact();
         let rereads = u64::from(errno == 5);
         assert_eq!(bench.database.metrics().rereads, rereads, "{name}");
     }
@@ -305,14 +305,14 @@ fn files_that_go_while_they_are_read_are_no_damage() {
     }
     let metrics = bench.database.metrics();
     assert!(metrics.compactions > 0 && metrics.manifest_rolls > 0);
-    bench.must_be_whole();
+    bench.must_be_intact();
 }
 
 #[test]
 fn the_block_cache_is_left_alone() {
     let bench = Bench::new();
     let before = bench.database.metrics().block_cache_bytes;
-    bench.must_be_whole();
+    bench.must_be_intact();
     let metrics = bench.database.metrics();
     assert_eq!(metrics.block_cache_bytes, before);
     assert_eq!(metrics.block_cache_misses, 0);

@@ -6,8 +6,8 @@ use super::*;
 use crate::disk::identity::DatabaseId;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::entries::sequence_number::SequenceNumber;
-use crate::tables::catalog::tests::shelf::{
-    DATABASE, Shelf, directory, flush, merge, published, state, value,
+use crate::tables::catalog::tests::fixture::{
+    DATABASE, Fixture, directory, flush, merge, published, state, value,
 };
 use crate::tables::catalog::{CatalogRecovery, CatalogSetup, Committed};
 use crate::tables::pinned::PinnedVersion;
@@ -16,27 +16,27 @@ const EIO: i32 = 5;
 const OTHER: DatabaseId = DatabaseId::from_bytes([8; 16]);
 
 /// Another database, and a state of it with tables on three levels.
-fn shipper() -> (Shelf, PinnedVersion) {
-    let shelf = Shelf::new(MemFs::new());
+fn shipper() -> (Fixture, PinnedVersion) {
+    let fixture = Fixture::new(MemFs::new());
     let setup = CatalogSetup {
         clock: Arc::new(kelp_seams::ManualClock::new()),
         database: OTHER,
         origin: OTHER,
-        ..shelf.setup()
+        ..fixture.setup()
     };
     let recovery = CatalogRecovery::read(setup).unwrap();
-    let catalog = recovery.start(&shelf.executor).unwrap();
+    let catalog = recovery.start(&fixture.executor).unwrap();
     merge(&catalog, &["a", "m"], 3, 6);
     flush(&catalog, &["b", "m"], 5);
     let version = flush(&catalog, &["c", "m"], 8);
-    (shelf, PinnedVersion::new(version))
+    (fixture, PinnedVersion::new(version))
 }
 
-fn receiver() -> (Shelf, Arc<Catalog>) {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+fn receiver() -> (Fixture, Arc<Catalog>) {
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     flush(&catalog, &["a", "x"], 6);
-    (shelf, catalog)
+    (fixture, catalog)
 }
 
 /// Ships all files in pieces of `piece` bytes.
@@ -68,7 +68,7 @@ fn install(catalog: &Arc<Catalog>, staged: StagedVersion) -> Committed {
 #[test]
 fn a_shipped_state_replaces_a_keyspace_and_keeps_its_births() {
     let (_ship, pinned) = shipper();
-    let (shelf, catalog) = receiver();
+    let (fixture, catalog) = receiver();
     let old = state(&catalog);
     let staged = shipped(&pinned, &catalog);
     let mut seen = None;
@@ -81,8 +81,8 @@ fn a_shipped_state_replaces_a_keyspace_and_keeps_its_births() {
     assert_eq!(version.last_sequence(), SequenceNumber::new(8));
     assert_eq!(value(&old, "x").unwrap(), "x@6", "the old state is held");
     drop(old);
-    assert_eq!(shelf.files().len(), 3 + 2, "tables, CURRENT, manifest");
-    for version in [version, state(&shelf.open().unwrap())] {
+    assert_eq!(fixture.files().len(), 3 + 2, "tables, CURRENT, manifest");
+    for version in [version, state(&fixture.open().unwrap())] {
         assert_eq!(value(&version, "x"), None);
         assert_eq!(value(&version, "m").unwrap(), "m@8");
         assert_eq!(value(&version, "b").unwrap(), "b@5");
@@ -106,7 +106,7 @@ fn the_new_state_does_not_go_back_in_time() {
 #[test]
 fn an_edit_of_the_replaced_keyspace_is_declined() {
     let (_ship, pinned) = shipper();
-    let (shelf, catalog) = receiver();
+    let (fixture, catalog) = receiver();
     let old = state(&catalog);
     published(install(&catalog, shipped(&pinned, &catalog)));
     let change = crate::tables::catalog::TableChange::default();
@@ -120,7 +120,7 @@ fn an_edit_of_the_replaced_keyspace_is_declined() {
     );
     assert!(matches!(again.unwrap(), Committed::Declined));
     drop(old);
-    assert_eq!(shelf.files().len(), 3 + 2, "a declined state goes");
+    assert_eq!(fixture.files().len(), 3 + 2, "a declined state goes");
 }
 
 #[test]
@@ -137,23 +137,23 @@ fn what_was_shipped_can_be_shipped_on() {
 
 #[test]
 fn an_empty_state_can_be_shipped() {
-    let ship = Shelf::new(MemFs::new());
+    let ship = Fixture::new(MemFs::new());
     let pinned = PinnedVersion::new(state(&ship.open().unwrap()));
     assert_eq!((pinned.file_count(), pinned.bytes()), (0, 0));
-    let (shelf, catalog) = receiver();
+    let (fixture, catalog) = receiver();
     let version = published(install(&catalog, shipped(&pinned, &catalog)));
     assert!(version.is_empty());
     drop(version);
-    assert!(state(&shelf.open().unwrap()).is_empty());
+    assert!(state(&fixture.open().unwrap()).is_empty());
 }
 
 #[test]
 fn a_pinned_state_can_be_read_to_its_end_while_it_is_held() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let pinned = PinnedVersion::new(flush(&catalog, &["a"], 1));
     merge(&catalog, &["a"], 2, 1);
-    shelf.executor.run_until_idle();
+    fixture.executor.run_until_idle();
     let bytes = pinned.file_bytes(0);
     assert_eq!(pinned.bytes(), bytes);
     let whole = pinned.read(0, 0, usize::MAX).unwrap();
@@ -193,23 +193,23 @@ fn pieces_come_in_order_and_within_their_file() {
 }
 
 #[test]
-fn a_state_that_is_not_whole_is_refused_and_goes() {
+fn an_incomplete_state_is_refused_and_removed() {
     let (_ship, pinned) = shipper();
-    let (shelf, catalog) = receiver();
-    let before = shelf.files();
+    let (fixture, catalog) = receiver();
+    let before = fixture.files();
     let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
     let first = pinned.read(0, 0, 10).unwrap();
     staging.write(0, 0, &first).unwrap();
     let refused = staging.finish();
     assert!(matches!(refused, Err(StorageError::WrongPiece { .. })));
-    assert_eq!(shelf.files(), before);
+    assert_eq!(fixture.files(), before);
 }
 
 #[test]
-fn wrong_bytes_are_found_before_they_count_and_void_the_staging() {
+fn wrong_bytes_are_detected_and_abort_the_staging() {
     let (_ship, pinned) = shipper();
-    let (shelf, catalog) = receiver();
-    let before = shelf.files();
+    let (fixture, catalog) = receiver();
+    let before = fixture.files();
     let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
     let mut bytes = pinned.read(0, 0, usize::MAX).unwrap().to_vec();
     bytes[7] ^= 1;
@@ -217,32 +217,32 @@ fn wrong_bytes_are_found_before_they_count_and_void_the_staging() {
     assert!(matches!(refused, Err(StorageError::Corruption(_))));
     assert!(ship(&pinned, &mut staging, 100).is_err());
     assert!(staging.finish().is_err());
-    assert_eq!(shelf.files(), before);
+    assert_eq!(fixture.files(), before);
 }
 
 #[test]
 fn a_staging_that_is_dropped_leaves_no_files() {
     let (_ship, pinned) = shipper();
-    let (shelf, catalog) = receiver();
-    let before = shelf.files();
+    let (fixture, catalog) = receiver();
+    let before = fixture.files();
     let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
     ship(&pinned, &mut staging, 100).unwrap();
     drop(staging);
-    assert_eq!(shelf.files(), before);
+    assert_eq!(fixture.files(), before);
     drop(shipped(&pinned, &catalog));
-    assert_eq!(shelf.files(), before);
+    assert_eq!(fixture.files(), before);
 }
 
 #[test]
 fn a_staging_that_a_crash_interrupts_leaves_no_files_after_the_next_open() {
     let (_ship, pinned) = shipper();
-    let (shelf, catalog) = receiver();
+    let (fixture, catalog) = receiver();
     let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
     let piece = pinned.read(1, 0, 10).unwrap();
     staging.write(1, 0, &piece).unwrap();
     let whole = shipped(&pinned, &catalog);
-    for disk in [shelf.disk.kill_clone(), shelf.disk.kill_clone()] {
-        let after = Shelf::new(disk);
+    for disk in [fixture.disk.kill_clone(), fixture.disk.kill_clone()] {
+        let after = Fixture::new(disk);
         let catalog = after.open().unwrap();
         assert_eq!(after.files().len(), 1 + 2, "one table, CURRENT, manifest");
         assert_eq!(value(&state(&catalog), "x").unwrap(), "x@6");
@@ -255,8 +255,8 @@ fn a_failed_write_may_be_tried_again_and_a_failed_sync_may_not() {
     let (_ship, pinned) = shipper();
     let disk = MemFs::new();
     let faults = FaultFs::over(disk.clone());
-    let shelf = Shelf::over(disk, Arc::new(faults.clone()) as Arc<dyn Vfs>);
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::over(disk, Arc::new(faults.clone()) as Arc<dyn Vfs>);
+    let catalog = fixture.open().unwrap();
     let mut staging = Staging::new(&catalog, &pinned.description()).unwrap();
     let piece = pinned.read(0, 0, 10).unwrap();
     let short = Fault::ShortWrite {

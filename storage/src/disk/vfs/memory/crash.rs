@@ -48,7 +48,7 @@ pub trait Crash {
 }
 
 /// A random crash; see `MemFs::crash_clone`.
-pub(super) struct Drawn<'a> {
+pub(super) struct RandomCrash<'a> {
     rng: &'a dyn Rng,
     odds: u64,
     sector_bytes: u64,
@@ -61,7 +61,7 @@ enum Fill {
     Recycled,
 }
 
-impl<'a> Drawn<'a> {
+impl<'a> RandomCrash<'a> {
     pub(super) fn new(rng: &'a dyn Rng) -> Self {
         let odds = match rng.next_u64() % 4 {
             0 => 0,
@@ -88,7 +88,7 @@ impl<'a> Drawn<'a> {
     }
 }
 
-impl Crash for Drawn<'_> {
+impl Crash for RandomCrash<'_> {
     fn sector_bytes(&self) -> u64 {
         self.sector_bytes
     }

@@ -163,7 +163,7 @@ fn what_a_failed_sync_lost_stays_visible_and_is_durable_only_where_it_is_written
 }
 
 #[test]
-fn overwritten_sectors_are_kept_and_only_durable_bytes_are_put_in_place_of() {
+fn overwritten_sectors_are_kept_and_only_durable_bytes_are_replaced() {
     let disk = disk();
     disk.keep_earlier_sectors(2);
     let file = durable(&disk, "one", b"first");

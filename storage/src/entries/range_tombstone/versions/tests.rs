@@ -5,7 +5,7 @@ use super::*;
 
 proptest! {
     #[test]
-    fn each_key_has_the_newest_deletion_up_to_a_moment(
+    fn each_key_has_the_newest_deletion_up_to_a_sequence(
         ranges in vec((0..30_u8, 0..30_u8), 1..20),
         questions in vec((0..30_u8, 0..22_u64), 20),
     ) {

@@ -8,7 +8,7 @@ use super::{Failure, Writer, classify};
 use crate::base::error::is_no_space;
 
 /// The first offset that shares no sector with data that ends at `end`.
-pub(super) const fn free_place(end: u64) -> u64 {
+pub(super) const fn witness_offset(end: u64) -> u64 {
     end.next_multiple_of(WITNESS_ALIGNMENT)
 }
 
@@ -17,12 +17,12 @@ impl Writer {
     /// acknowledged, so that recovery cannot mistake later damage for a torn write. The next group
     /// starts at its normal offset and eventually overwrites this frame. The frame is not synced,
     /// so a power loss may drop it.
-    pub(super) fn bear_witness(&mut self, group: &Group) -> Result<(), Failure> {
+    pub(super) fn write_witness(&mut self, group: &Group) -> Result<(), Failure> {
         // Nothing is synced in this file yet; its first frames witness the previous file.
         let Some((number, file)) = self.current.as_ref().filter(|_| self.synced > 0) else {
             return Ok(());
         };
-        let offset = free_place(group.end_offset());
+        let offset = witness_offset(group.end_offset());
         let witness = group.witness(offset, self.synced);
         match file.write_at(&witness, offset).map_err(classify) {
             Ok(()) => {

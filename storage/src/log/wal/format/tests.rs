@@ -33,7 +33,7 @@ proptest! {
     }
 
     #[test]
-    fn frame_headers_hold_at_their_place_only(
+    fn frame_headers_are_valid_only_at_their_offset(
         body_bytes: u32,
         record_count: u32,
         first_sequence: u64,
@@ -62,7 +62,7 @@ proptest! {
     }
 
     #[test]
-    fn records_hold_at_their_place_only(
+    fn records_are_valid_only_at_their_offset(
         first in prop::collection::vec(any::<u8>(), 0..50),
         second in prop::collection::vec(any::<u8>(), 0..50),
         offset in 0..1_u64 << 40,

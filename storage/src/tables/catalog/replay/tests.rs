@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::tables::catalog::tests::shelf::DATABASE;
+use crate::tables::catalog::tests::fixture::DATABASE;
 use crate::tables::sstable::Birth;
 
 fn id(number: u32) -> KeyspaceId {

@@ -1,13 +1,13 @@
 //! Edits: what they publish, and when they are declined.
 
 use super::super::*;
-use super::shelf::*;
+use super::fixture::*;
 use crate::disk::vfs::MemFs;
 
 #[test]
 fn a_keyspace_is_made_once_and_keeps_its_options() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let options = KeyspaceOptions {
         block_bytes: 16_384,
         ..KeyspaceOptions::unlogged()
@@ -18,7 +18,7 @@ fn a_keyspace_is_made_once_and_keeps_its_options() {
         .unwrap();
     assert_ne!(made.id(), other.id());
     drop(catalog);
-    let catalog = shelf.open().unwrap();
+    let catalog = fixture.open().unwrap();
     let found = catalog
         .keyspace("logs", KeyspaceOptions::unlogged())
         .unwrap();
@@ -30,12 +30,12 @@ fn a_keyspace_is_made_once_and_keeps_its_options() {
 
 #[test]
 fn a_commit_is_published_and_is_there_after_a_reopen() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let id = state(&catalog).id();
     let meta = write(&catalog, &["a", "b"], 7);
     let change = TableChange {
-        sinks: false,
+        to_deepest: false,
         added: vec![(0, meta)],
         removed: Vec::new(),
         last_sequence: Some(SequenceNumber::new(9)),
@@ -48,20 +48,20 @@ fn a_commit_is_published_and_is_there_after_a_reopen() {
     assert_eq!(value(&version, "b").unwrap(), "b@7");
     let expected = shape(&version);
     drop((catalog, version));
-    let catalog = shelf.open().unwrap();
+    let catalog = fixture.open().unwrap();
     assert_eq!(shape(&state(&catalog)), expected);
     assert_eq!(value(&state(&catalog), "a").unwrap(), "a@7");
 }
 
 #[test]
 fn later_flushes_hide_earlier_ones_and_level_0_hides_the_deeper_levels() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     flush(&catalog, &["a", "m"], 1);
     merge(&catalog, &["a", "m", "z"], 2, 6);
     flush(&catalog, &["m"], 3);
     let version = flush(&catalog, &["m", "n"], 4);
-    for reopened in [version, state(&shelf.open().unwrap())] {
+    for reopened in [version, state(&fixture.open().unwrap())] {
         assert_eq!(value(&reopened, "a").unwrap(), "a@2");
         assert_eq!(value(&reopened, "m").unwrap(), "m@4");
         assert_eq!(value(&reopened, "b"), None);
@@ -72,8 +72,8 @@ fn later_flushes_hide_earlier_ones_and_level_0_hides_the_deeper_levels() {
 
 #[test]
 fn an_edit_whose_input_or_keyspace_is_gone_is_declined_and_changes_nothing() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let version = flush(&catalog, &["a"], 1);
     let inputs = all_of(&version);
     merge(&catalog, &["a"], 2, 1);
@@ -84,7 +84,7 @@ fn an_edit_whose_input_or_keyspace_is_gone_is_declined_and_changes_nothing() {
         (KeyspaceId::from_encoded(77).unwrap(), Vec::new()),
     ] {
         let change = TableChange {
-            sinks: false,
+            to_deepest: false,
             added: vec![(1, write(&catalog, &["b"], 3))],
             removed,
             last_sequence: None,
@@ -93,18 +93,18 @@ fn an_edit_whose_input_or_keyspace_is_gone_is_declined_and_changes_nothing() {
         assert!(matches!(committed.unwrap(), Committed::Declined));
     }
     assert_eq!(shape(&state(&catalog)), before);
-    assert_eq!(shape(&state(&shelf.open().unwrap())), before);
+    assert_eq!(shape(&state(&fixture.open().unwrap())), before);
 }
 
 #[test]
 fn tables_that_overlap_on_a_deeper_level_are_refused() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     merge(&catalog, &["c", "f"], 1, 3);
     let before = shape(&state(&catalog));
     for keys in [["a", "c"], ["f", "g"], ["d", "e"], ["a", "z"]] {
         let change = TableChange {
-            sinks: false,
+            to_deepest: false,
             added: vec![(3, write(&catalog, &keys, 2))],
             ..TableChange::default()
         };
@@ -112,13 +112,13 @@ fn tables_that_overlap_on_a_deeper_level_are_refused() {
         assert!(matches!(refused, Err(StorageError::Corruption(_))));
     }
     assert_eq!(shape(&state(&catalog)), before);
-    assert_eq!(shape(&state(&shelf.open().unwrap())), before);
+    assert_eq!(shape(&state(&fixture.open().unwrap())), before);
 }
 
 #[test]
 fn a_table_that_is_there_already_is_refused() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     let version = flush(&catalog, &["a"], 1);
     let (_, table) = version.tables().next().unwrap();
     let again = TableMeta {
@@ -126,21 +126,21 @@ fn a_table_that_is_there_already_is_refused() {
         ..table.meta().clone()
     };
     let change = TableChange {
-        sinks: false,
+        to_deepest: false,
         added: vec![(0, again)],
         ..TableChange::default()
     };
     let refused = catalog.commit(version.id(), change, |_| {});
     assert!(matches!(refused, Err(StorageError::Corruption(_))));
-    assert_eq!(shape(&state(&shelf.open().unwrap())), shape(&version));
+    assert_eq!(shape(&state(&fixture.open().unwrap())), shape(&version));
 }
 
 #[test]
 fn numbers_are_never_given_twice() {
-    let shelf = Shelf::new(MemFs::new());
+    let fixture = Fixture::new(MemFs::new());
     let mut before = FileNumber::new(0);
     for _ in 0..5 {
-        let catalog = shelf.open().unwrap();
+        let catalog = fixture.open().unwrap();
         for round in 0..10 {
             flush(&catalog, &["a"], round);
             let number = catalog.next_number();
@@ -151,19 +151,19 @@ fn numbers_are_never_given_twice() {
 }
 
 #[test]
-fn a_manifest_that_is_full_is_written_anew_and_the_old_one_goes() {
-    let shelf = Shelf::new(MemFs::new());
-    let catalog = shelf.open().unwrap();
+fn a_full_manifest_is_rolled_and_the_old_one_removed() {
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
     for round in 0..50 {
         merge(&catalog, &["a", "b"], round, 6);
     }
     let metrics = catalog.metrics();
     assert!(metrics.manifest_rolls > 3, "{metrics:?}");
     assert!(metrics.manifest_bytes <= 2048);
-    let files = shelf.files();
+    let files = fixture.files();
     let manifests = files.iter().filter(|name| name.starts_with("MANIFEST"));
     assert_eq!(manifests.count(), 1, "{files:?}");
     let expected = shape(&state(&catalog));
     drop(catalog);
-    assert_eq!(shape(&state(&shelf.open().unwrap())), expected);
+    assert_eq!(shape(&state(&fixture.open().unwrap())), expected);
 }

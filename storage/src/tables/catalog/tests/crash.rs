@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use kelp_seams::{Rng, SeededRng};
 
-use super::shelf::*;
+use super::fixture::*;
 use crate::disk::vfs::MemFs;
 use crate::tables::catalog::*;
 use crate::tables::pinned::PinnedVersion;
@@ -27,7 +27,7 @@ struct Image {
 
 struct Workload {
     rng: SeededRng,
-    shelf: Shelf,
+    fixture: Fixture,
     catalog: Arc<Catalog>,
     history: Arc<Mutex<History>>,
     images: Arc<Mutex<Vec<Image>>>,
@@ -38,8 +38,8 @@ struct Workload {
 impl Workload {
     fn new(seed: u64) -> Self {
         let rng = SeededRng::new(seed);
-        let shelf = Shelf::new(MemFs::new());
-        let catalog = shelf.open().unwrap();
+        let fixture = Fixture::new(MemFs::new());
+        let catalog = fixture.open().unwrap();
         let history = History {
             states: vec![shape(&state(&catalog))],
             acknowledged: 0,
@@ -48,7 +48,7 @@ impl Workload {
         let images = Arc::new(Mutex::new(Vec::new()));
         let crashes = SeededRng::new(rng.next_u64());
         let (inside, taken) = (Arc::clone(&history), Arc::clone(&images));
-        shelf.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
+        fixture.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
             let history = inside.lock().unwrap();
             let mut taken = taken.lock().unwrap();
             for disk in [disk.crash_clone(&crashes), disk.kill_clone()] {
@@ -61,7 +61,7 @@ impl Workload {
         }));
         Self {
             rng,
-            shelf,
+            fixture,
             catalog,
             history,
             images,
@@ -97,7 +97,7 @@ impl Workload {
         let (id, last, mut tables) = shape(&old);
         tables.insert(0, (0, meta.clone()));
         let change = TableChange {
-            sinks: false,
+            to_deepest: false,
             added: vec![(0, meta)],
             ..TableChange::default()
         };
@@ -116,7 +116,7 @@ impl Workload {
         meta.epoch = 1;
         let expected = (id, last, vec![(6, meta.clone())]);
         let change = TableChange {
-            sinks: false,
+            to_deepest: false,
             added: vec![(6, meta)],
             removed: all_of(&old),
             last_sequence: None,
@@ -149,7 +149,7 @@ impl Workload {
     fn reopen(&mut self) {
         let expected = shape(&state(&self.catalog));
         self.catalog.stop();
-        self.catalog = self.shelf.open().unwrap();
+        self.catalog = self.fixture.open().unwrap();
         assert_eq!(shape(&state(&self.catalog)), expected);
     }
 
@@ -160,7 +160,7 @@ impl Workload {
             8 => self.replace(),
             9 => self.reopen(),
             _ => {
-                self.shelf.executor.run_until_idle();
+                self.fixture.executor.run_until_idle();
             }
         }
     }
@@ -183,25 +183,25 @@ fn check(image: &Image, history: &History, rng: &SeededRng) {
     image.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
         inside.lock().unwrap().push(disk.crash_clone(&crashes));
     }));
-    let shelf = Shelf::new(image.disk.clone());
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(image.disk.clone());
+    let catalog = fixture.open().unwrap();
     let shown = shape(&state(&catalog));
     assert!(allowed.contains(&shown), "{shown:?} is none of the edits");
-    assert_exact_files(&shelf, &catalog);
+    assert_exact_files(&fixture, &catalog);
     image.disk.on_sync(Arc::new(|_, _| {}));
     let after = image.disk.crash_clone(rng);
     for disk in std::mem::take(&mut *during.lock().unwrap()) {
-        let catalog = Shelf::new(disk).open().unwrap();
+        let catalog = Fixture::new(disk).open().unwrap();
         let found = shape(&state(&catalog));
         assert!(allowed.contains(&found), "{found:?} is none of the edits");
     }
-    let shelf = Shelf::new(after);
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(after);
+    let catalog = fixture.open().unwrap();
     assert_eq!(shape(&state(&catalog)), shown, "what was shown is durable");
     let version = flush(&catalog, &["more"], 1 << 40);
     let expected = shape(&version);
     drop((catalog, version));
-    let catalog = shelf.open().unwrap();
+    let catalog = fixture.open().unwrap();
     assert_eq!(shape(&state(&catalog)), expected, "it goes on");
     assert_eq!(
         value(&state(&catalog), "more").unwrap(),
@@ -210,9 +210,9 @@ fn check(image: &Image, history: &History, rng: &SeededRng) {
 }
 
 /// The directory holds CURRENT, one manifest and the tables of the state, nothing else.
-fn assert_exact_files(shelf: &Shelf, catalog: &Catalog) {
+fn assert_exact_files(fixture: &Fixture, catalog: &Catalog) {
     let tables = state(catalog).tables().count();
-    let names = shelf.files();
+    let names = fixture.files();
     assert_eq!(names.len(), tables + 2, "{names:?}");
 }
 
@@ -250,14 +250,14 @@ fn a_power_cut_or_kill_at_any_sync_of_the_first_open_is_opened_again() {
         images.extend((0..20).map(|_| disk.crash_clone(&crashes)));
         images.push(disk.kill_clone());
     }));
-    drop(Shelf::new(disk).open().unwrap());
+    drop(Fixture::new(disk).open().unwrap());
     let images = std::mem::take(&mut *images.lock().unwrap());
     assert!(images.len() > 80);
     for disk in images {
-        let shelf = Shelf::new(disk);
-        let catalog = shelf.open().unwrap();
+        let fixture = Fixture::new(disk);
+        let catalog = fixture.open().unwrap();
         let expected = shape(&flush(&catalog, &["a"], 1));
-        assert_eq!(shape(&state(&shelf.open().unwrap())), expected);
-        assert_exact_files(&shelf, &catalog);
+        assert_eq!(shape(&state(&fixture.open().unwrap())), expected);
+        assert_exact_files(&fixture, &catalog);
     }
 }

@@ -2,18 +2,18 @@
 
 use kelp_seams::SeededRng;
 
-use super::shelf::*;
+use super::fixture::*;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs};
 use crate::tables::catalog::*;
 
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
-fn faulty() -> (Shelf, FaultFs) {
+fn faulty() -> (Fixture, FaultFs) {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk.clone());
-    let shelf = Shelf::over(disk, Arc::new(faults.clone()));
-    (shelf, faults)
+    let fixture = Fixture::over(disk, Arc::new(faults.clone()));
+    (fixture, faults)
 }
 
 fn add(catalog: &Catalog, meta: &TableMeta) -> Result<Committed, StorageError> {
@@ -47,38 +47,38 @@ fn append_faults() -> Vec<FaultRule> {
 #[test]
 fn after_a_failed_append_the_next_edit_goes_into_a_new_manifest() {
     for rule in append_faults() {
-        let (shelf, faults) = faulty();
-        let catalog = shelf.open().unwrap();
+        let (fixture, faults) = faulty();
+        let catalog = fixture.open().unwrap();
         let before = shape(&flush(&catalog, &["a"], 1));
         let meta = write(&catalog, &["b"], 2);
         faults.add(rule.clone());
         assert!(add(&catalog, &meta).is_err(), "{rule:?}");
         assert_eq!(shape(&state(&catalog)), before, "nothing was published");
-        let manifest = shelf.names().pop().unwrap();
+        let manifest = fixture.names().pop().unwrap();
         let path = directory().join(&manifest);
-        let length_before = shelf.disk.open(&path).unwrap().len().unwrap();
+        let length_before = fixture.disk.open(&path).unwrap().len().unwrap();
 
         // After a crash the edit may be present; if so, its table must exist.
         for seed in 0..8 {
-            let disk = shelf.disk.crash_clone(&SeededRng::new(seed));
+            let disk = fixture.disk.crash_clone(&SeededRng::new(seed));
             check_failed(disk, &before, 1);
         }
-        check_failed(shelf.disk.kill_clone(), &before, 1);
+        check_failed(fixture.disk.kill_clone(), &before, 1);
 
         catalog.discard(&[meta.number]);
-        let kept = shelf.files();
+        let kept = fixture.files();
         assert!(
             kept.contains(&meta.number.sstable_name()),
             "a crash may need it"
         );
         let after = shape(&flush(&catalog, &["c"], 3));
-        let files = shelf.files();
+        let files = fixture.files();
         assert!(!files.contains(&meta.number.sstable_name()), "{files:?}");
         assert!(!files.contains(&manifest), "{files:?}");
         assert_eq!(length_before, 2048);
         assert_eq!(value(&state(&catalog), "b"), None);
         drop(catalog);
-        let catalog = shelf.open().unwrap();
+        let catalog = fixture.open().unwrap();
         assert_eq!(shape(&state(&catalog)), after);
         assert_eq!(value(&state(&catalog), "c").unwrap(), "c@3");
     }
@@ -86,14 +86,14 @@ fn after_a_failed_append_the_next_edit_goes_into_a_new_manifest() {
 
 /// Opens a disk twice after a failed edit; expects the old state, with or without the edit.
 fn check_failed(disk: MemFs, before: &Shape, more: usize) {
-    let shelf = Shelf::new(disk);
-    let catalog = shelf.open().unwrap();
+    let fixture = Fixture::new(disk);
+    let catalog = fixture.open().unwrap();
     let shown = shape(&state(&catalog));
     let grown = shown.2.len() == before.2.len() + more;
     assert!(grown || shown == *before, "{shown:?}");
     drop(catalog);
-    let cut = shelf.disk.crash_clone(&SeededRng::new(1));
-    let catalog = Shelf::new(cut).open().unwrap();
+    let cut = fixture.disk.crash_clone(&SeededRng::new(1));
+    let catalog = Fixture::new(cut).open().unwrap();
     assert_eq!(shape(&state(&catalog)), shown);
     let version = flush(&catalog, &["more"], 9);
     assert_eq!(version.tables().count(), shown.2.len() + 1);
@@ -102,15 +102,15 @@ fn check_failed(disk: MemFs, before: &Shape, more: usize) {
 #[test]
 fn a_failed_edit_may_be_committed_again() {
     for rule in append_faults() {
-        let (shelf, faults) = faulty();
-        let catalog = shelf.open().unwrap();
+        let (fixture, faults) = faulty();
+        let catalog = fixture.open().unwrap();
         flush(&catalog, &["a"], 1);
         let meta = write(&catalog, &["b"], 2);
         faults.add(rule);
         assert!(add(&catalog, &meta).is_err());
         let version = published(add(&catalog, &meta).unwrap());
         assert_eq!(value(&version, "b").unwrap(), "b@2");
-        assert_eq!(shape(&state(&shelf.open().unwrap())), shape(&version));
+        assert_eq!(shape(&state(&fixture.open().unwrap())), shape(&version));
     }
 }
 
@@ -127,8 +127,8 @@ fn every_operation_of_a_roll_may_fail_and_the_next_edit_tries_again() {
         FaultOperation::Resize,
     ] {
         for skip in 0..8 {
-            let (shelf, faults) = faulty();
-            let catalog = shelf.open().unwrap();
+            let (fixture, faults) = faulty();
+            let catalog = fixture.open().unwrap();
             flush(&catalog, &["a"], 1);
             let metas: Vec<_> = (2..6)
                 .map(|sequence| write(&catalog, &["b"], sequence))
@@ -146,12 +146,12 @@ fn every_operation_of_a_roll_may_fail_and_the_next_edit_tries_again() {
             assert_eq!(state(&catalog).tables().count(), expected);
             let shown = shape(&state(&catalog));
             for seed in 0..4 {
-                let disk = shelf.disk.crash_clone(&SeededRng::new(seed));
+                let disk = fixture.disk.crash_clone(&SeededRng::new(seed));
                 check_failed(disk, &shown, 1);
             }
             let version = published(add(&catalog, &metas[2]).unwrap());
             assert_eq!(version.tables().count(), expected + 1);
-            assert_eq!(shape(&state(&shelf.open().unwrap())), shape(&version));
+            assert_eq!(shape(&state(&fixture.open().unwrap())), shape(&version));
         }
     }
     assert!(failures > 10, "only {failures} rolls failed");
@@ -159,8 +159,8 @@ fn every_operation_of_a_roll_may_fail_and_the_next_edit_tries_again() {
 
 #[test]
 fn a_failed_read_at_open_is_an_error_that_may_be_tried_again() {
-    let (shelf, faults) = faulty();
-    let expected = shape(&flush(&shelf.open().unwrap(), &["a"], 1));
+    let (fixture, faults) = faulty();
+    let expected = shape(&flush(&fixture.open().unwrap(), &["a"], 1));
     for operation in [
         FaultOperation::Open,
         FaultOperation::Read,
@@ -169,20 +169,20 @@ fn a_failed_read_at_open_is_an_error_that_may_be_tried_again() {
     ] {
         for skip in 0..20 {
             faults.add(FaultRule::once(Some(operation), skip, Fault::Errno(EIO)));
-            let opened = shelf.open();
+            let opened = fixture.open();
             faults.clear();
             if let Ok(catalog) = opened {
                 assert_eq!(shape(&state(&catalog)), expected);
             }
-            assert_eq!(shape(&state(&shelf.open().unwrap())), expected);
+            assert_eq!(shape(&state(&fixture.open().unwrap())), expected);
         }
     }
 }
 
 #[test]
 fn an_edit_that_finds_no_space_may_be_tried_again() {
-    let (shelf, faults) = faulty();
-    let catalog = shelf.open().unwrap();
+    let (fixture, faults) = faulty();
+    let catalog = fixture.open().unwrap();
     faults.add(FaultRule {
         count: 3,
         ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(ENOSPC))
@@ -192,5 +192,5 @@ fn an_edit_that_finds_no_space_may_be_tried_again() {
         assert!(matches!(refused, Err(StorageError::Io(_))));
     }
     let made = state(&catalog).id();
-    assert_eq!(state(&shelf.open().unwrap()).id(), made);
+    assert_eq!(state(&fixture.open().unwrap()).id(), made);
 }

@@ -13,7 +13,7 @@ pub(in super::super) struct Fences {
     /// The prefix that all of them share.
     common: Vec<u8>,
     /// The next bytes of each key, in order; see [`prefix`].
-    beginnings: Vec<u64>,
+    prefixes: Vec<u64>,
 }
 
 impl Fences {
@@ -21,33 +21,33 @@ impl Fences {
         let key = |restart| Ok(block.entry(block.restart(restart)?)?.suffix);
         let (first, last) = (key(0)?, key(block.restart_count - 1)?);
         let common = first[..shared_bytes(first, last)].to_vec();
-        let beginnings = (0..block.restart_count).map(|restart| {
+        let prefixes = (0..block.restart_count).map(|restart| {
             let rest = key(restart)?.strip_prefix(common.as_slice());
             rest.map(prefix)
                 .ok_or(BlockFault("the keys of a block are not in order"))
         });
         Ok(Self {
-            beginnings: beginnings.collect::<Result<_, _>>()?,
+            prefixes: prefixes.collect::<Result<_, _>>()?,
             common,
         })
     }
 
     /// The size in memory.
     pub(in super::super) fn bytes(&self) -> usize {
-        self.common.len() + self.beginnings.len() * size_of::<u64>()
+        self.common.len() + self.prefixes.len() * size_of::<u64>()
     }
 
     /// A non-empty range that includes the last restart point before `user_key`, or else the first.
     pub(super) fn around(&self, user_key: &[u8]) -> Range<usize> {
-        let count = self.beginnings.len();
+        let count = self.prefixes.len();
         let Some(rest) = user_key.strip_prefix(self.common.as_slice()) else {
             let is_before = *user_key < *self.common;
             return if is_before { 0..1 } else { count - 1..count };
         };
         let wanted = prefix(rest);
-        let beginnings = self.beginnings.as_slice();
-        let before = beginnings.partition_point(|beginning| *beginning < wanted);
-        let end = beginnings.partition_point(|beginning| *beginning <= wanted);
+        let prefixes = self.prefixes.as_slice();
+        let before = prefixes.partition_point(|fence| *fence < wanted);
+        let end = prefixes.partition_point(|fence| *fence <= wanted);
         before.saturating_sub(1)..end.max(1)
     }
 }

@@ -14,7 +14,7 @@ pub(super) const COUNT_BYTES: usize = 2;
 
 /// The result of a hash index lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lead {
+pub(super) enum Probe {
     /// The key is not in the block.
     Absent,
     /// If present, the key follows this restart point.
@@ -68,11 +68,11 @@ impl HashIndexBuilder {
 }
 
 /// Looks up a key's hash in a block's buckets.
-pub(super) fn lead(buckets: &[u8], hash: u64) -> Lead {
+pub(super) fn probe(buckets: &[u8], hash: u64) -> Probe {
     match buckets.get(bucket(hash, buckets.len())) {
-        None | Some(&SEVERAL_KEYS) => Lead::Unknown,
-        Some(&NO_KEY) => Lead::Absent,
-        Some(&restart) => Lead::Restart(usize::from(restart)),
+        None | Some(&SEVERAL_KEYS) => Probe::Unknown,
+        Some(&NO_KEY) => Probe::Absent,
+        Some(&restart) => Probe::Restart(usize::from(restart)),
     }
 }
 

@@ -89,7 +89,7 @@ fn tables_with_the_same_offsets_do_not_share_blocks() {
 }
 
 #[test]
-fn lookups_are_counted_by_what_they_came_to() {
+fn lookups_are_counted_by_outcome() {
     let (reader, cache) = table(&small(), 1 << 20);
     let counts = || {
         let mut metrics = StorageMetrics::default();

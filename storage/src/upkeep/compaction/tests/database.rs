@@ -286,7 +286,7 @@ fn run(seed: u64, actions: usize) -> usize {
 }
 
 #[test]
-fn any_operations_read_as_a_map_says_while_tables_sink_through_the_levels() {
+fn random_operations_match_the_model_across_compactions() {
     for seed in 0..4 {
         let outcome = std::panic::catch_unwind(|| run(seed, 1_500));
         let levels = outcome.unwrap_or_else(|_| panic!("seed {seed} fails"));

@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use super::super::merge::{Merge, Source};
 use super::super::output::Cutter;
 use super::super::pick::{Compaction, complete};
-use super::super::retention::{Fate, OlderTables, Retention};
+use super::super::retention::{Decision, OlderTables, Retention};
 use super::super::shape::{BOTTOM, overlap};
 use super::*;
 use crate::entries::internal_key::{Kind, Trailer};
@@ -27,7 +27,7 @@ struct Held {
     entries: Vec<Entry>,
 }
 
-impl Described for Held {
+impl TableInfo for Held {
     fn meta(&self) -> &TableMeta {
         &self.meta
     }
@@ -201,7 +201,7 @@ impl State {
         let mut outputs = vec![Vec::new()];
         while let Some(source) = merge.head() {
             let (key, trailer) = source.entry().unwrap();
-            if let Fate::Keep(trailer) = retention.fate(key, trailer).unwrap() {
+            if let Decision::Keep(trailer) = retention.decision(key, trailer).unwrap() {
                 let open = outputs.last().unwrap().len() as u64;
                 if cutter.must_cut(key, open) {
                     outputs.push(Vec::new());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kelp_seams::{Clock, Rng, SeededRng, WallMillis};
 
-use super::super::pick::{Turns, pick};
+use super::super::pick::{RoundRobin, pick};
 use super::super::run::{Failure, Run};
 use super::super::shape::shape;
 use super::stage::{Stage, directory, options_of_stage};
@@ -133,7 +133,7 @@ fn a_flipped_bit_in_an_input_stops_the_compaction_and_leaves_the_inputs() {
     let (_, compaction) = pick(
         &shape(&version),
         &options,
-        &Turns::default(),
+        &RoundRobin::default(),
         WallMillis::default(),
     )
     .unwrap();
@@ -174,7 +174,7 @@ fn a_flipped_bit_in_an_input_stops_the_compaction_and_leaves_the_inputs() {
 }
 
 #[test]
-fn a_full_disk_voids_the_outputs_and_the_same_is_tried_again_ever_later() {
+fn a_full_disk_discards_the_outputs_and_retries_with_backoff() {
     let stage = Stage::new();
     stage.flush_many(4, 100);
     let before = stage.files();

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::super::merge::{Merge, Source};
 use super::super::output::Cutter;
 use super::super::pick::Compaction;
-use super::super::retention::{Fate, OlderTables, OutOfOrder, Retention};
+use super::super::retention::{Decision, OlderTables, OutOfOrder, Retention};
 use super::*;
 use crate::entries::internal_key::{Kind, Trailer, compare};
 
@@ -91,22 +91,22 @@ fn an_older_table_of_l0_outside_the_merge_keeps_tombstones_and_numbers() {
         trivial_move: false,
     };
     let mut retention = Retention::new(OlderTables::new(&levels(&plan), &compaction));
-    let mut fate = |key: &str, trailer| retention.fate(key.as_bytes(), trailer).unwrap();
-    assert_eq!(fate("b", delete(51)), Fate::Drop);
+    let mut decision = |key: &str, trailer| retention.decision(key.as_bytes(), trailer).unwrap();
+    assert_eq!(decision("b", delete(51)), Decision::Drop);
     assert_eq!(
-        fate("c", put(52)),
-        Fate::Keep(put(0)),
+        decision("c", put(52)),
+        Decision::Keep(put(0)),
         "what is newer says nothing"
     );
-    assert_eq!(fate("m", delete(53)), Fate::Keep(delete(53)));
-    assert_eq!(fate("n", put(54)), Fate::Keep(put(54)));
-    assert_eq!(fate("n", put(20)), Fate::Drop, "an older version");
-    assert_eq!(fate("o", delete(55)), Fate::Drop);
-    assert_eq!(retention.fate(b"n", put(1)), Err(OutOfOrder));
+    assert_eq!(decision("m", delete(53)), Decision::Keep(delete(53)));
+    assert_eq!(decision("n", put(54)), Decision::Keep(put(54)));
+    assert_eq!(decision("n", put(20)), Decision::Drop, "an older version");
+    assert_eq!(decision("o", delete(55)), Decision::Drop);
+    assert_eq!(retention.decision(b"n", put(1)), Err(OutOfOrder));
 }
 
 #[test]
-fn a_table_ends_when_it_is_full_or_meets_too_much() {
+fn a_table_ends_when_it_is_full_or_overlaps_too_much() {
     let grandparents = [
         table(1, "b", "c", 60),
         table(2, "d", "e", 60),

@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::super::debt::debt_of_deletes;
-use super::super::pick::{Compaction, Turns, pick};
+use super::super::pick::{Compaction, RoundRobin, pick};
 use super::super::shape::overlap;
 use super::*;
 
@@ -17,15 +17,15 @@ fn numbers(tables: &[Arc<TableMeta>]) -> Vec<u64> {
 }
 
 /// Upper level and its inputs, output level and its inputs, whether it is a move.
-fn picked(plan: &Plan, turns: &Turns) -> Option<Picked> {
-    let (_, found) = pick(&levels(plan), &options(), turns, WallMillis::default())?;
+fn picked(plan: &Plan, rotation: &RoundRobin) -> Option<Picked> {
+    let (_, found) = pick(&levels(plan), &options(), rotation, WallMillis::default())?;
     let (upper, lower) = (numbers(&found.upper), numbers(&found.lower));
     let (from, to) = (found.upper_level, found.output_level);
     Some((from, upper, to, lower, found.trivial_move))
 }
 
 fn first_pick(plan: &Plan) -> Option<Picked> {
-    picked(plan, &Turns::default())
+    picked(plan, &RoundRobin::default())
 }
 
 fn shared(tables: impl IntoIterator<Item = TableMeta>) -> Vec<Arc<TableMeta>> {
@@ -113,7 +113,7 @@ fn over_target() -> Plan {
 }
 
 #[test]
-fn the_table_that_meets_least_for_its_size_goes_down() {
+fn the_table_with_the_least_overlap_per_byte_is_picked() {
     assert_eq!(
         first_pick(&over_target()),
         Some((5, vec![6], 6, vec![106], false))
@@ -124,15 +124,15 @@ fn the_table_that_meets_least_for_its_size_goes_down() {
 }
 
 #[test]
-fn tables_that_meet_the_same_take_turns() {
+fn tables_with_equal_overlap_are_picked_round_robin() {
     let mut plan = over_target();
     plan[6][5] = Arc::new(table(106, "63", "68", 57));
-    let mut turns = Turns::default();
+    let mut rotation = RoundRobin::default();
     for expected in [1, 2, 3, 4, 5, 6, 7, 8, 9, 1, 2] {
         let (_, compaction) =
-            pick(&levels(&plan), &options(), &turns, WallMillis::default()).unwrap();
+            pick(&levels(&plan), &options(), &rotation, WallMillis::default()).unwrap();
         assert_eq!(numbers(&compaction.upper), [expected]);
-        turns.done(&compaction);
+        rotation.done(&compaction);
     }
 }
 
@@ -159,7 +159,7 @@ fn a_level_whose_next_one_is_fuller_waits() {
     let (_, compaction) = pick(
         &levels(&plan),
         &options(),
-        &Turns::default(),
+        &RoundRobin::default(),
         WallMillis::default(),
     )
     .unwrap();
@@ -167,7 +167,7 @@ fn a_level_whose_next_one_is_fuller_waits() {
 }
 
 #[test]
-fn tables_of_tombstones_sink_when_nothing_else_is_to_do() {
+fn tables_of_tombstones_are_pushed_down_when_idle() {
     let mut plan = Plan::default();
     plan[5] = shared([table(1, "a", "b", 10), table(2, "c", "d", 10)]);
     plan[6] = shared([table(3, "a", "m", 300)]);
@@ -207,7 +207,7 @@ fn tombstones_leave_l0_when_they_hide_much_of_older_tables() {
 }
 
 #[test]
-fn a_few_tombstones_that_hide_much_below_sink() {
+fn a_few_tombstones_that_hide_much_are_pushed_down() {
     let mut plan = Plan::default();
     let few = TableMeta {
         tombstones: 4,
@@ -222,15 +222,15 @@ fn a_few_tombstones_that_hide_much_below_sink() {
 #[test]
 fn many_small_tables_that_share_nothing_leave_l0_and_grow_together() {
     let mut plan = Plan::default();
-    let mut turns = Turns::default();
+    let mut rotation = RoundRobin::default();
     let mut rewritten = 0;
     for number in 1..1_000 {
         let key = format!("{number:03}");
         plan[0].insert(0, Arc::new(table(number, &key, &key, 1)));
         while let Some((_, compaction)) =
-            pick(&levels(&plan), &options(), &turns, WallMillis::default())
+            pick(&levels(&plan), &options(), &rotation, WallMillis::default())
         {
-            turns.done(&compaction);
+            rotation.done(&compaction);
             rewritten += u64::from(!compaction.trivial_move) * compaction.input_bytes();
             apply(&mut plan, &compaction);
         }
@@ -255,12 +255,12 @@ fn tables_of_a_deep_level_that_share_a_user_key_are_refused() {
 /// Any table set that keeps the rules of levels.
 fn plans() -> impl Strategy<Value = Plan> {
     let bytes = || prop_oneof![1..20_u64, 1..200_u64];
-    let loose = vec((0..60_u8, 0..12_u8, bytes(), 0..=10_u64), 0..8);
+    let in_l0 = vec((0..60_u8, 0..12_u8, bytes(), 0..=10_u64), 0..8);
     let level = prop_oneof![
         Just(Vec::new()),
         vec((1..6_u8, 0..4_u8, bytes(), 0..=10_u64), 0..20),
     ];
-    (loose, vec(level, LEVELS - 1)).prop_map(|(loose, deep)| {
+    (in_l0, vec(level, LEVELS - 1)).prop_map(|(in_l0, deep)| {
         let mut plan = Plan::default();
         let mut number = 1;
         let mut make = |from: u32, to: u32, bytes, tombstones| {
@@ -269,7 +269,7 @@ fn plans() -> impl Strategy<Value = Plan> {
             made.tombstones = tombstones;
             Arc::new(made)
         };
-        for (from, span, bytes, tombstones) in loose {
+        for (from, span, bytes, tombstones) in in_l0 {
             let from = u32::from(from);
             plan[0].insert(0, make(from, from + u32::from(span), bytes, tombstones));
         }
@@ -315,19 +315,22 @@ fn check_inputs(plan: &Plan, compaction: &Compaction<TableMeta>) {
 }
 
 /// The outputs lie between the ends of the inputs, so the output level stays disjoint.
-fn check_hull(plan: &Plan, compaction: &Compaction<TableMeta>) {
+fn check_key_range(plan: &Plan, compaction: &Compaction<TableMeta>) {
     let ends =
         |end: fn(&TableMeta) -> &Bytes| compaction.inputs().map(move |(_, table)| end(table));
     let smallest = ends(|table| &table.smallest).min().unwrap();
     let largest = ends(|table| &table.largest).max().unwrap();
-    let mut hull = table(0, "", "", 1);
-    (hull.smallest, hull.largest) = (smallest.clone(), largest.clone());
+    let mut key_range = table(0, "", "", 1);
+    (key_range.smallest, key_range.largest) = (smallest.clone(), largest.clone());
     for other in &plan[compaction.output_level] {
-        assert!(compaction.lower.contains(other) || !overlap(other, &hull));
+        assert!(compaction.lower.contains(other) || !overlap(other, &key_range));
     }
     if compaction.output_level + 1 < LEVELS {
         let met = plan[compaction.output_level + 1].iter();
-        let met: Vec<_> = met.filter(|other| overlap(other, &hull)).cloned().collect();
+        let met: Vec<_> = met
+            .filter(|other| overlap(other, &key_range))
+            .cloned()
+            .collect();
         assert_eq!(met, compaction.grandparents);
     }
     if compaction.trivial_move {
@@ -360,12 +363,12 @@ fn apply(plan: &mut Plan, compaction: &Compaction<TableMeta>) {
 proptest! {
     #[test]
     fn inputs_are_complete_and_the_output_level_stays_disjoint(mut plan in plans()) {
-        let mut turns = Turns::default();
+        let mut rotation = RoundRobin::default();
         let mut count = 0;
-        while let Some((_, compaction)) = pick(&levels(&plan), &options(), &turns, WallMillis::default()) {
+        while let Some((_, compaction)) = pick(&levels(&plan), &options(), &rotation, WallMillis::default()) {
             check_inputs(&plan, &compaction);
-            check_hull(&plan, &compaction);
-            turns.done(&compaction);
+            check_key_range(&plan, &compaction);
+            rotation.done(&compaction);
             apply(&mut plan, &compaction);
             count += 1;
             prop_assert!(count < 10_000, "compaction ends");

@@ -110,7 +110,7 @@ fn much_to_compact_is_compacted_after_the_next_open() {
 }
 
 #[test]
-fn a_compaction_that_was_broken_off_is_done_after_the_next_open() {
+fn an_interrupted_compaction_is_done_after_the_next_open() {
     for style in [CompactionStyle::Leveled, CompactionStyle::SizeTiered] {
         let disk = MemFs::new();
         // The second step would come after days.

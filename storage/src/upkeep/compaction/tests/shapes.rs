@@ -84,7 +84,7 @@ fn full(level: usize, count: u64, bytes: u64) -> Vec<Arc<TableMeta>> {
 }
 
 #[test]
-fn nothing_is_owed_while_all_levels_are_within_their_targets() {
+fn there_is_no_debt_while_all_levels_are_within_their_targets() {
     let mut plan = Plan::default();
     assert_eq!(levels(&plan).debt(&options()), 0);
     plan[6] = full(6, 50, 10);
@@ -94,7 +94,7 @@ fn nothing_is_owed_while_all_levels_are_within_their_targets() {
 }
 
 #[test]
-fn debt_counts_what_moves_and_what_it_meets() {
+fn debt_counts_moved_bytes_and_their_overlap() {
     let mut plan = Plan::default();
     plan[6] = full(6, 50, 10);
     plan[5] = full(5, 10, 10);

@@ -18,7 +18,7 @@ use crate::log::{Durable, Log, LogEntry};
 
 /// How many outcomes of a crash are tried.
 #[derive(Clone, Copy, Debug)]
-struct Ways {
+struct Sampling {
     /// Up to this many outcomes, all are tried.
     all_max: usize,
     /// The number of samples otherwise.
@@ -26,13 +26,13 @@ struct Ways {
 }
 
 /// For at most two operations: eight times as many as any sync leaves.
-const WAYS_SHORT: Ways = Ways {
+const SAMPLING_SHORT: Sampling = Sampling {
     all_max: 4_096,
     samples: 200,
 };
 
 /// For three operations.
-const WAYS_LONG: Ways = Ways {
+const SAMPLING_LONG: Sampling = Sampling {
     all_max: 128,
     samples: 120,
 };
@@ -115,22 +115,24 @@ impl History {
     }
 
     /// Cuts the power at each sync from now on.
-    fn watch(&self, ways: Ways) {
+    fn watch(&self, sampling: Sampling) {
         let (facts, images) = (Arc::clone(&self.facts), Arc::clone(&self.images));
         self.bench
             .disk
             .on_sync(Arc::new(move |ordinal, disk: &MemFs| {
                 let facts = facts.lock().unwrap().clone();
-                let cut = crashes(disk, ways, ordinal).into_iter().map(|disk| Image {
-                    disk,
-                    facts: facts.clone(),
-                });
+                let cut = crashes(disk, sampling, ordinal)
+                    .into_iter()
+                    .map(|disk| Image {
+                        disk,
+                        facts: facts.clone(),
+                    });
                 images.lock().unwrap().extend(cut);
             }));
     }
 
     /// Stops taking crash images.
-    fn look_away(&self) {
+    fn stop_watching(&self) {
         self.bench.disk.on_sync(Arc::new(|_, _| {}));
     }
 
@@ -218,7 +220,7 @@ impl History {
 }
 
 /// The disk after power cuts: all ways of losing what is pending, or some.
-fn crashes(disk: &MemFs, ways: Ways, seed: u64) -> Vec<MemFs> {
+fn crashes(disk: &MemFs, sampling: Sampling, seed: u64) -> Vec<MemFs> {
     let mut every = EveryCrash::new();
     let mut disks = Vec::new();
     loop {
@@ -226,12 +228,12 @@ fn crashes(disk: &MemFs, ways: Ways, seed: u64) -> Vec<MemFs> {
         if !every.advance() {
             return disks;
         }
-        if disks.len() == ways.all_max {
+        if disks.len() == sampling.all_max {
             break;
         }
     }
     let rng = SeededRng::new(seed);
-    let drawn = (0..ways.samples).map(|_| disk.crash_clone(&rng));
+    let drawn = (0..sampling.samples).map(|_| disk.crash_clone(&rng));
     drawn.collect()
 }
 
@@ -266,15 +268,15 @@ fn check(image: &Image) {
 }
 
 /// Runs `before`, then checks and counts the crashes of `last` (and of the close, if it is alone).
-fn run(before: &[Operation], last: Operation, ways: Ways) -> usize {
+fn run(before: &[Operation], last: Operation, sampling: Sampling) -> usize {
     let mut history = History::new();
     for operation in before {
         history.act(*operation);
     }
-    history.watch(ways);
+    history.watch(sampling);
     history.act(last);
     if !before.is_empty() {
-        history.look_away();
+        history.stop_watching();
     }
     let images = Arc::clone(&history.images);
     drop(history);
@@ -292,7 +294,7 @@ fn run_three(firsts: &[Operation]) {
     for first in firsts {
         for second in OPERATIONS {
             for last in OPERATIONS {
-                checked += run(&[*first, second], last, WAYS_LONG);
+                checked += run(&[*first, second], last, SAMPLING_LONG);
             }
         }
     }
@@ -304,9 +306,9 @@ fn run_three(firsts: &[Operation]) {
 fn every_crash_in_two_operations_leaves_what_was_durable() {
     let mut checked = 0;
     for last in OPERATIONS {
-        checked += run(&[], last, WAYS_SHORT);
+        checked += run(&[], last, SAMPLING_SHORT);
         for first in OPERATIONS {
-            checked += run(&[first], last, WAYS_SHORT);
+            checked += run(&[first], last, SAMPLING_SHORT);
         }
     }
     assert!(checked > 4_000, "only {checked} crashes were tried");

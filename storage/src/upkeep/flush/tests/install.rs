@@ -203,7 +203,7 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
 }
 
 #[test]
-fn an_install_that_fails_says_so_once_and_leaves_the_keyspace_whole() {
+fn a_failed_install_is_reported_once_and_leaves_the_keyspace_intact() {
     let (source, pinned) = shipped();
     let new = all(&source);
     let mut failed = 0;

@@ -87,7 +87,7 @@ fn tables_go_by_themselves_once_all_that_they_hold_is_deleted() {
 }
 
 #[test]
-fn a_scan_leaps_over_what_a_range_has_deleted() {
+fn a_scan_seeks_past_a_deleted_range() {
     let options = DatabaseOptions {
         memtable_bytes: 16 << 20,
         ..DatabaseOptions::for_tests()

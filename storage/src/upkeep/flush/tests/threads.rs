@@ -32,9 +32,9 @@ fn key(number: u64) -> Bytes {
 
 /// Stores `number` as the last write, and puts and deletes a key.
 fn write(keyspace: &Keyspace, number: u64) {
-    let (sender, room) = mpsc::channel();
+    let (sender, stall_ended) = mpsc::channel();
     keyspace.on_room(Box::new(move || sender.send(()).unwrap()));
-    room.recv().unwrap();
+    stall_ended.recv().unwrap();
     let mut batch = WriteBatch::new();
     batch.put("last", number.to_string());
     batch.put(key(number), number.to_string());

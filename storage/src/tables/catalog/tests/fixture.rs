@@ -20,13 +20,13 @@ pub(crate) fn directory() -> &'static Path {
     Path::new("/data")
 }
 
-pub(crate) struct Shelf {
+pub(crate) struct Fixture {
     pub(crate) disk: MemFs,
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) executor: SteppedExecutor,
 }
 
-impl Shelf {
+impl Fixture {
     pub(crate) fn new(disk: MemFs) -> Self {
         let vfs = Arc::new(disk.clone());
         Self::over(disk, vfs)
@@ -144,7 +144,7 @@ pub(crate) fn state(catalog: &Catalog) -> Arc<Version> {
 pub(crate) fn flush(catalog: &Catalog, keys: &[&str], sequence: u64) -> Arc<Version> {
     let meta = write(catalog, keys, sequence);
     let change = TableChange {
-        sinks: false,
+        to_deepest: false,
         added: vec![(0, meta)],
         ..TableChange::default()
     };
@@ -155,7 +155,7 @@ pub(crate) fn flush(catalog: &Catalog, keys: &[&str], sequence: u64) -> Arc<Vers
 pub(crate) fn merge(catalog: &Catalog, keys: &[&str], sequence: u64, level: usize) -> Arc<Version> {
     let old = state(catalog);
     let change = TableChange {
-        sinks: false,
+        to_deepest: false,
         added: vec![(level, write(catalog, keys, sequence))],
         removed: all_of(&old),
         last_sequence: None,

@@ -9,7 +9,7 @@ use kelp_seams::Completion;
 
 /// The registered callbacks, and whether writes were stalled at the last check.
 #[derive(Default)]
-pub(super) struct Room {
+pub(super) struct StallWaiters {
     waiting: Mutex<Vec<Waiting>>,
     stalled: AtomicBool,
 }
@@ -19,7 +19,7 @@ struct Waiting {
     until_full: bool,
 }
 
-impl Room {
+impl StallWaiters {
     /// Records the current state. Returns true if a stall has just begun.
     pub(super) fn note(&self, has_room: bool) -> bool {
         let stalled_before = self.stalled.swap(!has_room, Ordering::Relaxed);
@@ -27,7 +27,7 @@ impl Room {
     }
 
     /// Registers `wake` during a stall, and returns it otherwise. `has_room` runs under the same
-    /// lock as [`Room::take`], so no wakeup is lost.
+    /// lock as [`StallWaiters::take`], so no wakeup is lost.
     pub(super) fn wait(
         &self,
         wake: Completion,

@@ -43,7 +43,7 @@ fn tables_leave_l0_in_the_middle_of_a_merge_of_deep_levels() {
     write(&old, 0..800);
     stage.executor.run_until_idle();
     let done = Arc::new(Mutex::new(Vec::new()));
-    let told = Arc::clone(&done);
+    let recorded = Arc::clone(&done);
     database.on_event(Arc::new(move |event| {
         if let Event::Compacted {
             keyspace,
@@ -52,7 +52,10 @@ fn tables_leave_l0_in_the_middle_of_a_merge_of_deep_levels() {
             ..
         } = event
         {
-            told.lock().unwrap().push((keyspace.clone(), *from_level));
+            recorded
+                .lock()
+                .unwrap()
+                .push((keyspace.clone(), *from_level));
         }
     }));
     write(&old, (0..800).step_by(10));

@@ -31,7 +31,7 @@ fn wait(bench: &Bench) -> Arc<AtomicUsize> {
 }
 
 #[test]
-fn who_waits_for_room_is_woken_once_by_the_flush_that_makes_it() {
+fn a_stalled_writer_is_woken_once_by_the_flush() {
     let bench = Bench::new();
     assert_eq!(wait(&bench).load(Ordering::SeqCst), 1, "there is room");
     fill(&bench);
