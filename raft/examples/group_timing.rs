@@ -100,9 +100,9 @@ async fn deliver(
     }
 }
 
-struct Deaf;
+struct NoopObserver;
 
-impl ApplyObserver for Deaf {
+impl ApplyObserver for NoopObserver {
     fn applied(&self, _index: LogIndex, _own: &[OwnSubBatch<'_>]) {}
 
     fn installed(&self, _index: LogIndex, _own_last: Option<(Boot, BatchNumber)>) {}
@@ -146,7 +146,7 @@ async fn start(number: u16, root: &Path, handlers: &Handlers) -> Result<Raft, An
             database,
             seams,
             bus,
-            observer: Arc::new(Deaf),
+            observer: Arc::new(NoopObserver),
         },
     )
     .await?;

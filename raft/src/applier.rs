@@ -47,7 +47,7 @@ pub(crate) struct Progress {
 
 /// Decides whether the observer is notified of a chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Occasion {
+pub(crate) enum ApplyMode {
     /// New entries.
     Running,
     /// Entries replayed from an earlier boot, which have no waiters.
@@ -63,7 +63,7 @@ struct Work {
 }
 
 enum Task {
-    Apply(Chunk, Occasion),
+    Apply(Chunk, ApplyMode),
     Install(StagedVersion),
 }
 
@@ -82,7 +82,7 @@ struct Inbox {
 struct Mailbox {
     inbox: Mutex<Inbox>,
     /// Whether a callback for the end of the write stall is registered.
-    waits_for_room: AtomicBool,
+    waits_for_stall_end: AtomicBool,
     job: OnceLock<JobHandle>,
 }
 
@@ -220,8 +220,8 @@ impl Applier {
     }
 
     /// Applies `chunk`. Returns once it is visible and all waiters are notified.
-    pub(crate) async fn apply(&self, chunk: Chunk, occasion: Occasion) -> Result<(), io::Error> {
-        self.run(Task::Apply(chunk, occasion)).await
+    pub(crate) async fn apply(&self, chunk: Chunk, apply_mode: ApplyMode) -> Result<(), io::Error> {
+        self.run(Task::Apply(chunk, apply_mode)).await
     }
 
     /// Replaces the state. Returns once that is durable and visible and waiters are notified.

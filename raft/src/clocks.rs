@@ -56,7 +56,7 @@ const FOLLOW_TIME_MAX: Duration = Duration::from_secs(1);
 const AGREED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The poll interval during that wait.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The replicated clock of one node.
 pub(crate) struct ReplicatedClock {
@@ -106,8 +106,8 @@ impl ReplicatedClock {
         }
         if !self.counted.is_known() {
             // Check this before reading the state, so that the state is up to date.
-            if self.has_all_of_earlier_leaders() {
-                self.take_up();
+            if self.has_applied_own_term() {
+                self.recover_time();
             } else {
                 *self.lock_unsure_since() = None;
             }
@@ -122,8 +122,8 @@ impl ReplicatedClock {
             if self.known_now().is_some() {
                 return true;
             }
-            let news = tokio::time::timeout(LOOK_EVERY, metrics.changed());
-            if !self.leads() || matches!(news.await, Ok(Err(_))) {
+            let updates = tokio::time::timeout(POLL_INTERVAL, metrics.changed());
+            if !self.leads() || matches!(updates.await, Ok(Err(_))) {
                 return false;
             }
         }
@@ -158,7 +158,7 @@ impl ReplicatedClock {
 
     /// Recovers the time on a leader that has not learned it: from the offset that the previous
     /// process stored, or else from the wall clocks.
-    fn take_up(&self) {
+    fn recover_time(&self) {
         let Ok(written) = self.state.view().machine_of(self.node) else {
             // A node that cannot read its state exits soon.
             return;
@@ -201,7 +201,7 @@ impl ReplicatedClock {
 
     /// Whether this node is leader and has applied everything that earlier leaders committed. Until
     /// then, the stored offsets may be stale.
-    fn has_all_of_earlier_leaders(&self) -> bool {
+    fn has_applied_own_term(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let applied = metrics.last_applied.as_ref();
@@ -238,11 +238,11 @@ impl ReplicatedClock {
 
 /// Keeps a follower's clock in sync with the leader's until the core stops.
 pub(crate) async fn follow_leader(raft: Raft, time: Arc<ReplicatedClock>) {
-    let mut news = raft.status_watch();
+    let mut updates = raft.status_watch();
     loop {
         let is_known = time.leads() || time.follow(&raft).await;
         let pause = if is_known { FOLLOW_EVERY } else { FOLLOW_SOON };
-        if let Ok(Err(_)) = tokio::time::timeout(pause, news.changed()).await {
+        if let Ok(Err(_)) = tokio::time::timeout(pause, updates.changed()).await {
             return;
         }
     }

@@ -26,11 +26,11 @@ use crate::type_config::{LogId, TypeConfig, Vote, node_of};
 
 /// The greatest vote submitted to this replica's log, whether or not it is durable yet.
 #[derive(Debug, Default)]
-pub(crate) struct GivenVote {
+pub(crate) struct SubmittedVote {
     vote: Mutex<Option<Vote>>,
 }
 
-impl GivenVote {
+impl SubmittedVote {
     /// Records a vote. Call before submitting it to the log.
     pub(crate) fn note(&self, vote: &Vote) {
         let mut given = self.lock();
@@ -53,7 +53,7 @@ impl GivenVote {
 
 /// A consistent copy of a leader's core state.
 #[derive(Debug)]
-pub(crate) struct Leading {
+pub(crate) struct LeaderState {
     pub(crate) vote: Vote,
     /// An entry of this leader, at or after everything acknowledged by it or by earlier leaders.
     pub(crate) position: LogId,
@@ -61,7 +61,7 @@ pub(crate) struct Leading {
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
 }
 
-impl Leading {
+impl LeaderState {
     /// `None` if the node does not lead.
     pub(crate) fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
         let vote = *state.vote_ref();

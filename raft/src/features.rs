@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_sides_of_what_is_known_are_refused_with_what_helps() {
+    fn too_old_and_too_new_versions_are_refused_with_advice() {
         let known = KnownFeatures {
             oldest: 2,
             newest: 3,

@@ -21,7 +21,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
-use crate::confirmation::GivenVote;
+use crate::confirmation::SubmittedVote;
 use crate::payload;
 use crate::type_config::{
     LogId, RaftEntry, TypeConfig, Vote, leader_of, log_id_of, position_of, term_of,
@@ -36,7 +36,7 @@ pub(crate) const READ_BYTES_MAX: usize = 2 << 20;
 pub(crate) struct LogStore {
     log: Log,
     executor: Arc<dyn Executor>,
-    given_vote: Arc<GivenVote>,
+    submitted_vote: Arc<SubmittedVote>,
 }
 
 impl LogStore {
@@ -44,13 +44,13 @@ impl LogStore {
         Self {
             log,
             executor,
-            given_vote: Arc::default(),
+            submitted_vote: Arc::default(),
         }
     }
 
     /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
-    pub(crate) fn given_vote(&self) -> Arc<GivenVote> {
-        Arc::clone(&self.given_vote)
+    pub(crate) fn submitted_vote(&self) -> Arc<SubmittedVote> {
+        Arc::clone(&self.submitted_vote)
     }
 
     /// Reads entries from the start of `range` until `bytes_max`, at least one if there is one.
@@ -148,7 +148,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         };
         let vote = vote_record::decode(bytes)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-        self.given_vote.note(&vote);
+        self.submitted_vote.note(&vote);
         Ok(Some(vote))
     }
 
@@ -217,7 +217,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         // Record the vote before the disk write, and so before anything that depends on it.
-        self.given_vote.note(vote);
+        self.submitted_vote.note(vote);
         let (done, durable) = oneshot::channel();
         let record = vote_record::encode(vote);
         let on_durable = Box::new(move |result| drop(done.send(result)));

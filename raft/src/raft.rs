@@ -218,7 +218,7 @@ impl Raft {
         }
         self.wait_matched(to, deadline).await?;
         let now = self.inner.clock.monotonic();
-        self.inner.contact.note_hand_over(status.node, now);
+        self.inner.contact.note_transfer(status.node, now);
         let triggered = self
             .inner
             .raft

@@ -36,7 +36,7 @@ use tokio::time::Instant;
 
 use crate::bus::{BusError, PeerClass};
 use crate::clocks::ReplicatedClock;
-use crate::confirmation::{Answer, GivenVote, Leading, Tally, Verdict};
+use crate::confirmation::{Answer, LeaderState, SubmittedVote, Tally, Verdict};
 use crate::error::ReadError;
 use crate::links::{CallError, Links};
 use crate::message::{self, ConfirmRequest, RaftKind, ReadIndexReply};
@@ -72,7 +72,7 @@ pub(crate) struct ReadIndex {
     raft: OpenRaft,
     links: Arc<Links>,
     time: Arc<ReplicatedClock>,
-    given_vote: Arc<GivenVote>,
+    submitted_vote: Arc<SubmittedVote>,
     /// Numbers the confirmation rounds.
     round: AtomicU64,
     /// When the last round began in which a majority confirmed this node.
@@ -109,13 +109,13 @@ impl ReadIndex {
         raft: OpenRaft,
         links: Arc<Links>,
         time: Arc<ReplicatedClock>,
-        given_vote: Arc<GivenVote>,
+        submitted_vote: Arc<SubmittedVote>,
     ) -> Self {
         Self {
             raft,
             links,
             time,
-            given_vote,
+            submitted_vote,
             round: AtomicU64::new(0),
             confirmed: Mutex::default(),
             local: Rounds::default(),
@@ -246,7 +246,7 @@ impl ReadIndex {
         }
         let asked = self.time.clock.monotonic();
         // Read after the round began, so that it covers everything acknowledged before.
-        let leading = self.raft.with_raft_state(Leading::of).await;
+        let leading = self.raft.with_raft_state(LeaderState::of).await;
         let Some(leading) = leading.map_err(|_| ReadError::Stopped)? else {
             let leader = self.leader().filter(|leader| *leader != self.links.node);
             return Err(ReadError::NoLeader { leader });
@@ -266,11 +266,11 @@ impl ReadIndex {
 
     /// Asks the voters to confirm this leader, for at most one election timeout. Retries silent
     /// voters after each heartbeat interval, since connections may have broken.
-    async fn ask_voters(&self, leading: &Leading) -> Verdict {
+    async fn ask_voters(&self, leading: &LeaderState) -> Verdict {
         let timing = self.links.timing;
         let round = self.round.fetch_add(1, Ordering::Relaxed) + 1;
         let mut tally = Tally::new(&leading.voters);
-        let own = Answer::of(self.given_vote.confirms(&leading.vote));
+        let own = Answer::of(self.submitted_vote.confirms(&leading.vote));
         tally.note(self.links.node, own);
         let mut answers = FuturesUnordered::new();
         let until = Instant::now() + timing.election_max;
@@ -400,8 +400,8 @@ impl ReadIndex {
     /// Adds the current time, which followers sync to. A leader may not know it until its first
     /// entry is applied, which the read must wait for anyway.
     async fn point_when_known(&self, term: Term, index: LogIndex) -> RoundResult {
-        let patience = self.links.timing.election_max;
-        match tokio::time::timeout(patience, self.time.known()).await {
+        let time_max = self.links.timing.election_max;
+        match tokio::time::timeout(time_max, self.time.known()).await {
             Ok(true) => Ok(ReadPoint {
                 term,
                 index,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use kelp_storage::{Log, StorageError};
 
-use crate::applier::{Applier, Chunk, Occasion, Unflushed};
+use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
 use crate::changes::Changes;
 use crate::error::StartError;
 use crate::features::UnknownFeatures;
@@ -18,7 +18,7 @@ use crate::log_store::{LogStore, READ_BYTES_MAX};
 use crate::message::Meta;
 use crate::model::LogIndex;
 use crate::options::{RaftOptions, RaftParts};
-use crate::snapshot::described;
+use crate::snapshot::read_meta;
 use crate::state::{StateError, StateReader};
 use crate::type_config::position_of;
 
@@ -52,7 +52,7 @@ pub(crate) async fn open_state(
     );
     let applier = spawned.map_err(state_error)?;
     let start = match catch_up(log, store, &applier).await {
-        Ok(()) => described(&reader.view()).map_err(state_error),
+        Ok(()) => read_meta(&reader.view()).map_err(state_error),
         Err(error) => Err(error),
     };
     let start = start.and_then(|start| discard_overtaken(log, &start).map(|()| start));
@@ -127,7 +127,7 @@ async fn replay(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), St
             next = entry.log_id.index + 1;
             chunk.push(entry, 0, None);
         }
-        let result = applier.apply(chunk, Occasion::Recovery).await;
+        let result = applier.apply(chunk, ApplyMode::Recovery).await;
         result.map_err(apply_error)?;
     }
     Ok(())

@@ -27,7 +27,7 @@ use crate::type_config::{LogPayload, MemberNode, Membership, raft_node};
 
 /// The revision gap after a restore. It covers later writes of the old cluster, at 65,536 revisions
 /// per entry. 31 restores fit below 2^53, where JavaScript starts to round.
-const REVISIONS_APART: u64 = 1 << 48;
+const REVISION_GAP: u64 = 1 << 48;
 
 /// Keys deleted per write batch.
 const BATCH_KEYS_MAX: usize = 10_000;
@@ -90,7 +90,7 @@ pub fn restore(
     install(keyspace, staged)?;
     let old = reader.view();
     forget_cluster(keyspace, &old)?;
-    let founder = Founder {
+    let first_member = FirstMember {
         node: new.node,
         member: new.member.clone(),
         position: LogPosition {
@@ -101,13 +101,13 @@ pub fn restore(
             },
         },
     };
-    begin_anew(keyspace, &founder, new.node, ChainHash::START)?;
+    bootstrap_from_state(keyspace, &first_member, new.node, ChainHash::START)?;
     database.bind(&encode_owner(new.node, new.cluster))?;
     Ok(reader.view().revision()?)
 }
 
 /// The only member of a cluster that is started from an existing state.
-pub(crate) struct Founder {
+pub(crate) struct FirstMember {
     pub(crate) node: NodeId,
     pub(crate) member: Member,
     /// The log position that the state is assigned.
@@ -115,15 +115,15 @@ pub(crate) struct Founder {
 }
 
 /// Durably turns the state into that of a one-node cluster, with a much higher revision base.
-pub(crate) fn begin_anew(
+pub(crate) fn bootstrap_from_state(
     keyspace: &Keyspace,
-    founder: &Founder,
+    first_member: &FirstMember,
     newest_node: NodeId,
     chain: ChainHash,
 ) -> Result<(), RestoreError> {
     let old = StateView::new(keyspace.view());
     let applied = AppliedRecord {
-        position: founder.position,
+        position: first_member.position,
         time: old.time()?,
     };
     let last = old.revision()?.get();
@@ -131,16 +131,16 @@ pub(crate) fn begin_anew(
     let apart = if mutant!("restore_over_revisions") {
         0
     } else {
-        REVISIONS_APART
+        REVISION_GAP
     };
     let base = last.saturating_add(apart);
     let chain = ChainRecord {
-        index: founder.position.index,
+        index: first_member.position.index,
         hash: chain,
     };
     let membership = MembershipRecord {
-        position: founder.position,
-        payload: only_member(founder),
+        position: first_member.position,
+        payload: only_member(first_member),
     };
     let mut batch = WriteBatch::new();
     batch.put(MetaKey::Applied.to_bytes(), applied.encode());
@@ -155,8 +155,8 @@ pub(crate) fn begin_anew(
 }
 
 fn install(keyspace: &Keyspace, staged: StagedVersion) -> Result<(), StorageError> {
-    let (tell, installed) = mpsc::channel();
-    keyspace.install(staged, Box::new(move |result| drop(tell.send(result))));
+    let (sender, installed) = mpsc::channel();
+    keyspace.install(staged, Box::new(move |result| drop(sender.send(result))));
     installed.recv().unwrap_or(Err(StorageError::Closed))
 }
 
@@ -179,9 +179,9 @@ fn forget_cluster(keyspace: &Keyspace, state: &StateView) -> Result<(), RestoreE
     Ok(())
 }
 
-fn only_member(founder: &Founder) -> Bytes {
-    let node = raft_node(founder.node);
-    let nodes = BTreeMap::from([(node, MemberNode::from(founder.member.clone()))]);
+fn only_member(first_member: &FirstMember) -> Bytes {
+    let node = raft_node(first_member.node);
+    let nodes = BTreeMap::from([(node, MemberNode::from(first_member.member.clone()))]);
     let membership = Membership::new(vec![BTreeSet::from([node])], nodes);
     let membership = membership.expect("the only voter is a member");
     payload::encode(&LogPayload::Membership(membership))
@@ -189,17 +189,17 @@ fn only_member(founder: &Founder) -> Bytes {
 
 /// Waits until the tables hold `last`, which was written last.
 fn flush(keyspace: &Keyspace, last: &AppliedRecord) -> Result<(), RestoreError> {
-    let (tell, flushed) = mpsc::channel();
+    let (sender, flushed) = mpsc::channel();
     keyspace.on_flushed(Arc::new(move || {
         // The receiver is dropped once the state is flushed.
-        let _ = tell.send(());
+        let _ = sender.send(());
     }));
     keyspace.flush();
     loop {
         if StateView::new(keyspace.pin().view()).applied_record()? == Some(*last) {
             return Ok(());
         }
-        let told = flushed.recv_timeout(FLUSH_TIME_MAX);
-        told.map_err(|_| RestoreError::NotFlushed)?;
+        let waited = flushed.recv_timeout(FLUSH_TIME_MAX);
+        waited.map_err(|_| RestoreError::NotFlushed)?;
     }
 }

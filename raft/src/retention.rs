@@ -111,10 +111,10 @@ pub(crate) struct Retention {
 }
 
 /// The poll interval. A finished transfer's hold on the log expires even without writes.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The poll interval while openraft postpones a requested purge.
-const LOOK_SOON: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The timeout for openraft to register an existing snapshot.
 const NOTED_WITHIN: Duration = Duration::from_secs(10);
@@ -123,16 +123,20 @@ impl Retention {
     /// Runs until the core ends.
     pub(crate) async fn run(mut self) {
         let flushed = Arc::new(Notify::new());
-        let told = Arc::clone(&flushed);
+        let notify = Arc::clone(&flushed);
         self.keyspace
-            .on_flushed(Arc::new(move || told.notify_one()));
+            .on_flushed(Arc::new(move || notify.notify_one()));
         let mut asked = None;
         loop {
             if let Err(error) = self.follow(&mut asked).await {
                 tracing::warn!(%error, "the log is not purged");
             }
             let is_put_off = asked > self.log.purged().map(|purged| purged.index);
-            let pause = if is_put_off { LOOK_SOON } else { LOOK_AGAIN };
+            let pause = if is_put_off {
+                RETRY_INTERVAL
+            } else {
+                POLL_INTERVAL
+            };
             let stopped = async { while self.epoch.changed().await.is_ok() {} };
             tokio::select! {
                 () = stopped => return,

@@ -14,7 +14,7 @@ use openraft::raft::AppendEntriesResponse;
 
 use crate::backlog::Backlog;
 use crate::bus::{HandleError, PeerClass, PeerHandler};
-use crate::confirmation::GivenVote;
+use crate::confirmation::SubmittedVote;
 use crate::features::KnownFeatures;
 use crate::message::{self, EnvelopeError, PeerReply, PeerRequest, RaftKind, SnapshotReply};
 use crate::model::{GroupId, LogIndex, NodeId};
@@ -28,7 +28,7 @@ use crate::type_config::{Vote, node_of};
 pub(crate) struct LeaderContact {
     last: Mutex<Option<(NodeId, Monotonic)>>,
     before: Mutex<Option<(NodeId, Monotonic)>>,
-    handed_over: Mutex<Option<(NodeId, Monotonic)>>,
+    transferred: Mutex<Option<(NodeId, Monotonic)>>,
 }
 
 impl LeaderContact {
@@ -40,14 +40,14 @@ impl LeaderContact {
     }
 
     /// Records that `leader` started a leadership transfer.
-    pub(crate) fn note_hand_over(&self, leader: NodeId, now: Monotonic) {
-        *lock(&self.handed_over) = Some((leader, now));
+    pub(crate) fn note_transfer(&self, leader: NodeId, now: Monotonic) {
+        *lock(&self.transferred) = Some((leader, now));
     }
 
     /// When `leader` last started a leadership transfer.
-    pub(crate) fn handed_over(&self, leader: NodeId) -> Option<Monotonic> {
-        let handed_over = *lock(&self.handed_over);
-        handed_over
+    pub(crate) fn transferred(&self, leader: NodeId) -> Option<Monotonic> {
+        let transferred = *lock(&self.transferred);
+        transferred
             .filter(|(from, _)| *from == leader)
             .map(|(_, at)| at)
     }
@@ -82,7 +82,7 @@ pub(crate) struct Server {
     pub(crate) snapshots: Arc<Receiver>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) contact: Arc<LeaderContact>,
-    pub(crate) given_vote: Arc<GivenVote>,
+    pub(crate) submitted_vote: Arc<SubmittedVote>,
     pub(crate) known: KnownFeatures,
 }
 
@@ -143,7 +143,7 @@ impl Server {
 
     fn append(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let mut request = message::decode_append(body).map_err(|error| malformed(&error))?;
-        check_speaker(from, &request.vote)?;
+        check_sender(from, &request.vote)?;
         let previous = request.prev_log_id;
         let last_before = previous.map(|previous| LogIndex::new(previous.index));
         let is_refused = !request.entries.is_empty() && self.backlog.is_full_after(last_before);
@@ -176,7 +176,7 @@ impl Server {
 
     fn vote(&self, from: NodeId, kind: RaftKind, body: Bytes) -> Result<Answer, HandleError> {
         let request = message::decode_vote(body).map_err(|error| malformed(&error))?;
-        check_speaker(from, &request.vote)?;
+        check_sender(from, &request.vote)?;
         let raft = self.raft.clone();
         let answer = async move {
             let reply = match kind {
@@ -190,8 +190,8 @@ impl Server {
 
     fn transfer(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let request = message::decode_transfer(body).map_err(|error| malformed(&error))?;
-        check_speaker(from, request.from_leader())?;
-        self.contact.note_hand_over(from, self.clock.monotonic());
+        check_sender(from, request.from_leader())?;
+        self.contact.note_transfer(from, self.clock.monotonic());
         let raft = self.raft.clone();
         let answer = async move {
             let reply = raft.handle_transfer_leader(request).await;
@@ -209,15 +209,15 @@ impl Server {
     /// Answered from memory, because the core and the disk may both be blocked.
     fn confirm(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let request = message::decode_confirm(body).map_err(|error| malformed(&error))?;
-        check_speaker(from, &request.vote)?;
-        let reply = (request.round, self.given_vote.confirms(&request.vote));
+        check_sender(from, &request.vote)?;
+        let reply = (request.round, self.submitted_vote.confirms(&request.vote));
         let answer = std::future::ready(Ok(message::encode_confirm_reply(&reply)));
         Ok(answer.boxed())
     }
 
     fn snapshot_begin(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let begin = message::decode_begin(body).map_err(|error| malformed(&error))?;
-        check_speaker(from, &begin.vote)?;
+        check_sender(from, &begin.vote)?;
         let last = begin.meta.last_log_id;
         // openraft panics on a snapshot that no leader can have made.
         if !begin.vote.committed || last.is_none_or(|last| last.leader_id > begin.vote.leader_id) {
@@ -249,13 +249,13 @@ fn reply(reply: &SnapshotReply) -> Bytes {
 }
 
 /// A vote names the node that leads or wants to; only that node may send it.
-fn check_speaker(from: NodeId, vote: &Vote) -> Result<(), HandleError> {
-    let speaker = node_of(vote.leader_id.node_id);
-    if speaker == from {
+fn check_sender(from: NodeId, vote: &Vote) -> Result<(), HandleError> {
+    let claimed = node_of(vote.leader_id.node_id);
+    if claimed == from {
         return Ok(());
     }
     Err(HandleError::Malformed(format!(
-        "node {from} speaks for node {speaker}"
+        "node {from} speaks for node {claimed}"
     )))
 }
 

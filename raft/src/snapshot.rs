@@ -20,7 +20,7 @@ mod receiver;
 mod sender;
 mod shipping;
 
-pub(crate) use image::{Image, Snapshot, bytes_of, described, pinned};
+pub(crate) use image::{Image, Snapshot, bytes_of, pinned, read_meta};
 pub(crate) use receiver::{Receiver, ReceiverParts};
 pub(crate) use sender::send;
 pub use shipping::{SNAPSHOT_BYTES_PER_SECOND, SnapshotTransfer};

@@ -12,7 +12,7 @@ use kelp_storage::Keyspace;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
-use crate::applier::{Applier, Chunk, Occasion, Unflushed};
+use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
 use crate::message::Meta;
 use crate::model::LogIndex;
 use crate::snapshot::{self, Image, Shipping, Snapshot, SnapshotCounters};
@@ -59,7 +59,7 @@ impl StateMachine {
             return Ok(());
         };
         let membership = chunk.last_membership();
-        self.applier.apply(chunk, Occasion::Running).await?;
+        self.applier.apply(chunk, ApplyMode::Running).await?;
         self.applied.last_log_id = Some(last);
         if let Some(membership) = membership {
             self.applied.last_membership = membership;

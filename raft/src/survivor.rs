@@ -20,7 +20,7 @@ use crate::log_store::READ_BYTES_MAX;
 use crate::model::{ClusterId, GroupId, LogIndex, Member, NodeId};
 use crate::payload;
 use crate::raft::decode_owner;
-use crate::restore::{Founder, RestoreError, begin_anew};
+use crate::restore::{FirstMember, RestoreError, bootstrap_from_state};
 use crate::state::{StateError, StateReader};
 use crate::type_config::{LeaderId, Membership, Vote, node_of, raft_node};
 use crate::vote_record;
@@ -123,8 +123,8 @@ pub fn recover(
     let voted = voted.map_or(0, |vote| vote.leader_id.term);
     let term = voted.max(survivor.last.term.term) + 1;
     // Write the vote first: it must never be older than the log.
-    promise(&log, term, node)?;
-    let founder = Founder {
+    save_vote(&log, term, node)?;
+    let first_member = FirstMember {
         node: survivor.node,
         member,
         position: LogPosition {
@@ -133,9 +133,9 @@ pub fn recover(
         },
     };
     let newest = state.view().newest_node()?;
-    Ok(begin_anew(
+    Ok(bootstrap_from_state(
         keyspace,
-        &founder,
+        &first_member,
         newest,
         applier.chain_hash(),
     )?)
@@ -169,7 +169,7 @@ fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverErro
 }
 
 /// Votes for `node` in `term`, durable when this returns.
-fn promise(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
+fn save_vote(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
     let vote = Vote {
         leader_id: LeaderId {
             term,
@@ -177,9 +177,9 @@ fn promise(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
         },
         committed: false,
     };
-    let (tell, durable) = mpsc::channel();
-    let told = Box::new(move |result| drop(tell.send(result)));
-    log.put_vote(&vote_record::encode(&vote), told)?;
+    let (sender, durable) = mpsc::channel();
+    let on_durable = Box::new(move |result| drop(sender.send(result)));
+    log.put_vote(&vote_record::encode(&vote), on_durable)?;
     Ok(durable.recv().unwrap_or(Err(StorageError::Closed))?)
 }
 

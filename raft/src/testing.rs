@@ -15,4 +15,4 @@ pub(crate) use cluster::{
 };
 pub(crate) use local_bus::{LocalNetwork, Verdict};
 pub(crate) use stepping::stepping;
-pub(crate) use virtual_time::{VirtualClock, eventually, within_patience};
+pub(crate) use virtual_time::{VirtualClock, eventually, within_timeout};

@@ -9,7 +9,7 @@ use kelp_storage::{IndexedBatch, Keyspace, StagedVersion, StorageError};
 use openraft::storage::ApplyResponder;
 use tokio::sync::watch;
 
-use super::{Chunk, Mailbox, Occasion, Progress, Task, Ticket, Unflushed, Work};
+use super::{ApplyMode, Chunk, Mailbox, Progress, Task, Ticket, Unflushed, Work};
 use crate::apply::{AppliedEntry, ApplyError, EntryApplier};
 use crate::changes::Changes;
 use crate::error::chain;
@@ -76,7 +76,7 @@ impl Job for ApplierJob {
                 completions: vec![self.installed(result, ticket)],
             };
         }
-        if !self.failed && self.lacks_room() {
+        if !self.failed && self.is_write_stalled() {
             return Step::then(Next::Idle);
         }
         let (work, more) = {
@@ -88,7 +88,7 @@ impl Job for ApplierJob {
             return Step::then(Next::Idle);
         };
         let completion: Completion = match task {
-            Task::Apply(chunk, occasion) => match self.apply(chunk, occasion) {
+            Task::Apply(chunk, apply_mode) => match self.apply(chunk, apply_mode) {
                 Ok(done) => self.completion(done, ticket),
                 Err(error) => self.fail(error, ticket),
             },
@@ -108,15 +108,19 @@ impl Job for ApplierJob {
 
 impl ApplierJob {
     /// Whether work must wait for a write stall to end. If so, registers a callback.
-    fn lacks_room(&self) -> bool {
+    fn is_write_stalled(&self) -> bool {
         let has_work = !self.mailbox.lock().waiting.is_empty();
         if !has_work || self.keyspace.has_room() {
             return false;
         }
-        if !self.mailbox.waits_for_room.swap(true, Ordering::AcqRel) {
+        if !self
+            .mailbox
+            .waits_for_stall_end
+            .swap(true, Ordering::AcqRel)
+        {
             let mailbox = Arc::clone(&self.mailbox);
             self.keyspace.on_room(Box::new(move || {
-                mailbox.waits_for_room.store(false, Ordering::Release);
+                mailbox.waits_for_stall_end.store(false, Ordering::Release);
                 mailbox.notify();
             }));
         }
@@ -180,7 +184,7 @@ impl ApplierJob {
         Box::new(move || drop(ticket.send(Err(error))))
     }
 
-    fn apply(&mut self, chunk: Chunk, occasion: Occasion) -> Result<Vec<Done>, TaskError> {
+    fn apply(&mut self, chunk: Chunk, apply_mode: ApplyMode) -> Result<Vec<Done>, TaskError> {
         if self.failed {
             return Err(TaskError::FailedBefore);
         }
@@ -200,11 +204,11 @@ impl ApplierJob {
             // A command may write far more than its own size, so the chunk size is no bound.
             if batch.bytes() >= BATCH_BYTES_MAX {
                 let (batch, applied) = (std::mem::take(&mut batch), std::mem::take(&mut applied));
-                self.write(batch, applied, occasion, &mut done)?;
+                self.write(batch, applied, apply_mode, &mut done)?;
                 before = self.keyspace.view();
             }
         }
-        self.write(batch, applied, occasion, &mut done)?;
+        self.write(batch, applied, apply_mode, &mut done)?;
         if self.unflushed.applied(applied_bytes) {
             self.keyspace.flush();
         }
@@ -216,7 +220,7 @@ impl ApplierJob {
         &self,
         batch: IndexedBatch,
         applied: Vec<(AppliedEntry, Option<ApplyResponder<TypeConfig>>)>,
-        occasion: Occasion,
+        apply_mode: ApplyMode,
         done: &mut Vec<Done>,
     ) -> Result<(), TaskError> {
         self.known.check(self.entries.features())?;
@@ -232,7 +236,7 @@ impl ApplierJob {
         self.unflushed.written(last);
         for (applied, responder) in applied {
             let mut own = Vec::new();
-            if occasion == Occasion::Running {
+            if apply_mode == ApplyMode::Running {
                 for (position, sub_batch) in applied.sub_batches.iter().enumerate() {
                     if sub_batch.id.node == self.node {
                         own.push((position, sub_batch.view(&written)));
@@ -268,7 +272,7 @@ impl ApplierJob {
                 responder,
             } in done
             {
-                tell(&*observer, &applied, own, responder.is_some());
+                notify_observer(&*observer, &applied, own, responder.is_some());
                 if let Some(responder) = responder {
                     responder.send(applied.outcome);
                 }
@@ -279,7 +283,7 @@ impl ApplierJob {
     }
 }
 
-fn tell(
+fn notify_observer(
     observer: &dyn ApplyObserver,
     applied: &AppliedEntry,
     own: Vec<(usize, StateView)>,

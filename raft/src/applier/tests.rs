@@ -39,11 +39,11 @@ fn chunk_that_comes_after_the_stop_fails_at_once() {
         KNOWN_FEATURES,
     );
     let applier = spawned.unwrap();
-    let before = applier.apply(Chunk::default(), Occasion::Running);
+    let before = applier.apply(Chunk::default(), ApplyMode::Running);
     let mut before = Box::pin(before);
     assert!(before.as_mut().now_or_never().is_none());
     applier.stop();
-    let after = applier.apply(Chunk::default(), Occasion::Running);
+    let after = applier.apply(Chunk::default(), ApplyMode::Running);
     for late in [before.now_or_never(), after.now_or_never()] {
         assert!(late.expect("nobody will answer later").is_err());
     }
@@ -109,9 +109,9 @@ impl Full {
 }
 
 #[test]
-fn chunk_waits_for_room_and_is_applied_when_the_flush_has_made_it() {
+fn chunk_waits_until_a_flush_ends_the_write_stall() {
     let full = Full::new();
-    let mut done = Box::pin(full.applier.apply(Chunk::default(), Occasion::Running));
+    let mut done = Box::pin(full.applier.apply(Chunk::default(), ApplyMode::Running));
     let mut pauses = 0;
     let result = loop {
         full.executor.run_until_idle();
@@ -127,16 +127,16 @@ fn chunk_waits_for_room_and_is_applied_when_the_flush_has_made_it() {
 }
 
 #[test]
-fn waiting_for_room_ends_with_the_applier_and_with_the_database() {
+fn stalled_wait_ends_when_the_applier_or_database_stops() {
     let full = Full::new();
-    let mut done = Box::pin(full.applier.apply(Chunk::default(), Occasion::Running));
+    let mut done = Box::pin(full.applier.apply(Chunk::default(), ApplyMode::Running));
     assert!(done.as_mut().now_or_never().is_none());
     full.executor.run_until_idle();
     full.applier.stop();
     assert!(done.now_or_never().expect("it was answered").is_err());
 
     let full = Full::new();
-    let mut done = Box::pin(full.applier.apply(Chunk::default(), Occasion::Running));
+    let mut done = Box::pin(full.applier.apply(Chunk::default(), ApplyMode::Running));
     assert!(done.as_mut().now_or_never().is_none());
     full.executor.run_until_idle();
     full.database.close();
@@ -168,7 +168,7 @@ fn entry_of(index: u64, operations: &[Operation]) -> RaftEntry {
 }
 
 #[test]
-fn chunk_that_writes_far_more_than_it_says_is_written_in_pieces_that_end_with_entries() {
+fn chunk_with_large_writes_is_split_at_entry_boundaries() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::new());
     let executor = SteppedExecutor::new(clock);
     let observer = Arc::new(Recorder::default());
@@ -203,7 +203,7 @@ fn chunk_that_writes_far_more_than_it_says_is_written_in_pieces_that_end_with_en
     for (index, operations) in (0..).zip(&chunk_of) {
         chunk.push(entry_of(index, operations), 0, None);
     }
-    let mut done = Box::pin(applier.apply(chunk, Occasion::Running));
+    let mut done = Box::pin(applier.apply(chunk, ApplyMode::Running));
     assert!(done.as_mut().now_or_never().is_none());
     executor.run_until_idle();
     assert!(done.now_or_never().expect("it is applied").is_ok());

@@ -265,13 +265,13 @@ impl Execution<'_> {
     fn read(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         match self.batch.get(key) {
             Some(pending) => Ok(pending),
-            None if mutant!("apply_nondeterministic") => Ok(self.known_to_memory(key)),
+            None if mutant!("apply_nondeterministic") => Ok(self.read_from_cache(key)),
             None => Ok(self.view.get(key)?),
         }
     }
 
     /// Reads only from the cache, which differs between nodes. Used only by a planted bug.
-    fn known_to_memory(&self, key: &[u8]) -> Option<Bytes> {
+    fn read_from_cache(&self, key: &[u8]) -> Option<Bytes> {
         match self.view.get_cached(key) {
             Cached::Hit(value) => value,
             Cached::NeedsDisk => None,

@@ -42,7 +42,7 @@ fn read(
 }
 
 #[test]
-fn a_watcher_gets_whole_revisions_in_order_and_goes_on_behind_them() {
+fn a_watcher_gets_complete_revisions_in_order_and_resumes_after_them() {
     let changes = Changes::new(1 << 20);
     let written = [(1, "a"), (2, "b"), (2, "a"), (2, "a"), (3, "ab")];
     let written = written.map(|(revision, key)| change(revision, key.as_bytes()));
@@ -73,7 +73,7 @@ fn a_watcher_gets_whole_revisions_in_order_and_goes_on_behind_them() {
 }
 
 #[test]
-fn what_does_not_fit_any_more_is_missed_and_told() {
+fn trimmed_changes_are_reported() {
     let one = bytes_of(&change(1, b"a"));
     let changes = Changes::new(2 * one);
     let written = [1, 2, 2, 3].map(|revision| change(revision, b"a"));
@@ -93,7 +93,7 @@ fn what_does_not_fit_any_more_is_missed_and_told() {
 }
 
 #[test]
-fn nobody_waits_for_what_is_there_or_at_a_node_that_stops() {
+fn wait_returns_at_once_for_existing_changes_or_on_shutdown() {
     let changes = Changes::new(1 << 20);
     changes.push(vec![change(1, b"a")], Revision::new(1));
     let late = changes.wait(&prefix(b"a"), Revision::new(0));

@@ -8,16 +8,16 @@ use kelp_seams::{Boottime, Clock, WallMillis};
 use crate::model::NodeId;
 
 /// Wall clocks agree if they differ by at most this many milliseconds.
-const APART_MAX: u64 = 1_000;
+const SKEW_MILLIS_MAX: u64 = 1_000;
 
 /// The last observed wall clock of each member.
 pub(crate) struct MemberClocks {
     clock: Arc<dyn Clock>,
-    heard: Mutex<BTreeMap<NodeId, Heard>>,
+    observed: Mutex<BTreeMap<NodeId, Observation>>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Heard {
+struct Observation {
     wall: WallMillis,
     at: Boottime,
 }
@@ -27,36 +27,40 @@ impl MemberClocks {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
-            heard: Mutex::default(),
+            observed: Mutex::default(),
         }
     }
 
     /// Records the wall clock that `member` reported.
     pub(crate) fn observe(&self, member: NodeId, wall: WallMillis) {
         let at = self.clock.boottime();
-        self.lock().insert(member, Heard { wall, at });
+        self.lock().insert(member, Observation { wall, at });
     }
 
     /// Unix time, correct if a majority of each of `configs` is correct. Needs a majority that
     /// agrees, or all clocks. `None` otherwise, and without voters.
     pub(crate) fn agreed(&self, configs: &[BTreeSet<NodeId>]) -> Option<WallMillis> {
-        self.of_each(configs, |heard, voter_count| {
+        self.of_each(configs, |observed, voter_count| {
             let most = voter_count / 2 + 1;
-            if heard.len() == voter_count {
-                return heard.get(voter_count - most).copied();
+            if observed.len() == voter_count {
+                return observed.get(voter_count - most).copied();
             }
-            let agree =
-                |clocks: &&[WallMillis]| clocks[most - 1].get() - clocks[0].get() <= APART_MAX;
-            heard.windows(most).find(agree).map(|clocks| clocks[0])
+            let agree = |clocks: &&[WallMillis]| {
+                clocks[most - 1].get() - clocks[0].get() <= SKEW_MILLIS_MAX
+            };
+            observed.windows(most).find(agree).map(|clocks| clocks[0])
         })
     }
 
     /// The latest time that a majority of each of `configs` is known to have passed. `None` without
     /// voters or with too few observations.
     pub(crate) fn majority(&self, configs: &[BTreeSet<NodeId>]) -> Option<WallMillis> {
-        self.of_each(configs, |heard, voter_count| {
+        self.of_each(configs, |observed, voter_count| {
             let most = voter_count / 2 + 1;
-            heard.len().checked_sub(most).map(|place| heard[place])
+            observed
+                .len()
+                .checked_sub(most)
+                .map(|place| observed[place])
         })
     }
 
@@ -67,10 +71,10 @@ impl MemberClocks {
         choose: impl Fn(&[WallMillis], usize) -> Option<WallMillis>,
     ) -> Option<WallMillis> {
         let now = self.clock.boottime();
-        let heard = self.lock();
+        let observed = self.lock();
         let voters = configs.iter().filter(|voters| !voters.is_empty());
         let per_config = voters.map(|voters| {
-            let of = |voter| heard.get(voter).map(|heard| heard.at_time(now));
+            let of = |voter| observed.get(voter).map(|observed| observed.at_time(now));
             let mut clocks: Vec<WallMillis> = voters.iter().filter_map(of).collect();
             clocks.sort_unstable();
             choose(&clocks, voters.len())
@@ -78,14 +82,14 @@ impl MemberClocks {
         per_config.min().flatten()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Heard>> {
-        self.heard
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Observation>> {
+        self.observed
             .lock()
             .expect("nothing panics while it holds this lock")
     }
 }
 
-impl Heard {
+impl Observation {
     /// Extrapolates the observation to `now`.
     fn at_time(self, now: Boottime) -> WallMillis {
         let passed = now.as_millis().saturating_sub(self.at.as_millis());

@@ -21,8 +21,8 @@ fn verdict(voters: &[BTreeSet<NodeId>], answers: &[(u16, Answer)]) -> Verdict {
 }
 
 #[test]
-fn a_replica_confirms_whom_no_later_vote_was_given_against() {
-    let given = GivenVote::default();
+fn a_replica_confirms_a_leader_unless_it_has_a_later_vote() {
+    let given = SubmittedVote::default();
     assert!(given.confirms(&vote(1, 1, true)));
     // A candidate is enough: it may lead by now.
     given.note(&vote(2, 3, false));
@@ -65,7 +65,7 @@ fn both_sets_of_voters_count_while_they_change() {
 }
 
 #[test]
-fn voters_that_do_not_know_the_question_neither_confirm_nor_refuse() {
+fn outdated_voters_neither_confirm_nor_refuse() {
     use Answer::{Confirms, Outdated, Refuses};
     let three = [nodes(&[1, 2, 3])];
     let one = [(1, Confirms), (2, Outdated)];

@@ -60,10 +60,10 @@ pub(super) struct Ranges {
 impl Ranges {
     pub(super) fn spawn(executor: &dyn Executor) -> Self {
         let inbox = Arc::<Inbox>::default();
-        let (tell, done) = watch::channel(VecDeque::new());
+        let (sender, done) = watch::channel(VecDeque::new());
         let job = RangeJob {
             inbox: Arc::clone(&inbox),
-            tell: Arc::new(tell),
+            sender: Arc::new(sender),
         };
         let job = executor.spawn("range-hash", Box::new(job));
         inbox.job.get_or_init(|| job);
@@ -98,7 +98,7 @@ impl Ranges {
 /// Hashes one range per step.
 struct RangeJob {
     inbox: Arc<Inbox>,
-    tell: Arc<watch::Sender<VecDeque<RangeHash>>>,
+    sender: Arc<watch::Sender<VecDeque<RangeHash>>>,
 }
 
 impl Job for RangeJob {
@@ -114,11 +114,11 @@ impl Job for RangeJob {
                 return Step::then(Next::Again);
             }
         };
-        let tell = Arc::clone(&self.tell);
+        let sender = Arc::clone(&self.sender);
         Step {
             next: Next::Again,
             completions: vec![Box::new(move || {
-                tell.send_modify(|done| {
+                sender.send_modify(|done| {
                     if done.len() == DONE_MAX {
                         done.pop_front();
                     }

@@ -63,7 +63,7 @@ fn pass(keyspace: &Keyspace, bytes_max: u32) -> Vec<RangeHash> {
 }
 
 #[test]
-fn ranges_cover_everything_once_and_tell_what_differs() {
+fn ranges_cover_everything_once_and_detect_differences() {
     let pairs = [("a", "1"), ("b", "22"), ("c", ""), ("d", "4")];
     let whole = pass(&filled(&pairs), 1 << 20);
     assert_eq!(whole.len(), 1);

@@ -111,7 +111,7 @@ fn confirm() -> ConfirmRequest {
 }
 
 #[test]
-fn the_question_to_a_voter_survives_the_wire() {
+fn a_confirm_request_survives_the_wire() {
     let encoded = encode_confirm(GROUP, &confirm());
     assert_eq!(decode_confirm(body(encoded)).unwrap(), confirm());
     for reply in [(0, false), (u64::MAX, true)] {

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_date_follows_the_wall_clocks_and_a_time_to_live_does_not() {
+    fn a_date_follows_the_wall_clocks_and_a_ttl_does_not() {
         let living = Deadline::Clock(StampMillis::new(100));
         let date = Deadline::Date(100);
         let reached = |clock, unix_offset| {

@@ -80,7 +80,7 @@ where
             && self
                 .client
                 .window
-                .has_room(self.in_flight.len(), self.in_flight_bytes)
+                .has_capacity(self.in_flight.len(), self.in_flight_bytes)
         {
             match self.input.poll_next_unpin(context) {
                 Poll::Ready(Some(request)) => self.send(&request),
@@ -128,20 +128,20 @@ where
     /// Turns a reply into what openraft expects, and ends the stream unless all was accepted.
     fn receive(&mut self, sent: Sent) -> AppendResult {
         self.in_flight_bytes -= sent.bytes;
-        self.learn(&sent);
+        self.update_window(&sent);
         let result = self.interpret(sent);
         if let Ok((Ok(matching), _)) = &result {
             self.acknowledged(*matching);
         }
         match &result {
-            Ok((Ok(_), Whole::Yes)) => {}
+            Ok((Ok(_), Complete::Yes)) => {}
             _ => self.ended = true,
         }
         result.map(|(result, _)| result)
     }
 
     /// Updates the window and the follower's connection state from a reply.
-    fn learn(&mut self, sent: &Sent) {
+    fn update_window(&mut self, sent: &Sent) {
         if sent.class != PeerClass::Append {
             return;
         }
@@ -181,7 +181,7 @@ where
 
     /// Whether the follower needs entries that are about to be discarded. Finite streams, such as
     /// probes for the last common entry, are not interrupted, because openraft waits for them.
-    fn is_outrun(&self, context: &Context<'_>) -> bool {
+    fn needs_discarded_entries(&self, context: &Context<'_>) -> bool {
         let Some(next) = self.next.filter(|_| self.sends_entries()) else {
             return false;
         };
@@ -192,7 +192,7 @@ where
     fn interpret(
         &self,
         sent: Sent,
-    ) -> Result<(StreamAppendResult<TypeConfig>, Whole), RPCError<TypeConfig>> {
+    ) -> Result<(StreamAppendResult<TypeConfig>, Complete), RPCError<TypeConfig>> {
         let body = sent.reply.map_err(|error| {
             let deadline = self.client.append_deadline(sent.bytes);
             let action = RPCTypes::AppendEntries;
@@ -202,15 +202,17 @@ where
         })?;
         let reply = message::decode_append_reply(body)
             .map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        let whole = match &reply {
-            AppendEntriesResponse::PartialSuccess(matching) if *matching != sent.last => Whole::No,
-            _ => Whole::Yes,
+        let complete = match &reply {
+            AppendEntriesResponse::PartialSuccess(matching) if *matching != sent.last => {
+                Complete::No
+            }
+            _ => Complete::Yes,
         };
         if matches!(reply, AppendEntriesResponse::Conflict) && sent.previous.is_none() {
             let error = NetworkError::from_string("conflict before the first entry");
             return Err(RPCError::Network(error));
         }
-        Ok((reply.into_stream_result(sent.previous, sent.last), whole))
+        Ok((reply.into_stream_result(sent.previous, sent.last), complete))
     }
 }
 
@@ -221,7 +223,7 @@ fn index_after(last: Option<LogId>) -> LogIndex {
 
 /// Whether a reply covers all entries of its request.
 #[derive(PartialEq, Eq)]
-enum Whole {
+enum Complete {
     Yes,
     No,
 }
@@ -243,7 +245,7 @@ where
         match self.in_flight.poll_next_unpin(context) {
             Poll::Ready(Some(sent)) => Poll::Ready(Some(self.receive(sent))),
             Poll::Ready(None) if self.input_ended => Poll::Ready(None),
-            Poll::Ready(None) | Poll::Pending if self.is_outrun(context) => {
+            Poll::Ready(None) | Poll::Pending if self.needs_discarded_entries(context) => {
                 self.ended = true;
                 let peer = self.client.target;
                 tracing::info!(%peer, "a follower is too far behind for entries, it gets a snapshot");

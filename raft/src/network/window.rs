@@ -47,7 +47,7 @@ impl Default for Window {
 
 impl Window {
     /// Whether another request may be sent with `requests` and `bytes` in flight.
-    pub(super) fn has_room(self, requests: usize, bytes: usize) -> bool {
+    pub(super) fn has_capacity(self, requests: usize, bytes: usize) -> bool {
         requests < REQUESTS_MAX && bytes < self.bytes_max
     }
 

@@ -12,7 +12,7 @@ use crate::model::Revision;
 use crate::state::{StateError, StateView};
 
 /// The poll interval for the flush, which takes at least a few milliseconds.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A flushed state, whose files are kept while this value is held.
 #[derive(Clone, Debug)]
@@ -59,17 +59,17 @@ impl Raft {
             keyspace.flush();
             let files = keyspace.pin();
             let view = StateView::new(files.view());
-            let looked = kelp_seams::blocking(&*self.inner.executor, move || {
+            let inspected = kelp_seams::blocking(&*self.inner.executor, move || {
                 Ok::<_, StateError>((view.applied()?, view.revision()?))
             });
-            let (applied, revision) = looked.await.map_err(|_| ReadError::Stopped)??;
+            let (applied, revision) = inspected.await.map_err(|_| ReadError::Stopped)??;
             if applied >= index {
                 return Ok(PinnedState { files, revision });
             }
             if left().is_zero() {
                 return Err(ReadError::Timeout.into());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -87,7 +87,7 @@ impl Raft {
         else {
             return self.change_from(&status, found, change, deadline).await;
         };
-        let left = self.let_go((status, found), (node, directory, boot), deadline);
+        let left = self.remove_for_renewal((status, found), (node, directory, boot), deadline);
         let (status, found, known) = left.await?;
         let back = MemberChange::Renew {
             node,

@@ -74,7 +74,7 @@ impl Raft {
             Arc::clone(&shipping),
             Arc::clone(&unflushed),
         );
-        let given_vote = store.given_vote();
+        let submitted_vote = store.submitted_vote();
         let raft = open_raft(&options, config, &links, &shipping, store, machine).await?;
 
         let time = Arc::new(ReplicatedClock::new(
@@ -89,7 +89,7 @@ impl Raft {
             raft.clone(),
             Arc::clone(&links),
             Arc::clone(&time),
-            Arc::clone(&given_vote),
+            Arc::clone(&submitted_vote),
         ));
         let contact = Arc::new(LeaderContact::default());
         let snapshots = receiver(&options, &parts, &raft, &keyspace, &shipping);
@@ -105,7 +105,7 @@ impl Raft {
             snapshots: Arc::new(snapshots),
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
-            given_vote,
+            submitted_vote,
             known: options.features,
         });
         let epoch = watch_status(&raft);

@@ -182,8 +182,8 @@ impl Raft {
     /// Whether `leader` started a leadership transfer in the last `within`.
     pub fn has_handed_over(&self, leader: NodeId, within: Duration) -> bool {
         let now = self.inner.clock.monotonic();
-        let handed_over = self.inner.contact.handed_over(leader);
-        handed_over.is_some_and(|at| now.saturating_duration_since(at) <= within)
+        let transferred = self.inner.contact.transferred(leader);
+        transferred.is_some_and(|at| now.saturating_duration_since(at) <= within)
     }
 
     /// The role according to the core's last report.

@@ -20,7 +20,7 @@ fn needs() -> LogNeeds {
 }
 
 #[test]
-fn what_is_flushed_and_not_among_the_newest_bytes_goes() {
+fn flushed_entries_beyond_the_kept_bytes_are_purged() {
     assert_eq!(purge_through(needs()), at(59));
     let kept_from = at(95);
     assert_eq!(
@@ -35,7 +35,7 @@ fn what_is_flushed_and_not_among_the_newest_bytes_goes() {
 }
 
 #[test]
-fn nothing_goes_before_the_first_flush() {
+fn nothing_is_purged_before_the_first_flush() {
     let flushed = None;
     assert_eq!(purge_through(LogNeeds { flushed, ..needs() }), None);
 }
@@ -97,7 +97,7 @@ fn the_first_entry_may_be_the_first_to_stay() {
 
 proptest! {
     #[test]
-    fn nothing_that_somebody_needs_ever_goes(
+    fn needed_entries_are_never_purged(
         purged in prop::option::of(0..100_u64),
         flushed in prop::option::of(0..100_u64),
         kept in prop::option::of(0..100_u64),

@@ -38,7 +38,7 @@ pub(crate) async fn pinned(
     if mutant!("purge_before_flush") {
         view = StateView::new(keyspace.view());
     }
-    let meta = kelp_seams::blocking(executor, move || described(&view));
+    let meta = kelp_seams::blocking(executor, move || read_meta(&view));
     let meta = meta
         .await
         .map_err(io::Error::other)?
@@ -56,7 +56,7 @@ pub(crate) fn bytes_of(pinned: &PinnedVersion) -> u64 {
 }
 
 /// Reads a state's log position and membership. May read the disk.
-pub(crate) fn described(view: &StateView) -> Result<Meta, StateError> {
+pub(crate) fn read_meta(view: &StateView) -> Result<Meta, StateError> {
     let last_membership = match view.membership()? {
         Some(record) => {
             let membership = payload::decode_membership(record.payload).map_err(|_| {

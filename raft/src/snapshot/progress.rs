@@ -14,7 +14,7 @@ impl Progress {
     pub(crate) fn new(lengths: Vec<u64>) -> Self {
         let at = Position { file: 0, offset: 0 };
         let mut progress = Self { lengths, at };
-        progress.pass_whole_files();
+        progress.skip_complete_files();
         progress
     }
 
@@ -29,15 +29,15 @@ impl Progress {
     }
 
     /// Whether a chunk of `count` bytes at `at` is the next one and fits its file.
-    pub(crate) fn takes(&self, at: Position, count: usize) -> bool {
+    pub(crate) fn accepts(&self, at: Position, count: usize) -> bool {
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         at == self.at && self.left().is_some_and(|left| count <= left)
     }
 
-    /// Advances by `count` written bytes, which [`Self::takes`] must have accepted.
-    pub(crate) fn took(&mut self, count: usize) {
+    /// Advances by `count` written bytes, which [`Self::accepts`] must have accepted.
+    pub(crate) fn advance(&mut self, count: usize) {
         self.at.offset += u64::try_from(count).expect("it was found to fit");
-        self.pass_whole_files();
+        self.skip_complete_files();
     }
 
     /// Bytes that the current file lacks; none when there is no current file.
@@ -46,7 +46,7 @@ impl Progress {
         Some(self.lengths.get(file)? - self.at.offset)
     }
 
-    fn pass_whole_files(&mut self) {
+    fn skip_complete_files(&mut self) {
         while self.left() == Some(0) {
             self.at = Position {
                 file: self.at.file + 1,

@@ -23,8 +23,8 @@ use tokio::sync::{Mutex, watch};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::progress::Progress;
-use super::shipping::{REMEMBERED, SnapshotCounters};
-use super::{Image, Shipping, Snapshot, described};
+use super::shipping::{GRACE_PERIOD, SnapshotCounters};
+use super::{Image, Shipping, Snapshot, read_meta};
 use crate::error::chain;
 use crate::features::{KnownFeatures, UnknownFeatures};
 use crate::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId};
@@ -89,7 +89,7 @@ type StagedFiles = Arc<std::sync::Mutex<Option<Staging>>>;
 
 /// The effect of a begin request on the running transfer.
 #[derive(Debug, PartialEq, Eq)]
-enum Beginning {
+enum BeginAction {
     /// A newer leader is known.
     Outvoted(Vote),
     /// Resume where the transfer was interrupted.
@@ -112,9 +112,10 @@ impl Receiver {
     /// Resolves when this replica needs a snapshot that this binary cannot read.
     pub(crate) async fn outdated(&self) -> UnknownFeatures {
         let mut outdated = self.outdated.subscribe();
-        let told = outdated.wait_for(Option::is_some).await;
-        told.ok()
-            .and_then(|told| *told)
+        let changed = outdated.wait_for(Option::is_some).await;
+        changed
+            .ok()
+            .and_then(|changed| *changed)
             .expect("the sender lives as long as this receiver")
     }
 
@@ -125,7 +126,7 @@ impl Receiver {
         begin: SnapshotBegin,
     ) -> SnapshotReply {
         let this = Arc::clone(self);
-        whole(async move { this.begin_here(from, begin).await }).await
+        run_to_completion(async move { this.begin_here(from, begin).await }).await
     }
 
     /// Writes one chunk.
@@ -135,7 +136,7 @@ impl Receiver {
         chunk: SnapshotChunk,
     ) -> SnapshotReply {
         let this = Arc::clone(self);
-        whole(async move { this.chunk_here(from, chunk).await }).await
+        run_to_completion(async move { this.chunk_here(from, chunk).await }).await
     }
 
     /// Installs the received files, or reports the progress.
@@ -145,7 +146,7 @@ impl Receiver {
         transfer: TransferId,
     ) -> SnapshotReply {
         let this = Arc::clone(self);
-        whole(async move { this.finish_here(from, transfer).await }).await
+        run_to_completion(async move { this.finish_here(from, transfer).await }).await
     }
 
     /// Drops what was received; for a replica that stops.
@@ -157,7 +158,7 @@ impl Receiver {
     }
 
     async fn begin_here(self: Arc<Self>, from: NodeId, begin: SnapshotBegin) -> SnapshotReply {
-        match self.needless(&begin).await {
+        match self.vote_if_not_needed(&begin).await {
             Ok(None) => {}
             Ok(Some(vote)) => return SnapshotReply::Vote(vote),
             Err(reason) => return SnapshotReply::Failed(reason),
@@ -179,15 +180,15 @@ impl Receiver {
             description: xxh3_128(&description),
         };
         let mut incoming = self.incoming.lock().await;
-        let beginning = incoming.as_ref().map_or(Beginning::Start, |running| {
+        let begin_action = incoming.as_ref().map_or(BeginAction::Start, |running| {
             let finishing = matches!(running.stage, Stage::Finishing(_));
-            running.identity.beginning(&wanted, finishing)
+            running.identity.begin_action(&wanted, finishing)
         });
-        match beginning {
-            Beginning::Outvoted(vote) => return SnapshotReply::Vote(vote),
-            Beginning::Wait => return SnapshotReply::Working,
-            Beginning::Resume => {}
-            Beginning::Start => {
+        match begin_action {
+            BeginAction::Outvoted(vote) => return SnapshotReply::Vote(vote),
+            BeginAction::Wait => return SnapshotReply::Working,
+            BeginAction::Resume => {}
+            BeginAction::Start => {
                 let replaced = incoming.take();
                 let staged = self.stage(replaced, description).await;
                 let staging = match staged {
@@ -203,7 +204,7 @@ impl Receiver {
                     stage: Stage::Receiving(Arc::new(std::sync::Mutex::new(Some(staging)))),
                     heard: self.parts.clock.monotonic(),
                 });
-                tokio::spawn(forget_silent(Arc::downgrade(&self)));
+                tokio::spawn(drop_when_idle(Arc::downgrade(&self)));
             }
         }
         let running = incoming.as_mut().expect("it runs or was just started");
@@ -218,7 +219,7 @@ impl Receiver {
     ///
     /// The sender treats the reply as evidence of its leadership, also for reads. So the vote comes
     /// from the core, not from the metrics, which lag behind it.
-    async fn needless(&self, begin: &SnapshotBegin) -> Result<Option<Vote>, String> {
+    async fn vote_if_not_needed(&self, begin: &SnapshotBegin) -> Result<Option<Vote>, String> {
         let raft = &self.parts.raft;
         let vote = raft.with_raft_state(|state| *state.vote_ref()).await;
         let vote = vote.map_err(|error| error.to_string())?;
@@ -251,7 +252,7 @@ impl Receiver {
         let Stage::Receiving(files) = &running.stage else {
             return running.place();
         };
-        if !running.progress.takes(chunk.at, chunk.bytes.len()) {
+        if !running.progress.accepts(chunk.at, chunk.bytes.len()) {
             return running.place();
         }
         let (files, count) = (Arc::clone(files), chunk.bytes.len());
@@ -270,7 +271,7 @@ impl Receiver {
             self.remove(incoming.take()).await;
             return SnapshotReply::Failed(reason);
         }
-        running.progress.took(count);
+        running.progress.advance(count);
         let received = &self.parts.shipping.counters.received_bytes;
         SnapshotCounters::add(received, u64::try_from(count).expect("a chunk is bounded"));
         running.place()
@@ -314,7 +315,7 @@ impl Receiver {
         meta: Meta,
         outcome: watch::Sender<Option<SnapshotReply>>,
     ) {
-        let reply = match self.give(staging, vote, meta.clone()).await {
+        let reply = match self.verify_and_install(staging, vote, meta.clone()).await {
             Ok(answer) => {
                 tracing::info!(last = ?meta.last_log_id, vote = ?answer, "snapshot arrived");
                 SnapshotReply::Vote(answer)
@@ -328,10 +329,15 @@ impl Receiver {
         outcome.send_replace(Some(reply));
     }
 
-    async fn give(&self, staging: Staging, vote: Vote, meta: Meta) -> Result<Vote, String> {
+    async fn verify_and_install(
+        &self,
+        staging: Staging,
+        vote: Vote,
+        meta: Meta,
+    ) -> Result<Vote, String> {
         let finish = move || {
             let staged = staging.finish().map_err(|error| chain(&error))?;
-            let found = described(&StateView::new(staged.view()));
+            let found = read_meta(&StateView::new(staged.view()));
             Ok::<_, String>((staged, found.map_err(|error| chain(&error))?))
         };
         let finished = kelp_seams::blocking(&*self.parts.executor, finish).await;
@@ -359,9 +365,9 @@ impl Receiver {
 
 impl Identity {
     /// Decides how to handle a begin request for `wanted` while this transfer runs.
-    fn beginning(&self, wanted: &Self, finishing: bool) -> Beginning {
+    fn begin_action(&self, wanted: &Self, finishing: bool) -> BeginAction {
         if is_older(&wanted.vote, &self.vote) {
-            return Beginning::Outvoted(self.vote);
+            return BeginAction::Outvoted(self.vote);
         }
         let same_leader = wanted.vote == self.vote;
         let same = *self
@@ -371,10 +377,10 @@ impl Identity {
             };
         match (finishing, same) {
             // An installation's result is valid only for the vote that started it.
-            (true, true) if same_leader => Beginning::Resume,
-            (true, _) => Beginning::Wait,
-            (false, true) => Beginning::Resume,
-            (false, false) => Beginning::Start,
+            (true, true) if same_leader => BeginAction::Resume,
+            (true, _) => BeginAction::Wait,
+            (false, true) => BeginAction::Resume,
+            (false, false) => BeginAction::Start,
         }
     }
 }
@@ -401,9 +407,9 @@ fn find(
         .filter(|running| running.identity.from == from && running.id == transfer)
 }
 
-/// Drops the transfer after it has been idle for `REMEMBERED`.
-async fn forget_silent(receiver: Weak<Receiver>) {
-    let mut wait = REMEMBERED;
+/// Drops the transfer after it has been idle for `GRACE_PERIOD`.
+async fn drop_when_idle(receiver: Weak<Receiver>) {
+    let mut wait = GRACE_PERIOD;
     loop {
         tokio::time::sleep(wait).await;
         let Some(receiver) = receiver.upgrade() else {
@@ -415,8 +421,8 @@ async fn forget_silent(receiver: Weak<Receiver>) {
         };
         let now = receiver.parts.clock.monotonic();
         let silent = now.saturating_duration_since(running.heard);
-        if silent < REMEMBERED || matches!(running.stage, Stage::Finishing(_)) {
-            wait = REMEMBERED.saturating_sub(silent).max(STEP);
+        if silent < GRACE_PERIOD || matches!(running.stage, Stage::Finishing(_)) {
+            wait = GRACE_PERIOD.saturating_sub(silent).max(STEP);
             continue;
         }
         tracing::warn!(leader = %running.identity.from, "idle snapshot transfer dropped");
@@ -426,7 +432,9 @@ async fn forget_silent(receiver: Weak<Receiver>) {
 }
 
 /// Runs a step to completion, even if the caller is cancelled.
-async fn whole(step: impl Future<Output = SnapshotReply> + Send + 'static) -> SnapshotReply {
+async fn run_to_completion(
+    step: impl Future<Output = SnapshotReply> + Send + 'static,
+) -> SnapshotReply {
     tokio::spawn(step)
         .await
         .unwrap_or_else(|_| SnapshotReply::Failed("the receiver stops".to_owned()))

@@ -38,7 +38,7 @@ const BEGIN_PAUSE: Duration = Duration::from_secs(1);
 
 /// Most consecutive replies without progress. A few are normal: the receiver may have dropped the
 /// transfer, or written more than it could report.
-const FRUITLESS_MAX: u32 = 3;
+const NO_PROGRESS_MAX: u32 = 3;
 
 type Failure = StreamingError<TypeConfig>;
 
@@ -91,7 +91,7 @@ impl Sender<'_> {
         // Do not hold the log until the receiver has replied.
         let mut shipment: Option<Shipment> = None;
         let mut best = None;
-        let mut fruitless = 0;
+        let mut no_progress = 0;
         loop {
             reply = match reply {
                 SnapshotReply::Vote(vote) => {
@@ -105,8 +105,8 @@ impl Sender<'_> {
                     return Err(self.unreachable(&format!("snapshot was refused: {reason}")));
                 }
                 SnapshotReply::Unknown => {
-                    fruitless += 1;
-                    if fruitless > FRUITLESS_MAX {
+                    no_progress += 1;
+                    if no_progress > NO_PROGRESS_MAX {
                         return Err(self.unreachable("receiver keeps dropping the transfer"));
                     }
                     best = None;
@@ -117,8 +117,8 @@ impl Sender<'_> {
                     self.ask_begin().await?
                 }
                 SnapshotReply::Position(transfer, at) => {
-                    fruitless = if Some(at) > best { 0 } else { fruitless + 1 };
-                    if fruitless > FRUITLESS_MAX {
+                    no_progress = if Some(at) > best { 0 } else { no_progress + 1 };
+                    if no_progress > NO_PROGRESS_MAX {
                         return Err(self.unreachable("receiver is stuck"));
                     }
                     best = best.max(Some(at));
@@ -126,7 +126,7 @@ impl Sender<'_> {
                     shipment
                         .get_or_insert_with(|| self.shipping.start(self.target, meta, pinned))
                         .reached(self.bytes_before(at));
-                    self.go_on(transfer, at).await?
+                    self.send_next(transfer, at).await?
                 }
             };
         }
@@ -141,7 +141,11 @@ impl Sender<'_> {
     }
 
     /// Sends the chunk at `at`, or the finish request after the last file.
-    async fn go_on(&self, transfer: TransferId, at: Position) -> Result<SnapshotReply, Failure> {
+    async fn send_next(
+        &self,
+        transfer: TransferId,
+        at: Position,
+    ) -> Result<SnapshotReply, Failure> {
         let file = usize::try_from(at.file).unwrap_or(usize::MAX);
         if file >= self.pinned.file_count() {
             return self.ask_finish(transfer).await;

@@ -23,7 +23,7 @@ use crate::retention::Followers;
 
 /// How long both sides keep a transfer's state after it ends. Allows for many reconnections, or for
 /// the follower to start on the entries after the snapshot.
-pub(crate) const REMEMBERED: Duration = Duration::from_mins(1);
+pub(crate) const GRACE_PERIOD: Duration = Duration::from_mins(1);
 
 /// The usual [`RaftOptions::snapshot_bytes_per_second`](crate::RaftOptions::snapshot_bytes_per_second):
 /// half of a gigabit link, so that a transfer leaves as much to log entries and clients.
@@ -95,12 +95,12 @@ impl Transfer {
     /// Whether the grace period is over, so that the log is held only while the lag shrinks.
     fn is_over(&self, now: Monotonic) -> bool {
         let ended = self.ended;
-        ended.is_some_and(|(at, _)| now.saturating_duration_since(at) >= REMEMBERED)
+        ended.is_some_and(|(at, _)| now.saturating_duration_since(at) >= GRACE_PERIOD)
     }
 
     /// Whether it holds nothing of the log any more.
     fn is_forgotten(&self, now: Monotonic) -> bool {
-        let closer = |(at, _)| now.saturating_duration_since(at) < REMEMBERED;
+        let closer = |(at, _)| now.saturating_duration_since(at) < GRACE_PERIOD;
         self.is_over(now) && !self.closest.is_some_and(closer)
     }
 }

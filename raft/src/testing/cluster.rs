@@ -13,7 +13,7 @@ use kelp_storage::{Database, DatabaseOptions, Direction, FaultFs, MemFs, Seams};
 use tokio::time::Instant;
 
 use super::stepping::{stepping, wait_unless};
-use super::{LocalNetwork, VirtualClock, eventually, within_patience};
+use super::{LocalNetwork, VirtualClock, eventually, within_timeout};
 use crate::features::KnownFeatures;
 use crate::model::{
     BatchNumber, Boot, ChainHash, ClusterId, EntryBuilder, EntryOutcome, GroupId, LogIndex, Member,
@@ -29,7 +29,7 @@ use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
 use crate::testing_state::KNOWN_FEATURES;
 
 /// How long the tasks of a dead process may take to end, in virtual time.
-const BURIAL: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long one attempt of a client may take, in virtual time.
 const ATTEMPT: Duration = Duration::from_secs(2);
@@ -297,7 +297,7 @@ impl Cluster {
         // The dead process's tasks only have to go away; they reach neither disk nor peers. Those that
         // wait for the disk never end.
         tokio::spawn(async move {
-            let _ = tokio::time::timeout(BURIAL, stepping(&work, raft.shutdown())).await;
+            let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, stepping(&work, raft.shutdown())).await;
             let _held_until_here = database;
         });
     }
@@ -394,7 +394,7 @@ impl Cluster {
     /// Waits until all running nodes have applied the leader's log; returns their chain hashes.
     pub(crate) async fn settle(&self) -> Vec<(NodeId, Option<(LogIndex, ChainHash)>)> {
         let leader = self.leader().await;
-        let settled = within_patience(|| {
+        let settled = within_timeout(|| {
             let last = self.raft(leader).status().last_log;
             let all = self
                 .nodes

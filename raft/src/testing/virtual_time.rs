@@ -10,7 +10,7 @@ use tokio::time::Instant;
 const WALL_START_MILLIS: u64 = 1_800_000_000_000;
 
 /// The timeout for conditions, in virtual time: enough for many failovers.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A clock in virtual time with a wall clock that may be wrong.
 pub(crate) struct VirtualClock {
@@ -62,14 +62,14 @@ impl Clock for VirtualClock {
 ///
 /// After a minute of virtual time; `what` says what was waited for.
 pub(crate) async fn eventually<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
-    within_patience(condition)
+    within_timeout(condition)
         .await
         .unwrap_or_else(|| panic!("never happened: {what}"))
 }
 
 /// Advances virtual time until `condition` returns `Some`; `None` after a minute.
-pub(crate) async fn within_patience<T>(mut condition: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + PATIENCE;
+pub(crate) async fn within_timeout<T>(mut condition: impl FnMut() -> Option<T>) -> Option<T> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(value) = condition() {
             return Some(value);

@@ -170,7 +170,7 @@ fn limits_of_the_state_replace_the_defaults() {
 }
 
 #[test]
-fn reserved_opcodes_unknown_flags_and_bad_bodies_are_refused_and_the_rest_goes_on() {
+fn bad_opcodes_flags_and_bodies_are_refused_and_other_commands_run() {
     let mut replica = Replica::new();
     let reserved = Command {
         opcode: CommandOpcode::RENAME,

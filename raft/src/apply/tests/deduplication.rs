@@ -158,7 +158,7 @@ fn nodes_are_counted_apart() {
 }
 
 #[test]
-fn last_batch_number_is_its_own_end() {
+fn batch_number_saturates() {
     let progress = NodeProgress {
         boot: Boot::new(1),
         last: BatchNumber::new(u64::MAX),

@@ -150,7 +150,7 @@ fn operations_of_version_1_leave_their_golden_state() {
 }
 
 #[test]
-fn chain_hash_tells_different_entries_answers_and_orders_apart() {
+fn chain_hash_depends_on_entries_replies_and_order() {
     let hash_of = |payloads: &[Bytes]| {
         let mut replica = Replica::new();
         for payload in payloads {

@@ -60,7 +60,7 @@ fn deadline(replica: &Replica, key: &[u8]) -> Option<u64> {
 }
 
 #[test]
-fn a_key_dies_when_the_replicated_clock_reaches_its_deadline_and_not_before() {
+fn a_key_expires_exactly_when_the_replicated_clock_reaches_its_deadline() {
     let mut replica = Replica::new();
     run_at(&mut replica, SECOND, &[put("a", Expiry::After(SECOND))]);
     run_at(&mut replica, 2 * SECOND - 1, &[]);
@@ -136,7 +136,7 @@ fn a_number_keeps_the_deadline_that_it_was_created_with() {
 }
 
 #[test]
-fn a_sweep_removes_what_is_dead_and_leaves_what_was_given_more_time() {
+fn a_sweep_removes_expired_keys_and_keeps_extended_ones() {
     let mut replica = Replica::new();
     let operations = [
         put("dead", at(2 * SECOND)),
@@ -191,7 +191,7 @@ fn deadlines_of_version_1_leave_their_golden_state() {
 }
 
 #[test]
-fn a_range_does_not_count_the_dead() {
+fn a_range_does_not_count_expired_keys() {
     let mut replica = Replica::new();
     let keys = [
         put("a", at(2 * SECOND)),
@@ -209,7 +209,7 @@ fn a_range_does_not_count_the_dead() {
 }
 
 #[test]
-fn a_date_follows_the_wall_clocks_and_a_time_to_live_does_not() {
+fn a_date_follows_the_wall_clocks_and_a_ttl_does_not() {
     let mut replica = Replica::new();
     let old = put("old", at(9 * SECOND));
     run_at(
@@ -248,7 +248,7 @@ fn a_date_follows_the_wall_clocks_and_a_time_to_live_does_not() {
 }
 
 #[test]
-fn a_node_leaves_behind_how_it_counts_time() {
+fn a_node_stores_its_clock_offset() {
     let mut replica = Replica::new();
     let clock = MachineClock {
         boot: kelp_seams::MachineBoot::new([7; 16]),

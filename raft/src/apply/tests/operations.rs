@@ -63,7 +63,7 @@ fn removed(reply: &CommandReply) -> (u32, Bytes) {
 }
 
 /// Puts a record that expires at `deadline`.
-fn put_mortal(replica: &mut Replica, key: &'static [u8], value: &'static [u8], deadline: u64) {
+fn put_expiring(replica: &mut Replica, key: &'static [u8], value: &'static [u8], deadline: u64) {
     let record = Record {
         revision: Revision::new(1),
         expire_at: Some(Deadline::Clock(StampMillis::new(deadline))),
@@ -116,7 +116,7 @@ fn numbers_are_added_up_within_the_range_and_refused_beyond() {
 fn deadline_stays_with_a_number_and_with_appended_bytes_and_goes_with_a_put() {
     let mut replica = Replica::new();
     for key in [&b"n"[..], b"a", b"p"] {
-        put_mortal(&mut replica, Box::leak(key.into()), b"1", 100);
+        put_expiring(&mut replica, Box::leak(key.into()), b"1", 100);
     }
     let operations = [increment("n", 1), append("a", "2".into()), set("p", "2")];
     run(&mut replica, 1, &operations);
@@ -130,7 +130,7 @@ fn deadline_stays_with_a_number_and_with_appended_bytes_and_goes_with_a_put() {
 fn a_key_whose_deadline_has_passed_counts_as_absent() {
     let mut replica = Replica::new();
     for key in ["n", "a", "x", "y"] {
-        put_mortal(&mut replica, key.as_bytes(), b"7", 1);
+        put_expiring(&mut replica, key.as_bytes(), b"7", 1);
     }
     let conditional = |key: &'static str, condition| Operation::CompareAndSwap {
         key: Bytes::from_static(key.as_bytes()),
@@ -152,7 +152,7 @@ fn a_key_whose_deadline_has_passed_counts_as_absent() {
 }
 
 #[test]
-fn a_batch_is_executed_whole_under_one_revision_or_not_at_all() {
+fn a_batch_is_atomic_and_has_one_revision() {
     let mut replica = Replica::new();
     let mut batch = BatchBuilder::new();
     batch.put(b"a", b"1", Expiry::Never).unwrap();
@@ -242,7 +242,7 @@ fn one_command_removes_a_bounded_number_of_keys() {
 }
 
 #[test]
-fn an_entry_does_a_bounded_amount_of_work_and_the_next_one_goes_on() {
+fn the_work_limit_applies_per_entry() {
     let mut replica = Replica::new();
     let large = Bytes::from(vec![1; VALUE_BYTES_MAX - 100]);
     run(&mut replica, 1, &[append("a", large.clone())]);
@@ -273,7 +273,7 @@ fn a_value_is_not_appended_to_beyond_its_limit() {
 }
 
 #[test]
-fn keys_that_ranges_go_on_from_are_work_of_the_entry() {
+fn resume_keys_of_ranges_count_as_work() {
     const COUNT: usize = 3_000;
     let mut replica = Replica::new();
     let long = Operation::put(vec![b'k'; KEY_BYTES_MAX].into(), Bytes::new());

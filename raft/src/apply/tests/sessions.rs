@@ -119,7 +119,7 @@ fn long_answers_are_kept_within_limits_and_the_others_as_done() {
 }
 
 #[test]
-fn the_session_that_was_used_the_longest_time_ago_makes_room() {
+fn the_least_recently_used_session_is_evicted() {
     let mut replica = Replica::new();
     run(&mut replica, 1, &[]);
     let [oldest, used] = [2, 3].map(|batch| open(&mut replica, batch));

@@ -36,7 +36,7 @@ fn count(replica: &Replica) -> usize {
 }
 
 #[test]
-fn a_range_over_the_limit_takes_the_whole_transaction_back() {
+fn a_range_over_the_limit_rolls_the_transaction_back() {
     let mut replica = Replica::new();
     let keys = TRANSACTION_RANGE_KEYS_MAX + 1;
     let puts: Vec<_> = (0..keys)
@@ -58,7 +58,7 @@ fn a_range_over_the_limit_takes_the_whole_transaction_back() {
 }
 
 #[test]
-fn answers_over_the_limit_take_the_whole_transaction_back() {
+fn replies_over_the_limit_roll_the_transaction_back() {
     let mut replica = Replica::new();
     let large = Operation::put(
         Bytes::from_static(b"large"),

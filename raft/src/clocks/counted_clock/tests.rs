@@ -94,7 +94,7 @@ fn it_follows_the_leader_only_as_far_as_the_answer_proves_something() {
 
 /// A suspended process reads the reply only when it resumes.
 #[test]
-fn an_answer_that_has_lain_there_tells_nothing() {
+fn an_old_reply_is_ignored() {
     let counted = Machine::started(1).count();
     counted.follow(stamp(150), 3_000);
     assert_eq!(counted.now(stamp(0)), None);
@@ -104,7 +104,7 @@ fn an_answer_that_has_lain_there_tells_nothing() {
 }
 
 #[test]
-fn the_next_process_goes_on_unless_the_machine_was_started_anew() {
+fn the_next_process_resumes_unless_the_machine_rebooted() {
     let machine = Machine::started(1);
     machine.pass(50);
     let counted = machine.count();

@@ -12,20 +12,20 @@ fn voters(ids: &[u16]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId::new).collect()
 }
 
-fn clocks(heard: &[(u16, u64)]) -> MemberClocks {
+fn clocks(observed: &[(u16, u64)]) -> MemberClocks {
     let clocks = MemberClocks::new(Arc::new(ManualClock::new()));
-    for (member, wall) in heard {
+    for (member, wall) in observed {
         clocks.observe(node(*member), WallMillis::new(*wall));
     }
     clocks
 }
 
-fn check(heard: &[(u16, u64)], ids: &[u16], expected: Option<u64>) {
-    let majority = clocks(heard).majority(&[voters(ids)]);
+fn check(observed: &[(u16, u64)], ids: &[u16], expected: Option<u64>) {
+    let majority = clocks(observed).majority(&[voters(ids)]);
     assert_eq!(
         majority,
         expected.map(WallMillis::new),
-        "{heard:?} among {ids:?}"
+        "{observed:?} among {ids:?}"
     );
 }
 
@@ -51,9 +51,9 @@ fn a_learner_and_a_silent_voter_do_not_count() {
 }
 
 #[test]
-fn one_wrong_clock_is_told_from_a_right_one_only_by_a_third() {
-    let agreed = |heard: &[(u16, u64)], ids: &[u16]| {
-        let agreed = clocks(heard).agreed(&[voters(ids)]);
+fn identifying_a_wrong_clock_needs_a_third_one() {
+    let agreed = |observed: &[(u16, u64)], ids: &[u16]| {
+        let agreed = clocks(observed).agreed(&[voters(ids)]);
         agreed.map(WallMillis::get)
     };
     for wrong in [5, 900_000] {
@@ -76,14 +76,14 @@ fn one_wrong_clock_is_told_from_a_right_one_only_by_a_third() {
 #[test]
 fn a_joint_membership_needs_both_majorities() {
     let configs = [voters(&[1, 2, 3]), voters(&[1, 4, 5])];
-    let heard = clocks(&[(1, 100), (2, 90), (4, 50)]);
-    assert_eq!(heard.majority(&configs), Some(WallMillis::new(50)));
-    let heard = clocks(&[(1, 100), (2, 90)]);
-    assert_eq!(heard.majority(&configs), None);
+    let observed = clocks(&[(1, 100), (2, 90), (4, 50)]);
+    assert_eq!(observed.majority(&configs), Some(WallMillis::new(50)));
+    let observed = clocks(&[(1, 100), (2, 90)]);
+    assert_eq!(observed.majority(&configs), None);
 }
 
 #[test]
-fn clocks_go_on_between_two_replies_also_while_the_machine_sleeps() {
+fn clocks_advance_between_replies_even_during_suspend() {
     let time = Arc::new(ManualClock::new());
     let clocks = MemberClocks::new(Arc::clone(&time) as Arc<dyn Clock>);
     clocks.observe(node(1), WallMillis::new(1_000));

@@ -29,13 +29,13 @@ use crate::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, TypeCon
 const COPIED_BYTES: usize = 1 << 16;
 
 /// The real state machine, adapted to the suite's assumptions.
-pub(super) struct Filled {
+pub(super) struct SuiteAdapter {
     machine: StateMachine,
     engine: Arc<Engine>,
     keyspace: Keyspace,
 }
 
-impl Filled {
+impl SuiteAdapter {
     pub(super) fn new(engine: &Arc<Engine>) -> Self {
         let state = StateReader::open(&engine.database, GroupId::new(0)).unwrap();
         let keyspace = state.keyspace().clone();
@@ -53,7 +53,7 @@ impl Filled {
             KNOWN_FEATURES,
         );
         let applier = spawned.unwrap();
-        let start = snapshot::described(&state.view()).unwrap();
+        let start = snapshot::read_meta(&state.view()).unwrap();
         let shipping = Arc::new(Shipping::new(executor, Arc::clone(&engine.clock), u64::MAX));
         Self {
             machine: StateMachine::new(applier, start, keyspace.clone(), shipping, unflushed),
@@ -101,7 +101,7 @@ impl Filled {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Filled {
+impl RaftStateMachine<TypeConfig> for SuiteAdapter {
     type SnapshotData = Image;
     type SnapshotBuilder = Builder;
 

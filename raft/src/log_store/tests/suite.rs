@@ -6,23 +6,25 @@ use kelp_storage::MemFs;
 use openraft::testing::log::{StoreBuilder, Suite};
 
 use super::Engine;
-use super::filled::Filled;
+use super::filled::SuiteAdapter;
 use crate::log_store::LogStore;
 use crate::type_config::TypeConfig;
 
 /// Opens engines that are stepped together with the first.
 struct Engines(Arc<Engine>);
 
-impl StoreBuilder<TypeConfig, LogStore, Filled, ()> for Engines {
-    async fn build(&self) -> Result<((), LogStore, Filled), openraft::StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, SuiteAdapter, ()> for Engines {
+    async fn build(
+        &self,
+    ) -> Result<((), LogStore, SuiteAdapter), openraft::StorageError<TypeConfig>> {
         let executor = Arc::clone(&self.0.executor);
         let clock = Arc::clone(&self.0.clock);
         let engine = Arc::new(Engine::open_on(&MemFs::new(), executor, clock));
-        Ok(((), engine.store(), Filled::new(&engine)))
+        Ok(((), engine.store(), SuiteAdapter::new(&engine)))
     }
 }
 
-type Cases = Suite<TypeConfig, LogStore, Filled, Engines, ()>;
+type Cases = Suite<TypeConfig, LogStore, SuiteAdapter, Engines, ()>;
 
 #[tokio::test]
 async fn transfer_snapshot() {
@@ -38,7 +40,7 @@ macro_rules! cases {
             #[tokio::test]
             async fn $case() {
                 let engine = Arc::new(Engine::open(&MemFs::new()));
-                let case = Cases::$case(engine.store(), Filled::new(&engine));
+                let case = Cases::$case(engine.store(), SuiteAdapter::new(&engine));
                 engine.drive(case).await.unwrap();
             }
         )*

@@ -161,7 +161,7 @@ fn command_count_that_the_bytes_cannot_hold_is_refused() {
 }
 
 #[test]
-fn sub_batch_whose_count_is_wrong_fails_the_check_at_the_door() {
+fn sub_batch_with_a_wrong_count_fails_validation() {
     let long = put(b"key", b"a long value in which two heads have room").command(0);
     let mut lying = sub_batch(id(1, 1, 1), &[long]);
     assert_eq!(lying.check_commands(), Ok(()));
@@ -200,7 +200,7 @@ fn identity_flag_without_identity_is_refused() {
 }
 
 #[test]
-fn operation_tells_unknown_opcode_flags_and_body_apart() {
+fn unknown_opcode_flags_and_bad_body_are_distinct_errors() {
     let command = put(b"a", b"b").command(0);
     let with = |change: fn(&mut Command)| {
         let mut command = command.clone();

@@ -9,7 +9,7 @@ fn settled(rate: u64, delay: Duration) -> usize {
     for _ in 0..200 {
         let mut requests = 0;
         in_flight = 0;
-        while window.has_room(requests, in_flight) {
+        while window.has_capacity(requests, in_flight) {
             requests += 1;
             in_flight += REQUEST;
         }
@@ -36,14 +36,14 @@ fn a_slow_follower_gets_what_it_takes_in_a_second() {
 }
 
 #[test]
-fn a_window_begins_anew_after_a_deadline_has_passed() {
+fn a_timeout_resets_the_window() {
     let mut window = Window::default();
     window.answered(BYTES_MAX, BYTES_MIN, REPLY_PROMPT);
-    assert!(window.has_room(1, BYTES_MAX - 1));
-    assert!(!window.has_room(1, BYTES_MAX));
-    assert!(!window.has_room(REQUESTS_MAX, 0));
+    assert!(window.has_capacity(1, BYTES_MAX - 1));
+    assert!(!window.has_capacity(1, BYTES_MAX));
+    assert!(!window.has_capacity(REQUESTS_MAX, 0));
     window.timed_out();
-    assert!(!window.has_room(1, BYTES_MIN));
+    assert!(!window.has_capacity(1, BYTES_MIN));
 }
 
 #[test]

@@ -18,7 +18,7 @@ use crate::raft::{Raft, RaftStatus};
 impl Raft {
     /// Removes `node` if it is a member. Returns the updated status, the membership index, and the
     /// node's former member record.
-    pub(super) async fn let_go(
+    pub(super) async fn remove_for_renewal(
         &self,
         (mut status, found): (RaftStatus, LogIndex),
         (node, directory, boot): (NodeId, DatabaseId, Boot),
@@ -51,10 +51,10 @@ impl Raft {
         };
         let removal = MemberChange::Remove { node, force: false };
         let removed = self.change_from(&status, found, removal, deadline).await?;
-        let mut news = self.status_watch();
+        let mut updates = self.status_watch();
         let known = async {
             while self.status().members_since < Some(removed.since) {
-                if news.changed().await.is_err() {
+                if updates.changed().await.is_err() {
                     return Err(MemberError::Stopped);
                 }
             }

@@ -79,7 +79,7 @@ async fn a_new_node_catches_up_votes_and_takes_the_place_of_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_removed_hands_over_first() {
+async fn a_removed_leader_transfers_leadership_first() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
     let removal = remove(leader.get());
@@ -114,7 +114,7 @@ async fn no_id_is_given_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_makes_no_sense_is_refused_by_name() {
+async fn invalid_changes_get_specific_errors() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let promote = |number| MemberChange::Promote { node: node(number) };
     let refused = [
@@ -151,7 +151,7 @@ async fn what_makes_no_sense_is_refused_by_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_operators_the_second_is_told_that_something_changed() {
+async fn a_change_with_a_stale_expected_index_is_refused() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await);
     let seen = raft.status().members_since;
@@ -165,7 +165,7 @@ async fn of_two_operators_the_second_is_told_that_something_changed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_operators_at_once_one_gets_what_he_wanted_and_one_is_refused() {
+async fn exactly_one_of_two_concurrent_changes_succeeds() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await);
     let seen = raft.status().members_since;
@@ -248,7 +248,7 @@ async fn a_change_whose_leader_is_lost_half_way_is_finished_by_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_never_came_is_removed_when_its_time_is_over() {
+async fn a_node_that_never_started_is_removed_at_its_join_deadline() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await);
     let soon = crate::model::StampMillis::new(raft.now_stamp().get() + 2_000);

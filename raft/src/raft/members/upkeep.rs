@@ -13,7 +13,7 @@ use crate::model::{LogIndex, NodeId, StampMillis};
 use crate::raft::{Raft, RaftStatus, Role};
 
 /// The poll interval, which bounds the delay before a caught-up learner is promoted.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The timeout for one change. A slower change continues and is checked again.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -31,18 +31,18 @@ enum Due {
 
 /// Maintains the membership while this node is leader, until the core stops.
 pub(in crate::raft) async fn run(raft: Raft) {
-    let mut news = raft.status_watch();
+    let mut updates = raft.status_watch();
     loop {
         let status = raft.status();
         let leads = status.role == Role::Leader;
         if leads && let Some(due) = find_due(&raft, &status) {
-            attend(&raft, due).await;
+            perform(&raft, due).await;
         }
         let ended = if leads {
-            let told = tokio::time::timeout(LOOK_EVERY, news.changed()).await;
-            matches!(told, Ok(Err(_)))
+            let waited = tokio::time::timeout(POLL_INTERVAL, updates.changed()).await;
+            matches!(waited, Ok(Err(_)))
         } else {
-            news.changed().await.is_err()
+            updates.changed().await.is_err()
         };
         if ended {
             return;
@@ -74,7 +74,7 @@ fn due(status: &RaftStatus, now: StampMillis, has_joined: impl Fn(NodeId) -> boo
     })
 }
 
-async fn attend(raft: &Raft, due: Due) {
+async fn perform(raft: &Raft, due: Due) {
     let (node, changed) = match due {
         Due::Finish { since } => {
             let finished = raft.finish_change(since).await;

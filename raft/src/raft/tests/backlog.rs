@@ -8,11 +8,11 @@ const COUNT: u32 = 300;
 const UNAPPLIED_MAX: u64 = 32;
 
 /// Long enough for ticks to fill the queue of the core many times.
-const STANDSTILL: Duration = Duration::from_secs(10);
+const STALL_TIME: Duration = Duration::from_secs(10);
 
 /// Returns a group with a long-stalled follower, that follower, and its last entry before the
 /// stall.
-async fn stand_still(unapplied_max: u64) -> (Cluster, NodeId, Option<LogIndex>) {
+async fn stall_follower(unapplied_max: u64) -> (Cluster, NodeId, Option<LogIndex>) {
     let mut options = ClusterOptions::new(3);
     options.fixed = FixedOptions {
         unapplied_max,
@@ -30,13 +30,13 @@ async fn stand_still(unapplied_max: u64) -> (Cluster, NodeId, Option<LogIndex>) 
     for number in 0..COUNT {
         cluster.put("key", &number.to_string()).await;
     }
-    tokio::time::sleep(STANDSTILL).await;
+    tokio::time::sleep(STALL_TIME).await;
     (cluster, still, applied)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_could_not_apply_for_long_goes_on() {
-    let (cluster, still, applied) = stand_still(UNAPPLIED_MAX).await;
+async fn a_follower_recovers_from_a_long_apply_stall() {
+    let (cluster, still, applied) = stall_follower(UNAPPLIED_MAX).await;
     let status = cluster.raft(still).status();
     assert_eq!(status.applied, applied);
     let waiting = status.last_log.unwrap().get() - applied.unwrap().get();
@@ -50,7 +50,7 @@ async fn a_follower_that_could_not_apply_for_long_goes_on() {
 /// Shows that the limit is needed, and that these tests notice when it fails.
 #[tokio::test(start_paused = true)]
 async fn without_a_limit_the_core_and_its_state_machine_would_wait_for_each_other() {
-    let (cluster, still, _) = stand_still(u64::MAX).await;
+    let (cluster, still, _) = stall_follower(u64::MAX).await;
     cluster.pause(still, Part::Work, false);
     // Many times what the other test needs.
     tokio::time::sleep(Duration::from_secs(5)).await;

@@ -25,7 +25,7 @@ const STEPS: usize = 25;
 /// Clients that write at the same time.
 const CLIENTS: u16 = 3;
 /// A client's pause between writes: most bugs need time, not load.
-const THINKING: Duration = Duration::from_millis(20);
+const THINK_TIME: Duration = Duration::from_millis(20);
 /// A value long enough that a run fills many memtables.
 const VALUE: &str = "a value that is long enough to fill the memtables of the tests soon";
 
@@ -64,7 +64,7 @@ async fn client(
         };
         acknowledged.push(Acknowledged { key, revision });
         batch = batch.next();
-        tokio::time::sleep(THINKING).await;
+        tokio::time::sleep(THINK_TIME).await;
     }
     acknowledged
 }

@@ -34,7 +34,7 @@ async fn read(cluster: &Cluster, node: NodeId) -> Option<Bytes> {
 }
 
 /// Counts confirmation requests from now on.
-fn count_questions(cluster: &Cluster) -> Arc<AtomicUsize> {
+fn count_confirm_requests(cluster: &Cluster) -> Arc<AtomicUsize> {
     let questions = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&questions);
     cluster.network.filter(move |message| {
@@ -103,7 +103,7 @@ async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
 
 /// Both followers' disks repeatedly stall for half a second while entries arrive.
 #[tokio::test(start_paused = true)]
-async fn reads_go_on_while_the_disks_of_followers_stand_still() {
+async fn reads_continue_while_follower_disks_stall() {
     const READ_TIME_MAX: Duration = Duration::from_millis(20);
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.put("key", "value").await;
@@ -133,10 +133,10 @@ async fn reads_go_on_while_the_disks_of_followers_stand_still() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_that_wait_on_the_leader_share_one_question_to_each_voter() {
+async fn reads_on_the_leader_share_one_request_per_voter() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await);
-    let questions = count_questions(&cluster);
+    let questions = count_confirm_requests(&cluster);
     let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;
     assert!(reads.iter().all(Result::is_ok));
     let count = questions.load(AtomicOrdering::Relaxed);
@@ -145,7 +145,7 @@ async fn reads_that_wait_on_the_leader_share_one_question_to_each_voter() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_commit_an_entry_until_a_majority_knows_the_question() {
+async fn reads_commit_an_entry_until_a_majority_supports_confirmation() {
     let mut cluster = Cluster::start(ClusterOptions {
         features: OLDER,
         ..ClusterOptions::new(3)
@@ -158,7 +158,7 @@ async fn reads_commit_an_entry_until_a_majority_knows_the_question() {
             cluster.settle().await;
         }
         let leader = cluster.leader().await;
-        let questions = count_questions(&cluster);
+        let questions = count_confirm_requests(&cluster);
         let before = cluster.raft(leader).status().last_log.unwrap().get();
         let raft = cluster.raft(leader);
         let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;

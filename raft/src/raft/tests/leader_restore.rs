@@ -57,7 +57,7 @@ async fn a_restarted_leader_that_lost_its_tail_does_not_rewrite_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leader_restore_would_make_replicas_diverge_and_the_chain_hash_tells() {
+async fn leader_restore_would_cause_divergence_that_the_chain_hash_detects() {
     let cluster = lose_the_tail_of_the_leader(LeaderRestore::Allowed).await;
     let histories = cluster.settle().await;
     let first = histories[0].1;

@@ -99,7 +99,7 @@ async fn a_follower_refuses_a_proposal_and_names_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bytes_that_are_no_entry_are_refused_at_the_door() {
+async fn propose_refuses_an_invalid_entry() {
     let cluster = Cluster::start(ClusterOptions::new(1)).await;
     let raft = cluster.raft(NodeId::new(1));
     for bytes in [&b""[..], b"\x40", b"\x41", b"\x01", b"\x02rest"] {

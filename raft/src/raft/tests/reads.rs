@@ -52,7 +52,7 @@ async fn a_leader_that_was_cut_off_gives_no_read_point() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_that_wait_on_a_follower_share_a_question() {
+async fn reads_on_a_follower_share_a_request() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let leader = cluster.leader().await;
     let follower = other(&cluster, leader);
@@ -104,7 +104,7 @@ async fn a_single_voter_leads_reads_and_writes_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_moves_where_it_is_told_to() {
+async fn leadership_is_transferred_to_the_target() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.put("key", "value").await;
     let leader = cluster.leader().await;

@@ -24,7 +24,7 @@ const PURGE_PAUSE: Duration = Duration::from_secs(1);
 const ENOSPC: i32 = 28;
 
 /// A group with minimal log retention.
-fn forgetful(node_count: u16) -> ClusterOptions {
+fn minimal_retention(node_count: u16) -> ClusterOptions {
     ClusterOptions {
         retention: LogRetention {
             kept_bytes: 2 << 10,
@@ -94,7 +94,7 @@ async fn left_behind(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
 
 #[tokio::test(start_paused = true)]
 async fn the_log_is_discarded_behind_the_flushes_and_a_restart_still_knows_all() {
-    let mut cluster = Cluster::start(forgetful(3)).await;
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
     let mut keys = write_until_purged(&mut cluster, "key", None).await;
     keys.extend(write(&mut cluster, "more", 200).await);
     for status in cluster.statuses() {
@@ -114,7 +114,7 @@ async fn the_log_is_discarded_behind_the_flushes_and_a_restart_still_knows_all()
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_was_away_while_the_log_was_purged_catches_up_under_load() {
-    let mut cluster = Cluster::start(forgetful(3)).await;
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
     let (victim, mut keys) = left_behind(&mut cluster).await;
     cluster.restart(victim).await;
     keys.extend(write(&mut cluster, "load", 100).await);
@@ -143,7 +143,7 @@ async fn a_node_that_was_away_while_the_log_was_purged_catches_up_under_load() {
 
 #[tokio::test(start_paused = true)]
 async fn an_install_drops_a_divergent_tail_and_leaves_open_scans_alone() {
-    let mut cluster = Cluster::start(forgetful(3)).await;
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
     let mut keys = write(&mut cluster, "before", 150).await;
     let former = cluster.leader().await;
     cluster.settle().await;
@@ -175,7 +175,7 @@ async fn an_install_drops_a_divergent_tail_and_leaves_open_scans_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_read_that_waits_for_an_entry_is_woken_by_the_install_that_skips_it() {
-    let mut cluster = Cluster::start(forgetful(3)).await;
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
     let (victim, keys) = left_behind(&mut cluster).await;
     // No entry follows the snapshot.
     cluster.network.filter(move |message| {
@@ -197,8 +197,8 @@ async fn a_read_that_waits_for_an_entry_is_woken_by_the_install_that_skips_it() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_transfer_held_of_the_log_goes_also_when_nothing_is_written() {
-    let mut cluster = Cluster::start(forgetful(3)).await;
+async fn log_held_for_a_transfer_is_purged_even_without_writes() {
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
     let (victim, keys) = left_behind(&mut cluster).await;
     let leader = cluster.leader().await;
     cluster.restart(victim).await;
@@ -215,7 +215,7 @@ async fn what_a_transfer_held_of_the_log_goes_also_when_nothing_is_written() {
 
 #[tokio::test(start_paused = true)]
 async fn a_receiver_whose_disk_was_full_is_sent_the_snapshot_again() {
-    let mut cluster = Cluster::start(forgetful(3)).await;
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
     let (victim, keys) = left_behind(&mut cluster).await;
     cluster.restart(victim).await;
     cluster.node(victim).faults.add(FaultRule {
@@ -238,8 +238,8 @@ async fn a_receiver_whose_disk_was_full_is_sent_the_snapshot_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn heartbeats_and_entries_go_on_while_a_snapshot_is_on_its_way() {
-    let mut cluster = Cluster::start(forgetful(3)).await;
+async fn heartbeats_and_entries_continue_during_a_snapshot_transfer() {
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
     let (victim, mut keys) = left_behind(&mut cluster).await;
     let leader = cluster.leader().await;
     let term = cluster.raft(leader).status().term;

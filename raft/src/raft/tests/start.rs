@@ -326,7 +326,7 @@ impl PeerBus for Panicking {
 }
 
 #[tokio::test]
-async fn a_panic_of_a_read_round_is_told_and_nobody_waits_for_it() {
+async fn a_read_round_panic_is_reported_and_releases_waiters() {
     let (mut parts, executor) = parts_on(&MemFs::new());
     parts.bus = Arc::new(Panicking);
     let raft = Raft::start(options(1, 7), parts).await.unwrap();
@@ -359,7 +359,7 @@ async fn a_panic_of_a_read_round_is_told_and_nobody_waits_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_of_the_core_is_told_as_one() {
+async fn a_core_panic_is_reported() {
     let cluster = Cluster::start(ClusterOptions::new(1)).await;
     let raft = cluster.raft(NodeId::new(1)).clone();
     let planted = raft.inner.raft.with_raft_state(|_| panic!("planted")).await;

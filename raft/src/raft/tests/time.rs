@@ -20,8 +20,8 @@ const DAY: i64 = 24 * HOUR;
 const CORRECTIONS: [i64; 4] = [30 * SECOND, 180 * SECOND, HOUR, 2 * DAY];
 
 /// The TTLs, without and with restarts. Each outlasts the events of a test.
-const LIFE: Duration = Duration::from_secs(3);
-const LIFE_OVER_STARTS: Duration = Duration::from_secs(6);
+const TTL: Duration = Duration::from_secs(3);
+const TTL_WITH_RESTARTS: Duration = Duration::from_secs(6);
 
 /// The required TTL precision.
 const EXACT: Duration = Duration::from_secs(1);
@@ -48,23 +48,23 @@ enum Event {
 use Event::{AllMachinesStart, AllStart, LeaderStarts, SetAll, SetOne};
 
 /// A cluster whose nodes log their clock offsets.
-struct Stage {
+struct Fixture {
     cluster: Cluster,
     /// Provides an unused boot number for each write.
     boots: u64,
 }
 
-impl Stage {
+impl Fixture {
     async fn new(node_count: u16) -> Self {
         let mut cluster = Cluster::start(ClusterOptions::new(node_count)).await;
         let raise = cluster.sub_batch(&[Operation::RaiseFeatures { version: DATES }]);
         cluster.submit(&raise).await;
-        let mut stage = Self {
+        let mut fixture = Self {
             cluster,
             boots: 1_000,
         };
-        stage.take_notes().await;
-        stage
+        fixture.log_clock_offsets().await;
+        fixture
     }
 
     async fn happen(&mut self, event: Event) {
@@ -81,7 +81,7 @@ impl Stage {
                 self.start_again(&self.cluster.live()).await;
             }
         }
-        self.take_notes().await;
+        self.log_clock_offsets().await;
     }
 
     fn set(&mut self, nodes: &[NodeId], millis: i64) {
@@ -101,7 +101,7 @@ impl Stage {
     }
 
     /// Proposes the nodes' clock updates, as their background tasks would.
-    async fn take_notes(&mut self) {
+    async fn log_clock_offsets(&mut self) {
         sleep(HEARTBEATS).await;
         self.cluster.leader().await;
         for node in self.cluster.live() {
@@ -150,20 +150,20 @@ impl Stage {
     }
 }
 
-impl Stage {
+impl Fixture {
     /// Checks how long a key lives that is written between these events.
     async fn check(&mut self, before: &[Event], meanwhile: &[Event]) {
         for event in before {
             self.happen(*event).await;
         }
         let is_set = |event: &Event| matches!(event, SetOne(_) | SetAll(_));
-        let life = if meanwhile.iter().all(is_set) {
-            LIFE
+        let ttl = if meanwhile.iter().all(is_set) {
+            TTL
         } else {
-            LIFE_OVER_STARTS
+            TTL_WITH_RESTARTS
         };
         let begun = Instant::now();
-        let millis = u64::try_from(life.as_millis()).unwrap();
+        let millis = u64::try_from(ttl.as_millis()).unwrap();
         let deadline = self.put(Expiry::After(millis)).await;
         for event in meanwhile {
             sleep(Duration::from_millis(500)).await;
@@ -173,8 +173,8 @@ impl Stage {
         let lived = begun.elapsed();
         let node_count = self.cluster.live().len();
         assert!(
-            lived.abs_diff(life) <= EXACT,
-            "{lived:?} instead of {life:?} with {node_count} nodes, {before:?}, then {meanwhile:?}"
+            lived.abs_diff(ttl) <= EXACT,
+            "{lived:?} instead of {ttl:?} with {node_count} nodes, {before:?}, then {meanwhile:?}"
         );
     }
 }
@@ -185,33 +185,35 @@ fn corrections() -> impl Iterator<Item = i64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_lives_as_long_as_it_was_given_whatever_wall_clocks_are_set_to() {
+async fn a_ttl_is_unaffected_by_wall_clock_changes() {
     for node_count in [1, 3] {
-        let mut stage = Stage::new(node_count).await;
+        let mut fixture = Fixture::new(node_count).await;
         for millis in corrections() {
-            stage.check(&[SetAll(millis)], &[SetAll(0)]).await;
+            fixture.check(&[SetAll(millis)], &[SetAll(0)]).await;
             if node_count > 1 {
-                stage.check(&[SetOne(millis)], &[SetOne(0)]).await;
+                fixture.check(&[SetOne(millis)], &[SetOne(0)]).await;
             }
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_lives_as_long_as_it_was_given_whoever_leads() {
-    let mut stage = Stage::new(3).await;
+async fn a_ttl_is_unaffected_by_leader_changes() {
+    let mut fixture = Fixture::new(3).await;
     for millis in corrections() {
         let meanwhile = [SetAll(0), LeaderStarts];
-        stage.check(&[SetAll(millis)], &meanwhile).await;
+        fixture.check(&[SetAll(millis)], &meanwhile).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_lives_as_long_as_it_was_given_over_a_start_of_all_processes() {
+async fn a_ttl_is_unaffected_by_a_restart_of_all_processes() {
     for node_count in [1, 3] {
-        let mut stage = Stage::new(node_count).await;
+        let mut fixture = Fixture::new(node_count).await;
         for millis in corrections() {
-            stage.check(&[SetAll(millis)], &[SetAll(0), AllStart]).await;
+            fixture
+                .check(&[SetAll(millis)], &[SetAll(0), AllStart])
+                .await;
         }
     }
 }
@@ -219,17 +221,17 @@ async fn a_key_lives_as_long_as_it_was_given_over_a_start_of_all_processes() {
 #[tokio::test(start_paused = true)]
 async fn wall_clocks_bridge_a_start_of_all_machines() {
     for node_count in [1, 3] {
-        let mut stage = Stage::new(node_count).await;
+        let mut fixture = Fixture::new(node_count).await;
         let set_right = [SetAll(0), AllMachinesStart];
-        stage.check(&[SetAll(180 * SECOND)], &set_right).await;
-        stage.check(&[SetAll(-2 * DAY)], &set_right).await;
-        stage.check(&[SetAll(HOUR)], &[AllMachinesStart]).await;
+        fixture.check(&[SetAll(180 * SECOND)], &set_right).await;
+        fixture.check(&[SetAll(-2 * DAY)], &set_right).await;
+        fixture.check(&[SetAll(HOUR)], &[AllMachinesStart]).await;
         if node_count > 1 {
             // A majority of the clocks is correct.
-            stage
+            fixture
                 .check(&[SetAll(0), SetOne(DAY)], &[AllMachinesStart])
                 .await;
-            stage.check(&[SetOne(-DAY)], &[AllMachinesStart]).await;
+            fixture.check(&[SetOne(-DAY)], &[AllMachinesStart]).await;
         }
     }
 }
@@ -244,15 +246,15 @@ async fn a_date_follows_the_wall_clocks_of_a_majority() {
         (SetOne(-HOUR), SetOne(DAY), 12),
     ];
     for (before, after, expected) in cases {
-        let mut stage = Stage::new(3).await;
-        let leader = stage.cluster.leader().await;
-        let (begun, wall) = (Instant::now(), stage.cluster.node(leader).clock.wall());
-        stage.happen(before).await;
+        let mut fixture = Fixture::new(3).await;
+        let leader = fixture.cluster.leader().await;
+        let (begun, wall) = (Instant::now(), fixture.cluster.node(leader).clock.wall());
+        fixture.happen(before).await;
         let date = wall.get() + 12_000;
-        let deadline = stage.put(Expiry::At(StampMillis::new(date))).await;
+        let deadline = fixture.put(Expiry::At(StampMillis::new(date))).await;
         assert_eq!(deadline, Deadline::Date(date));
-        stage.happen(after).await;
-        stage.wait_until(deadline).await;
+        fixture.happen(after).await;
+        fixture.wait_until(deadline).await;
         let apart = begun.elapsed().abs_diff(Duration::from_secs(expected));
         assert!(apart <= EXACT, "{apart:?} off: {before:?}, then {after:?}");
     }

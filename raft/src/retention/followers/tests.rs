@@ -22,7 +22,7 @@ fn at(index: u64) -> LogIndex {
 }
 
 #[test]
-fn a_follower_that_is_silent_or_gone_is_not_kept_in_mind() {
+fn a_silent_or_disconnected_follower_is_not_tracked() {
     let clock = Arc::new(ManualClock::new());
     let followers = Followers::new(clock.clone());
     followers.acknowledged(SLOW, at(5));
@@ -36,7 +36,7 @@ fn a_follower_that_is_silent_or_gone_is_not_kept_in_mind() {
 }
 
 #[test]
-fn a_stream_ends_once_its_follower_lacks_what_is_to_go() {
+fn a_stream_ends_once_its_follower_needs_purgeable_entries() {
     let followers = Followers::new(Arc::new(ManualClock::new()));
     let count = Arc::new(Wakes::default());
     let waker = Waker::from(Arc::clone(&count));

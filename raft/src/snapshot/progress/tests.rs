@@ -10,21 +10,21 @@ fn position(file: u32, offset: u64) -> Position {
 fn pieces_are_taken_only_where_they_belong() {
     let mut progress = Progress::new(vec![0, 10, 0, 5]);
     assert_eq!(progress.at(), position(1, 0));
-    assert!(!progress.takes(position(0, 0), 1));
-    assert!(!progress.takes(position(1, 1), 1));
-    assert!(!progress.takes(position(1, 0), 11));
-    assert!(progress.takes(position(1, 0), 4));
-    progress.took(4);
+    assert!(!progress.accepts(position(0, 0), 1));
+    assert!(!progress.accepts(position(1, 1), 1));
+    assert!(!progress.accepts(position(1, 0), 11));
+    assert!(progress.accepts(position(1, 0), 4));
+    progress.advance(4);
     assert!(
-        !progress.takes(position(1, 0), 4),
+        !progress.accepts(position(1, 0), 4),
         "nothing is written twice"
     );
-    progress.took(6);
+    progress.advance(6);
     assert_eq!(progress.at(), position(3, 0));
-    progress.took(5);
+    progress.advance(5);
     assert!(progress.is_done());
     assert_eq!(progress.at(), position(4, 0));
-    assert!(!progress.takes(position(4, 0), 1));
+    assert!(!progress.accepts(position(4, 0), 1));
 }
 
 #[test]
@@ -46,8 +46,8 @@ proptest! {
             let length = lengths[usize::try_from(at.file).unwrap()];
             let count = chunk.min(length - at.offset);
             let count = usize::try_from(count).unwrap();
-            prop_assert!(count > 0 && progress.takes(at, count));
-            progress.took(count);
+            prop_assert!(count > 0 && progress.accepts(at, count));
+            progress.advance(count);
             sent += u64::try_from(count).unwrap();
         }
         prop_assert_eq!(sent, lengths.iter().sum::<u64>());

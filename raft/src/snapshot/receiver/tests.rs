@@ -27,14 +27,17 @@ fn running() -> Identity {
 }
 
 #[test]
-fn the_same_leader_goes_on_with_the_same_files() {
-    assert_eq!(running().beginning(&running(), false), Beginning::Resume);
+fn the_same_leader_resumes_with_the_same_files() {
+    assert_eq!(
+        running().begin_action(&running(), false),
+        BeginAction::Resume
+    );
     let elected_again = Identity {
         vote: vote(8, 2),
         ..running()
     };
-    let beginning = running().beginning(&elected_again, false);
-    assert_eq!(beginning, Beginning::Resume);
+    let begin_action = running().begin_action(&elected_again, false);
+    assert_eq!(begin_action, BeginAction::Resume);
 }
 
 #[test]
@@ -49,21 +52,21 @@ fn other_files_or_a_newer_leader_take_the_place() {
         ..running()
     };
     for wanted in [other_files, newer] {
-        assert_eq!(running().beginning(&wanted, false), Beginning::Start);
-        assert_eq!(running().beginning(&wanted, true), Beginning::Wait);
+        assert_eq!(running().begin_action(&wanted, false), BeginAction::Start);
+        assert_eq!(running().begin_action(&wanted, true), BeginAction::Wait);
     }
 }
 
 #[test]
-fn an_older_leader_is_told_of_the_newer_one() {
+fn an_older_leader_receives_the_newer_vote() {
     let older = Identity {
         from: NodeId::new(1),
         vote: vote(4, 1),
         ..running()
     };
     for finishing in [false, true] {
-        let beginning = running().beginning(&older, finishing);
-        assert_eq!(beginning, Beginning::Outvoted(vote(5, 2)));
+        let begin_action = running().begin_action(&older, finishing);
+        assert_eq!(begin_action, BeginAction::Outvoted(vote(5, 2)));
     }
 }
 
@@ -73,7 +76,10 @@ fn an_installation_answers_only_to_the_vote_that_it_was_begun_with() {
         vote: vote(8, 2),
         ..running()
     };
-    assert_eq!(running().beginning(&running(), true), Beginning::Resume);
-    let beginning = running().beginning(&elected_again, true);
-    assert_eq!(beginning, Beginning::Wait);
+    assert_eq!(
+        running().begin_action(&running(), true),
+        BeginAction::Resume
+    );
+    let begin_action = running().begin_action(&elected_again, true);
+    assert_eq!(begin_action, BeginAction::Wait);
 }

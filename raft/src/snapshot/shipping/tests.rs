@@ -49,13 +49,13 @@ fn a_transfer_holds_the_log_while_it_runs_and_a_while_after() {
     assert_eq!(running, [(2, 0), (3, 7)]);
     assert_eq!(shipping.holds_from(), Some(LogIndex::new(11)));
     older.finish();
-    clock.advance(REMEMBERED / 2);
+    clock.advance(GRACE_PERIOD / 2);
     assert_eq!(shipping.holds_from(), Some(LogIndex::new(11)));
-    clock.advance(REMEMBERED / 2);
+    clock.advance(GRACE_PERIOD / 2);
     assert_eq!(shipping.holds_from(), Some(LogIndex::new(21)));
     drop(newer);
     assert_eq!(shipping.running(), []);
-    clock.advance(REMEMBERED);
+    clock.advance(GRACE_PERIOD);
     assert_eq!(shipping.holds_from(), None);
     assert_eq!(shipping.counters.sent.load(Ordering::Relaxed), 1);
 }
@@ -67,7 +67,7 @@ fn the_log_is_held_for_a_receiver_for_as_long_as_it_comes_closer() {
     let node = NodeId::new(2);
     shipping.start(node, &meta(10), &pinned).finish();
     let lag_after = |next: u64, lag_bytes| {
-        clock.advance(REMEMBERED / 2);
+        clock.advance(GRACE_PERIOD / 2);
         shipping.follows(node, LogIndex::new(next), lag_bytes);
         shipping.holds_from().map(LogIndex::get)
     };
@@ -88,15 +88,15 @@ fn the_log_is_held_for_a_receiver_for_as_long_as_it_comes_closer() {
 }
 
 #[test]
-fn a_transfer_that_broke_off_is_gone_on_with_for_a_while() {
+fn an_interrupted_transfer_resumes_within_the_grace_period() {
     let (shipping, clock) = shipping();
     let pinned = keyspace().pin();
     let broken = shipping.start(NodeId::new(2), &meta(10), &pinned);
     assert_eq!(preferred(&shipping), Some(10));
     drop(broken);
-    clock.advance(REMEMBERED / 2);
+    clock.advance(GRACE_PERIOD / 2);
     assert_eq!(preferred(&shipping), Some(10));
-    clock.advance(REMEMBERED / 2);
+    clock.advance(GRACE_PERIOD / 2);
     assert_eq!(preferred(&shipping), None);
     shipping.start(NodeId::new(2), &meta(30), &pinned).finish();
     assert_eq!(
@@ -107,7 +107,7 @@ fn a_transfer_that_broke_off_is_gone_on_with_for_a_while() {
 }
 
 #[test]
-fn a_snapshot_whose_next_entry_is_gone_is_not_gone_on_with() {
+fn a_snapshot_whose_next_entry_is_purged_is_not_resumed() {
     let (shipping, _clock) = shipping();
     let pinned = keyspace().pin();
     let _running = shipping.start(NodeId::new(2), &meta(10), &pinned);

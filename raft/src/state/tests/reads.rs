@@ -203,7 +203,7 @@ fn count_stops_at_its_bound() {
 }
 
 #[test]
-fn record_is_dead_once_the_replicated_clock_reaches_its_deadline() {
+fn record_expires_once_the_replicated_clock_reaches_its_deadline() {
     let keyspace = keyspace();
     let mortal = Record {
         expire_at: Some(Deadline::Clock(StampMillis::new(100))),

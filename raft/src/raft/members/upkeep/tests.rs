@@ -62,7 +62,7 @@ fn only_a_node_that_never_came_is_removed_for_being_late() {
 }
 
 #[test]
-fn a_change_under_way_is_finished_before_anything_else() {
+fn a_change_in_progress_is_finished_first() {
     let joint = RaftStatus {
         members_are_changing: true,
         ..status(Member::default(), Some(100))

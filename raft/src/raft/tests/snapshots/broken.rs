@@ -73,7 +73,7 @@ fn chunk_at(request: &Bytes) -> Option<Position> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transfer_that_breaks_in_the_middle_of_a_file_goes_on_there() {
+async fn an_interrupted_transfer_resumes_within_the_file() {
     let mut cluster = Cluster::start(bulky()).await;
     let victim = bulky_left_behind(&mut cluster).await;
     let arrived = Arc::new(Mutex::new(Vec::new()));
@@ -236,7 +236,7 @@ async fn a_chunk_with_a_flipped_bit_is_never_installed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_errs_about_the_place_of_its_snapshot_is_refused() {
+async fn a_snapshot_with_a_wrong_log_position_is_refused() {
     change_once(RaftKind::SnapshotBegin, |request| {
         let envelope = PeerRequest::decode(request.clone()).unwrap();
         let mut begin = message::decode_begin(envelope.body).unwrap();

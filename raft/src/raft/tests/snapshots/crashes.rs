@@ -56,7 +56,7 @@ async fn overtaken(cluster: &mut Cluster) -> (NodeId, Vec<String>) {
 async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeId, Vec<String>) {
     let options = ClusterOptions {
         seed,
-        ..forgetful(3)
+        ..minimal_retention(3)
     };
     let mut cluster = Cluster::start(options).await;
     let (victim, keys) = match receiver {
@@ -135,7 +135,7 @@ async fn check(receiver: Receiver) {
             if moment % STRIDE != usize::try_from(seed).unwrap() % STRIDE && moment != last {
                 continue;
             }
-            let mut cluster = Cluster::resume(forgetful(3), disks).await;
+            let mut cluster = Cluster::resume(minimal_retention(3), disks).await;
             cluster.skip_batches(keys.len());
             let mut keys = keys.clone();
             keys.extend(write(&mut cluster, "after", 2).await);
