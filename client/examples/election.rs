@@ -19,7 +19,7 @@ const LEADER: &str = "example/leader";
 const TERM: Duration = Duration::from_secs(3);
 
 /// One candidate's period of leadership.
-struct Office {
+struct Leadership {
     client: Client,
     candidate: String,
     revision: Revision,
@@ -27,7 +27,7 @@ struct Office {
     ends: Instant,
 }
 
-impl Office {
+impl Leadership {
     /// Waits until there is no leader, and becomes it.
     async fn campaign(client: &Client, candidate: &str) -> Result<Self, ClientError> {
         loop {
@@ -82,15 +82,15 @@ async fn write(
 
 /// Leads for a while, then resigns.
 async fn serve(client: &Client, candidate: &str) -> Result<Vec<String>, ClientError> {
-    let mut office = Office::campaign(client, candidate).await?;
+    let mut leadership = Leadership::campaign(client, candidate).await?;
     let mut acts = Vec::new();
     for act in 0..3 {
-        if !office.renew().await? || Instant::now() >= office.ends {
+        if !leadership.renew().await? || Instant::now() >= leadership.ends {
             return Ok(acts);
         }
         acts.push(format!("{candidate} does {act}"));
     }
-    office.resign().await?;
+    leadership.resign().await?;
     Ok(acts)
 }
 

@@ -18,9 +18,9 @@
 mod driver;
 mod handshake;
 mod in_flight;
+mod liveness;
 mod reply;
 mod shared;
-mod vigil;
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -178,11 +178,11 @@ impl CallError {
 #[derive(Clone)]
 pub struct Connection {
     handle: Arc<Handle>,
-    about: Arc<About>,
+    node_info: Arc<NodeInfo>,
 }
 
 /// The identity and address of the node.
-struct About {
+struct NodeInfo {
     hello: HelloReply,
     address: String,
 }
@@ -218,8 +218,8 @@ impl Drop for Handle {
 impl std::fmt::Debug for Connection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Connection")
-            .field("address", &self.about.address)
-            .field("node", &self.about.hello.node)
+            .field("address", &self.node_info.address)
+            .field("node", &self.node_info.hello.node)
             .finish_non_exhaustive()
     }
 }
@@ -240,12 +240,12 @@ impl Connection {
 
     /// The node's answer to hello: version, cluster and node id.
     pub fn hello(&self) -> &HelloReply {
-        &self.about.hello
+        &self.node_info.hello
     }
 
     /// The "host:port" that was dialled.
     pub fn address(&self) -> &str {
-        &self.about.address
+        &self.node_info.address
     }
 
     /// Why the connection ended, if it has. Calls after that fail as not executed.
@@ -266,7 +266,7 @@ impl Connection {
         if let Some(pending) = self.try_start(request, deadline)? {
             return pending.await;
         }
-        self.start_when_room(request, deadline).await?.await
+        self.start_when_ready(request, deadline).await?.await
     }
 
     /// Sends a request immediately, or returns `None` if the in-flight limit is reached.
@@ -281,27 +281,27 @@ impl Connection {
         self.handle.try_start(request, deadline)
     }
 
-    async fn start_when_room(
+    async fn start_when_ready(
         &self,
         request: &Request<'_>,
         deadline: Instant,
     ) -> Result<PendingReply, CallError> {
         let shared = &self.handle.shared;
-        let _waiting = shared.wait_for_room();
-        let mut room = pin!(shared.room().notified());
+        let _waiting = shared.wait_for_capacity();
+        let mut capacity_freed = pin!(shared.capacity_freed().notified());
         loop {
             // Enabled before the attempt, so that capacity freed in between is not missed.
-            room.as_mut().enable();
+            capacity_freed.as_mut().enable();
             if let Some(pending) = self.try_start(request, deadline)? {
-                shared.pass_room_on();
+                shared.wake_next_waiter();
                 return Ok(pending);
             }
-            if timeout_at(deadline, room.as_mut()).await.is_err() {
+            if timeout_at(deadline, capacity_freed.as_mut()).await.is_err() {
                 return Err(CallError::TimedOut {
                     executed: Executed::No,
                 });
             }
-            room.set(shared.room().notified());
+            capacity_freed.set(shared.capacity_freed().notified());
         }
     }
 }

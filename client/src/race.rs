@@ -24,7 +24,7 @@ where
 {
     let count = u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let pause = (ALL_BEGUN / count).clamp(PAUSE_MIN, PAUSE_MAX);
-    let mut waiting = in_turn(addresses).into_iter();
+    let mut waiting = interleave(addresses).into_iter();
     let mut dialling = FuturesUnordered::new();
     loop {
         dialling.extend(waiting.next().map(&mut dial));
@@ -42,7 +42,7 @@ where
 }
 
 /// Interleaves IPv4 and IPv6 addresses, because often one whole family is unreachable.
-fn in_turn(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
+fn interleave(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
     let Some(first) = addresses.first() else {
         return Vec::new();
     };
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn refusing_addresses_are_left_at_once_and_the_last_word_counts() {
+    async fn refused_dials_move_on_at_once_and_return_the_last_error() {
         let found = addresses(&["10.0.0.1:1", "10.0.0.2:1", "[fd00::1]:1"]);
         let asked = RefCell::new(Vec::new());
         let begun = Instant::now();

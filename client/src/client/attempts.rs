@@ -51,23 +51,23 @@ async fn decide(
     timeout: Duration,
 ) -> Result<Reply, ClientError> {
     let settings = &inner.settings;
-    let mut course = Course::new(settings, timeout);
+    let mut retries = Retries::new(settings, timeout);
     let is_numbered = settings.exactly_once && request.takes_session();
     let opens_session = matches!(request, Request::Session { .. });
     let mut number = None;
     loop {
         if is_numbered && number.is_none() {
-            number = Some(number_write(inner, lane, course.last_start).await?);
+            number = Some(number_write(inner, lane, retries.last_start).await?);
         }
         let request = match &number {
             Some(number) => request.in_session(number.option()),
             None => request,
         };
-        let failure = match attempt(settings, lane, request, &course, is_numbered).await {
-            Verdict::Decided(result) => return course.decide(result),
+        let failure = match attempt(settings, lane, request, &retries, is_numbered).await {
+            Verdict::Decided(result) => return retries.decide(result),
             Verdict::Again(failure) => failure,
             Verdict::Expired(failure) => {
-                if let Some(reason) = course.doubt.take() {
+                if let Some(reason) = retries.doubt.take() {
                     return Err(ClientError::OutcomeUnknown { reason });
                 }
                 if let Some(number) = number.take() {
@@ -79,7 +79,7 @@ async fn decide(
         if opens_session {
             lane.session.delayed(&failure.reason);
         }
-        course.wait(failure).await?;
+        retries.wait(failure).await?;
     }
 }
 
@@ -130,11 +130,11 @@ fn open_session(inner: Arc<Inner>, lane: Arc<Lane>) -> BoxFuture<'static, ()> {
 
 /// Opens a connection on the lane, trying the endpoints as a call does.
 pub(super) async fn reach(settings: &Settings, lane: &Lane) -> Result<(), ClientError> {
-    let mut course = Course::new(settings, settings.timeout);
+    let mut retries = Retries::new(settings, settings.timeout);
     loop {
-        match lane.connection(settings, course.last_start).await {
+        match lane.connection(settings, retries.last_start).await {
             Ok(_) => return Ok(()),
-            Err(error) => course.wait(connect_failure(error)?).await?,
+            Err(error) => retries.wait(connect_failure(error)?).await?,
         }
     }
 }
@@ -156,7 +156,7 @@ struct Failure {
     /// The reason came from a node, so it is more useful than a connection error.
     by_node: bool,
     /// The failure is permanent on this node, but another node may succeed.
-    lasting: Option<Status>,
+    permanent: Option<Status>,
     retry_after: Option<Duration>,
     then: Then,
 }
@@ -196,7 +196,7 @@ impl Failure {
             in_doubt: false,
             reached: false,
             by_node: false,
-            lasting: None,
+            permanent: None,
             retry_after: None,
             then: Then::Leave,
         }
@@ -213,7 +213,7 @@ impl Failure {
             in_doubt: false,
             reached: true,
             by_node: true,
-            lasting: None,
+            permanent: None,
             retry_after,
             then: retry_after.map_or(Then::Pass, |_| Then::Stay),
         }
@@ -224,10 +224,10 @@ async fn attempt(
     settings: &Settings,
     lane: &Lane,
     request: Request<'_>,
-    course: &Course<'_>,
+    retries: &Retries<'_>,
     is_numbered: bool,
 ) -> Verdict {
-    let connection = match lane.connection(settings, course.last_start).await {
+    let connection = match lane.connection(settings, retries.last_start).await {
         Ok(connection) => connection,
         Err(error) => {
             return match connect_failure(error) {
@@ -243,20 +243,20 @@ async fn attempt(
         (true, false) => Kind::Once,
     };
     let attempt_deadline = if kind == Kind::Once {
-        course.deadline
+        retries.deadline
     } else {
-        course.deadline.min(now + settings.attempt_timeout)
+        retries.deadline.min(now + settings.attempt_timeout)
     };
     let remaining = attempt_deadline.saturating_duration_since(now);
     // The node times out first, so that its reply still arrives before our deadline.
-    let answer_time = if attempt_deadline == course.deadline {
-        course.answer_time.min(remaining / 2)
+    let answer_time = if attempt_deadline == retries.deadline {
+        retries.answer_time.min(remaining / 2)
     } else {
         answer_time(remaining)
     };
     let request = request.with_deadline(remaining.saturating_sub(answer_time));
     let result = connection.call(&request, attempt_deadline).await;
-    let verdict = judge(result, kind);
+    let verdict = classify(result, kind);
     let then = match &verdict {
         Verdict::Decided(Err(ClientError::OutcomeUnknown { .. })) => Then::Leave,
         Verdict::Decided(_) => Then::Stay,
@@ -282,7 +282,7 @@ enum Kind {
 }
 
 /// Classifies the result of an attempt as final or retryable.
-fn judge(result: Result<Reply, CallError>, kind: Kind) -> Verdict {
+fn classify(result: Result<Reply, CallError>, kind: Kind) -> Verdict {
     let reply = match result {
         Ok(reply) => reply,
         Err(CallError::Invalid(fault)) => {
@@ -330,7 +330,7 @@ fn connect_failure(error: Option<ConnectError>) -> Result<Failure, ClientError> 
             status, message, ..
         }) if !status.is_transient() => Err(ClientError::Refused { status, message }),
         Some(error) => Ok(Failure {
-            lasting: error.refusal(),
+            permanent: error.refusal(),
             ..Failure::unreached(error.to_string())
         }),
         None => Ok(Failure::unreached("no connection in time".to_owned())),
@@ -338,7 +338,7 @@ fn connect_failure(error: Option<ConnectError>) -> Result<Failure, ClientError> 
 }
 
 /// The retry state of one call.
-struct Course<'a> {
+struct Retries<'a> {
     settings: &'a Settings,
     deadline: Instant,
     /// Time reserved for the node's final reply.
@@ -355,7 +355,7 @@ struct Course<'a> {
     doubt: Option<String>,
 }
 
-impl<'a> Course<'a> {
+impl<'a> Retries<'a> {
     fn new(settings: &'a Settings, timeout: Duration) -> Self {
         let answer_time = answer_time(timeout);
         let deadline = Instant::now() + timeout;
@@ -412,7 +412,7 @@ impl<'a> Course<'a> {
         if failure.by_node {
             self.refusal = Some(failure.reason.clone());
         }
-        if let Some(status) = failure.lasting
+        if let Some(status) = failure.permanent
             && self.attempts >= endpoints
             && !self.reached
         {
@@ -422,8 +422,8 @@ impl<'a> Course<'a> {
             });
         }
         let next = Instant::now() + wait;
-        let is_in_vain = !self.settings.patient && self.attempts >= endpoints && !self.reached;
-        if next > self.last_start || is_in_vain {
+        let fails_fast = !self.settings.patient && self.attempts >= endpoints && !self.reached;
+        if next > self.last_start || fails_fast {
             if let Some(reason) = self.doubt.take() {
                 return Err(ClientError::OutcomeUnknown { reason });
             }

@@ -28,41 +28,41 @@ pub(super) struct Lane {
 
 struct State {
     /// One entry per endpoint.
-    places: Vec<Option<Place>>,
+    cache: Vec<Option<Cached>>,
     endpoint: usize,
 }
 
-struct Place {
+struct Cached {
     connection: Connection,
     passed_at: Option<Instant>,
 }
 
 impl State {
     fn advance(&mut self) {
-        self.endpoint = (self.endpoint + 1) % self.places.len();
+        self.endpoint = (self.endpoint + 1) % self.cache.len();
     }
 
     /// The current endpoint's entry, if it holds this connection.
-    fn in_use(&mut self, connection: &Connection) -> Option<&mut Option<Place>> {
-        let place = &mut self.places[self.endpoint];
-        place
+    fn in_use(&mut self, connection: &Connection) -> Option<&mut Option<Cached>> {
+        let cached = &mut self.cache[self.endpoint];
+        cached
             .as_ref()
-            .is_some_and(|place| place.connection.is_same(connection))
-            .then_some(place)
+            .is_some_and(|cached| cached.connection.is_same(connection))
+            .then_some(cached)
     }
 
     /// The connection in use, unless it is closed or was set aside for too long.
     fn current(&mut self) -> Option<Connection> {
-        let place = self.places[self.endpoint].as_mut()?;
-        let rested = place
+        let cached = self.cache[self.endpoint].as_mut()?;
+        let idle = cached
             .passed_at
             .take()
             .map_or(Duration::ZERO, |at| at.elapsed());
-        if rested > PASSED_KEPT || place.connection.closed().is_some() {
-            self.places[self.endpoint] = None;
+        if idle > PASSED_KEPT || cached.connection.closed().is_some() {
+            self.cache[self.endpoint] = None;
             return None;
         }
-        Some(place.connection.clone())
+        Some(cached.connection.clone())
     }
 }
 
@@ -72,7 +72,7 @@ impl Lane {
         Self {
             session: LaneSession::default(),
             state: Mutex::new(State {
-                places: (0..endpoints).map(|_| None).collect(),
+                cache: (0..endpoints).map(|_| None).collect(),
                 endpoint: first,
             }),
             dialling: tokio::sync::Mutex::new(()),
@@ -114,7 +114,7 @@ impl Lane {
         let mut state = self.lock();
         match opened {
             Ok(connection) => {
-                state.places[endpoint] = Some(Place {
+                state.cache[endpoint] = Some(Cached {
                     connection: connection.clone(),
                     passed_at: None,
                 });
@@ -132,8 +132,8 @@ impl Lane {
     /// The node refused: moves on to the next endpoint, if this connection is still in use.
     pub(super) fn pass(&self, connection: &Connection) {
         let mut state = self.lock();
-        if let Some(Some(place)) = state.in_use(connection) {
-            place.passed_at = Some(Instant::now());
+        if let Some(Some(cached)) = state.in_use(connection) {
+            cached.passed_at = Some(Instant::now());
             state.advance();
         }
     }
@@ -141,17 +141,17 @@ impl Lane {
     /// The connection is lost or slow: drops it, and moves on if it is still in use.
     pub(super) fn leave(&self, connection: &Connection) {
         let mut state = self.lock();
-        if let Some(place) = state.in_use(connection) {
-            *place = None;
+        if let Some(cached) = state.in_use(connection) {
+            *cached = None;
             state.advance();
             return;
         }
-        for place in &mut state.places {
-            if place
+        for cached in &mut state.cache {
+            if cached
                 .as_ref()
-                .is_some_and(|place| place.connection.is_same(connection))
+                .is_some_and(|cached| cached.connection.is_same(connection))
             {
-                *place = None;
+                *cached = None;
             }
         }
     }

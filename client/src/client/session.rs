@@ -38,7 +38,7 @@ struct State {
 enum Opening {
     #[default]
     NotBegun,
-    UnderWay,
+    InFlight,
     Failed(ClientError),
 }
 
@@ -113,10 +113,10 @@ impl LaneSession {
                             sequence,
                         }));
                     }
-                    (Some(_), _) | (None, Opening::UnderWay) => {}
+                    (Some(_), _) | (None, Opening::InFlight) => {}
                     (None, Opening::Failed(error)) if has_waited => return Err(error.clone()),
                     (None, _) => {
-                        state.opening = Opening::UnderWay;
+                        state.opening = Opening::InFlight;
                         return Ok(Next::OpenSession);
                     }
                 }
@@ -220,7 +220,7 @@ mod tests {
             lane.opened(result.clone());
             match (waiting.await, result) {
                 (Ok(Next::Number(_)), Ok(_)) => {}
-                (Err(told), Err(error)) => assert_eq!(told, error),
+                (Err(reported), Err(error)) => assert_eq!(reported, error),
                 _ => panic!("a write is told what became of the session"),
             }
             // After a failure the next one tries again.

@@ -16,9 +16,9 @@ use kelp_wire::{DecodeResponse, FrameLimits, RequestId, Response, decode_respons
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::liveness::{Finding, Liveness};
 use super::reply::VALUE_COPY_BYTES_MAX;
 use super::shared::{Inbox, PING_ID, Shared};
-use super::vigil::{Finding, Vigil};
 use super::{CloseReason, ConnectionOptions, tls_fault};
 use crate::transport::BoxStream;
 
@@ -43,7 +43,7 @@ pub(super) struct Driver {
     /// Whether a write has blocked since the node's last activity.
     was_blocked: bool,
     alarm: Pin<Box<Sleep>>,
-    vigil: Vigil,
+    liveness: Liveness,
     wakers: Vec<Waker>,
 }
 
@@ -61,7 +61,7 @@ impl Driver {
             has_yielded: false,
             was_blocked: false,
             alarm: Box::pin(sleep_until(now)),
-            vigil: Vigil::new(now, options.ping_after, options.silence_max),
+            liveness: Liveness::new(now, options.ping_after, options.silence_max),
             wakers: Vec::new(),
         }
     }
@@ -85,7 +85,7 @@ impl Driver {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(Ok(0)) => return Err(CloseReason::ClosedByNode),
                 Poll::Ready(Ok(_)) => {
-                    self.note_life();
+                    self.note_activity();
                     self.deliver()?;
                 }
                 Poll::Ready(Err(error)) => return Err(failed(&error)),
@@ -115,7 +115,7 @@ impl Driver {
                     self.handed += u64::try_from(bytes).expect("a batch is at most a few MiB");
                     self.needs_flush = true;
                     if self.was_blocked {
-                        self.note_life();
+                        self.note_activity();
                     }
                 }
                 Poll::Ready(Err(error)) => return Err(failed(&error)),
@@ -152,8 +152,8 @@ impl Driver {
         self.shared.take_output(&mut self.writing, context.waker())
     }
 
-    fn note_life(&mut self) {
-        self.vigil.note_life(Instant::now());
+    fn note_activity(&mut self) {
+        self.liveness.note_activity(Instant::now());
         self.was_blocked = false;
     }
 
@@ -165,7 +165,7 @@ impl Driver {
             if self.alarm.as_mut().poll(context).is_pending() {
                 break;
             }
-            self.ring(context)?;
+            self.on_alarm(context)?;
         }
         Ok(())
     }
@@ -173,22 +173,24 @@ impl Driver {
     /// The time of the next timeout check; `None` while no reply is pending.
     fn next_alarm(&self) -> Option<Instant> {
         let watch = self.shared.watch();
-        let quiet = watch.owes_since.map(|since| self.vigil.next_look(since));
+        let quiet = watch
+            .pending_since
+            .map(|since| self.liveness.next_check(since));
         match (watch.deadline_min, quiet) {
             (Some(deadline), Some(quiet)) => Some(deadline.min(quiet)),
             (deadline, quiet) => deadline.or(quiet),
         }
     }
 
-    fn ring(&mut self, context: &mut Context<'_>) -> Result<(), CloseReason> {
+    fn on_alarm(&mut self, context: &mut Context<'_>) -> Result<(), CloseReason> {
         let now = Instant::now();
         self.shared.expire(now, self.handed, &mut self.wakers)?;
-        let Some(since) = self.shared.watch().owes_since else {
+        let Some(since) = self.shared.watch().pending_since else {
             return Ok(());
         };
-        match self.vigil.look(now, since) {
-            Finding::Well => {}
-            Finding::Doubtful => {
+        match self.liveness.check(now, since) {
+            Finding::Healthy => {}
+            Finding::Suspect => {
                 self.shared.ping();
                 context.waker().wake_by_ref();
             }
@@ -207,7 +209,7 @@ impl Future for Driver {
             Err(reason) => {
                 self.shared.close(&reason, self.handed);
                 // Sends TLS `close_notify` if that does not block.
-                let _farewell = Pin::new(&mut self.stream).poll_shutdown(context);
+                let _shutdown = Pin::new(&mut self.stream).poll_shutdown(context);
                 Poll::Ready(())
             }
         }

@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 
 use super::driver::Driver;
 use super::shared::Shared;
-use super::{About, CallError, ConnectError, Connection, ConnectionOptions, Handle, Reply, Tls};
+use super::{CallError, ConnectError, Connection, ConnectionOptions, Handle, NodeInfo, Reply, Tls};
 use crate::race::first_of;
 use crate::transport::{BoxStream, Transport};
 
@@ -71,16 +71,17 @@ async fn open_at(
                 message: fault.to_string(),
             },
         })?;
-    let hello = judge(&reply, options).map_err(|(status, message)| ConnectError::Refused {
-        address: address.to_owned(),
-        status,
-        message,
-    })?;
-    let about = Arc::new(About {
+    let hello =
+        check_hello(&reply, options).map_err(|(status, message)| ConnectError::Refused {
+            address: address.to_owned(),
+            status,
+            message,
+        })?;
+    let node_info = Arc::new(NodeInfo {
         hello,
         address: address.to_owned(),
     });
-    Ok(Connection { handle, about })
+    Ok(Connection { handle, node_info })
 }
 
 async fn say_hello(
@@ -104,7 +105,7 @@ async fn say_hello(
 }
 
 /// Validates the hello reply. A refusal is returned as a status and a message.
-fn judge(reply: &Reply, options: &ConnectionOptions) -> Result<HelloReply, (Status, String)> {
+fn check_hello(reply: &Reply, options: &ConnectionOptions) -> Result<HelloReply, (Status, String)> {
     if reply.status != Status::Ok {
         return Err((reply.status, reply.error_text()));
     }

@@ -111,7 +111,7 @@ impl InFlight {
     }
 
     /// Whether another request may be sent. The last one admitted may exceed the byte limit.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         let slots_used = self.slots.len() - self.free.len();
         slots_used < self.slots_max
             && (self.owed_count == 0 || self.owed_bytes < self.owed_bytes_max)
@@ -125,7 +125,7 @@ impl InFlight {
             .unwrap_or(SlotIndex(self.slots.len()))
     }
 
-    pub(super) fn owes(&self) -> bool {
+    pub(super) fn has_pending(&self) -> bool {
         self.owed_count > 0
     }
 

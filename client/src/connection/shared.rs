@@ -26,7 +26,7 @@ pub(super) enum Entry {
 
 pub(super) struct Shared {
     state: Mutex<State>,
-    room: Notify,
+    capacity_freed: Notify,
 }
 
 struct State {
@@ -40,7 +40,7 @@ struct State {
     /// No deadline in flight is earlier. May be too early, never too late.
     deadline_min: Option<Instant>,
     /// When the number of pending replies last rose from zero.
-    owes_since: Instant,
+    pending_since: Instant,
     /// Callers waiting for capacity.
     waiting_count: usize,
     closed: Option<CloseReason>,
@@ -50,7 +50,7 @@ struct State {
 pub(super) struct Watch {
     pub(super) deadline_min: Option<Instant>,
     /// Since when replies have been pending, if any are.
-    pub(super) owes_since: Option<Instant>,
+    pub(super) pending_since: Option<Instant>,
 }
 
 impl Shared {
@@ -62,11 +62,11 @@ impl Shared {
                 in_flight: InFlight::new(options.requests_max, options.request_bytes_max),
                 driver: None,
                 deadline_min: None,
-                owes_since: Instant::now(),
+                pending_since: Instant::now(),
                 waiting_count: 0,
                 closed: None,
             }),
-            room: Notify::new(),
+            capacity_freed: Notify::new(),
         }
     }
 
@@ -93,7 +93,7 @@ impl Shared {
                 executed: Executed::No,
             });
         }
-        if !state.in_flight.has_room() {
+        if !state.in_flight.has_capacity() {
             return Ok(Entry::Full);
         }
         let id = state.in_flight.next().request_id();
@@ -101,8 +101,8 @@ impl Shared {
         encode_request(&mut state.outgoing, id, request).map_err(CallError::Invalid)?;
         let frame_bytes = state.outgoing.len() - before;
         state.queued += u64::try_from(frame_bytes).expect("a frame is at most a few MiB");
-        if !state.in_flight.owes() {
-            state.owes_since = Instant::now();
+        if !state.in_flight.has_pending() {
+            state.pending_since = Instant::now();
         }
         let slot = state.in_flight.insert(Owed {
             opcode: request.opcode(),
@@ -129,7 +129,7 @@ impl Shared {
         let mut state = self.lock();
         let result = state.in_flight.poll(slot, context);
         if result.is_ready() {
-            self.announce_room(state);
+            self.notify_capacity(state);
         }
         result
     }
@@ -137,33 +137,33 @@ impl Shared {
     pub(super) fn abandon(&self, slot: SlotIndex) {
         let mut state = self.lock();
         state.in_flight.abandon(slot);
-        self.announce_room(state);
+        self.notify_capacity(state);
     }
 
     // Backpressure: callers beyond the limits wait here, in FIFO order.
 
-    pub(super) fn room(&self) -> &Notify {
-        &self.room
+    pub(super) fn capacity_freed(&self) -> &Notify {
+        &self.capacity_freed
     }
 
     /// Counts the caller as a waiter until the guard is dropped.
-    pub(super) fn wait_for_room(self: &Arc<Self>) -> WaitingForRoom {
+    pub(super) fn wait_for_capacity(self: &Arc<Self>) -> WaiterGuard {
         self.lock().waiting_count += 1;
-        WaitingForRoom {
+        WaiterGuard {
             shared: Arc::clone(self),
         }
     }
 
     /// Called after a waiter was admitted: there may be capacity for the next one too.
-    pub(super) fn pass_room_on(&self) {
-        self.announce_room(self.lock());
+    pub(super) fn wake_next_waiter(&self) {
+        self.notify_capacity(self.lock());
     }
 
-    fn announce_room(&self, state: MutexGuard<'_, State>) {
-        let wanted = state.waiting_count > 0 && state.in_flight.has_room();
+    fn notify_capacity(&self, state: MutexGuard<'_, State>) {
+        let wanted = state.waiting_count > 0 && state.in_flight.has_capacity();
         drop(state);
         if wanted {
-            self.room.notify_one();
+            self.capacity_freed.notify_one();
         }
     }
 
@@ -195,7 +195,7 @@ impl Shared {
         let state = self.lock();
         Watch {
             deadline_min: state.deadline_min,
-            owes_since: state.in_flight.owes().then_some(state.owes_since),
+            pending_since: state.in_flight.has_pending().then_some(state.pending_since),
         }
     }
 
@@ -220,7 +220,7 @@ impl Shared {
             in_flight: &mut state.in_flight,
             wakers,
         });
-        self.announce_room(state);
+        self.notify_capacity(state);
         wake_all(wakers);
         result
     }
@@ -257,7 +257,7 @@ impl Shared {
         wakers.extend(state.driver.take());
         drop(state);
         wake_all(&mut wakers);
-        self.room.notify_waiters();
+        self.capacity_freed.notify_waiters();
     }
 }
 
@@ -285,11 +285,11 @@ impl Inbox<'_> {
 }
 
 /// Guard that counts a caller as waiting for capacity.
-pub(super) struct WaitingForRoom {
+pub(super) struct WaiterGuard {
     shared: Arc<Shared>,
 }
 
-impl Drop for WaitingForRoom {
+impl Drop for WaiterGuard {
     fn drop(&mut self) {
         self.shared.lock().waiting_count -= 1;
     }

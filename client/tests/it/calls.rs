@@ -143,7 +143,7 @@ async fn options_travel_with_the_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lasting_refusals_are_not_tried_again() {
+async fn permanent_refusals_are_not_retried() {
     for status in Status::ALL
         .into_iter()
         .filter(|status| status.to_byte() >= 48)

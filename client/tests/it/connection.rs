@@ -107,7 +107,7 @@ async fn death_in_mid_flight_is_unknown_for_writes_only() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn write_that_was_not_handed_over_whole_is_not_executed() {
+async fn partly_sent_write_is_not_executed() {
     let (connection, mut peer, _network) =
         connected_with_buffer(&ConnectionOptions::default(), 100).await;
     let large = [7; 1_000];
@@ -269,7 +269,7 @@ async fn replies_to_nothing_end_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn error_frame_about_the_stream_is_told_in_its_words() {
+async fn stream_error_frame_is_reported_with_its_message() {
     let mut out = bytes::BytesMut::new();
     kelp_wire::decode_request(b"x", &kelp_wire::FrameLimits::FULL)
         .unwrap_err()

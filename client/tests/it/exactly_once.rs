@@ -6,13 +6,13 @@ use kelp_wire::{Opcode, Status};
 use crate::network::{Asked, Network, Node, Peer, builder};
 
 /// Two nodes, of which the first has opened a session, and taken a write that it did not answer.
-struct Stage {
+struct Fixture {
     client: Client,
     a: Node,
     b: Node,
 }
 
-impl Stage {
+impl Fixture {
     fn new() -> Self {
         let network = Network::new();
         let (a, b) = (network.node("a:1"), network.node("b:1"));
@@ -37,11 +37,11 @@ fn number(asked: &Asked) -> &str {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_without_answer_goes_to_the_next_node_under_its_number() {
-    let Stage {
+    let Fixture {
         client,
         mut a,
         mut b,
-    } = Stage::new();
+    } = Fixture::new();
     let nodes = async {
         let mut first = a.accept().await;
         open_session(&mut first).await;
@@ -69,13 +69,13 @@ async fn a_write_without_answer_goes_to_the_next_node_under_its_number() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_doubt_stays_until_somebody_knows() {
+async fn outcome_stays_unknown_until_a_node_reports_it() {
     for last_word in [Status::NoLeader, Status::Refused, Status::SessionExpired] {
-        let Stage {
+        let Fixture {
             client,
             mut a,
             mut b,
-        } = Stage::new();
+        } = Fixture::new();
         let nodes = async {
             let mut first = a.accept().await;
             open_session(&mut first).await;
@@ -100,7 +100,7 @@ async fn a_doubt_stays_until_somebody_knows() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_session_is_followed_by_a_new_one() {
-    let Stage { client, mut a, .. } = Stage::new();
+    let Fixture { client, mut a, .. } = Fixture::new();
     let node = async {
         let mut peer = a.accept().await;
         open_session(&mut peer).await;

@@ -198,7 +198,7 @@ async fn call_without_any_node_ends_by_its_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_only_looks_whether_a_node_is_there_does_not_wait_for_it() {
+async fn fail_fast_client_does_not_wait_for_a_node() {
     let network = Network::new();
     let client = builder(&network, &["a:1", "b:1"]).patient(false);
     let start = Instant::now();
@@ -228,7 +228,7 @@ async fn unknown_outcome_of_a_read_is_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wrong_cluster_is_a_lasting_refusal() {
+async fn wrong_cluster_is_a_permanent_refusal() {
     let network = Network::new();
     let mut a = network.node("a:1");
     let built = builder(&network, &["a:1"]).cluster(kelp_wire::ClusterId::new([1; 16]));
@@ -264,7 +264,7 @@ async fn many_callers_share_one_dial() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cluster_without_leader_is_not_dialled_anew_on_each_turn() {
+async fn cluster_without_leader_is_not_redialled_on_each_retry() {
     let network = Network::new();
     let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
     let client = client(&network, &["a:1", "b:1"]);
@@ -289,7 +289,7 @@ async fn cluster_without_leader_is_not_dialled_anew_on_each_turn() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_in_words_outweighs_nodes_that_cannot_be_reached() {
+async fn refusal_is_reported_rather_than_a_connect_error() {
     let network = Network::new();
     let mut a = network.node("a:1");
     let client = client(&network, &["a:1", "b:1", "c:1"]);
@@ -338,7 +338,7 @@ async fn a_refused_write_is_not_tried_again_when_there_is_no_time_for_an_answer(
 }
 
 #[tokio::test(start_paused = true)]
-async fn connection_that_rested_is_not_trusted() {
+async fn connection_set_aside_too_long_is_not_reused() {
     let network = Network::new();
     let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
     let client = client(&network, &["a:1", "b:1"]);

@@ -39,7 +39,7 @@ async fn hello_carries_cluster_and_login() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusal_is_told_in_the_words_of_the_node() {
+async fn refusal_carries_the_message_of_the_node() {
     let network = Network::new();
     let mut node = network.node("a:1");
     let script = async {

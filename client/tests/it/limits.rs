@@ -56,7 +56,7 @@ async fn callers_beyond_the_limit_take_turns() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_for_room_ends_at_the_deadline() {
+async fn waiting_for_capacity_ends_at_the_deadline() {
     let (connection, _peer, _network) = connected(&at_most(1)).await;
     let _held = connection.try_start(&get(b"k"), soon()).unwrap();
     let deadline = within(Duration::from_millis(50));
@@ -66,7 +66,7 @@ async fn waiting_for_room_ends_at_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_for_room_ends_with_the_connection() {
+async fn waiting_for_capacity_ends_with_the_connection() {
     let (connection, peer, _network) = connected(&at_most(1)).await;
     let _held = connection.try_start(&get(b"k"), soon()).unwrap();
     let request = put(b"k", b"");

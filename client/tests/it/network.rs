@@ -34,17 +34,17 @@ pub(crate) const CLUSTER: ClusterId = ClusterId::new([0xCE; 16]);
 const STREAM_BYTES: usize = 64 * 1024;
 
 /// Timeout for expected events. Time is paused, so a long one costs nothing.
-const PATIENCE: Duration = Duration::from_mins(10);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A network on which some addresses have a node.
 #[derive(Default)]
 pub(crate) struct Network {
-    nodes: Mutex<HashMap<String, Door>>,
+    nodes: Mutex<HashMap<String, MockListener>>,
     names: Mutex<HashMap<String, Vec<SocketAddr>>>,
     writes: Arc<AtomicUsize>,
 }
 
-struct Door {
+struct MockListener {
     arrivals: mpsc::UnboundedSender<DuplexStream>,
     stream_bytes: usize,
 }
@@ -69,14 +69,14 @@ impl Network {
     /// A node whose streams buffer at most `stream_bytes` unread bytes.
     pub(crate) fn node_with_buffer(&self, address: &str, stream_bytes: usize) -> Node {
         let (sender, arrivals) = mpsc::unbounded_channel();
-        let door = Door {
+        let listener = MockListener {
             arrivals: sender,
             stream_bytes,
         };
         self.nodes
             .lock()
             .expect("no test panics inside")
-            .insert(address.to_owned(), door);
+            .insert(address.to_owned(), listener);
         Node { arrivals }
     }
 
@@ -88,9 +88,9 @@ impl Network {
     fn open(&self, address: &str) -> io::Result<BoxStream> {
         let nodes = self.nodes.lock().expect("no test panics inside");
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-        let door = nodes.get(address).ok_or_else(refused)?;
-        let (near, far) = duplex(door.stream_bytes);
-        door.arrivals.send(far).map_err(|_| refused())?;
+        let listener = nodes.get(address).ok_or_else(refused)?;
+        let (near, far) = duplex(listener.stream_bytes);
+        listener.arrivals.send(far).map_err(|_| refused())?;
         Ok(Box::new(CountedStream {
             stream: near,
             writes: Arc::clone(&self.writes),
@@ -160,7 +160,7 @@ pub(crate) struct Node {
 impl Node {
     /// The next connection, before hello.
     pub(crate) async fn accept_raw(&mut self) -> Peer {
-        let stream = timeout(PATIENCE, self.arrivals.recv())
+        let stream = timeout(TIMEOUT, self.arrivals.recv())
             .await
             .expect("a connection comes in time")
             .expect("the network is there");
@@ -266,7 +266,7 @@ impl Peer {
                     return Some(asked);
                 }
                 Decode::Incomplete { .. } => {
-                    let read = timeout(PATIENCE, self.stream.read_buf(&mut self.buffer))
+                    let read = timeout(TIMEOUT, self.stream.read_buf(&mut self.buffer))
                         .await
                         .expect("a request comes in time")
                         .expect("memory does not fail");

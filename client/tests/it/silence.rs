@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::network::{connected, connected_with_buffer, get, put, within};
 
-fn patient() -> Instant {
+fn far_deadline() -> Instant {
     within(Duration::from_mins(1))
 }
 
@@ -17,7 +17,7 @@ async fn node_that_answers_no_ping_is_given_up() {
     let (connection, peer, _network) = connected(&ConnectionOptions::default()).await;
     tokio::time::advance(Duration::from_secs(100)).await;
     let start = Instant::now();
-    let result = connection.call(&put(b"k", b"v"), patient()).await;
+    let result = connection.call(&put(b"k", b"v"), far_deadline()).await;
     let expected = CallError::Lost {
         reason: CloseReason::Silent,
         executed: Executed::Unknown,
@@ -41,7 +41,7 @@ async fn slow_node_that_answers_pings_is_waited_for() {
     };
     let request = get(b"k");
     let start = Instant::now();
-    let (reply, ()) = tokio::join!(connection.call(&request, patient()), node);
+    let (reply, ()) = tokio::join!(connection.call(&request, far_deadline()), node);
     assert_eq!(reply.unwrap().value, &b"at last"[..]);
     assert_eq!(start.elapsed(), Duration::from_secs(20));
 }

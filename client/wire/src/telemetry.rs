@@ -129,8 +129,8 @@ fn is_name(name: &[u8]) -> bool {
     let starts = name
         .first()
         .is_some_and(|first| first.is_ascii_alphabetic() || *first == b'_');
-    let goes_on = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.');
-    starts && name.len() <= TELEMETRY_NAME_BYTES_MAX && name.iter().all(goes_on)
+    let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.');
+    starts && name.len() <= TELEMETRY_NAME_BYTES_MAX && name.iter().all(is_allowed)
 }
 
 /// Rejects words like `inf`, which the standard library would parse.

@@ -100,7 +100,7 @@ fn refusing_a_huge_frame_allocates_nothing() {
 }
 
 #[test]
-fn response_is_encoded_into_a_roomy_buffer_without_allocation() {
+fn response_is_encoded_into_a_large_buffer_without_allocation() {
     let mut out = BytesMut::with_capacity(4_096);
     let response = Response {
         fields: ResponseFields::with_revision(Revision::new(65_537)),

@@ -59,8 +59,8 @@ impl Pair {
     }
 
     fn insert(&mut self, deadline: u64) {
-        assert_eq!(self.table.has_room(), self.model.len() < SLOTS);
-        if !self.table.has_room() {
+        assert_eq!(self.table.has_capacity(), self.model.len() < SLOTS);
+        if !self.table.has_capacity() {
             return;
         }
         let next = self.table.next();

@@ -47,7 +47,7 @@ fn parts_of<'a>(request: &Request<'a>) -> Parts<'a> {
             value,
             options,
         } => Parts {
-            options: raw_lasting(database, options),
+            options: raw_expiring(database, options),
             key,
             value,
         },
@@ -79,7 +79,7 @@ fn parts_of<'a>(request: &Request<'a>) -> Parts<'a> {
             database,
             key,
             options,
-        } => Parts::of_key(raw_lasting(database, options), key),
+        } => Parts::of_key(raw_expiring(database, options), key),
         Request::Delete {
             database,
             key,
@@ -137,7 +137,7 @@ fn raw_write(database: u8, options: WriteOptions) -> RawOptions {
 }
 
 /// The options of a write that can set an expiry.
-fn raw_lasting(database: u8, options: WriteOptions) -> RawOptions {
+fn raw_expiring(database: u8, options: WriteOptions) -> RawOptions {
     RawOptions {
         expiry: options.expiry,
         ..raw_write(database, options)

@@ -92,7 +92,7 @@ fn plain_requests_borrow_their_parts() {
 }
 
 #[test]
-fn frame_is_whole_only_with_its_last_byte() {
+fn frame_is_complete_only_with_its_last_byte() {
     let bytes = frame(0x02, b"", b"key", b"value");
     for end in 0..bytes.len() {
         let needed = if end < HEADER_BYTES {

@@ -47,7 +47,7 @@ fn every_part_comes_back() {
 }
 
 #[test]
-fn frame_is_whole_only_with_its_last_byte() {
+fn frame_is_complete_only_with_its_last_byte() {
     let bytes = encoded(&Response {
         value: b"value",
         ..Response::new(ID, Opcode::Get, Status::Ok)

@@ -51,7 +51,7 @@ fn lengths_that_are_no_numbers_or_too_large_are_refused() {
 }
 
 #[test]
-fn what_stands_where_an_argument_should_is_named() {
+fn unexpected_byte_in_place_of_an_argument_is_named() {
     check(b"*1\r\n:1\r\n", "Protocol error: expected '$', got ':'");
     check(b"*1\r\n\n", "Protocol error: expected '$', got '\\n'");
     check(

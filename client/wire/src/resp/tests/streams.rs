@@ -64,7 +64,7 @@ fn needed_bytes_cover_the_whole_argument_once_its_length_is_known() {
 }
 
 #[test]
-fn memory_follows_what_came_and_is_given_back() {
+fn memory_grows_with_the_input_and_is_freed() {
     let mut parser = RespParser::new(RespLimits::NODE);
     assert!(parser.parse(b"*1048576\r\n").is_ok());
     assert_eq!(parser.allocated(), 0, "a promise takes no memory");

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// Tracks the last activity of one node.
 #[derive(Debug)]
-pub(super) struct Vigil {
+pub(super) struct Liveness {
     alive_at: Instant,
     has_asked: bool,
     ask_after: Duration,
@@ -23,14 +23,14 @@ pub(super) struct Vigil {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
     /// Nothing to do until the next check.
-    Well,
+    Healthy,
     /// The node has been silent: ping it. Returned once per period of silence.
-    Doubtful,
+    Suspect,
     /// The node did not answer the ping.
     Dead,
 }
 
-impl Vigil {
+impl Liveness {
     pub(super) fn new(now: Instant, ask_after: Duration, dead_after: Duration) -> Self {
         Self {
             alive_at: now,
@@ -40,29 +40,29 @@ impl Vigil {
         }
     }
 
-    pub(super) fn note_life(&mut self, now: Instant) {
+    pub(super) fn note_activity(&mut self, now: Instant) {
         self.alive_at = now;
         self.has_asked = false;
     }
 
-    /// The time of the next check, if replies have been pending since `owes_since`.
-    pub(super) fn next_look(&self, owes_since: Instant) -> Instant {
-        let patience = if self.has_asked {
+    /// The time of the next check, if replies have been pending since `pending_since`.
+    pub(super) fn next_check(&self, pending_since: Instant) -> Instant {
+        let timeout = if self.has_asked {
             self.dead_after
         } else {
             self.ask_after
         };
-        self.alive_at.max(owes_since) + patience
+        self.alive_at.max(pending_since) + timeout
     }
 
-    pub(super) fn look(&mut self, now: Instant, owes_since: Instant) -> Finding {
-        if now < self.next_look(owes_since) {
-            return Finding::Well;
+    pub(super) fn check(&mut self, now: Instant, pending_since: Instant) -> Finding {
+        if now < self.next_check(pending_since) {
+            return Finding::Healthy;
         }
         if self.has_asked {
             return Finding::Dead;
         }
         self.has_asked = true;
-        Finding::Doubtful
+        Finding::Suspect
     }
 }
