@@ -27,7 +27,7 @@ mod replica;
 mod stop;
 mod vital;
 mod watchdog;
-mod writing;
+mod write_failure;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -53,8 +53,8 @@ use crate::replica::rollback::Gate;
 use crate::security::tls::{PortTls, TlsMaterial};
 
 use self::core::Core;
-use vital::Vitals;
-use writing::Writing;
+use vital::VitalTasks;
+use write_failure::WriteFailure;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
 pub use crate::replica::discovery::Refusal;
@@ -193,14 +193,14 @@ pub struct NodeEnd {
 }
 
 impl NodeEnd {
-    fn for_good(reason: String) -> Self {
+    fn permanent(reason: String) -> Self {
         Self {
             reason,
             is_final: true,
         }
     }
 
-    fn for_now(reason: String) -> Self {
+    fn transient(reason: String) -> Self {
         Self {
             reason,
             is_final: false,
@@ -215,11 +215,11 @@ pub struct Node {
     replica: Arc<Replica>,
     links: PeerLinks,
     peers: PeerServer,
-    vitals: Vitals,
+    vitals: VitalTasks,
     fence: Arc<Fence>,
     /// Set when the cluster rejects this node.
     refusal: watch::Receiver<Option<Refusal>>,
-    writing: Writing,
+    write_failure: WriteFailure,
     /// The exit reason, set when the disk hangs.
     hung: watch::Receiver<Option<String>>,
     executor: Arc<dyn Executor>,
@@ -288,23 +288,23 @@ impl Node {
     pub async fn ended(&self) -> NodeEnd {
         let end = tokio::select! {
             reason = self.replica.raft.stopped() => match reason {
-                StopReason::Features(unknown) => NodeEnd::for_good(unknown.to_string()),
-                reason => NodeEnd::for_now(reason.to_string()),
+                StopReason::Features(unknown) => NodeEnd::permanent(unknown.to_string()),
+                reason => NodeEnd::transient(reason.to_string()),
             },
             // Another process or another directory has this node's identity.
-            reason = self.replica.proposer.failed() => NodeEnd::for_good(reason),
-            () = self.links.disowned() => NodeEnd::for_good(emptied_text(self.links.node())),
-            reason = self.fence.ended() => return NodeEnd::for_good(reason),
-            reason = self.writing.failed() => NodeEnd::for_now(reason),
-            refusal = told(&self.refusal) => NodeEnd::for_good(refusal.to_string()),
-            reason = told(&self.hung) => NodeEnd::for_now(reason),
+            reason = self.replica.proposer.failed() => NodeEnd::permanent(reason),
+            () = self.links.disowned() => NodeEnd::permanent(emptied_text(self.links.node())),
+            reason = self.fence.ended() => return NodeEnd::permanent(reason),
+            reason = self.write_failure.failed() => NodeEnd::transient(reason),
+            refusal = wait_until_set(&self.refusal) => NodeEnd::permanent(refusal.to_string()),
+            reason = wait_until_set(&self.hung) => NodeEnd::transient(reason),
             task = self.vitals.panicked() => {
-                NodeEnd::for_now(format!("the {task} panicked, which is a bug"))
+                NodeEnd::transient(format!("the {task} panicked, which is a bug"))
             }
         };
         match self.damage() {
             // Quarantine stops Raft too. Wait until the peers have been notified.
-            Some(_) => NodeEnd::for_good(self.fence.ended().await),
+            Some(_) => NodeEnd::permanent(self.fence.ended().await),
             None => end,
         }
     }
@@ -321,11 +321,11 @@ impl Node {
 }
 
 /// Waits until the channel holds a value, possibly forever.
-async fn told<T: Clone>(news: &watch::Receiver<Option<T>>) -> T {
-    let mut news = news.clone();
-    let told = news.wait_for(Option::is_some).await;
-    match told.map(|told| told.clone()) {
-        Ok(Some(told)) => told,
+async fn wait_until_set<T: Clone>(receiver: &watch::Receiver<Option<T>>) -> T {
+    let mut receiver = receiver.clone();
+    let wait_until_set = receiver.wait_for(Option::is_some).await;
+    match wait_until_set.map(|wait_until_set| wait_until_set.clone()) {
+        Ok(Some(wait_until_set)) => wait_until_set,
         // The sender was dropped with the node.
         _ => std::future::pending().await,
     }

@@ -16,9 +16,9 @@ use prometheus::{Registry, TextEncoder};
 
 use crate::peer::heartbeat::{Heartbeats, PeerLiveness, RefusedHeartbeat};
 use crate::peer::{PeerBook, PeerHealth, RefusalReason};
+use crate::replica::disk_space::DiskSpace;
 use crate::replica::integrity::{Compared, Comparison};
 use crate::replica::quarantine::Alarms;
-use crate::replica::room::Room;
 
 mod certificate;
 mod collect;
@@ -35,7 +35,10 @@ pub mod status_report;
 mod tests;
 
 pub use crate::replica::proposer::metrics::OutboxMetrics;
-pub use crate::security::door_reason::DoorReason;
+pub use crate::security::handshake_refusal::HandshakeRefusal;
+// Its name in release 0.1.0.
+#[doc(hidden)]
+pub use HandshakeRefusal as DoorReason;
 pub(crate) use certificate::watch_certificate;
 pub(crate) use leader::log_leaders;
 pub use ports::ConnectionMetrics;
@@ -124,7 +127,7 @@ pub(crate) struct NodeSources {
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) alarms: Arc<Alarms>,
     pub(crate) outbox: Arc<OutboxMetrics>,
-    pub(crate) room: Arc<Room>,
+    pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) comparison: Arc<Comparison>,
     pub(crate) clock: Arc<dyn Clock>,
 }
@@ -136,7 +139,8 @@ impl Sources for NodeSources {
 
     fn storage(&self) -> StorageMetrics {
         let mut metrics = self.database.metrics();
-        metrics.disk_full |= self.room.is_own_disk_full() || self.room.refusal().is_some();
+        metrics.disk_full |=
+            self.disk_space.is_own_disk_full() || self.disk_space.refusal().is_some();
         metrics
     }
 

@@ -1,6 +1,7 @@
 //! One Raft group on this node: leader tracking, the write path and disk checks.
 
 pub(crate) mod discovery;
+pub(crate) mod disk_space;
 pub mod features;
 pub(crate) mod integrity;
 pub(crate) mod leadership;
@@ -8,7 +9,6 @@ pub(crate) mod proposer;
 pub(crate) mod quarantine;
 pub(crate) mod ranges;
 pub(crate) mod rollback;
-pub(crate) mod room;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -17,14 +17,14 @@ const PAUSE: Duration = Duration::from_millis(50);
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An open port.
-pub(crate) struct Accepting {
+pub(crate) struct AcceptLoop {
     listener: Box<dyn Listener>,
     port: &'static str,
     log: LogLimit,
     resume_at: Option<Instant>,
 }
 
-impl Accepting {
+impl AcceptLoop {
     /// Accepts on `listener`; `port` names it in the log.
     pub(crate) fn new(listener: Box<dyn Listener>, port: &'static str) -> Self {
         Self {
@@ -117,7 +117,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_shortage_pauses_the_port_and_does_not_end_it() {
-        let mut accepting = Accepting::new(Box::new(Short::default()), "test");
+        let mut accepting = AcceptLoop::new(Box::new(Short::default()), "test");
         let begun = Instant::now();
         let (_, address) = accepting.next().await;
         assert_eq!(address.port(), 1);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_closes_when_asked_and_when_nobody_is_left_to_ask() {
+    async fn a_port_closes_on_request_and_when_the_sender_is_dropped() {
         let (ask, mut stop) = watch::channel(false);
         assert_eq!(asked_to_stop(&mut stop).now_or_never(), None);
         ask.send_replace(true);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn one_line_a_second_tells_how_many_were_left_out() {
+    fn one_line_a_second_reports_the_suppressed_count() {
         let mut log = LogLimit::default();
         let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);

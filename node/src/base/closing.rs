@@ -32,7 +32,7 @@ where
 }
 
 /// Replies to the first frame of a rejected client with the reason, then closes.
-pub(crate) async fn turn_away<S>(mut stream: S, status: Status, text: &str) -> io::Result<()>
+pub(crate) async fn reject<S>(mut stream: S, status: Status, text: &str) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -60,13 +60,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_client_that_is_turned_away_is_told_why_in_answer_to_its_hello() {
+    async fn a_rejected_client_gets_the_reason_in_reply_to_its_hello() {
         let (mut near, far) = tokio::io::duplex(4_096);
         let mut hello = BytesMut::new();
         let request = Request::Hello(Hello::default());
         encode_request(&mut hello, RequestId::new(9), &request).unwrap();
         near.write_all(&hello).await.unwrap();
-        let away = tokio::spawn(turn_away(far, Status::Overloaded, "come back later"));
+        let away = tokio::spawn(reject(far, Status::Overloaded, "come back later"));
         let mut answer = Vec::new();
         near.read_to_end(&mut answer).await.unwrap();
         drop(near);
@@ -82,12 +82,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stranger_of_another_protocol_is_told_nothing() {
+    async fn a_client_of_another_protocol_gets_no_reply() {
         let (mut near, far) = tokio::io::duplex(4_096);
         near.write_all(b"GET /metrics HTTP/1.1\r\n\r\n")
             .await
             .unwrap();
-        assert!(turn_away(far, Status::Refused, "no").await.is_err());
+        assert!(reject(far, Status::Refused, "no").await.is_err());
         let mut answer = Vec::new();
         near.read_to_end(&mut answer).await.unwrap();
         assert!(answer.is_empty());

@@ -7,7 +7,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Maximum client connections that have not sent HELLO yet. A connection stays in this state for a
 /// few milliseconds, so a burst of reconnects passes.
-pub(crate) const STRANGER_COUNT_MAX: usize = 256;
+pub(crate) const UNAUTHENTICATED_MAX: usize = 256;
 
 /// Descriptors withheld from clients, 64 each for: HTTP; logs and tables; links to six peers in
 /// both directions; connections being rejected; the health port and libraries.
@@ -51,7 +51,7 @@ fn client_count_max(limit: Option<u64>, wanted: usize) -> usize {
     let limit = limit.map_or(usize::MAX, |limit| {
         usize::try_from(limit).unwrap_or(usize::MAX)
     });
-    let left = limit.saturating_sub(RESERVED_COUNT + STRANGER_COUNT_MAX);
+    let left = limit.saturating_sub(RESERVED_COUNT + UNAUTHENTICATED_MAX);
     wanted.min(left.max(CLIENT_COUNT_MIN))
 }
 

@@ -110,8 +110,10 @@ impl MemberSettings {
         listeners
             .into_iter()
             .zip(self.addresses())
-            .filter(|((_, listener), told)| !reaches(told, *listener))
-            .map(|((port, listener), told)| format!("{port} {told} but --{port} {listener}"))
+            .filter(|((_, listener), advertised)| !reaches(advertised, *listener))
+            .map(|((port, listener), advertised)| {
+                format!("{port} {advertised} but --{port} {listener}")
+            })
             .collect()
     }
 }
@@ -187,9 +189,9 @@ fn clash_within(member: &MemberSettings) -> Option<String> {
     ))
 }
 
-/// Whether a connection to `told` would reach the listener, without resolving names.
-fn reaches(told: &str, listener: SocketAddr) -> bool {
-    let Ok((host, port)) = host_and_port(told) else {
+/// Whether a connection to `advertised` would reach the listener, without resolving names.
+fn reaches(advertised: &str, listener: SocketAddr) -> bool {
+    let Ok((host, port)) = host_and_port(advertised) else {
         return false;
     };
     let host_fits = match ip_of(host) {

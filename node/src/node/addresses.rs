@@ -8,7 +8,7 @@ use std::time::Duration;
 use kelp_raft::{Member, NodeId, PeerBus, Raft};
 use kelp_wire::Status;
 
-use super::vital::Vitals;
+use super::vital::VitalTasks;
 use super::{GROUP, NodeOptions};
 use crate::peer::PeerLinks;
 use crate::ports::members::{ChangeRequest, MemberService, RequestedChange, RequestedMember};
@@ -18,25 +18,25 @@ const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Interval at which the log's address is tried for a member that is unreachable at its configured
 /// address. Several times the connect time.
-const LOOK_ELSEWHERE_EVERY: Duration = Duration::from_secs(2);
+const FALLBACK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Passes member addresses to the links until Raft stops. The log may be stale, so the configured
 /// address of a `named` member has priority until its address in the log changes.
 async fn follow(raft: Raft, links: PeerLinks, named: BTreeSet<NodeId>) {
     let mut changes = raft.status_watch();
-    let mut told: BTreeMap<NodeId, String> = BTreeMap::new();
-    let mut look_elsewhere = tokio::time::interval(LOOK_ELSEWHERE_EVERY);
-    look_elsewhere.reset();
+    let mut last_set: BTreeMap<NodeId, String> = BTreeMap::new();
+    let mut fallback_tick = tokio::time::interval(FALLBACK_INTERVAL);
+    fallback_tick.reset();
     loop {
         let members = raft.status().members;
         for (node, member) in &members {
-            let before = told.insert(*node, member.peer.clone());
-            let is_news = before.map_or(!named.contains(node), |before| before != member.peer);
-            if is_news {
+            let before = last_set.insert(*node, member.peer.clone());
+            let is_changed = before.map_or(!named.contains(node), |before| before != member.peer);
+            if is_changed {
                 links.set_peer_address(*node, member.peer.clone());
             }
         }
-        told.retain(|node, _| {
+        last_set.retain(|node, _| {
             let stays = members.contains_key(node);
             if !stays {
                 links.remove_peer(*node);
@@ -45,7 +45,7 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeSet<NodeId>) {
         });
         tokio::select! {
             news = changes.changed() => if news.is_err() { return },
-            _ = look_elsewhere.tick() => {
+            _ = fallback_tick.tick() => {
                 for (node, member) in members.iter().filter(|(node, _)| named.contains(node)) {
                     links.suggest_address(*node, &member.peer);
                 }
@@ -55,22 +55,22 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeSet<NodeId>) {
 }
 
 /// Starts the membership service and the tasks that keep addresses up to date.
-pub(super) fn member_desk(
+pub(super) fn start_member_service(
     options: &NodeOptions,
     raft: &Raft,
     links: &PeerLinks,
-    vitals: &Vitals,
+    vitals: &VitalTasks,
 ) -> MemberService {
     let named = options.members.keys().copied().collect();
     vitals.spawn("addresses", follow(raft.clone(), links.clone(), named));
     let bus = Arc::new(links.clone()) as Arc<dyn PeerBus>;
-    let desk = MemberService::new(raft.clone(), bus, GROUP);
+    let service = MemberService::new(raft.clone(), bus, GROUP);
     let own = options.advertised.clone();
     if let Some(own) = own.or_else(|| first_addresses(options, raft)) {
-        let described = keep_described(raft.clone(), desk.clone(), options.node, own);
+        let described = publish_addresses(raft.clone(), service.clone(), options.node, own);
         vitals.spawn("own addresses", described);
     }
-    desk
+    service
 }
 
 /// The listen addresses, if the log has no address or only a loopback one, as after a restore.
@@ -79,15 +79,15 @@ fn first_addresses(options: &NodeOptions, raft: &Raft) -> Option<Member> {
     let client = known.client.parse::<SocketAddr>();
     let is_unknown = known.client.is_empty() || client.is_ok_and(|known| known.ip().is_loopback());
     is_unknown.then(|| Member {
-        peer: told_address(options.peer),
-        client: told_address(options.client),
-        http: told_address(options.http),
+        peer: default_address(options.peer),
+        client: default_address(options.client),
+        http: default_address(options.http),
         ..known
     })
 }
 
 /// The default advertised address: the listen address, or empty for a wildcard.
-pub(super) fn told_address(listener: SocketAddr) -> String {
+pub(super) fn default_address(listener: SocketAddr) -> String {
     if listener.ip().is_unspecified() {
         String::new()
     } else {
@@ -96,10 +96,10 @@ pub(super) fn told_address(listener: SocketAddr) -> String {
 }
 
 /// Updates this node's addresses in the membership, from which clients and new nodes get them.
-async fn keep_described(raft: Raft, desk: MemberService, node: NodeId, own: Member) {
+async fn publish_addresses(raft: Raft, service: MemberService, node: NodeId, own: Member) {
     let mut changes = raft.status_watch();
     let mut own = RequestedMember::from(&own);
-    let mut is_told = false;
+    let mut has_warned = false;
     loop {
         let status = raft.status();
         let known = status.members.get(&node).map(RequestedMember::from);
@@ -115,11 +115,13 @@ async fn keep_described(raft: Raft, desk: MemberService, node: NodeId, own: Memb
                     member: own.clone(),
                 },
             };
-            let answer = desk.serve(request.encode().into(), DESCRIBE_TIME_MAX).await;
+            let answer = service
+                .serve(request.encode().into(), DESCRIBE_TIME_MAX)
+                .await;
             if answer.status == Status::Ok {
-                is_told = false;
+                has_warned = false;
                 tracing::info!("the cluster knows the new addresses of this node");
-            } else if !std::mem::replace(&mut is_told, true) {
+            } else if !std::mem::replace(&mut has_warned, true) {
                 let reason = answer.text;
                 tracing::warn!(
                     reason,

@@ -12,7 +12,7 @@ use kelp_raft::{NodeId, PeerBus, PeerClass, Raft, RaftError};
 
 use super::{GROUP, NodeOptions, StartError};
 use crate::peer::PeerLinks;
-use crate::replica::discovery::{self, Found};
+use crate::replica::discovery::{self, DiscoveryReply};
 
 /// Timeout for the other members' replies. An unresponsive member delays only the first start.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ pub(super) async fn run(
 }
 
 /// Sends a discovery request to `node`. Returns `None` without a valid reply.
-async fn ask(links: &PeerLinks, node: NodeId) -> Option<Found> {
+async fn ask(links: &PeerLinks, node: NodeId) -> Option<DiscoveryReply> {
     let request = discovery::encode_request(GROUP, "");
     let reply = links
         .call(node, PeerClass::Control, request, ASK_DEADLINE)

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::GROUP;
-use super::vital::Vitals;
+use super::vital::VitalTasks;
 use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
 use crate::ports::client_port;
@@ -30,7 +30,11 @@ pub(super) struct ClientPorts {
 
 impl ClientPorts {
     /// Accepts clients until `stop` is set.
-    pub(super) fn open(self, vitals: &Vitals, stop: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
+    pub(super) fn open(
+        self,
+        vitals: &VitalTasks,
+        stop: &watch::Receiver<bool>,
+    ) -> Vec<JoinHandle<()>> {
         let mut ports = Vec::new();
         if let Some((listener, tls, address)) = self.resp {
             let peers = RedisPeers {

@@ -18,8 +18,8 @@ use crate::peer::{PeerHealth, PeerLinks};
 use crate::ports::connections::ClusterView;
 use crate::ports::connections::Hints;
 use crate::replica::Replica;
+use crate::replica::disk_space::DiskSpace;
 use crate::replica::quarantine::{Alarms, Notice};
-use crate::replica::room::Room;
 use crate::security::tls::TlsMaterial;
 
 /// A peer that is silent for this long counts as missing. Heartbeats come every 100 ms.
@@ -33,7 +33,7 @@ pub(super) struct NodeViewParts {
     pub(super) links: PeerLinks,
     pub(super) heartbeats: Arc<Heartbeats>,
     pub(super) alarms: Arc<Alarms>,
-    pub(super) room: Arc<Room>,
+    pub(super) disk_space: Arc<DiskSpace>,
     pub(super) cluster: ClusterId,
     pub(super) stopping: Arc<AtomicBool>,
     pub(super) clock: Arc<dyn Clock>,
@@ -66,16 +66,16 @@ impl NodeView {
 
 impl ClusterView for NodeView {
     fn hints(&self) -> Arc<Hints> {
-        let look = self.parts.replica.leadership.look();
+        let generation = self.parts.replica.leadership.generation();
         let mut cached = self.hints.lock().unwrap_or_else(PoisonError::into_inner);
         match &*cached {
-            Some((as_of, hints)) if *as_of == look => Arc::clone(hints),
+            Some((as_of, hints)) if *as_of == generation => Arc::clone(hints),
             _ => {
                 let hints = Arc::new(hints(
                     &self.parts.replica.raft.status(),
                     &self.parts.links.health(),
                 ));
-                *cached = Some((look, Arc::clone(&hints)));
+                *cached = Some((generation, Arc::clone(&hints)));
                 hints
             }
         }
@@ -107,7 +107,11 @@ impl ClusterView for NodeView {
             applied: applied.map(kelp_raft::LogIndex::get),
             chain_hash,
             stopping: self.parts.stopping.load(Ordering::Relaxed),
-            no_room: self.parts.room.refusal().map(|reason| reason.to_string()),
+            no_room: self
+                .parts
+                .disk_space
+                .refusal()
+                .map(|reason| reason.to_string()),
             sending: status
                 .snapshots
                 .sending
@@ -134,7 +138,7 @@ impl ClusterView for NodeView {
             hears_leader: Some(self.parts.replica.leadership.route().is_some()),
             answering: answering.map(|answering| answering.into_iter().map(NodeId::get).collect()),
             links,
-            disk_full: self.parts.room.is_own_disk_full(),
+            disk_full: self.parts.disk_space.is_own_disk_full(),
             certificate_left_s: Some(self.certificate_left()),
         };
         report.to_json()
@@ -210,7 +214,7 @@ fn reported_link(peer: PeerHealth) -> ReportedLink {
 
 fn reported_heartbeat(peer: &PeerLiveness) -> ReportedHeartbeat {
     let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-    let told = peer.told.as_ref();
+    let reported = peer.reported.as_ref();
     ReportedHeartbeat {
         peer: peer.node.get(),
         state: peer.state.label().to_owned(),
@@ -219,15 +223,15 @@ fn reported_heartbeat(peer: &PeerLiveness) -> ReportedHeartbeat {
         lost_permille: peer.lost.map(Lost::permille),
         lost_there_permille: peer.lost_there.map(Lost::permille),
         clock_offset_ms: peer.clock_offset_millis,
-        role: told.and_then(|told| heard_role(told.role)),
-        term: told.map(|told| told.term),
-        committed: told.and_then(|told| told.committed),
-        applied: told.and_then(|told| told.applied),
-        sync_age_ms: told.and_then(|told| told.sync_age_millis),
-        sync_p99_us: told.and_then(|told| told.sync_p99_micros),
-        disk_free_bytes: told.and_then(|told| told.disk_free_bytes),
-        memory_bytes: told.and_then(|told| told.memory_bytes),
-        version: told.map(|told| told.software_version.clone()),
+        role: reported.and_then(|reported| heard_role(reported.role)),
+        term: reported.map(|reported| reported.term),
+        committed: reported.and_then(|reported| reported.committed),
+        applied: reported.and_then(|reported| reported.applied),
+        sync_age_ms: reported.and_then(|reported| reported.sync_age_millis),
+        sync_p99_us: reported.and_then(|reported| reported.sync_p99_micros),
+        disk_free_bytes: reported.and_then(|reported| reported.disk_free_bytes),
+        memory_bytes: reported.and_then(|reported| reported.memory_bytes),
+        version: reported.map(|reported| reported.software_version.clone()),
     }
 }
 

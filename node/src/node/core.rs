@@ -11,23 +11,23 @@ use kelp_storage::{Database, Reserve, Seams};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::addresses::told_address;
+use super::addresses::default_address;
 use super::client_ports::ClientPorts;
 use super::cluster_view::{NodeView, NodeViewParts};
 use super::disk::DiskWatch;
 use super::peer_service::{GroupService, PeerService};
 use super::ports::Ports;
 use super::readiness::Readiness;
-use super::vital::Vitals;
-use super::writing::Writing;
+use super::vital::VitalTasks;
+use super::write_failure::WriteFailure;
 use super::{
     GROUP, Node, NodeAddresses, NodeNetwork, NodeOptions, Port, StartError, addresses, bootstrap,
     disk, quarantine, replica,
 };
-use crate::base::descriptors::STRANGER_COUNT_MAX;
+use crate::base::descriptors::UNAUTHENTICATED_MAX;
 use crate::observe::reports::Reports;
 use crate::observe::{NodeSources, Observer, log_leaders, watch_certificate};
-use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeSurroundings, watch_clocks};
+use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeHost, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
 use crate::ports::connections::Budget;
@@ -58,7 +58,7 @@ pub(super) struct Core {
     pub(super) links: PeerLinks,
     pub(super) heartbeats: Arc<Heartbeats>,
     pub(super) replica: Arc<Replica>,
-    pub(super) vitals: Vitals,
+    pub(super) vitals: VitalTasks,
     pub(super) alarms: Arc<Alarms>,
     pub(super) fence: Arc<Fence>,
     pub(super) peers: PeerServer,
@@ -107,12 +107,12 @@ impl Core {
         let gate = Arc::new(Gate::new());
         let parts = (&database, &links, &gate, &proposer);
         let raft = replica::start(options, seams, parts, watcher).await?;
-        let vitals = Vitals::new();
+        let vitals = VitalTasks::new();
         let disks = replica::exchange(options, seams, &database, &raft, &links, &gate, &vitals)?;
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
         let packer = start_packer(options, &raft, &database, &proposer, &vitals);
         let clock = Arc::clone(&seams.clock);
-        let members = addresses::member_desk(options, &raft, &links, &vitals);
+        let members = addresses::start_member_service(options, &raft, &links, &vitals);
         let disk = DiskWatch::start(options, seams, &raft, &links, reserve, &database, &vitals);
         let cursors = Arc::new(Cursors::new(options.node, boot));
         let alarms = Arc::new(Alarms::new(options.node));
@@ -130,7 +130,7 @@ impl Core {
             raft: raft.clone(),
             packer: packer.clone(),
             members: members.clone(),
-            room: Arc::clone(&disk.room),
+            disk_space: Arc::clone(&disk.disk_space),
             disks,
             addresses: Arc::new(links.clone()),
             clock: Arc::clone(&clock),
@@ -182,9 +182,12 @@ impl Core {
 
     /// Starts peer discovery. The returned channel is set if the cluster rejects this node.
     pub(super) fn start_search(&self, options: &NodeOptions) -> watch::Receiver<Option<Refusal>> {
-        let (tell, refusal) = watch::channel(None);
+        let (notify, refusal) = watch::channel(None);
         let own = options.advertised.as_ref();
-        let own = own.map_or_else(|| told_address(self.addresses.peer), |own| own.peer.clone());
+        let own = own.map_or_else(
+            || default_address(self.addresses.peer),
+            |own| own.peer.clone(),
+        );
         let parts = SearchParts {
             cluster: options.cluster,
             replica: Arc::clone(&self.replica),
@@ -195,7 +198,7 @@ impl Core {
                 options.seeds.clone()
             },
             own,
-            refusal: tell,
+            refusal: notify,
         };
         self.vitals.spawn("search", search(parts));
         refusal
@@ -232,7 +235,7 @@ impl Core {
             links: self.links.clone(),
             heartbeats: Arc::clone(&self.heartbeats),
             alarms: Arc::clone(&self.alarms),
-            room: Arc::clone(&self.disk.room),
+            disk_space: Arc::clone(&self.disk.disk_space),
             cluster: options.cluster,
             stopping: Arc::clone(stopping),
             clock: Arc::clone(&seams.clock),
@@ -245,7 +248,7 @@ impl Core {
             slow_log: Arc::clone(&slow_log),
             clock: Arc::clone(&seams.clock),
         }) as Arc<dyn Reports>;
-        self.members.tell_reports(&reports);
+        self.members.set_reports(&reports);
         let connections = observer.connections();
         let limits = options.limits;
         PortContext {
@@ -254,7 +257,7 @@ impl Core {
             ranges: Ranges::new(Arc::clone(&self.replica)),
             view,
             members: self.members.clone(),
-            room: Arc::clone(&self.disk.room),
+            disk_space: Arc::clone(&self.disk.disk_space),
             backups: BackupService::new(BackupParts {
                 cluster: options.cluster,
                 raft: self.replica.raft.clone(),
@@ -269,7 +272,7 @@ impl Core {
             reports,
             slots: ConnectionSlots::new(
                 limits.connection_count_max,
-                STRANGER_COUNT_MAX,
+                UNAUTHENTICATED_MAX,
                 Arc::clone(&connections),
             ),
             budget: Budget::new(limits.held_bytes_max, connections),
@@ -295,7 +298,7 @@ impl Core {
                 heartbeats: Arc::clone(&self.heartbeats),
                 alarms: Arc::clone(&self.alarms),
                 outbox: self.replica.proposer.metrics(),
-                room: Arc::clone(&self.disk.room),
+                disk_space: Arc::clone(&self.disk.disk_space),
                 comparison: Arc::clone(&self.comparison),
                 clock: Arc::clone(&seams.clock),
             },
@@ -339,7 +342,7 @@ impl Core {
         });
         Node {
             addresses: self.addresses,
-            writing: Writing::new(&self.database),
+            write_failure: WriteFailure::new(&self.database),
             database: self.database,
             replica: self.replica,
             links: self.links,
@@ -385,7 +388,7 @@ fn start_packer(
     raft: &Raft,
     database: &Database,
     proposer: &Proposer,
-    vitals: &Vitals,
+    vitals: &VitalTasks,
 ) -> Packer {
     let (packer, packing) = Packer::new(
         raft.clone(),
@@ -405,7 +408,7 @@ fn heartbeats(
     links: &PeerLinks,
     seams: &Seams,
 ) -> HeartbeatParts {
-    let surroundings = NodeSurroundings::new(
+    let host = NodeHost::new(
         raft.clone(),
         database.clone(),
         links.clone(),
@@ -422,7 +425,7 @@ fn heartbeats(
         address,
         telemetry: options.telemetry,
         clock: Arc::clone(&seams.clock),
-        surroundings: Arc::new(surroundings),
+        host: Arc::new(host),
     }
 }
 

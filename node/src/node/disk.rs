@@ -6,10 +6,10 @@ use kelp_raft::Raft;
 use kelp_storage::{Database, Reserve, Seams};
 use tokio::sync::watch;
 
-use super::vital::Vitals;
+use super::vital::VitalTasks;
 use super::{GROUP, NodeOptions, watchdog};
 use crate::peer::PeerLinks;
-use crate::replica::room::{self, MonitorParts, Room};
+use crate::replica::disk_space::{self, DiskSpace, MonitorParts};
 
 /// The reserve file has `disk_free_min` divided by this many bytes.
 const RESERVE_DIVISOR: u64 = 4;
@@ -17,7 +17,7 @@ const RESERVE_DIVISOR: u64 = 4;
 /// The outputs of the disk monitors.
 pub(super) struct DiskWatch {
     /// Whether data may be added.
-    pub(super) room: Arc<Room>,
+    pub(super) disk_space: Arc<DiskSpace>,
     /// The exit reason, set when the disk hangs.
     pub(super) hung: watch::Receiver<Option<String>>,
 }
@@ -36,25 +36,25 @@ impl DiskWatch {
         links: &PeerLinks,
         reserve: Reserve,
         database: &Database,
-        vitals: &Vitals,
+        vitals: &VitalTasks,
     ) -> Self {
-        let room = Arc::<Room>::default();
+        let disk_space = Arc::<DiskSpace>::default();
         let monitor = MonitorParts {
             group: GROUP,
             raft: raft.clone(),
             bus: Arc::new(links.clone()),
-            room: Arc::clone(&room),
+            disk_space: Arc::clone(&disk_space),
             database: database.clone(),
             reserve,
             free_bytes_min: options.disk_free_min,
             clock: Arc::clone(&seams.clock),
             executor: Arc::clone(&seams.executor),
         };
-        vitals.spawn("disk room", room::watch(monitor));
-        let (tell, hung) = watch::channel(None);
+        vitals.spawn("disk room", disk_space::watch(monitor));
+        let (notify, hung) = watch::channel(None);
         let election_max = options.timing.election_max;
-        let watching = watchdog::watch(raft.clone(), database.clone(), election_max, tell);
+        let watching = watchdog::watch(raft.clone(), database.clone(), election_max, notify);
         vitals.spawn("disk watchdog", watching);
-        Self { room, hung }
+        Self { disk_space, hung }
     }
 }

@@ -17,7 +17,7 @@ use crate::ports::members;
 use crate::ports::redis_port::{self, Cursors};
 use crate::replica::proposer::forward;
 use crate::replica::quarantine::{self, Alarms};
-use crate::replica::{discovery, features, integrity, rollback, room};
+use crate::replica::{discovery, disk_space, features, integrity, rollback};
 
 pub(super) use group::GroupService;
 
@@ -94,7 +94,7 @@ impl PeerHandler for PeerService {
             redis_port::CURSOR => self.cursor(&decoded).map(ready),
             quarantine::QUARANTINED => self.quarantined(from, &decoded).map(ready),
             discovery::DISCOVER => group.discover(from, &decoded),
-            room::ROOM => group.room(from, &decoded).map(ready),
+            disk_space::DISK_SPACE => group.disk_space(from, &decoded).map(ready),
             members::MEMBERS => Ok(group.change_members(&decoded)),
             integrity::HASHES => group.hash(&decoded),
             rollback::POSITIONS => group.positions(from, &decoded),

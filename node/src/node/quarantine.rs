@@ -7,7 +7,7 @@ use kelp_seams::Clock;
 use kelp_storage::Database;
 
 use super::GROUP;
-use super::vital::Vitals;
+use super::vital::VitalTasks;
 use crate::peer::PeerLinks;
 use crate::replica::quarantine::{Alarms, Fence, FenceParts, PassOnParts, pass_on};
 
@@ -19,7 +19,7 @@ pub(super) fn start(
     links: &PeerLinks,
     alarms: &Arc<Alarms>,
     clock: &Arc<dyn Clock>,
-    vitals: &Vitals,
+    vitals: &VitalTasks,
 ) -> Arc<Fence> {
     let bus = Arc::new(links.clone()) as Arc<dyn PeerBus>;
     let fence = Arc::new(Fence::new(database));

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use kelp_raft::{ApplyObserver, CHANGES_BYTES_MAX, Raft, RaftOptions, RaftParts};
 use kelp_storage::{Database, Seams};
 
-use super::vital::Vitals;
+use super::vital::VitalTasks;
 use super::{GROUP, NodeOptions, ReplicaWatcher, StartError};
 use crate::peer::PeerLinks;
 use crate::replica::proposer::Proposer;
-use crate::replica::rollback::{Exchange, ExchangeParts, Gate, GatedBus, Memory};
+use crate::replica::rollback::{Exchange, ExchangeParts, Gate, GatedBus, PeerPositions};
 
 /// Starts the replica. It sends nothing until the gate opens.
 pub(super) async fn start(
@@ -40,7 +40,7 @@ pub(super) fn exchange(
     raft: &Raft,
     links: &PeerLinks,
     gate: &Arc<Gate>,
-    vitals: &Vitals,
+    vitals: &VitalTasks,
 ) -> Result<Arc<Exchange>, StartError> {
     let vfs = Arc::clone(&seams.vfs);
     let exchange = Exchange::new(ExchangeParts {
@@ -53,7 +53,7 @@ pub(super) fn exchange(
         executor: Arc::clone(&seams.executor),
         election_max: options.timing.election_max,
         named: options.members.keys().copied().collect(),
-        memory: Memory::open(vfs, &options.directory, database.id()),
+        memory: PeerPositions::open(vfs, &options.directory, database.id()),
         gate: Arc::clone(gate),
     });
     exchange.begin()?;

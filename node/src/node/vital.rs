@@ -7,16 +7,16 @@ use tokio::task::JoinHandle;
 
 /// Reports a panic in a vital task.
 #[derive(Clone)]
-pub(super) struct Vitals {
+pub(super) struct VitalTasks {
     panicked: watch::Sender<Option<&'static str>>,
 }
 
 struct Guard {
     name: &'static str,
-    vitals: Vitals,
+    vitals: VitalTasks,
 }
 
-impl Vitals {
+impl VitalTasks {
     pub(super) fn new() -> Self {
         Self {
             panicked: watch::Sender::new(None),
@@ -64,8 +64,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_is_told_and_a_normal_end_is_not() {
-        let vitals = Vitals::new();
+    async fn a_panic_is_reported_and_a_normal_end_is_not() {
+        let vitals = VitalTasks::new();
         vitals.spawn("quiet", async {}).await.expect("ends");
         assert_eq!(*vitals.panicked.borrow(), None);
         let broken = vitals.spawn("loud", async { panic!("as planned") });

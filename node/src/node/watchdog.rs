@@ -15,12 +15,12 @@ use tokio::time::{Instant, sleep};
 
 /// The node exits after a sync this long. Cloud disks can stall for seconds; other databases use a
 /// similar limit.
-const GIVEN_UP_AFTER: Duration = Duration::from_secs(20);
+const HUNG_AFTER: Duration = Duration::from_secs(20);
 
 /// Minimum interval between leadership transfers, which only do harm if all disks are slow.
-const HAND_OVER_EVERY: Duration = Duration::from_secs(10);
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(10);
 
-const LOOKS_PER_ELECTION: u32 = 4;
+const CHECKS_PER_ELECTION: u32 = 4;
 
 /// Watches log syncs until one hangs, then sends the exit reason to `ended`.
 pub(super) async fn watch(
@@ -36,8 +36,8 @@ pub(super) async fn watch(
     // A leadership transfer may take long, as the Raft core waits for the same disk.
     let reason = tokio::select! {
         biased;
-        reason = disk.given_up() => reason,
-        never = disk.hand_over_while_slow(&raft) => match never {},
+        reason = disk.hung() => reason,
+        never = disk.transfer_while_slow(&raft) => match never {},
     };
     ended.send_replace(Some(reason));
 }
@@ -49,39 +49,39 @@ struct Disk {
 
 impl Disk {
     /// Sleeps one interval. Returns the log's current disk wait if it is too long for a leader.
-    async fn look(&self) -> Option<Duration> {
-        sleep(self.election_max / LOOKS_PER_ELECTION).await;
+    async fn check(&self) -> Option<Duration> {
+        sleep(self.election_max / CHECKS_PER_ELECTION).await;
         let running = self.database.disk_wait()?;
         (running > self.election_max && !mutant!("trust_hung_disk")).then_some(running)
     }
 
     /// Resolves with the exit reason when the disk is hung.
-    async fn given_up(&self) -> String {
+    async fn hung(&self) -> String {
         let mut was_overdue = false;
         loop {
-            let running = self.look().await;
-            let is_overdue = running.is_some_and(|running| running > GIVEN_UP_AFTER);
+            let running = self.check().await;
+            let is_overdue = running.is_some_and(|running| running > HUNG_AFTER);
             // Check twice: a resumed process also sees a long wait, but only once.
             if is_overdue && was_overdue {
-                return format!("its disk has not finished a sync for {GIVEN_UP_AFTER:?}");
+                return format!("its disk has not finished a sync for {HUNG_AFTER:?}");
             }
             was_overdue = is_overdue;
         }
     }
 
-    async fn hand_over_while_slow(&self, raft: &Raft) -> Infallible {
-        let mut was_told = false;
-        let mut handed_over: Option<Instant> = None;
+    async fn transfer_while_slow(&self, raft: &Raft) -> Infallible {
+        let mut has_warned = false;
+        let mut transferred_at: Option<Instant> = None;
         loop {
-            let Some(running) = self.look().await else {
-                was_told = false;
+            let Some(running) = self.check().await else {
+                has_warned = false;
                 continue;
             };
-            let is_soon = handed_over.is_some_and(|at| at.elapsed() < HAND_OVER_EVERY);
+            let is_soon = transferred_at.is_some_and(|at| at.elapsed() < TRANSFER_INTERVAL);
             if raft.status().role != Role::Leader || is_soon {
                 continue;
             }
-            if !std::mem::replace(&mut was_told, true) {
+            if !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!(
                     ?running,
                     "the disk of this leader does not answer, another is to lead"
@@ -89,7 +89,7 @@ impl Disk {
             }
             // A failed transfer is retried at the next check.
             if raft.hand_over().await.is_ok() {
-                handed_over = Some(Instant::now());
+                transferred_at = Some(Instant::now());
             }
         }
     }

@@ -10,9 +10,9 @@ use tokio::time::timeout;
 use crate::security::tls::TlsMaterial;
 
 /// Warnings start this long before expiry. A month allows for holidays.
-const TOLD_BEFORE: Duration = Duration::from_hours(24 * 30);
+const WARN_BEFORE: Duration = Duration::from_hours(24 * 30);
 
-const TELL_EVERY: Duration = Duration::from_hours(24);
+const WARN_EVERY: Duration = Duration::from_hours(24);
 
 /// Checks expiry at startup, daily and after renewal. Stores it in `expiry` as Unix milliseconds.
 pub(crate) async fn watch_certificate(
@@ -37,14 +37,14 @@ pub(crate) async fn watch_certificate(
             ),
         }
         // Wakes after a day or on renewal.
-        let _ = timeout(TELL_EVERY, renewals.next()).await;
+        let _ = timeout(WARN_EVERY, renewals.next()).await;
     }
 }
 
 /// Full days until expiry, 0 if expired; `None` if no warning is due yet.
 fn days_left(not_after: WallMillis, now: WallMillis) -> Option<u64> {
     let left = Duration::from_millis(not_after.get().saturating_sub(now.get()));
-    (left < TOLD_BEFORE).then_some(left.as_secs() / 86_400)
+    (left < WARN_BEFORE).then_some(left.as_secs() / 86_400)
 }
 
 #[cfg(test)]
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_is_told_of_a_month_before_and_ever_after() {
+    fn expiry_warnings_start_a_month_before_and_continue() {
         let day = 86_400_000;
         let left = |now: u64| days_left(WallMillis::new(100 * day), WallMillis::new(now));
         assert_eq!(left(70 * day), None);

@@ -14,7 +14,7 @@ use prometheus::proto::MetricFamily;
 use super::metrics::{self, Family};
 use super::requests::{BUCKETS, EXPONENT_MAX, EXPONENT_MIN, OPERATIONS};
 use super::samples::{Samples, count, flag, number};
-use super::{ConnectionMetrics, DoorReason, RequestMetrics, RespMetrics, Sources};
+use super::{ConnectionMetrics, HandshakeRefusal, RequestMetrics, RespMetrics, Sources};
 use crate::peer::{PeerHealth, RefusalReason};
 use crate::replica::integrity::Compared;
 
@@ -115,9 +115,9 @@ impl NodeCollector {
         let gauge = |gauge: &AtomicUsize| count(gauge.load(Ordering::Relaxed));
         let mut open = Samples::new(metrics::CLIENT_CONNECTIONS);
         open.add(&["greeted"], gauge(connections.greeted()));
-        open.add(&["new"], gauge(connections.strangers()));
+        open.add(&["new"], gauge(connections.unauthenticated()));
         let mut refused = Samples::new(metrics::CLIENT_REFUSED);
-        for reason in DoorReason::ALL {
+        for reason in HandshakeRefusal::ALL {
             let refusals = connections.refused_count(reason);
             refused.add(&[reason.label()], number(refusals));
         }

@@ -6,7 +6,7 @@ use kelp_raft::{FormerLeader, NodeId, Raft, RaftStatus, Term, Timing};
 use tokio::time::{Instant, sleep};
 
 /// Poll interval. A silent leader causes no status change.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Election timeouts after which a silent leader is lost and a leadership transfer has ended.
 const SILENCE_ELECTIONS: u32 = 4;
@@ -106,7 +106,7 @@ pub(crate) async fn log_leaders(raft: Raft, timing: Timing) {
         }
         tokio::select! {
             changed = status_watch.changed() => if changed.is_err() { return },
-            () = sleep(LOOK_EVERY) => {}
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }

@@ -5,16 +5,16 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use crate::security::door_reason::DoorReason;
+use crate::security::handshake_refusal::HandshakeRefusal;
 use crate::security::tls::RefusedClient;
 
 /// Connection counts and memory use of the client ports.
 #[derive(Debug, Default)]
 pub struct ConnectionMetrics {
     greeted: AtomicUsize,
-    strangers: AtomicUsize,
+    unauthenticated: AtomicUsize,
     held_bytes: AtomicUsize,
-    refused: [AtomicU64; DoorReason::ALL.len()],
+    refused: [AtomicU64; HandshakeRefusal::ALL.len()],
 }
 
 impl ConnectionMetrics {
@@ -24,8 +24,8 @@ impl ConnectionMetrics {
     }
 
     /// Connections that have not sent HELLO yet.
-    pub(crate) fn strangers(&self) -> &AtomicUsize {
-        &self.strangers
+    pub(crate) fn unauthenticated(&self) -> &AtomicUsize {
+        &self.unauthenticated
     }
 
     /// Bytes held by all connections.
@@ -34,15 +34,15 @@ impl ConnectionMetrics {
     }
 
     /// Counts a rejected connection.
-    pub(crate) fn refused(&self, reason: DoorReason) {
+    pub(crate) fn refused(&self, reason: HandshakeRefusal) {
         self.refused[reason as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts and logs a rejected client.
-    pub(crate) fn turned_away(
+    pub(crate) fn rejected(
         &self,
         port: &'static str,
-        reason: DoorReason,
+        reason: HandshakeRefusal,
         address: SocketAddr,
         certificate: Option<&str>,
         detail: &dyn fmt::Display,
@@ -52,7 +52,7 @@ impl ConnectionMetrics {
         tracing::warn!(port, reason, %address, certificate, %detail, "a client is turned away");
     }
 
-    /// Calls [`ConnectionMetrics::turned_away`] if one side of the handshake rejected the other.
+    /// Calls [`ConnectionMetrics::rejected`] if one side of the handshake rejected the other.
     pub(crate) fn handshake_failed(
         &self,
         port: &'static str,
@@ -61,11 +61,11 @@ impl ConnectionMetrics {
     ) {
         if let Some(refused) = RefusedClient::of(error) {
             let certificate = refused.certificate.as_deref();
-            self.turned_away(port, refused.reason, address, certificate, refused);
+            self.rejected(port, refused.reason, address, certificate, refused);
         }
     }
 
-    pub(crate) fn refused_count(&self, reason: DoorReason) -> u64 {
+    pub(crate) fn refused_count(&self, reason: HandshakeRefusal) -> u64 {
         self.refused[reason as usize].load(Ordering::Relaxed)
     }
 }

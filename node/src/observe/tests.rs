@@ -142,7 +142,7 @@ impl Sources for Busy {
             lost_there: None,
             sent: 101,
             received: 99,
-            told: None,
+            reported: None,
         };
         HeartbeatCounts {
             peers: peers.map(liveness).collect(),
@@ -188,13 +188,13 @@ fn assert_line(text: &str, expected: &str) {
 }
 
 #[test]
-fn connections_and_writes_under_way_are_shown() {
+fn connections_and_writes_in_flight_are_shown() {
     let observer = observer(2);
     let connections = observer.connections();
     connections.greeted().store(3, Ordering::Relaxed);
-    connections.strangers().store(1, Ordering::Relaxed);
+    connections.unauthenticated().store(1, Ordering::Relaxed);
     connections.held_bytes().store(4_096, Ordering::Relaxed);
-    connections.refused(DoorReason::Full);
+    connections.refused(HandshakeRefusal::Full);
     let text = observer.render();
     for line in [
         "kelp_client_connections{state=\"greeted\"} 3",

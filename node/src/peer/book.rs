@@ -202,7 +202,7 @@ pub(super) struct PeerRecord {
     dials: AtomicU64,
     dial_failures: AtomicU64,
     /// Whether the peer was last logged as unreachable.
-    is_told_away: AtomicBool,
+    logged_unreachable: AtomicBool,
 }
 
 impl PeerRecord {
@@ -222,21 +222,21 @@ impl PeerRecord {
             received_bytes: AtomicU64::default(),
             dials: AtomicU64::default(),
             dial_failures: AtomicU64::default(),
-            is_told_away: AtomicBool::default(),
+            logged_unreachable: AtomicBool::default(),
         }
     }
 
     /// Logs that the peer is unreachable, once for all its connections.
-    pub(super) fn tell_away(&self, peer: NodeId, reason: &str) {
+    pub(super) fn log_unreachable(&self, peer: NodeId, reason: &str) {
         let is_reached = self.dialled.load(Ordering::Relaxed) > 0;
-        if !is_reached && !self.is_told_away.swap(true, Ordering::Relaxed) {
+        if !is_reached && !self.logged_unreachable.swap(true, Ordering::Relaxed) {
             tracing::warn!(%peer, reason, "peer cannot be reached");
         }
     }
 
     /// Logs that the peer is reachable, if it was logged as unreachable.
-    pub(super) fn tell_back(&self, peer: NodeId) {
-        if self.is_told_away.swap(false, Ordering::Relaxed) {
+    pub(super) fn log_reachable(&self, peer: NodeId) {
+        if self.logged_unreachable.swap(false, Ordering::Relaxed) {
             tracing::info!(%peer, "peer is reached again");
         }
     }

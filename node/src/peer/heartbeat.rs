@@ -10,7 +10,7 @@
 //! A heartbeat reports liveness, disk health and latency. It is only a hint: it grants no vote,
 //! read or write, and a cluster with blocked UDP works the same and reports the block.
 //! [`exchange`], [`window`], [`estimate`], [`silence`] and [`gauges`] do no I/O; [`task`] owns the
-//! socket and timer; [`surroundings`] accesses the node. Heartbeats without a valid seal are
+//! socket and timer; [`host`] accesses the node. Heartbeats without a valid seal are
 //! counted and dropped, and no datagram gets a reply. Format: `docs/formats/heartbeat.md`.
 
 use std::net::SocketAddr;
@@ -25,14 +25,14 @@ use kelp_wire::{Datagram, DatagramOpcode, Telemetry};
 
 use crate::base::lock::lock;
 
+mod clock_skew;
 mod estimate;
 mod exchange;
 mod gauges;
+mod host;
 mod intake;
 mod liveness;
-mod odd_clock;
 mod silence;
-mod surroundings;
 mod targets;
 mod task;
 #[cfg(test)]
@@ -40,14 +40,14 @@ mod tests;
 mod track;
 mod window;
 
-use exchange::{Exchange, Identity, Moment};
+use exchange::{ClockReading, Exchange, Identity};
 use gauges::Gauges;
 
+pub(crate) use clock_skew::{skewed_clocks, watch_clocks};
 pub use gauges::TelemetryMode;
+pub use host::resident_memory;
+pub(crate) use host::{HeartbeatHost, NodeHost};
 pub(crate) use liveness::{HeartbeatState, Lost, PeerLiveness, RefusedHeartbeat};
-pub(crate) use odd_clock::{odd_clocks, watch_clocks};
-pub use surroundings::resident_memory;
-pub(crate) use surroundings::{NodeSurroundings, Surroundings};
 
 /// Time between two heartbeats to a peer. Ten a second find a dead peer well within the shortest
 /// election timeout; at 220 bytes they cost two kilobytes a second per peer and direction.
@@ -62,7 +62,7 @@ pub(crate) struct HeartbeatParts {
     pub(crate) address: SocketAddr,
     pub(crate) telemetry: TelemetryMode,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) surroundings: Arc<dyn Surroundings>,
+    pub(crate) host: Arc<dyn HeartbeatHost>,
 }
 
 /// The heartbeat state and counters of one node.
@@ -70,7 +70,7 @@ pub(crate) struct Heartbeats {
     address: SocketAddr,
     transport: Arc<dyn Transport>,
     clock: Arc<dyn Clock>,
-    surroundings: Arc<dyn Surroundings>,
+    host: Arc<dyn HeartbeatHost>,
     exchange: Mutex<Exchange>,
     gauges: Gauges,
     refused: [AtomicU64; RefusedHeartbeat::ALL.len()],
@@ -89,7 +89,7 @@ impl Heartbeats {
             address: parts.address,
             transport,
             clock: parts.clock,
-            surroundings: parts.surroundings,
+            host: parts.host,
             exchange: Mutex::new(Exchange::new(identity)),
             gauges: Gauges::new(parts.telemetry, parts.address.ip()),
             refused: Default::default(),
@@ -124,7 +124,7 @@ impl Heartbeats {
 
     /// Bytes that the disk of the data directory had left at the last sample.
     pub(crate) fn disk_free_bytes(&self) -> Option<u64> {
-        self.surroundings.look().vitals.disk_free_bytes
+        self.host.inspect().vitals.disk_free_bytes
     }
 
     fn count_dropped(&self) {
@@ -135,8 +135,8 @@ impl Heartbeats {
         self.refused[reason as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    fn now(&self) -> Moment {
-        Moment {
+    fn now(&self) -> ClockReading {
+        ClockReading {
             monotonic: self.clock.monotonic(),
             wall: self.clock.wall(),
         }
@@ -155,7 +155,7 @@ impl Heartbeats {
                 self.gauges.take(&telemetry, from.ip(), now.monotonic);
             }
             DatagramOpcode::Heartbeat => {
-                let secret_of = |node, key| self.surroundings.accepted_secret(node, key);
+                let secret_of = |node, key| self.host.accepted_secret(node, key);
                 let taken = lock(&self.exchange).receive(&datagram, now, secret_of);
                 if let Err(reason) = taken {
                     self.count_refused(reason);

@@ -44,7 +44,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(25);
 
 /// A connection that lived shorter than this counts as a failed dial, so that a peer that closes at
 /// once is not dialled in a loop.
-const LIFE_MIN: Duration = Duration::from_secs(1);
+const UPTIME_MIN: Duration = Duration::from_secs(1);
 
 /// Consecutive failures before a warning is logged. A restart of the peer causes one.
 const FAILURES_REPORTED: u32 = 3;
@@ -193,7 +193,7 @@ impl Link {
                     self.drive(dialled).await
                 }
             };
-            if lived_from.is_some_and(|from| from.elapsed() >= LIFE_MIN) {
+            if lived_from.is_some_and(|from| from.elapsed() >= UPTIME_MIN) {
                 failures = 0;
             } else {
                 failures += 1;
@@ -201,7 +201,7 @@ impl Link {
             let (peer, class) = (self.peer.get(), self.class);
             tracing::debug!(peer, ?class, reason, failures, "peer link is down");
             if failures >= FAILURES_REPORTED {
-                self.record.tell_away(self.peer, &reason);
+                self.record.log_unreachable(self.peer, &reason);
             }
             self.fail_all(self.next_phase(failures, &reason), &reason);
         }
@@ -457,7 +457,7 @@ impl<'a> Driver<'a> {
                     self.ping = None;
                     self.link.record.set_round_trip(sent.elapsed());
                     // Before its first pong the peer may still reject the connection.
-                    self.link.record.tell_back(self.link.peer);
+                    self.link.record.log_reachable(self.link.peer);
                 }
                 Ok(())
             }

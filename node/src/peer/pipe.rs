@@ -94,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
             if let Some(frame) = decode_frame(&mut self.input, self.length_max).map_err(invalid)? {
                 return Poll::Ready(Ok(Some(frame)));
             }
-            self.make_room();
+            self.reserve_input();
             let read = pin!(self.stream.read_buf(&mut self.input)).poll(context);
             let count = ready!(read)?;
             if count == 0 {
@@ -106,7 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FramePipe<S> {
 
     /// Reserves capacity for the next read. A block is filled before the next is allocated: frames
     /// are slices of their block, and a long-lived frame must not pin a block alone.
-    fn make_room(&mut self) {
+    fn reserve_input(&mut self) {
         let missing = bytes_missing(&self.input).min(RESERVE_BYTES_MAX);
         let spare = self.input.capacity() - self.input.len();
         if spare < missing.max(SPARE_BYTES_MIN) {

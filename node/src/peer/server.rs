@@ -32,15 +32,15 @@ use super::book::PeerRecord;
 use super::frame::{FrameError, FrameKind, Hello, Refusal, RefusalCode, VERSION, Welcome};
 use super::pipe::FramePipe;
 use super::session::Session;
-use super::unauthenticated::{Place, UnauthenticatedConnections};
+use super::unauthenticated::{SlotPermit, UnauthenticatedConnections};
 use super::{PeerLinks, RefusalReason};
-use crate::base::accept::{Accepting, LogLimit};
+use crate::base::accept::{AcceptLoop, LogLimit};
 use crate::base::lock::lock;
 use crate::security::link_secret::HeldSecret;
 use crate::security::tls::{FirstByte, Sniffed, sniff};
 
 /// Timeout for sending a refusal.
-const FAREWELL: Duration = Duration::from_secs(1);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 type PeerStream = TlsStream<Sniffed<BoxStream>>;
 
@@ -66,7 +66,7 @@ impl PeerServer {
             links: links.clone(),
             handler,
             sessions: Mutex::default(),
-            strangers: UnauthenticatedConnections::new(limits),
+            unauthenticated: UnauthenticatedConnections::new(limits),
             refusal_log: Mutex::default(),
         };
         let (stop, stopped) = oneshot::channel();
@@ -97,7 +97,7 @@ async fn accept_loop(
     acceptor: Arc<Acceptor>,
     mut stopped: oneshot::Receiver<()>,
 ) {
-    let mut accepting = Accepting::new(listener, "peer");
+    let mut accepting = AcceptLoop::new(listener, "peer");
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
@@ -105,7 +105,7 @@ async fn accept_loop(
             accepted = accepting.next() => accepted,
             _ = &mut stopped => break,
         };
-        let place = acceptor.strangers.enter(address.ip());
+        let place = acceptor.unauthenticated.enter(address.ip());
         let acceptor = Arc::clone(&acceptor);
         connections.spawn(async move { acceptor.serve(stream, place, address).await });
     }
@@ -129,7 +129,7 @@ struct Acceptor {
     links: PeerLinks,
     handler: Arc<dyn PeerHandler>,
     sessions: Mutex<Sessions>,
-    strangers: Arc<UnauthenticatedConnections>,
+    unauthenticated: Arc<UnauthenticatedConnections>,
     refusal_log: Mutex<LogLimit>,
 }
 
@@ -149,7 +149,7 @@ struct Slot {
 }
 
 impl Acceptor {
-    async fn serve(&self, stream: BoxStream, mut place: Place, address: SocketAddr) {
+    async fn serve(&self, stream: BoxStream, mut place: SlotPermit, address: SocketAddr) {
         let admitted = tokio::select! {
             admitted = self.admit(stream) => admitted,
             () = place.lost() => Err(Refused::new(
@@ -191,7 +191,7 @@ impl Acceptor {
             .and_then(|hello| self.check(&pipe, hello));
         match checked {
             Err(refused) => {
-                say_farewell(&mut pipe, &refused).await;
+                send_refusal(&mut pipe, &refused).await;
                 Err(refused)
             }
             Ok((hello, record)) => Ok(Some((pipe, hello, record))),
@@ -262,9 +262,9 @@ impl Acceptor {
         let (stop, stopped) = oneshot::channel();
         // Dropped when this function ends, which tells a successor that this session is gone.
         let (_alive, ended) = oneshot::channel();
-        let Some(generation) = self.succeed(hello, stop, ended).await else {
+        let Some(generation) = self.replace_session(hello, stop, ended).await else {
             let refused = Refused::new(RefusalReason::Busy, "too many connections of peers");
-            say_farewell(&mut pipe, &refused).await;
+            send_refusal(&mut pipe, &refused).await;
             return Err(refused);
         };
         let open = record.accepted(hello.class);
@@ -330,7 +330,7 @@ impl Acceptor {
     }
 
     /// Replaces the session of this peer and class and waits for its end. `None` at the limit.
-    async fn succeed(
+    async fn replace_session(
         &self,
         hello: &Hello,
         stop: oneshot::Sender<()>,
@@ -378,7 +378,7 @@ fn read_hello(kind: FrameKind, payload: &[u8]) -> Result<Hello, FrameError> {
 }
 
 /// Sends the refusal to the dialler, best effort.
-async fn say_farewell(pipe: &mut FramePipe<PeerStream>, refused: &Refused) {
+async fn send_refusal(pipe: &mut FramePipe<PeerStream>, refused: &Refused) {
     let mut payload = BytesMut::new();
     let code = match refused.reason {
         RefusalReason::Emptied => RefusalCode::Emptied,
@@ -386,11 +386,11 @@ async fn say_farewell(pipe: &mut FramePipe<PeerStream>, refused: &Refused) {
     };
     let text = refused.detail.clone();
     Refusal { code, text }.encode(&mut payload);
-    let farewell = async {
+    let sending = async {
         pipe.write_frame(FrameKind::Refusal, &payload.freeze())
             .await?;
         pipe.shutdown().await
     };
     // The connection is dropped next, whether or not the text arrived.
-    drop(timeout(FAREWELL, farewell).await);
+    drop(timeout(REFUSAL_TIMEOUT, sending).await);
 }

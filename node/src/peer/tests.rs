@@ -37,7 +37,7 @@ mod security;
 const START: WallMillis = WallMillis::new(1_767_225_600_000);
 
 /// Longer than anything here takes; a test that reaches it has failed.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 
@@ -68,7 +68,7 @@ fn material(bundle: &Bundle, clock: Arc<dyn Clock>) -> TlsMaterial {
 }
 
 /// Short handshake timeouts, for tests of slow peers.
-fn hasty_limits() -> PeerLimits {
+fn short_handshake_limits() -> PeerLimits {
     PeerLimits {
         handshake: Duration::from_millis(200),
         hello: Duration::from_millis(200),
@@ -206,7 +206,7 @@ async fn wait_until(condition: impl Fn() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, reached)
+    tokio::time::timeout(TEST_TIMEOUT, reached)
         .await
         .expect("the condition is reached in time");
 }
@@ -214,7 +214,7 @@ async fn wait_until(condition: impl Fn() -> bool) {
 async fn call(links: &PeerLinks, peer: u16, request: &'static str) -> Result<Bytes, BusError> {
     let request = Bytes::from_static(request.as_bytes());
     links
-        .call(node_id(peer), PeerClass::Control, request, PATIENCE)
+        .call(node_id(peer), PeerClass::Control, request, TEST_TIMEOUT)
         .await
 }
 
@@ -278,7 +278,7 @@ async fn is_closed<S>(pipe: &mut FramePipe<S>) -> bool
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
 {
-    let read = tokio::time::timeout(PATIENCE, pipe.read_frame()).await;
+    let read = tokio::time::timeout(TEST_TIMEOUT, pipe.read_frame()).await;
     read.expect("the connection ends in time").is_err()
 }
 

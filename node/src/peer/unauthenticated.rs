@@ -32,8 +32,8 @@ struct UnauthenticatedConnection {
 }
 
 /// The slot of one connection, freed on drop.
-pub(super) struct Place {
-    strangers: Arc<UnauthenticatedConnections>,
+pub(super) struct SlotPermit {
+    unauthenticated: Arc<UnauthenticatedConnections>,
     number: u64,
     stay: oneshot::Receiver<()>,
 }
@@ -48,14 +48,14 @@ impl UnauthenticatedConnections {
     }
 
     /// Takes a slot. At a limit, evicts the oldest connection of this source or of all sources.
-    pub(super) fn enter(self: &Arc<Self>, address: IpAddr) -> Place {
+    pub(super) fn enter(self: &Arc<Self>, address: IpAddr) -> SlotPermit {
         let source = source_of(address);
         let (sender, stay) = oneshot::channel();
         let mut table = lock(&self.table);
         let of_source = table
             .waiting
             .iter()
-            .filter(|(_, stranger)| stranger.source == source);
+            .filter(|(_, connection)| connection.source == source);
         let oldest = of_source.clone().next().map(|(number, _)| *number);
         if of_source.count() >= self.per_source_max {
             oldest.and_then(|number| table.waiting.remove(&number));
@@ -64,20 +64,20 @@ impl UnauthenticatedConnections {
         }
         let number = table.next;
         table.next += 1;
-        let stranger = UnauthenticatedConnection {
+        let connection = UnauthenticatedConnection {
             source,
             _stay: sender,
         };
-        table.waiting.insert(number, stranger);
-        Place {
-            strangers: Arc::clone(self),
+        table.waiting.insert(number, connection);
+        SlotPermit {
+            unauthenticated: Arc::clone(self),
             number,
             stay,
         }
     }
 }
 
-impl Place {
+impl SlotPermit {
     /// Resolves when the connection is evicted.
     pub(super) async fn lost(&mut self) {
         // The sender is never used, only dropped.
@@ -85,9 +85,11 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for SlotPermit {
     fn drop(&mut self) {
-        lock(&self.strangers.table).waiting.remove(&self.number);
+        lock(&self.unauthenticated.table)
+            .waiting
+            .remove(&self.number);
     }
 }
 
@@ -106,7 +108,7 @@ mod tests {
 
     use super::*;
 
-    fn strangers(count_max: usize, per_source_max: usize) -> Arc<UnauthenticatedConnections> {
+    fn unauthenticated(count_max: usize, per_source_max: usize) -> Arc<UnauthenticatedConnections> {
         UnauthenticatedConnections::new(&PeerLimits {
             strangers: count_max,
             strangers_per_source: per_source_max,
@@ -114,7 +116,7 @@ mod tests {
         })
     }
 
-    fn lost(places: &mut [Place]) -> Vec<bool> {
+    fn lost(places: &mut [SlotPermit]) -> Vec<bool> {
         places
             .iter_mut()
             .map(|place| place.stay.try_recv() == Err(TryRecvError::Closed))
@@ -123,13 +125,13 @@ mod tests {
 
     #[test]
     fn newcomer_takes_the_place_of_the_oldest() {
-        let strangers = strangers(2, 2);
+        let unauthenticated = unauthenticated(2, 2);
         let mut places: Vec<_> = (0..3)
-            .map(|host| strangers.enter([10, 0, 0, host].into()))
+            .map(|host| unauthenticated.enter([10, 0, 0, host].into()))
             .collect();
         assert_eq!(lost(&mut places), [true, false, false]);
         drop(places.remove(1));
-        let mut newcomer = [strangers.enter([10, 0, 0, 9].into())];
+        let mut newcomer = [unauthenticated.enter([10, 0, 0, 9].into())];
         assert_eq!(
             lost(&mut places),
             [true, false],
@@ -140,10 +142,10 @@ mod tests {
 
     #[test]
     fn one_source_cannot_take_all_places() {
-        let strangers = strangers(4, 2);
+        let unauthenticated = unauthenticated(4, 2);
         let greedy = [10, 0, 0, 1].into();
         let mut places: Vec<_> = [[10, 0, 0, 2].into(), greedy, greedy, greedy, greedy]
-            .map(|address| strangers.enter(address))
+            .map(|address| unauthenticated.enter(address))
             .into();
         assert_eq!(lost(&mut places), [false, true, true, false, false]);
     }

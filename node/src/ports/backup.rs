@@ -117,7 +117,7 @@ impl BackupService {
     }
 
     async fn begin(self: &Arc<Self>, deadline: Duration) -> Answer {
-        check_room(&lock(&self.copies))?;
+        check_capacity(&lock(&self.copies))?;
         let state = self.parts.raft.pin_state(deadline).await;
         let state = state.map_err(|error| refusal(&error))?;
         let backup = Backup {
@@ -134,10 +134,10 @@ impl BackupService {
         {
             let mut copies = lock(&self.copies);
             // Others may have begun meanwhile.
-            check_room(&copies)?;
+            check_capacity(&copies)?;
             copies.insert(number, copying);
         }
-        tokio::spawn(forget_silent(Arc::downgrade(self), number));
+        tokio::spawn(expire_idle(Arc::downgrade(self), number));
         let content = backup.encode();
         let mut answer = BytesMut::with_capacity(8 + content.len());
         answer.put_u64(number);
@@ -182,7 +182,7 @@ fn is_complete(step: &[u8]) -> bool {
     step.is_ok_and(|step| step.end.complete.unwrap_or(true))
 }
 
-fn check_room(copies: &BTreeMap<u64, Copying>) -> Result<(), (Status, String)> {
+fn check_capacity(copies: &BTreeMap<u64, Copying>) -> Result<(), (Status, String)> {
     if copies.len() < COPIES_MAX {
         return Ok(());
     }
@@ -199,15 +199,15 @@ fn refusal(error: &PinError) -> (Status, String) {
 }
 
 /// Releases a copy once it has been idle for too long.
-async fn forget_silent(desk: Weak<BackupService>, number: u64) {
+async fn expire_idle(service: Weak<BackupService>, number: u64) {
     let mut wait = SILENCE_MAX;
     loop {
         sleep(wait).await;
-        let Some(desk) = desk.upgrade() else {
+        let Some(service) = service.upgrade() else {
             return;
         };
-        let now = desk.parts.clock.monotonic();
-        let mut copies = lock(&desk.copies);
+        let now = service.parts.clock.monotonic();
+        let mut copies = lock(&service.copies);
         let Some(copying) = copies.get(&number) else {
             return;
         };

@@ -27,9 +27,9 @@ use tokio::time::MissedTickBehavior;
 use super::connections::caller::Caller;
 use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
-use crate::base::accept::{Accepting, asked_to_stop};
+use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
-use crate::observe::DoorReason;
+use crate::observe::HandshakeRefusal;
 use crate::security::tls::{Accepted, PortTls};
 
 pub(crate) use scan_snapshots::ScanSnapshots;
@@ -44,10 +44,10 @@ const PORT: &str = "client";
 const GREETING_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Interval for releasing expired scan snapshots.
-const MOMENTS_PERIOD: Duration = Duration::from_secs(10);
+const SNAPSHOT_EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 
 /// Maximum concurrent rejections. Further connections are closed without a message.
-const TURNED_AWAY_COUNT_MAX: usize = 64;
+const REJECTING_COUNT_MAX: usize = 64;
 
 const TLS_ONLY: &str = "this port speaks TLS: give --ca, --cert and --key";
 
@@ -60,20 +60,20 @@ pub(crate) async fn run(
     port: Arc<PortContext>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let mut accepting = Accepting::new(listener, PORT);
+    let mut accepting = AcceptLoop::new(listener, PORT);
     let mut connections = JoinSet::new();
-    let mut turned_away = JoinSet::new();
-    let mut looks = tokio::time::interval(MOMENTS_PERIOD);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut rejected = JoinSet::new();
+    let mut checks = tokio::time::interval(SNAPSHOT_EXPIRY_PERIOD);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        while turned_away.try_join_next().is_some() {}
+        while rejected.try_join_next().is_some() {}
         let (stream, address, unauthenticated) = tokio::select! {
             Some(ended) = connections.join_next() => {
                 log_panic(ended);
                 continue;
             }
             () = asked_to_stop(&mut stop) => break,
-            _ = looks.tick() => {
+            _ = checks.tick() => {
                 port.scan_snapshots.expire(port.clock.monotonic());
                 continue;
             }
@@ -88,9 +88,9 @@ pub(crate) async fn run(
             });
             continue;
         }
-        port.slots.refused(DoorReason::Crowded);
-        if turned_away.len() < TURNED_AWAY_COUNT_MAX {
-            turned_away.spawn(closing::turn_away(stream, Status::Overloaded, CROWDED));
+        port.slots.refused(HandshakeRefusal::Crowded);
+        if rejected.len() < REJECTING_COUNT_MAX {
+            rejected.spawn(closing::reject(stream, Status::Overloaded, CROWDED));
         }
     }
     drop(accepting);
@@ -101,10 +101,10 @@ pub(crate) async fn run(
 
 /// The next connection, with a slot if one is free. Cancel-safe.
 async fn accept(
-    accepting: &mut Accepting,
+    accepting: &mut AcceptLoop,
     slots: &ConnectionSlots,
 ) -> (BoxStream, SocketAddr, Option<UnauthenticatedSlot>) {
-    let place = slots.wait_for_place().await;
+    let place = slots.wait_for_permit().await;
     let (stream, address) = accepting.next().await;
     let place = place.or_else(|| slots.place());
     let unauthenticated = place.map(|place| slots.unauthenticated(place));
@@ -130,9 +130,9 @@ async fn greet_and_serve(
             connection::serve(stream, Some(unauthenticated), session, port, stop).await
         }
         Accepted::NotTls(stream) => {
-            let (metrics, reason) = (port.slots.metrics(), DoorReason::Plaintext);
-            metrics.turned_away(PORT, reason, address, None, &"it does not speak TLS");
-            closing::turn_away(stream, Status::Refused, TLS_ONLY).await?;
+            let (metrics, reason) = (port.slots.metrics(), HandshakeRefusal::Plaintext);
+            metrics.rejected(PORT, reason, address, None, &"it does not speak TLS");
+            closing::reject(stream, Status::Refused, TLS_ONLY).await?;
             Ok(connection::End::Refused)
         }
     }

@@ -8,9 +8,9 @@ pub(crate) mod connection;
 pub(crate) mod connection_slots;
 mod context;
 pub(crate) mod footprint;
-pub(crate) mod holdings;
 pub(crate) mod lane;
 pub(crate) mod mailbox;
+pub(crate) mod memory_use;
 pub(crate) mod output;
 mod slow_log;
 

@@ -18,7 +18,7 @@ use kelp_client::{BoxStream, Listener};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::base::accept::Accepting;
+use crate::base::accept::AcceptLoop;
 use crate::observe::{ConnectionMetrics, Observer};
 use crate::security::tls::{PortStream, PortTls};
 
@@ -80,7 +80,7 @@ pub async fn run(
         readiness,
     });
     let enter = |stream, address| enter(stream, address, tls.clone(), Arc::clone(&refusals));
-    let accepting = Accepting::new(listener, "http");
+    let accepting = AcceptLoop::new(listener, "http");
     connections::serve(accepting, CONNECTIONS_MAX, &router, enter, stop).await;
 }
 

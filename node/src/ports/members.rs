@@ -70,7 +70,7 @@ impl MemberService {
     }
 
     /// Sets the source of this node's reports.
-    pub(crate) fn tell_reports(&self, reports: &Arc<dyn Reports>) {
+    pub(crate) fn set_reports(&self, reports: &Arc<dyn Reports>) {
         // Only the first is kept: a node opens its ports once.
         self.reports.get_or_init(|| Arc::downgrade(reports));
     }

@@ -39,9 +39,9 @@ use super::connections::connection;
 use super::connections::connection::End;
 use super::connections::connection_slots::ClientSlot;
 use super::connections::log_panic;
-use crate::base::accept::{Accepting, asked_to_stop};
+use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
-use crate::observe::{DoorReason, RespMetrics};
+use crate::observe::{HandshakeRefusal, RespMetrics};
 use crate::peer::PeerLinks;
 use crate::security::tls::{Accepted, PortTls};
 
@@ -57,7 +57,7 @@ const PORT: &str = "redis";
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Maximum concurrent rejections. Further connections are closed without a message.
-const TURNED_AWAY_COUNT_MAX: usize = 64;
+const REJECTING_COUNT_MAX: usize = 64;
 
 const FULL: &str = "-ERR max number of clients reached\r\n";
 
@@ -122,11 +122,11 @@ pub(crate) async fn run(
     context: Arc<RedisContext>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let mut accepting = Accepting::new(listener, PORT);
+    let mut accepting = AcceptLoop::new(listener, PORT);
     let mut connections = JoinSet::new();
-    let mut turned_away = JoinSet::new();
+    let mut rejected = JoinSet::new();
     loop {
-        while turned_away.try_join_next().is_some() {}
+        while rejected.try_join_next().is_some() {}
         let (stream, address) = tokio::select! {
             Some(ended) = connections.join_next() => {
                 log_panic(ended);
@@ -141,8 +141,8 @@ pub(crate) async fn run(
                 let ended = meet_and_serve(stream, address, slot, &tls, context, stop).await;
                 tracing::debug!(?ended, "redis connection ended");
             });
-        } else if turned_away.len() < TURNED_AWAY_COUNT_MAX {
-            turned_away.spawn(turn_away(stream, FULL));
+        } else if rejected.len() < REJECTING_COUNT_MAX {
+            rejected.spawn(reject(stream, FULL));
         }
     }
     drop(accepting);
@@ -184,16 +184,16 @@ async fn meet_and_serve(
             connection::serve(stream, None, session, port, stop).await
         }
         Accepted::NotTls(stream) => {
-            let (connections, reason) = (context.port.slots.metrics(), DoorReason::Plaintext);
-            connections.turned_away(PORT, reason, address, None, &"it does not speak TLS");
-            turn_away(stream, TLS_ONLY).await?;
+            let (connections, reason) = (context.port.slots.metrics(), HandshakeRefusal::Plaintext);
+            connections.rejected(PORT, reason, address, None, &"it does not speak TLS");
+            reject(stream, TLS_ONLY).await?;
             Ok(End::Refused)
         }
     }
 }
 
 /// Sends an error to a rejected client and closes.
-async fn turn_away<S>(mut stream: S, text: &str) -> io::Result<()>
+async fn reject<S>(mut stream: S, text: &str) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {

@@ -37,7 +37,8 @@ impl Addresses for PeerLinks {
 }
 
 pub(crate) use message::{
-    DISCOVER, Found, Standing, decode_reply, decode_request, encode_reply, encode_request,
+    DISCOVER, DiscoveryReply, MemberStatus, decode_reply, decode_request, encode_reply,
+    encode_request,
 };
 pub use search::Refusal;
 pub(crate) use search::{SearchParts, search};

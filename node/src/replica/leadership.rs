@@ -37,17 +37,17 @@ pub(crate) struct Leadership {
 struct State {
     route: Option<Route>,
     /// Since when there is no route.
-    nowhere_since: Option<Monotonic>,
+    leaderless_since: Option<Monotonic>,
     /// Incremented by each refresh.
-    look: u64,
+    generation: u64,
 }
 
 impl Leadership {
     pub(crate) fn new(raft: Raft, clock: Arc<dyn Clock>, timing: Timing) -> Self {
         let state = State {
             route: None,
-            nowhere_since: Some(clock.monotonic()),
-            look: 0,
+            leaderless_since: Some(clock.monotonic()),
+            generation: 0,
         };
         let leadership = Self {
             raft,
@@ -69,7 +69,7 @@ impl Leadership {
         let limit = self.election_max * LOST_AFTER_ELECTIONS;
         let now = self.clock.monotonic();
         self.state()
-            .nowhere_since
+            .leaderless_since
             .is_some_and(|since| now.saturating_duration_since(since) > limit)
     }
 
@@ -81,17 +81,17 @@ impl Leadership {
         );
         let now = self.clock.monotonic();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.nowhere_since = match route {
-            None => state.nowhere_since.or(Some(now)),
+        state.leaderless_since = match route {
+            None => state.leaderless_since.or(Some(now)),
             Some(_) => None,
         };
         state.route = route;
-        state.look += 1;
+        state.generation += 1;
     }
 
     /// The refresh count, for cache invalidation. It changes a few dozen times per second.
-    pub(crate) fn look(&self) -> u64 {
-        self.state().look
+    pub(crate) fn generation(&self) -> u64 {
+        self.state().generation
     }
 
     /// Counts the changes of role, leader, term and membership.

@@ -46,7 +46,7 @@ pub(crate) trait Waiter: Send + Sync + 'static {
     /// Provides the view for the read `token`.
     fn view_ready(&self, token: u32, view: StateView);
     /// The piggybacked read `token` failed: its sub-batch was not executed or was skipped here.
-    fn ride_lost(&self, token: u32);
+    fn piggyback_lost(&self, token: u32);
 }
 
 /// Whether the planted bug that treats late replies as lost is active.
@@ -92,7 +92,7 @@ impl Proposer {
         }
     }
 
-    /// Queues the command that `encode` appends. With `behind_rides`, earlier piggybacked reads of
+    /// Queues the command that `encode` appends. With `after_reads`, earlier piggybacked reads of
     /// the connection do not see it.
     ///
     /// # Errors
@@ -100,14 +100,14 @@ impl Proposer {
     pub(crate) fn write<E: FnOnce(&mut BytesMut)>(
         &self,
         order: &mut ConnectionOrder,
-        behind_rides: bool,
+        after_reads: bool,
         deadline: Monotonic,
         ticket: Ticket,
         encode: E,
     ) -> Result<(), E> {
         let mut unused = Some(encode);
         let mut outbox = self.lock();
-        let pushed = outbox.push(order, behind_rides, deadline, ticket, |buffer| {
+        let pushed = outbox.push(order, after_reads, deadline, ticket, |buffer| {
             if let Some(encode) = unused.take() {
                 encode(buffer);
             }
@@ -138,9 +138,9 @@ impl Proposer {
         if !places.is_empty() {
             outbox.give_up(now, |ticket| places.contains(&place(&ticket.waiter)));
         }
-        let told = outbox.expire(now);
+        let outcomes = outbox.expire(now);
         drop(outbox);
-        Self::tell(told);
+        Self::notify(outcomes);
     }
 
     /// Whether writes are backing up, so that clients with writes in flight should wait.
@@ -149,8 +149,8 @@ impl Proposer {
     }
 
     /// Piggybacks a read on unsent writes. Returns false if it needs a ReadIndex round instead.
-    pub(crate) fn ride(&self, order: &mut ConnectionOrder, ticket: Ticket) -> bool {
-        self.lock().ride(order, ticket).is_ok()
+    pub(crate) fn piggyback(&self, order: &mut ConnectionOrder, ticket: Ticket) -> bool {
+        self.lock().piggyback(order, ticket).is_ok()
     }
 
     pub(crate) fn metrics(&self) -> Arc<OutboxMetrics> {
@@ -170,10 +170,10 @@ impl Proposer {
 
     /// Refuses all writes that have not been sent.
     pub(crate) fn refuse_unsent(&self, refusal: Refusal) {
-        let (told, riders) = self.lock().refuse_unsent(refusal);
-        Self::tell(told);
-        for rider in riders {
-            rider.waiter.ride_lost(rider.token);
+        let (outcomes, readers) = self.lock().refuse_unsent(refusal);
+        Self::notify(outcomes);
+        for reader in readers {
+            reader.waiter.piggyback_lost(reader.token);
         }
     }
 
@@ -202,8 +202,8 @@ impl Proposer {
         )
     }
 
-    fn tell(told: Outcomes<Ticket>) {
-        for (ticket, outcome) in told {
+    fn notify(outcomes: Outcomes<Ticket>) {
+        for (ticket, outcome) in outcomes {
             ticket.waiter.written(ticket.token, outcome);
         }
     }
@@ -227,8 +227,8 @@ impl Proposer {
             .lock()
             .executed(sub_batch.batch, sub_batch.outcome, index);
         match executed {
-            Ok(Some(told)) => {
-                Self::tell(told);
+            Ok(Some(outcomes)) => {
+                Self::notify(outcomes);
                 // The window has capacity again.
                 self.wake.notify_one();
             }
@@ -248,9 +248,11 @@ impl ApplyObserver for Proposer {
             if !matches!(sub_batch.outcome, SubBatchOutcome::Executed(_)) {
                 continue;
             }
-            let riders = self.lock().applied(sub_batch.batch);
-            for rider in riders {
-                rider.waiter.view_ready(rider.token, sub_batch.view.clone());
+            let readers = self.lock().applied(sub_batch.batch);
+            for reader in readers {
+                reader
+                    .waiter
+                    .view_ready(reader.token, sub_batch.view.clone());
             }
         }
     }
@@ -259,9 +261,9 @@ impl ApplyObserver for Proposer {
         let Some((_, last)) = own_last.filter(|(boot, _)| *boot == self.boot) else {
             return;
         };
-        let riders = self.lock().skipped(last);
-        for rider in riders {
-            rider.waiter.ride_lost(rider.token);
+        let readers = self.lock().skipped(last);
+        for reader in readers {
+            reader.waiter.piggyback_lost(reader.token);
         }
     }
 }

@@ -21,5 +21,5 @@ mod position;
 pub(crate) use exchange::{Exchange, ExchangeParts};
 pub(crate) use file::read_any_slot;
 pub(crate) use gate::{Gate, GatedBus};
-pub(crate) use memory::Memory;
+pub(crate) use memory::PeerPositions;
 pub(crate) use message::{POSITIONS, read_any_positions};

@@ -28,7 +28,7 @@ const ID_BYTES: usize = 8;
 
 /// A secret stays valid this long after its connection is closed or replaced: longer than a
 /// datagram is in flight, and short enough to limit the use of a stolen one.
-pub(crate) const SECRET_AFTERLIFE: Duration = Duration::from_secs(10);
+pub(crate) const SECRET_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The secret of one connection in one direction.
 pub(crate) struct LinkSecret {
@@ -115,7 +115,7 @@ struct Kept {
 
 impl Kept {
     fn retire(&mut self, now: Monotonic) {
-        self.until.get_or_insert(now + SECRET_AFTERLIFE);
+        self.until.get_or_insert(now + SECRET_GRACE_PERIOD);
     }
 
     fn is_valid(&self, now: Monotonic) -> bool {

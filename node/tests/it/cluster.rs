@@ -29,7 +29,7 @@ use crate::limited_fs::LimitedFs;
 use crate::links::TestTransport;
 
 /// Long enough that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node on its own runtime, so that all its tasks can be killed together.
 pub(crate) struct TestNode {
@@ -39,7 +39,7 @@ pub(crate) struct TestNode {
     /// The Redis address.
     pub(crate) resp: String,
     /// Overrides the advertised client address.
-    told_client: Option<String>,
+    advertised_client: Option<String>,
     /// Seed addresses, used instead of a list of initial members.
     seeds: Option<Vec<String>>,
     pub(crate) disk: LimitedFs,
@@ -49,8 +49,11 @@ pub(crate) struct TestNode {
 
 impl TestNode {
     /// The member entry that it advertises.
-    fn told(&self) -> Member {
-        let client = self.told_client.as_ref().unwrap_or(&self.member.client);
+    fn advertised(&self) -> Member {
+        let client = self
+            .advertised_client
+            .as_ref()
+            .unwrap_or(&self.member.client);
         Member {
             client: client.clone(),
             ..self.member.clone()
@@ -189,12 +192,12 @@ impl TestCluster {
             options,
         };
         for (id, member) in cluster.members.clone() {
-            cluster.equip(id, member, None);
+            cluster.prepare_node(id, member, None);
         }
         let mut nodes = cluster.nodes.iter_mut();
         if let Some(hidden) = nodes.find(|node| Some(node.id.get()) == options.hidden) {
-            hidden.told_client = Some(free_address().to_string());
-            cluster.members.insert(hidden.id, hidden.told());
+            hidden.advertised_client = Some(free_address().to_string());
+            cluster.members.insert(hidden.id, hidden.advertised());
         }
         for at in 0..cluster.nodes.len() {
             cluster.start_node(at);
@@ -203,7 +206,7 @@ impl TestCluster {
     }
 
     /// Makes a node that does not run yet.
-    fn equip(&mut self, id: NodeId, member: Member, seeds: Option<Vec<String>>) -> usize {
+    fn prepare_node(&mut self, id: NodeId, member: Member, seeds: Option<Vec<String>>) -> usize {
         let transport = TestTransport::default();
         transport.block_udp(self.options.udp_blocked);
         self.nodes.push(TestNode {
@@ -211,7 +214,7 @@ impl TestCluster {
             member,
             transport,
             resp: free_address().to_string(),
-            told_client: None,
+            advertised_client: None,
             seeds,
             disk: LimitedFs::default(),
             runtime: None,
@@ -229,7 +232,7 @@ impl TestCluster {
     pub(crate) fn newcomer_at(&mut self, id: u16, known: usize) -> usize {
         let seeds = vec![self.nodes[known].member.peer.clone()];
         let (id, member) = member(id);
-        self.equip(id, member, Some(seeds))
+        self.prepare_node(id, member, Some(seeds))
     }
 
     /// Moves a stopped node to new ports. It gets only seeds, not the member list.
@@ -274,10 +277,10 @@ impl TestCluster {
         let runtime = node.runtime.take().expect("the node runs");
         let running = node.node.take().expect("the node runs");
         let failed =
-            runtime.block_on(async { tokio::time::timeout(PATIENCE, running.failed()).await });
+            runtime.block_on(async { tokio::time::timeout(TIMEOUT, running.failed()).await });
         drop(running);
         // Its directory is free when this returns.
-        runtime.shutdown_timeout(PATIENCE);
+        runtime.shutdown_timeout(TIMEOUT);
         failed.expect("the node ends by itself")
     }
 
@@ -443,7 +446,7 @@ impl TestCluster {
                 Some(_) => BTreeMap::new(),
                 None => self.members.clone(),
             },
-            advertised: Some(test_node.told()),
+            advertised: Some(test_node.advertised()),
             seeds: test_node.seeds.clone().unwrap_or_default(),
             timing: Timing::default(),
             telemetry: self.options.telemetry,
@@ -547,7 +550,7 @@ pub(crate) async fn eventually<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T 
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, asked)
+    tokio::time::timeout(TIMEOUT, asked)
         .await
         .expect("it happens within the time")
 }
@@ -558,9 +561,9 @@ pub(crate) fn runtime() -> Runtime {
 }
 
 /// Options for a request that may take long.
-pub(crate) fn patient() -> RequestOptions {
+pub(crate) fn long_timeout() -> RequestOptions {
     RequestOptions {
-        timeout: Some(PATIENCE),
+        timeout: Some(TIMEOUT),
         ..RequestOptions::default()
     }
 }

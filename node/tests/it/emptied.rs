@@ -1,6 +1,6 @@
 //! A node with an emptied data directory has lost its votes, so the cluster refuses it.
 
-use crate::cluster::{TestCluster, patient};
+use crate::cluster::{TestCluster, long_timeout};
 
 /// A write and a read through each node; with them its announcement is applied everywhere.
 fn use_all(cluster: &TestCluster, nodes: &[usize], round: &str) {
@@ -8,10 +8,16 @@ fn use_all(cluster: &TestCluster, nodes: &[usize], round: &str) {
     runtime.block_on(async {
         for at in nodes {
             let key = format!("{round}-{at}");
-            let written = cluster.client(*at).put_with(&key, "v", &patient()).await;
+            let written = cluster
+                .client(*at)
+                .put_with(&key, "v", &long_timeout())
+                .await;
             written.expect("executed");
             for reader in nodes {
-                let found = cluster.client(*reader).get_with(&key, &patient()).await;
+                let found = cluster
+                    .client(*reader)
+                    .get_with(&key, &long_timeout())
+                    .await;
                 assert!(found.expect("served").is_some(), "{key} through {reader}");
             }
         }

@@ -36,7 +36,7 @@ fn each_candidate_leads_once_and_alone() {
 }
 
 #[test]
-fn each_task_is_done_by_one_who_lives() {
+fn each_task_is_done_by_a_surviving_worker() {
     let done = on_cluster(work_queue::run).expect("served");
     assert_eq!(done.len(), 10, "{done:?}");
     let by_living = |result: &[u8]| result == b"by ann" || result == b"by eve";

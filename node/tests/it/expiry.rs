@@ -13,7 +13,7 @@ use crate::cluster::{TestCluster, eventually, runtime};
 const TTL: Duration = Duration::from_millis(700);
 
 /// Time allowed for an expiry: a check every 100 ms, plus a write on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 async fn record(client: &Client, key: &str) -> Option<Record> {
     client.get(key).await.expect("served")
@@ -22,7 +22,7 @@ async fn record(client: &Client, key: &str) -> Option<Record> {
 /// Polls until the key is gone, and returns the elapsed time.
 async fn lifetime(client: &Client, key: &str, since: Instant) -> Duration {
     while record(client, key).await.is_some() {
-        assert!(since.elapsed() < PATIENCE, "{key} is still there");
+        assert!(since.elapsed() < TIMEOUT, "{key} is still there");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     since.elapsed()
@@ -96,7 +96,7 @@ fn a_transaction_and_a_conditional_write_give_deadlines_too() {
 }
 
 #[test]
-fn a_time_that_nobody_means_is_refused() {
+fn an_out_of_range_expiry_is_refused() {
     let cluster = TestCluster::start(1);
     runtime().block_on(async {
         let client = cluster.client(0);

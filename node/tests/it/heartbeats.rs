@@ -7,7 +7,7 @@ use std::time::Duration;
 use kelp_node::node::TelemetryMode;
 use kelp_node::status_report::{ReportedHeartbeat, ReportedRole};
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, patient, runtime};
+use crate::cluster::{ClusterOptions, TestCluster, eventually, long_timeout, runtime};
 
 /// Waits until all peer heartbeats in a node's report match the predicate.
 async fn heard(
@@ -94,7 +94,7 @@ fn a_cluster_whose_udp_is_blocked_serves_and_says_so() {
         let client = cluster.client(at);
         let key = format!("key{at}");
         runtime
-            .block_on(client.put_with(key.as_bytes(), b"value", &patient()))
+            .block_on(client.put_with(key.as_bytes(), b"value", &long_timeout()))
             .expect("writes need no heartbeats");
     }
     for at in 0..3 {

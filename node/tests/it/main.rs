@@ -1,10 +1,11 @@
 //! Whole nodes in one process, on loopback sockets, with links that can be held and broken.
 
+mod admission;
 mod backup;
 mod cluster;
 mod conditional;
 mod disk;
-mod door;
+mod disk_space;
 mod emptied;
 mod exactly_once;
 mod examples;
@@ -23,7 +24,6 @@ mod redis;
 mod reports;
 mod resend;
 mod rolled_back;
-mod room;
 mod serving;
 mod watching;
 mod withdrawn;

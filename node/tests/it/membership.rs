@@ -2,7 +2,7 @@
 
 use kelp_node::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 
-use crate::cluster::{TestCluster, eventually, patient, runtime};
+use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
 
 pub(crate) fn change(
     cluster: &TestCluster,
@@ -22,7 +22,9 @@ pub(crate) async fn change_at(
         change,
     };
     let client = cluster.client(at);
-    let reply = client.change_members(&request.encode(), &patient()).await;
+    let reply = client
+        .change_members(&request.encode(), &long_timeout())
+        .await;
     let reply = reply.map_err(|error| error.to_string())?;
     Ok(ChangeDone::decode(&reply).expect("the answer is understood"))
 }
@@ -48,12 +50,12 @@ pub(crate) fn wait_for_voters(cluster: &TestCluster, at: usize, count: usize) {
 }
 
 async fn put(cluster: &TestCluster, at: usize, key: &str) {
-    let written = cluster.client(at).put_with(key, "v", &patient()).await;
+    let written = cluster.client(at).put_with(key, "v", &long_timeout()).await;
     written.expect("executed");
 }
 
 async fn has(cluster: &TestCluster, at: usize, key: &str) -> bool {
-    let found = cluster.client(at).get_with(key, &patient()).await;
+    let found = cluster.client(at).get_with(key, &long_timeout()).await;
     found.expect("served").is_some()
 }
 
@@ -99,7 +101,7 @@ fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
 }
 
 #[test]
-fn a_node_that_nobody_let_in_and_one_of_another_cluster_are_refused() {
+fn a_non_member_and_a_node_of_another_cluster_are_refused() {
     let mut cluster = TestCluster::start(1);
     let stranger = cluster.newcomer(7);
     let reason = cluster.start_refused(stranger);

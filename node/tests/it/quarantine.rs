@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kelp_node::members::{RequestedChange, RequestedMember};
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, patient};
+use crate::cluster::{ClusterOptions, TestCluster, eventually, long_timeout};
 use crate::membership::{change, change_at, wait_for_voters};
 
 /// Every record goes to a table soon, and no block stays in memory.
@@ -20,14 +20,14 @@ fn cluster() -> TestCluster {
 }
 
 /// Usually longer than a lookup on a busy machine.
-const LOOK_TIME: Duration = Duration::from_millis(500);
+const LOOKUP_TIME: Duration = Duration::from_millis(500);
 
 /// Corrupts and reads all tables of a node. Returns their names and the first one detected.
 async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) {
     let client = cluster.client(at);
     let keys: Vec<String> = (0..20).map(|number| format!("key{number}")).collect();
     for key in &keys {
-        let written = client.put_with(key, "v".repeat(500), &patient()).await;
+        let written = client.put_with(key, "v".repeat(500), &long_timeout()).await;
         written.expect("executed");
     }
     let mut damaged = BTreeSet::new();
@@ -42,7 +42,7 @@ async fn damage(cluster: &TestCluster, at: usize) -> (BTreeSet<String>, String) 
             // Once the node stops, the client would keep retrying.
             tokio::select! {
                 _ = client.get(key) => {}
-                () = tokio::time::sleep(LOOK_TIME) => {}
+                () = tokio::time::sleep(LOOKUP_TIME) => {}
             }
             if let Some(found) = cluster.damaged_file(at) {
                 return Some(found);
@@ -70,9 +70,9 @@ fn a_leader_with_a_damaged_table_is_fenced_and_the_others_go_on_and_know() {
     runtime.block_on(async {
         for at in &others {
             let client = cluster.client(*at);
-            let found = client.get_with("key0", &patient()).await;
+            let found = client.get_with("key0", &long_timeout()).await;
             assert!(found.expect("served").is_some(), "nothing is lost");
-            let written = client.put_with("more", "v", &patient()).await;
+            let written = client.put_with("more", "v", &long_timeout()).await;
             written.expect("executed");
             eventually(async || {
                 let report = cluster.report(*at).await.ok()?;
@@ -90,7 +90,7 @@ fn a_leader_with_a_damaged_table_is_fenced_and_the_others_go_on_and_know() {
 }
 
 #[test]
-fn a_member_that_is_back_on_a_whole_directory_ends_the_alarm() {
+fn a_member_that_is_back_on_an_intact_directory_clears_the_alarm() {
     let mut cluster = cluster();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
     let (damaged, _) = runtime.block_on(damage(&cluster, 2));
@@ -123,7 +123,7 @@ fn a_member_that_is_back_on_a_whole_directory_ends_the_alarm() {
 }
 
 #[test]
-fn a_replica_that_holds_something_else_is_found_and_begins_anew() {
+fn a_diverged_replica_is_detected_and_rebuilt() {
     let options = ClusterOptions {
         compared_every: Some(Duration::from_millis(200)),
         ..ClusterOptions::default()
@@ -135,11 +135,11 @@ fn a_replica_that_holds_something_else_is_found_and_begins_anew() {
     runtime.block_on(async {
         let client = cluster.client(leader);
         for key in ["a", "b", "c"] {
-            let written = client.put_with(key, "v", &patient()).await;
+            let written = client.put_with(key, "v", &long_timeout()).await;
             written.expect("executed");
         }
         // The read waits until the node has applied them.
-        let found = cluster.client(wrong).get_with("b", &patient()).await;
+        let found = cluster.client(wrong).get_with("b", &long_timeout()).await;
         assert!(found.expect("served").is_some());
     });
     cluster.falsify(wrong, "b");
@@ -176,7 +176,7 @@ fn a_replica_that_holds_something_else_is_found_and_begins_anew() {
     wait_for_voters(&cluster, wrong, 3);
     let found = runtime.block_on(async {
         let client = cluster.client(wrong);
-        client.get_with("b", &patient()).await.expect("served")
+        client.get_with("b", &long_timeout()).await.expect("served")
     });
     assert!(found.is_some(), "it has what the others have");
 }

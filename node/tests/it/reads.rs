@@ -72,11 +72,11 @@ fn a_stale_read_sees_what_its_client_has_written_whichever_node_it_asks() {
             assert_eq!(value(&client, &options).await, Some(number.clone()));
             // Another client that was given the token.
             let other = cluster.client(1);
-            let told = RequestOptions {
+            let with_token = RequestOptions {
                 token: written.token,
                 ..options
             };
-            assert_eq!(value(&other, &told).await, Some(number));
+            assert_eq!(value(&other, &with_token).await, Some(number));
         }
     });
 }
@@ -98,7 +98,7 @@ fn a_token_of_the_future_or_of_another_history_is_refused() {
 }
 
 #[test]
-fn a_scan_of_one_moment_sees_nothing_of_what_is_written_meanwhile() {
+fn a_snapshot_scan_sees_no_concurrent_writes() {
     const KEYS: u32 = 50;
     let cluster = TestCluster::start(3);
     runtime().block_on(async {
@@ -130,7 +130,7 @@ fn a_scan_of_one_moment_sees_nothing_of_what_is_written_meanwhile() {
 }
 
 #[test]
-fn the_moment_of_a_scan_is_known_to_one_node_and_forgotten_at_its_end() {
+fn a_scan_snapshot_is_held_by_one_node_and_released_at_the_end() {
     let cluster = TestCluster::start(3);
     runtime().block_on(async {
         let [a, b] = [0, 1].map(|node| cluster.client(node));

@@ -1,6 +1,6 @@
 //! Recovery from one node after the permanent loss of the others.
 
-use crate::cluster::{TestCluster, patient, runtime};
+use crate::cluster::{TestCluster, long_timeout, runtime};
 use crate::membership::{add, wait_for_voters};
 
 #[test]
@@ -10,11 +10,14 @@ fn a_survivor_goes_on_alone_and_the_lost_are_not_let_in_again() {
     runtime.block_on(async {
         for at in 0..3 {
             let key = format!("key{at}");
-            let written = cluster.client(at).put_with(key, "value", &patient()).await;
+            let written = cluster
+                .client(at)
+                .put_with(key, "value", &long_timeout())
+                .await;
             written.expect("executed");
         }
         // It has them all, too.
-        let found = cluster.client(2).get_with("key1", &patient()).await;
+        let found = cluster.client(2).get_with("key1", &long_timeout()).await;
         assert!(found.expect("served").is_some());
     });
     for at in 0..3 {
@@ -29,10 +32,13 @@ fn a_survivor_goes_on_alone_and_the_lost_are_not_let_in_again() {
         let client = cluster.client(2);
         for at in 0..3 {
             let key = format!("key{at}");
-            let found = client.get_with(&key, &patient()).await.expect("served");
+            let found = client
+                .get_with(&key, &long_timeout())
+                .await
+                .expect("served");
             assert!(found.is_some(), "{key}");
         }
-        let written = client.put_with("new", "value", &patient()).await;
+        let written = client.put_with("new", "value", &long_timeout()).await;
         let revision = written.expect("executed").revision;
         assert!(
             revision.get() > 1 << 48,
@@ -47,6 +53,6 @@ fn a_survivor_goes_on_alone_and_the_lost_are_not_let_in_again() {
     assert_eq!(add(&cluster, 2, newcomer).id, 4);
     cluster.start_node(newcomer);
     wait_for_voters(&cluster, newcomer, 2);
-    let found = runtime.block_on(cluster.client(newcomer).get_with("new", &patient()));
+    let found = runtime.block_on(cluster.client(newcomer).get_with("new", &long_timeout()));
     assert!(found.expect("served").is_some());
 }

@@ -1,13 +1,13 @@
 //! The Redis port of whole nodes, driven by a client that knows nothing but the protocol.
 
+mod admission;
 mod commands;
 mod connect;
-mod door;
 mod order;
 mod outcomes;
 mod pipelines;
+mod replicated;
 mod scan;
-mod whole;
 mod wire;
 
 use std::future::Future;

@@ -7,7 +7,7 @@ use kelp_client::{ClientError, Executed};
 use kelp_node::reports::{ReportKind, ReportRequest};
 use kelp_node::status_report::StatusReport;
 
-use crate::cluster::{ClusterOptions, TestCluster, eventually, patient, runtime};
+use crate::cluster::{ClusterOptions, TestCluster, eventually, long_timeout, runtime};
 
 #[test]
 fn any_node_passes_a_question_on_to_the_member_that_it_is_about() {
@@ -16,7 +16,9 @@ fn any_node_passes_a_question_on_to_the_member_that_it_is_about() {
     let client = cluster.client(0);
     let ask = async |node: u16, report: ReportKind| {
         let question = ReportRequest { report, node };
-        client.change_members(&question.encode(), &patient()).await
+        client
+            .change_members(&question.encode(), &long_timeout())
+            .await
     };
     runtime().block_on(async {
         for id in 1..=3 {

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::cluster::{TestCluster, eventually, patient, runtime};
+use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
 
 /// The file that detects a copied directory; a volume rollback preserves it.
 const ORIGIN: &str = "ORIGIN";
@@ -55,12 +55,12 @@ fn remembered_starts(cluster: &TestCluster, at: usize, of: usize) -> Option<u64>
 }
 
 fn put(cluster: &TestCluster, at: usize, key: &str) {
-    let written = runtime().block_on(cluster.client(at).put_with(key, "v", &patient()));
+    let written = runtime().block_on(cluster.client(at).put_with(key, "v", &long_timeout()));
     written.expect("executed");
 }
 
 fn has(cluster: &TestCluster, at: usize, key: &str) -> bool {
-    let found = runtime().block_on(cluster.client(at).get_with(key, &patient()));
+    let found = runtime().block_on(cluster.client(at).get_with(key, &long_timeout()));
     found.expect("served").is_some()
 }
 
@@ -94,7 +94,7 @@ fn a_rolled_back_node_does_not_stand_for_what_it_acknowledged() {
 }
 
 #[test]
-fn nodes_that_all_went_back_to_one_moment_go_on_from_there() {
+fn nodes_all_rolled_back_to_one_point_continue_from_there() {
     let mut cluster = TestCluster::start(3);
     put(&cluster, 0, "before");
     let stop = |cluster: &mut TestCluster| (0..3).for_each(|at| cluster.stop(at));

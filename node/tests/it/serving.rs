@@ -8,7 +8,7 @@ use kelp_node::status_report::ReportedRole;
 use kelp_wire::{ReadOptions, Request, Status, WriteOptions};
 use tokio::task::JoinSet;
 
-use crate::cluster::{TestCluster, eventually, patient, runtime};
+use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
 use crate::raw::{self, RawConnection};
 
 #[test]
@@ -120,12 +120,12 @@ fn writes_are_refused_without_a_majority_and_resume_with_it() {
     runtime.block_on(async {
         cluster
             .client(2)
-            .put_with("k", "after", &patient())
+            .put_with("k", "after", &long_timeout())
             .await
             .expect("two of three suffice");
         let found = cluster
             .client(1)
-            .get_with("k", &patient())
+            .get_with("k", &long_timeout())
             .await
             .expect("served");
         assert_eq!(found.expect("there").value, "after");
@@ -193,7 +193,7 @@ fn reads_beside_writes_are_refused_long_before_their_deadline_without_a_majority
 }
 
 #[test]
-fn a_leader_hands_over_before_it_stops() {
+fn a_leader_transfers_leadership_before_it_stops() {
     let mut cluster = TestCluster::start(2);
     let leader = cluster.wait_for_leader();
     let other = 1 - leader;
@@ -222,7 +222,7 @@ fn everything_survives_a_restart_of_all() {
         for at in 0..3 {
             let found = cluster
                 .client(at)
-                .get_with("k", &patient())
+                .get_with("k", &long_timeout())
                 .await
                 .expect("served");
             assert_eq!(found.expect("there").value, "v");

@@ -9,7 +9,7 @@ use kelp_client::{
     Watch, WatchOptions,
 };
 
-use crate::cluster::{TestCluster, eventually, patient, runtime};
+use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
 
 /// The next non-empty batch of changes, retrying on errors.
 async fn changes(watch: &mut Watch) -> Vec<Change> {
@@ -44,7 +44,7 @@ async fn begun(client: &Client, options: WatchOptions) -> Watch {
 }
 
 #[test]
-fn a_watch_tells_what_became_of_its_keys_in_order() {
+fn a_watch_reports_changes_in_order() {
     let cluster = TestCluster::start(3);
     runtime().block_on(async {
         let [a, b] = [0, 1].map(|node| cluster.client(node));
@@ -108,17 +108,17 @@ fn a_copy_that_is_built_by_watching_survives_its_nodes() {
             cluster.stop(node);
         }
         runtime.block_on(async {
-            let patient = patient();
+            let long_timeout = long_timeout();
             for number in 0..20 {
                 let key = format!("c/{}", number * 7 % 23);
-                let write = client.put_with(&key, format!("{round}"), &patient);
+                let write = client.put_with(&key, format!("{round}"), &long_timeout);
                 write.await.expect("executed");
                 client
-                    .delete_with(format!("c/{number}"), &patient)
+                    .delete_with(format!("c/{number}"), &long_timeout)
                     .await
                     .expect("executed");
             }
-            let last = client.put_with("c/last", format!("{round}"), &patient);
+            let last = client.put_with("c/last", format!("{round}"), &long_timeout);
             let last = last.await.expect("executed").revision;
             let mut seen = Revision::default();
             while seen < last {
@@ -152,7 +152,7 @@ fn a_copy_that_is_built_by_watching_survives_its_nodes() {
 }
 
 #[test]
-fn whoever_was_away_for_too_long_is_told() {
+fn a_watch_that_is_too_far_behind_gets_an_error() {
     let cluster = TestCluster::start(1);
     runtime().block_on(async {
         let client = cluster.client(0);

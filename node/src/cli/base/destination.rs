@@ -49,9 +49,9 @@ impl Place {
                 });
             }
             path = match fs::symlink_metadata(&found) {
-                Ok(there) if there.is_symlink() => folder.join(fs::read_link(&found)?),
-                Ok(there) if there.is_dir() => return Err(io::ErrorKind::IsADirectory.into()),
-                Ok(there) if !there.is_file() => return Ok(Self::Stream(found)),
+                Ok(existing) if existing.is_symlink() => folder.join(fs::read_link(&found)?),
+                Ok(existing) if existing.is_dir() => return Err(io::ErrorKind::IsADirectory.into()),
+                Ok(existing) if !existing.is_file() => return Ok(Self::Stream(found)),
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 Ok(_) | Err(_) => return Ok(Self::File(found)),
             };
@@ -126,16 +126,16 @@ impl StagedFile {
             options.write(true).truncate(true);
         }
         let output = match options.open(&part) {
-            Err(error) if !resumes && is_closed(&error) && is_writable(&file) => {
+            Err(error) if !resumes && is_read_only(&error) && is_writable(&file) => {
                 return Self::open_elsewhere(file);
             }
             opened => opened?,
         };
-        if let Ok(there) = fs::metadata(&file) {
+        if let Ok(existing) = fs::metadata(&file) {
             // The staged file must be as protected as the target. If `fchown` fails, `complete`
             // overwrites in place to preserve the owner.
-            drop(fchown(&output, Some(there.uid()), Some(there.gid())));
-            output.set_permissions(PermissionsExt::from_mode(there.mode()))?;
+            drop(fchown(&output, Some(existing.uid()), Some(existing.gid())));
+            output.set_permissions(PermissionsExt::from_mode(existing.mode()))?;
         }
         Ok(Self {
             part,
@@ -190,7 +190,7 @@ impl StagedFile {
     pub(crate) fn complete(&self) -> io::Result<()> {
         self.output.sync_all()?;
         let is_replaced = match fs::metadata(&self.file) {
-            Ok(there) if is_like(&self.output.metadata()?, &there) => {
+            Ok(existing) if can_replace(&self.output.metadata()?, &existing) => {
                 fs::rename(&self.part, &self.file).is_ok()
             }
             Ok(_) => false,
@@ -222,7 +222,7 @@ impl StagedFile {
 }
 
 /// Whether the error means that the folder is not writable.
-fn is_closed(error: &io::Error) -> bool {
+fn is_read_only(error: &io::Error) -> bool {
     let kinds = [
         io::ErrorKind::PermissionDenied,
         io::ErrorKind::ReadOnlyFilesystem,
@@ -235,9 +235,9 @@ fn is_writable(file: &Path) -> bool {
 }
 
 /// Whether a rename would preserve owner, group and mode, and break no hard link.
-fn is_like(part: &Metadata, there: &Metadata) -> bool {
+fn can_replace(part: &Metadata, existing: &Metadata) -> bool {
     let identity = |data: &Metadata| (data.uid(), data.gid(), data.mode());
-    identity(part) == identity(there) && there.nlink() == 1
+    identity(part) == identity(existing) && existing.nlink() == 1
 }
 
 #[cfg(test)]

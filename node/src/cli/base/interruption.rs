@@ -37,9 +37,9 @@ impl Interruption {
 }
 
 /// Threads for blocking work, such as writing to a full pipe, so that signals are still handled.
-pub(crate) struct Apart(ThreadExecutor);
+pub(crate) struct BlockingPool(ThreadExecutor);
 
-impl Apart {
+impl BlockingPool {
     pub(crate) fn new() -> Self {
         Self(ThreadExecutor::new(Arc::new(SystemClock::new())))
     }

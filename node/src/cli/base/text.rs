@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The format is detected from the first bytes, not the file name. Memory use is bounded. A byte
-//! order mark is kept, so that offsets match those of a UTF-8 file; [`without_mark`] strips it.
+//! order mark is kept, so that offsets match those of a UTF-8 file; [`without_bom`] strips it.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -21,7 +21,7 @@ mod encoding;
 mod unpacked;
 
 use encoding::{Recoded, encoding_of};
-use unpacked::{Packing, ZstdFrames};
+use unpacked::{Compression, ZstdFrames};
 
 pub(crate) type Input = Box<dyn BufRead + Send>;
 
@@ -44,11 +44,11 @@ impl Text {
     /// `InvalidData` if the input is not text or its encoding is ambiguous.
     pub(crate) fn open(input: Input, named: Option<&'static Encoding>) -> io::Result<Self> {
         let (head, input) = peek(input)?;
-        let packing = Packing::of(&head)?;
-        let input: Input = match packing {
-            Packing::None => input,
-            Packing::Gzip => buffered(flate2::bufread::MultiGzDecoder::new(input)),
-            Packing::Zstd => buffered(ZstdFrames::new(input)),
+        let compression = Compression::of(&head)?;
+        let input: Input = match compression {
+            Compression::None => input,
+            Compression::Gzip => buffered(flate2::bufread::MultiGzDecoder::new(input)),
+            Compression::Zstd => buffered(ZstdFrames::new(input)),
         };
         let (head, input) = peek(input)?;
         let encoding = match named {
@@ -56,7 +56,7 @@ impl Text {
             None => encoding_of(&head)?,
         };
         if encoding == UTF_8 {
-            let is_as_saved = packing == Packing::None;
+            let is_as_saved = compression == Compression::None;
             return Ok(Self { input, is_as_saved });
         }
         let (_, input) = peek(Box::new(Recoded::new(input, encoding)))?;
@@ -93,7 +93,7 @@ fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
 }
 
 /// The text without its byte order mark.
-pub(crate) fn without_mark(text: &[u8]) -> &[u8] {
+pub(crate) fn without_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix(MARK).unwrap_or(text)
 }
 
@@ -116,7 +116,7 @@ pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
             "{name}: larger than {bytes_max} bytes"
         )));
     }
-    Ok(without_mark(&bytes).to_vec())
+    Ok(without_bom(&bytes).to_vec())
 }
 
 fn invalid(problem: impl Into<String>) -> io::Error {

@@ -113,7 +113,7 @@ impl<'a> Load<'a> {
         pace: &Pace,
     ) -> Measured {
         let begin = Instant::now() + pace.warm_up;
-        let course = Course {
+        let schedule = Schedule {
             begin,
             end: match pace.span {
                 Span::Time(duration) => Some(begin + duration),
@@ -131,7 +131,7 @@ impl<'a> Load<'a> {
         let tally = RefCell::new(Tally::new());
         let work = join_all(self.workers(links).map(async |(stream, link)| {
             let mut workload = Workload::new(&self.workload, stream);
-            while let Some(due) = course.next().await {
+            while let Some(due) = schedule.next().await {
                 let operation = workload.next();
                 let outcome = link.perform(&operation).await;
                 if due < begin {
@@ -178,7 +178,7 @@ impl<'a> Load<'a> {
 }
 
 /// When requests are due.
-struct Course {
+struct Schedule {
     begin: Instant,
     end: Option<Instant>,
     left: Cell<u64>,
@@ -186,7 +186,7 @@ struct Course {
     next_at: Cell<Instant>,
 }
 
-impl Course {
+impl Schedule {
     /// Waits until the next request is due and returns that time; `None` when the run is over.
     async fn next(&self) -> Option<Instant> {
         let due = match self.interval {

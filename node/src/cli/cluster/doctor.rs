@@ -86,7 +86,7 @@ fn of_node(answer: &Answer) -> impl Iterator<Item = (String, String)> {
     let node = answer.member.id;
     let kinds = ["json", "metrics"].into_iter().enumerate();
     kinds.map(move |(place, kind)| {
-        let text = match answer.told(place) {
+        let text = match answer.reported(place) {
             Ok(text) => text.to_owned(),
             Err(reason) => format!("no answer: {reason}\n"),
         };

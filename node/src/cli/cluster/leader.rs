@@ -65,7 +65,7 @@ pub(crate) fn run(
                 let message = "no node leads now: `kelp status` shows who is missing";
                 Failure::new(Exit::Unavailable, message)
             })?;
-            tell(&target, leader)
+            print(&target, leader)
         }
         LeaderCommand::Move(args) => {
             let target = args.client.resolve(above, environment)?;
@@ -74,12 +74,12 @@ pub(crate) fn run(
                 change: RequestedChange::Lead { id: args.node },
             };
             let done = request_change(&target, &request)?;
-            tell(&target, done.id)
+            print(&target, done.id)
         }
     }
 }
 
-fn tell(target: &Target, leader: u16) -> Result<Exit, Failure> {
+fn print(target: &Target, leader: u16) -> Result<Exit, Failure> {
     let text = match target.output {
         OutputFormat::Table => format!("node {leader} leads\n"),
         OutputFormat::Json => {

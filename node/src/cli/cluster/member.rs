@@ -146,12 +146,12 @@ pub(crate) fn run(
             let change = args.change(member.clone())?;
             let (target, done) = apply(args.options, change, above, environment)?;
             let next = next_steps(done.id, &member, &target);
-            tell(&target, &done, &next)
+            print(&target, &done, &next)
         }
         MemberCommand::Promote(args) => {
             let change = RequestedChange::Promote { id: args.node };
             let (target, done) = apply(args.options, change, above, environment)?;
-            tell(&target, &done, &format!("node {} has a vote\n", done.id))
+            print(&target, &done, &format!("node {} has a vote\n", done.id))
         }
         MemberCommand::Remove(RemoveArgs { node, force }) => {
             let id = node.node;
@@ -159,7 +159,7 @@ pub(crate) fn run(
             let (target, done) = apply(node.options, change, above, environment)?;
             let text =
                 format!("node {id} is removed and stops by itself; its directory can be deleted\n");
-            tell(&target, &done, &text)
+            print(&target, &done, &text)
         }
     }
 }
@@ -167,17 +167,17 @@ pub(crate) fn run(
 impl AddArgs {
     fn member(&self) -> Result<RequestedMember, Failure> {
         // The id is used only for the default name, which here the leader assigns.
-        let told = MemberSettings::of_join(0, &self.peer).map_err(Failure::usage)?;
+        let parsed = MemberSettings::of_join(0, &self.peer).map_err(Failure::usage)?;
         let name = if self.peer.contains('=') {
-            told.name
+            parsed.name
         } else {
             String::new()
         };
         Ok(RequestedMember {
             name,
-            peer: told.peer,
-            client: self.client_address.clone().unwrap_or(told.client),
-            http: self.http.clone().unwrap_or(told.http),
+            peer: parsed.peer,
+            client: self.client_address.clone().unwrap_or(parsed.client),
+            http: self.http.clone().unwrap_or(parsed.http),
         })
     }
 
@@ -269,7 +269,7 @@ pub(crate) fn request_change(
     })
 }
 
-fn tell(target: &Target, done: &ChangeDone, text: &str) -> Result<Exit, Failure> {
+fn print(target: &Target, done: &ChangeDone, text: &str) -> Result<Exit, Failure> {
     match target.output {
         OutputFormat::Table => console::data(text.as_bytes())?,
         OutputFormat::Json | OutputFormat::Raw => {

@@ -119,7 +119,7 @@ took_bucket{op=\"get\",le=\"+Inf\"} 0
     }
 
     #[test]
-    fn a_node_that_started_anew_counts_from_nothing() {
+    fn a_restarted_node_counts_from_zero() {
         let before = Samples::parse("a_total 10\nb_total 10\n");
         let now = Samples::parse("a_total 12\nb_total 3\n").since(&before);
         assert_eq!(now.value("a_total"), Some(2.0));

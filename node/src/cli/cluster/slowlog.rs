@@ -52,7 +52,7 @@ pub(crate) fn run(
         let mut requests = Vec::new();
         for answer in &answers {
             let node = answer.member.id;
-            match answer.told(0) {
+            match answer.reported(0) {
                 Ok(log) => {
                     let of_node: Vec<SlowRequest> =
                         serde_json::from_str(log).map_err(not_understood)?;

@@ -46,7 +46,7 @@ pub(crate) fn run(
     environment: Environment<'_>,
 ) -> Result<Exit, Failure> {
     let target = args.client.resolve(above, environment)?;
-    let view = client_runtime()?.block_on(look(&target))?;
+    let view = client_runtime()?.block_on(query(&target))?;
     let text = match target.output {
         OutputFormat::Table => view.table(),
         OutputFormat::Json | OutputFormat::Raw => view.json(),
@@ -56,9 +56,9 @@ pub(crate) fn run(
 }
 
 /// Queries the cluster. Retries once without a quorum: elections are short, and writes wait.
-async fn look(target: &Target) -> Result<ClusterView, Failure> {
+async fn query(target: &Target) -> Result<ClusterView, Failure> {
     let end = Instant::now() + target.timeout;
-    let view = look_once(target).await?;
+    let view = query_once(target).await?;
     let left = end.saturating_duration_since(Instant::now());
     let left = left.checked_sub(ELECTION_TIME);
     let Some(left) =
@@ -67,11 +67,11 @@ async fn look(target: &Target) -> Result<ClusterView, Failure> {
         return Ok(view);
     };
     sleep(ELECTION_TIME).await;
-    let again = look_once(&target.within(left)).await;
+    let again = query_once(&target.within(left)).await;
     Ok(again.unwrap_or(view))
 }
 
-async fn look_once(target: &Target) -> Result<ClusterView, Failure> {
+async fn query_once(target: &Target) -> Result<ClusterView, Failure> {
     let (first, answers) = ask_members(target).await?;
     Ok(ClusterView::new(first.cluster_id, &answers))
 }

@@ -76,17 +76,17 @@ pub(crate) fn run(
 }
 
 async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(), Failure> {
-    let mut looks = interval(every);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    looks.tick().await;
-    let mut before = look(target).await?;
-    let mut looked = Instant::now();
+    let mut ticker = interval(every);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticker.tick().await;
+    let mut before = query(target).await?;
+    let mut scraped = Instant::now();
     let mut shown = 0;
     while times.is_none_or(|times| shown < times) {
-        looks.tick().await;
-        let now = look(target).await?;
-        let passed = looked.elapsed();
-        looked = Instant::now();
+        ticker.tick().await;
+        let now = query(target).await?;
+        let passed = scraped.elapsed();
+        scraped = Instant::now();
         let activities: Vec<Activity> = now
             .iter()
             .filter_map(|(node, (answer, samples))| {
@@ -106,16 +106,16 @@ async fn watch(target: &Target, every: Duration, times: Option<u64>) -> Result<(
     Ok(())
 }
 
-type Looked = BTreeMap<u16, (Answer, Samples)>;
+type Scraped = BTreeMap<u16, (Answer, Samples)>;
 
 /// Fetches the metrics of all nodes that answer.
-async fn look(target: &Target) -> Result<Looked, Failure> {
+async fn query(target: &Target) -> Result<Scraped, Failure> {
     let (_, answers) = ask_members_for(target, &[ReportKind::Metrics]).await?;
-    let looked = answers.into_iter().filter_map(|answer| {
-        let samples = Samples::parse(answer.told(0).ok()?);
+    let scraped = answers.into_iter().filter_map(|answer| {
+        let samples = Samples::parse(answer.reported(0).ok()?);
         Some((answer.member.id, (answer, samples)))
     });
-    Ok(looked.collect())
+    Ok(scraped.collect())
 }
 
 impl Activity {
@@ -215,7 +215,7 @@ mod tests {
     use crate::observe::status_report::ReportedMember;
 
     #[test]
-    fn what_was_counted_becomes_a_pace() {
+    fn counters_become_rates() {
         let answer = Answer {
             member: ReportedMember {
                 id: 2,
@@ -227,7 +227,7 @@ mod tests {
             },
             report: None,
             failure: None,
-            told: Vec::new(),
+            reported: Vec::new(),
         };
         let gained = Samples::parse(
             "kelp_client_requests_total{op=\"put\",status=\"ok\"} 10\n\

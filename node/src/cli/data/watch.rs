@@ -8,7 +8,7 @@ use clap::Args;
 use kelp_client::{Change, ClientError, Revision, Status, Watch, WatchOptions, WatchedKeys};
 use serde_json::json;
 
-use crate::cli::base::interruption::{Apart, Interruption};
+use crate::cli::base::interruption::{BlockingPool, Interruption};
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
 };
@@ -90,7 +90,7 @@ async fn print(
 ) -> Result<Exit, Failure> {
     let mut left = count.unwrap_or(u64::MAX);
     let mut is_waiting = false;
-    let apart = Apart::new();
+    let pool = BlockingPool::new();
     while left > 0 {
         let changes = match watch.try_next().await {
             Ok(next) => next,
@@ -123,7 +123,7 @@ async fn print(
         let lines: Vec<String> = lines.map(|change| line(change, format)).collect();
         left -= u64::try_from(lines.len()).expect("a length of memory fits");
         if !lines.is_empty() {
-            let written = apart.run(move || console::data(lines.concat().as_bytes()));
+            let written = pool.run(move || console::data(lines.concat().as_bytes()));
             written.await??;
         }
         *printed = Some(changes.revision);

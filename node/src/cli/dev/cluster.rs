@@ -62,11 +62,11 @@ pub struct DevOptions {
 /// a directory that is in use or a node that does not start.
 pub async fn run(options: &DevOptions) -> Result<Exit, Failure> {
     let mut signals = Signals::new().map_err(|error| broken(Path::new("/"), &error))?;
-    let home = Home::open(options)?;
-    let outcome = run_in(&home.layout, options, &mut signals).await;
+    let cluster_dir = ClusterDir::open(options)?;
+    let outcome = run_in(&cluster_dir.layout, options, &mut signals).await;
     // After a failure the logs are worth reading; before the first start there are none.
-    let has_logs = files::exists(&home.layout.root().join(CLUSTER_FILE));
-    home.close(options.keep || (outcome.is_err() && has_logs));
+    let has_logs = files::exists(&cluster_dir.layout.root().join(CLUSTER_FILE));
+    cluster_dir.close(options.keep || (outcome.is_err() && has_logs));
     outcome
 }
 
@@ -167,12 +167,12 @@ async fn supervise(
 }
 
 /// The cluster directory, which may be temporary.
-struct Home {
+struct ClusterDir {
     layout: Layout,
     temporary: bool,
 }
 
-impl Home {
+impl ClusterDir {
     fn open(options: &DevOptions) -> Result<Self, Failure> {
         let (path, temporary) = if let Some(path) = &options.directory {
             files::create_directory(path).map_err(|error| Failure::directory(path, &error))?;

@@ -166,7 +166,7 @@ pub(crate) struct ControlInbox {
 #[derive(Debug)]
 pub(crate) struct ControlRequest {
     /// The action and node id; `None` if the request is malformed.
-    pub(crate) wish: Option<(Action, u16)>,
+    pub(crate) command: Option<(Action, u16)>,
     name: String,
 }
 
@@ -195,7 +195,7 @@ impl ControlInbox {
             let text = files::read(&path, MESSAGE_BYTES_MAX)?;
             files::remove(&path)?;
             requests.push(ControlRequest {
-                wish: parse_wish(&String::from_utf8_lossy(&text)),
+                command: parse_command(&String::from_utf8_lossy(&text)),
                 name: name.to_owned(),
             });
         }
@@ -225,7 +225,7 @@ impl ControlInbox {
     }
 }
 
-fn parse_wish(text: &str) -> Option<(Action, u16)> {
+fn parse_command(text: &str) -> Option<(Action, u16)> {
     let (word, node) = text.trim().split_once(' ')?;
     Some((Action::parse(word)?, node.parse().ok()?))
 }

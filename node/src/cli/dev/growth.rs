@@ -49,7 +49,7 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
         client: at(ports.client),
         http: at(ports.http),
     };
-    let id = let_in(&cluster, member.clone()).await?;
+    let id = add_member(&cluster, member.clone()).await?;
     let authority = Authority::open(&layout.authority());
     let bundle = authority.and_then(|authority| {
         authority.issue_node(
@@ -81,7 +81,7 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
 }
 
 /// Adds the member to the cluster and returns its id.
-async fn let_in(cluster: &ClusterFile, member: RequestedMember) -> Result<u16, Failure> {
+async fn add_member(cluster: &ClusterFile, member: RequestedMember) -> Result<u16, Failure> {
     let endpoints = cluster.nodes.iter().map(|node| node.client.as_str());
     let client = Client::builder().endpoints(endpoints).build();
     let client = client.map_err(|error| Failure::from(&error))?;

@@ -135,7 +135,7 @@ impl Supervisor {
         signals: &mut Signals,
         deadline: Duration,
     ) -> Result<Started, Failure> {
-        self.start_whole()?;
+        self.start_intact()?;
         self.publish().map_err(|error| self.broken(&error))?;
         let deadline_at = Instant::now() + deadline;
         let ready = readiness::wait(self.started_endpoints());
@@ -177,7 +177,7 @@ impl Supervisor {
     }
 
     /// Starts the nodes whose data is not known to be damaged, if they are a majority.
-    fn start_whole(&mut self) -> Result<(), Failure> {
+    fn start_intact(&mut self) -> Result<(), Failure> {
         let mut fenced: Vec<Failure> = Vec::new();
         let count = self.nodes.len();
         for node in &mut self.nodes {
@@ -236,11 +236,11 @@ impl Supervisor {
         let mut deadline = Instant::now() + STOP_GRACE;
         for node in &mut self.nodes {
             let again = async { while !matches!(signals.next().await, Event::End(_)) {} };
-            let impatient = tokio::select! {
+            let forced = tokio::select! {
                 outcome = node.process.wait_or_kill(deadline) => { outcome?; false }
                 () = again => true,
             };
-            if impatient {
+            if forced {
                 deadline = Instant::now();
                 node.process.wait_or_kill(deadline).await?;
             }
@@ -331,8 +331,8 @@ impl Supervisor {
     async fn serve_control(&mut self) -> Result<(), Failure> {
         let requests = self.inbox.take().map_err(|error| self.broken(&error))?;
         for request in requests {
-            let outcome = match request.wish {
-                Some((action, id)) => self.obey(action, id).await,
+            let outcome = match request.command {
+                Some((action, id)) => self.execute(action, id).await,
                 None => Err("not understood: want a word and a node id".to_owned()),
             };
             self.publish()
@@ -370,7 +370,7 @@ impl Supervisor {
         self.nodes.len() < count
     }
 
-    async fn obey(&mut self, action: Action, id: u16) -> Result<(), String> {
+    async fn execute(&mut self, action: Action, id: u16) -> Result<(), String> {
         if action == Action::Adopt {
             return self.adopt(id);
         }

@@ -16,9 +16,9 @@ const NICER: i32 = 10;
 const NICENESS_MAX: i32 = 19;
 
 /// Runs jobs on threads, those in the background at a lower priority.
-pub(crate) struct PoliteExecutor(pub(crate) ThreadExecutor);
+pub(crate) struct PriorityExecutor(pub(crate) ThreadExecutor);
 
-impl Executor for PoliteExecutor {
+impl Executor for PriorityExecutor {
     fn spawn(&self, name: &str, job: Box<dyn Job>) -> JobHandle {
         if !BACKGROUND.contains(&name) {
             return self.0.spawn(name, job);
@@ -58,11 +58,11 @@ mod tests {
 
     use kelp_seams::{Executor, Job, Next, Step, SystemClock, ThreadExecutor};
 
-    use super::{NICENESS_MAX, NICER, PoliteExecutor};
+    use super::{NICENESS_MAX, NICER, PriorityExecutor};
 
-    struct Tell(mpsc::Sender<i32>);
+    struct ReportNice(mpsc::Sender<i32>);
 
-    impl Job for Tell {
+    impl Job for ReportNice {
         fn step(&mut self) -> Step {
             let niceness = rustix::process::getpriority_process(None);
             self.0.send(niceness.expect("it is known")).expect("heard");
@@ -71,14 +71,14 @@ mod tests {
     }
 
     #[test]
-    fn only_background_jobs_are_polite() {
+    fn only_background_jobs_get_a_lower_priority() {
         let usual = rustix::process::getpriority_process(None).expect("it is known");
-        let executor = PoliteExecutor(ThreadExecutor::new(Arc::new(SystemClock::new())));
-        let polite = (usual + NICER).min(NICENESS_MAX);
-        for (name, expected) in [("applier", usual), ("compaction", polite)] {
-            let (tell, told) = mpsc::channel();
-            let job = executor.spawn(name, Box::new(Tell(tell)));
-            assert_eq!(told.recv().expect("the job runs"), expected, "{name}");
+        let executor = PriorityExecutor(ThreadExecutor::new(Arc::new(SystemClock::new())));
+        let low = (usual + NICER).min(NICENESS_MAX);
+        for (name, expected) in [("applier", usual), ("compaction", low)] {
+            let (sender, receiver) = mpsc::channel();
+            let job = executor.spawn(name, Box::new(ReportNice(sender)));
+            assert_eq!(receiver.recv().expect("the job runs"), expected, "{name}");
             job.stop();
         }
     }

@@ -21,11 +21,11 @@ Examples:
   kelp debug log /var/lib/kelp                 show the range of the Raft log")]
 pub(crate) struct DebugArgs {
     #[command(subcommand)]
-    what: What,
+    what: DebugCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum DebugCommand {
     /// Read all tables and check them for corruption
     Verify(Directory),
     /// Print the manifest edits, which list the tables of each keyspace
@@ -54,11 +54,11 @@ struct Directory {
 pub(crate) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
     let open = |directory: &Directory| inspect(&directory.directory);
     match &args.what {
-        What::Verify(directory) => return verify(&open(directory)?),
-        What::Manifest(directory) => open(directory)?.manifest(say)?,
-        What::Sst { directory, name } => open(directory)?.table(name, say)?,
-        What::Wal(directory) => open(directory)?.wal(say)?,
-        What::Log(directory) => open(directory)?.logs(say)?,
+        DebugCommand::Verify(directory) => return verify(&open(directory)?),
+        DebugCommand::Manifest(directory) => open(directory)?.manifest(say)?,
+        DebugCommand::Sst { directory, name } => open(directory)?.table(name, say)?,
+        DebugCommand::Wal(directory) => open(directory)?.wal(say)?,
+        DebugCommand::Log(directory) => open(directory)?.logs(say)?,
     }
     Ok(Exit::Done)
 }

@@ -1,6 +1,6 @@
 //! `kelp health`: a readiness check of the local node, for container runtimes.
 
-pub(crate) mod question;
+pub(crate) mod probe;
 
 use clap::Args;
 
@@ -25,7 +25,7 @@ Examples:
 
 pub(crate) fn run(args: &HealthArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     let settings = settings(&args.options, environment)?;
-    let health = client_runtime()?.block_on(question::ask(&settings.node))?;
+    let health = client_runtime()?.block_on(probe::ask(&settings.node))?;
     console::data(health.text.as_bytes())?;
     Ok(if health.is_ready {
         Exit::Done

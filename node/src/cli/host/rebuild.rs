@@ -95,11 +95,11 @@ fn member(
         return Err(Failure::new(Exit::Refused, text)
             .hint("say with --peer where the others reach it, and it is taken back"));
     };
-    let told = MemberSettings::of_join(rebuild.node.get(), peer).map_err(Failure::usage)?;
+    let parsed = MemberSettings::of_join(rebuild.node.get(), peer).map_err(Failure::usage)?;
     Ok(RequestedMember {
-        name: told.name,
-        peer: told.peer,
-        client: told.client,
-        http: told.http,
+        name: parsed.name,
+        peer: parsed.peer,
+        client: parsed.client,
+        http: parsed.http,
     })
 }

@@ -76,17 +76,17 @@ pub(crate) fn run(
             let target = args.client.resolve(above, environment)?;
             let folder = BackupFolder::new(Arc::new(RealFs), &args.directory);
             let backup = folder.verify().map_err(|error| backup_failure(&error))?;
-            tell(target.output, &BackupSummary::of(&backup)?)
+            print(target.output, &BackupSummary::of(&backup)?)
         }
         (None, Some(directory)) => {
             let target = args.client.resolve(above, environment)?;
             let folder = BackupFolder::new(Arc::new(RealFs), &directory);
             let taken = client_runtime()?.block_on(take_from_any(&target, &folder))?;
-            let told = BackupSummary {
+            let summary = BackupSummary {
                 copied_bytes: Some(taken.copied_bytes),
                 ..BackupSummary::of(&taken.backup)?
             };
-            tell(target.output, &told)
+            print(target.output, &summary)
         }
         (None, None) => Err(Failure::usage("say where the backup is to be")),
     }
@@ -136,20 +136,20 @@ impl BackupSummary {
     }
 }
 
-fn tell(output: OutputFormat, told: &BackupSummary) -> Result<Exit, Failure> {
+fn print(output: OutputFormat, summary: &BackupSummary) -> Result<Exit, Failure> {
     let text = match output {
         OutputFormat::Json | OutputFormat::Raw => {
-            serde_json::to_string(told).expect("numbers and text are JSON")
+            serde_json::to_string(summary).expect("numbers and text are JSON")
         }
         OutputFormat::Table => {
-            let size = HumanBytes(told.bytes);
-            let copied = match told.copied_bytes {
+            let size = HumanBytes(summary.bytes);
+            let copied = match summary.copied_bytes {
                 Some(bytes) => format!("{} copied", HumanBytes(bytes)),
                 None => "all whole".to_owned(),
             };
             format!(
                 "backup of cluster {} up to revision {}: {} files, {size}, {copied}",
-                told.cluster_id, told.revision, told.files
+                summary.cluster_id, summary.revision, summary.files
             )
         }
     };

@@ -21,7 +21,7 @@ use super::record::escape;
 use super::record::unescape;
 use crate::cli::base::connection::Target;
 use crate::cli::base::destination::{Destination, Place, StagedFile};
-use crate::cli::base::interruption::{Apart, Interruption};
+use crate::cli::base::interruption::{BlockingPool, Interruption};
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
 
 mod deadlines;
@@ -100,9 +100,9 @@ pub(crate) fn run(
         (None, _) => None,
     };
     if let Place::File(_) = place
-        && let Some(surprise) = surprise(&name, args.format.is_some())
+        && let Some(name_warning) = name_warning(&name, args.format.is_some())
     {
-        console::message(surprise);
+        console::message(name_warning);
     }
     let destination = Destination::open(place, after.is_some()).map_err(|error| {
         let failure = broken(error);
@@ -117,13 +117,13 @@ pub(crate) fn run(
         format,
         has_deadlines: args.deadlines,
         destination: Arc::new(destination),
-        apart: Apart::new(),
+        pool: BlockingPool::new(),
     };
     client_runtime()?.block_on(export.run(&target))
 }
 
 /// A warning if the file extension suggests a format that the export does not write.
-fn surprise(name: &str, has_format: bool) -> Option<String> {
+fn name_warning(name: &str, has_format: bool) -> Option<String> {
     let plain = name.to_lowercase();
     let ends_with = |endings: &[&str]| endings.iter().any(|ending| plain.ends_with(ending));
     if ends_with(&[".gz", ".zst", ".xz", ".bz2", ".zip"]) {
@@ -193,7 +193,7 @@ struct Export {
     format: RecordFormat,
     has_deadlines: bool,
     destination: Arc<Destination>,
-    apart: Apart,
+    pool: BlockingPool,
 }
 
 /// The progress of an export.
@@ -279,7 +279,7 @@ impl Export {
 
     async fn write(&self, lines: Vec<u8>) -> Result<(), Failure> {
         let destination = Arc::clone(&self.destination);
-        let writing = self.apart.run(move || {
+        let writing = self.pool.run(move || {
             let mut writer = destination.writer();
             let written = writer.write_all(&lines).and_then(|()| writer.flush());
             written.map_err(|error| failed(&destination, &error))

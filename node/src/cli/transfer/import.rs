@@ -152,7 +152,7 @@ impl Sink for Client {
                 let written = client.put_with(&record.key, &record.value, &options);
                 match written.await {
                     Ok(_) => return Ok(certainty),
-                    Err(ClientError::OutcomeUnknown { .. }) => certainty = Certainty::Perhaps,
+                    Err(ClientError::OutcomeUnknown { .. }) => certainty = Certainty::Retried,
                     Err(error) => return Err(error),
                 }
             }
@@ -195,7 +195,7 @@ impl Source {
                     if Layout::is_like_header(head) {
                         header_or_record(&name)?;
                     }
-                    tell_of_bytes(head);
+                    warn_if_not_utf8(head);
                 }
                 layout
             }
@@ -228,7 +228,7 @@ fn header_or_record(name: &str) -> Result<(), Failure> {
 }
 
 /// Warns about tsv that is not UTF-8: it is imported as raw bytes but may be in another encoding.
-fn tell_of_bytes(head: &[u8]) {
+fn warn_if_not_utf8(head: &[u8]) {
     let Err(error) = str::from_utf8(head) else {
         return;
     };

@@ -65,9 +65,13 @@ fn metrics_on_loopback_may_have_one_port_everywhere() {
 
 #[test]
 fn a_node_must_listen_where_others_are_sent() {
-    let check = |told: &str, listener: &str, expected: bool| {
+    let check = |advertised: &str, listener: &str, expected: bool| {
         let listener = listener.parse().unwrap();
-        assert_eq!(reaches(told, listener), expected, "{told} {listener}");
+        assert_eq!(
+            reaches(advertised, listener),
+            expected,
+            "{advertised} {listener}"
+        );
     };
     check("10.0.0.1:4801", "10.0.0.1:4801", true);
     check("10.0.0.1:4801", "0.0.0.0:4801", true);

@@ -13,15 +13,15 @@ use kelp_seams::Clock;
 use tokio::time::sleep;
 
 use crate::ports::members::{self, MemberService};
-use crate::replica::discovery::{self, Addresses, Found, Standing};
+use crate::replica::discovery::{self, Addresses, DiscoveryReply, MemberStatus};
+use crate::replica::disk_space::{self, DiskSpace};
 use crate::replica::integrity;
 use crate::replica::proposer::forward::{self, RequestError};
-use crate::replica::proposer::packer::{HandOverError, Packer};
+use crate::replica::proposer::packer::{Packer, SubmitError};
 use crate::replica::rollback::Exchange;
-use crate::replica::room::{self, Room};
 
 /// Timeout for a majority to confirm whether the sender is a member.
-const STANDING_TIME_MAX: Duration = Duration::from_millis(500);
+const MEMBER_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Delay of the reply to a Raft message during startup, so that the sender does not busy-retry.
 const UNCHECKED_PAUSE: Duration = Duration::from_millis(100);
@@ -33,7 +33,7 @@ pub(in crate::node) struct GroupService {
     pub(in crate::node) messages: Arc<dyn PeerHandler>,
     pub(in crate::node) packer: Packer,
     pub(in crate::node) members: MemberService,
-    pub(in crate::node) room: Arc<Room>,
+    pub(in crate::node) disk_space: Arc<DiskSpace>,
     pub(in crate::node) disks: Arc<Exchange>,
     pub(in crate::node) addresses: Arc<dyn Addresses>,
     pub(in crate::node) clock: Arc<dyn Clock>,
@@ -52,7 +52,7 @@ impl GroupService {
             Err(error @ RequestError::Unreadable(_)) => {
                 let reason = error.source().map(ToString::to_string);
                 tracing::warn!(peer = %from, reason, "cannot read a forwarded sub-batch");
-                let unreadable = Err(HandOverError::Unreadable);
+                let unreadable = Err(SubmitError::Unreadable);
                 let reply = forward::encode_reply(clock.wall(), &unreadable);
                 return Ok(std::future::ready(Ok(reply)).boxed());
             }
@@ -60,7 +60,7 @@ impl GroupService {
                 return Err(HandleError::Malformed(error.to_string()));
             }
         };
-        let answer = self.packer.hand_over(sub_batch, SendPermit::default());
+        let answer = self.packer.submit(sub_batch, SendPermit::default());
         Ok(async move { Ok(forward::encode_reply(clock.wall(), &answer.await)) }.boxed())
     }
 
@@ -79,18 +79,18 @@ impl GroupService {
         let (raft, clock) = (self.raft.clone(), Arc::clone(&self.clock));
         let answer = async move {
             let has_log = raft.status().last_log.is_some();
-            let standing = if has_log {
-                match raft.is_member(from, STANDING_TIME_MAX).await {
-                    Ok(true) => Standing::Member,
-                    Ok(false) => Standing::Stranger,
-                    Err(_) => Standing::Unknown,
+            let member_status = if has_log {
+                match raft.is_member(from, MEMBER_CHECK_TIMEOUT).await {
+                    Ok(true) => MemberStatus::Member,
+                    Ok(false) => MemberStatus::NotMember,
+                    Err(_) => MemberStatus::Unknown,
                 }
             } else {
-                Standing::Unknown
+                MemberStatus::Unknown
             };
-            let found = Found {
+            let found = DiscoveryReply {
                 has_log,
-                standing,
+                member_status,
                 addresses,
             };
             Ok(discovery::encode_reply(clock.wall(), &found))
@@ -108,19 +108,23 @@ impl GroupService {
     }
 
     /// Records whether the sender's disk is full. A leader replies whether data may be added.
-    pub(super) fn room(&self, from: NodeId, request: &PeerRequest) -> Result<Bytes, HandleError> {
-        let is_full = room::decode_request(&request.body)
+    pub(super) fn disk_space(
+        &self,
+        from: NodeId,
+        request: &PeerRequest,
+    ) -> Result<Bytes, HandleError> {
+        let is_full = disk_space::decode_request(&request.body)
             .map_err(|error| HandleError::Malformed(error.to_string()))?;
         let now = self.clock.monotonic();
-        self.room.report(from, is_full, now);
+        self.disk_space.report(from, is_full, now);
         let status = self.raft.status();
         let leads = status.role == Role::Leader;
         let refusal = leads.then(|| {
-            self.room
+            self.disk_space
                 .refusal_for_all(&status, &self.raft.answering(), now)
         });
         let wall = self.clock.wall();
-        Ok(room::encode_reply(
+        Ok(disk_space::encode_reply(
             wall,
             leads,
             refusal.flatten().as_deref(),

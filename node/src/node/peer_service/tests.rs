@@ -15,13 +15,13 @@ use kelp_storage::{Damage, DamageKind, Database, DatabaseOptions, MemFs, Quarant
 use super::*;
 use crate::node::EntryLimits;
 use crate::ports::members::MemberService;
-use crate::replica::discovery::{Addresses, Found, Standing};
+use crate::replica::discovery::{Addresses, DiscoveryReply, MemberStatus};
 use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::proposer::Proposer;
 use crate::replica::proposer::outbox::OutboxLimits;
-use crate::replica::proposer::packer::{HandOverError, Packer};
+use crate::replica::proposer::packer::{Packer, SubmitError};
 use crate::replica::quarantine::Notice;
-use crate::replica::rollback::{Exchange, ExchangeParts, Gate, Memory};
+use crate::replica::rollback::{Exchange, ExchangeParts, Gate, PeerPositions};
 
 const GROUP: GroupId = GroupId::new(0);
 
@@ -65,7 +65,7 @@ fn exchange(database: &Database, raft: &Raft, seams: &Seams, gate: Arc<Gate>) ->
         executor: Arc::clone(&seams.executor),
         election_max: Timing::default().election_max,
         named: BTreeSet::new(),
-        memory: Memory::open(Arc::clone(&seams.vfs), directory, database.id()),
+        memory: PeerPositions::open(Arc::clone(&seams.vfs), directory, database.id()),
         gate,
     }))
 }
@@ -122,7 +122,7 @@ async fn service_behind(gate: Arc<Gate>) -> PeerService {
         raft,
         packer,
         members,
-        room: Arc::default(),
+        disk_space: Arc::default(),
         disks,
         addresses: Arc::new(Heard::default()),
         clock: clock.clone(),
@@ -164,7 +164,7 @@ async fn sub_batch_that_cannot_be_read_is_answered_as_that() {
     let body = Bytes::from_static(b"of a later version");
     let reply = ask(&service, forward::FORWARD, body).await;
     let answer = forward::decode_reply(reply.expect("the connection stays"));
-    assert_eq!(answer, Ok(Err(HandOverError::Unreadable)));
+    assert_eq!(answer, Ok(Err(SubmitError::Unreadable)));
 }
 
 #[tokio::test]
@@ -175,23 +175,23 @@ async fn sub_batch_of_another_node_closes_the_connection() {
 }
 
 #[tokio::test]
-async fn node_without_a_log_says_so_and_leads_nobody() {
+async fn node_without_a_log_reports_it_and_does_not_lead() {
     let service = service().await;
     let question = PeerRequest::decode(discovery::encode_request(GROUP, "n2:4801")).unwrap();
     let reply = ask(&service, discovery::DISCOVER, question.body).await;
-    let expected = Found {
+    let expected = DiscoveryReply {
         has_log: false,
-        standing: Standing::Unknown,
+        member_status: MemberStatus::Unknown,
         addresses: vec![(NodeId::new(2), "n2:4801".to_owned())],
     };
     assert_eq!(discovery::decode_reply(reply.unwrap()), Ok(expected));
     let reply = ask(&service, forward::FORWARD, sub_batch(2)).await.unwrap();
-    let refused = Err(HandOverError::NotLeader { leader: None });
+    let refused = Err(SubmitError::NotLeader { leader: None });
     assert_eq!(forward::decode_reply(reply), Ok(refused));
 }
 
 #[tokio::test]
-async fn news_of_a_quarantine_is_kept_and_answered_with_the_own_boot() {
+async fn a_quarantine_notice_is_kept_and_answered_with_the_local_boot() {
     let service = service().await;
     let body = Bytes::from_static(b"of a later version");
     let reply = ask(&service, quarantine::QUARANTINED, body).await;

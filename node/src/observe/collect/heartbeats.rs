@@ -111,7 +111,7 @@ mod tests {
                     lost_there: None,
                     sent: 0,
                     received: 0,
-                    told: None,
+                    reported: None,
                 })
                 .collect();
             let ahead = clock_ahead(own, &peers).expect("others are heard");

@@ -13,7 +13,7 @@ use std::time::Duration;
 use kelp_seams::Monotonic;
 use kelp_wire::{HeartbeatEcho, HeartbeatStamp};
 
-use super::exchange::Moment;
+use super::exchange::ClockReading;
 
 /// Number of recent samples from which the shortest round trip is chosen.
 const SAMPLES: usize = 8;
@@ -46,7 +46,7 @@ struct Sample {
 
 impl Estimate {
     /// Takes the echo that arrived at `now` in a heartbeat sent at `sent` by the peer's clocks.
-    pub(super) fn add(&mut self, echo: &HeartbeatEcho, sent: HeartbeatStamp, now: Moment) {
+    pub(super) fn add(&mut self, echo: &HeartbeatEcho, sent: HeartbeatStamp, now: ClockReading) {
         let out_and_back = now
             .monotonic
             .as_nanos()

@@ -12,15 +12,15 @@ use kelp_wire::{
 };
 
 use super::HEARTBEAT_INTERVAL;
+use super::host::NodeHealth;
 use super::liveness::{PeerLiveness, RefusedHeartbeat};
-use super::silence::News;
-use super::surroundings::Vitals;
+use super::silence::UdpEvent;
 use super::track::Track;
 use crate::security::link_secret::LinkSecret;
 
 /// One instant on both clocks of this node.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Moment {
+pub(super) struct ClockReading {
     pub(super) monotonic: Monotonic,
     pub(super) wall: WallMillis,
 }
@@ -60,9 +60,9 @@ impl Exchange {
     pub(super) fn beat(
         &mut self,
         peer: NodeId,
-        vitals: &Vitals,
+        vitals: &NodeHealth,
         secret: &LinkSecret,
-        now: Moment,
+        now: ClockReading,
         out: &mut BytesMut,
     ) {
         let identity = self.identity;
@@ -106,7 +106,7 @@ impl Exchange {
     pub(super) fn receive(
         &mut self,
         datagram: &Datagram<'_>,
-        now: Moment,
+        now: ClockReading,
         secret_of: impl FnOnce(NodeId, HeartbeatKeyId) -> Option<Arc<LinkSecret>>,
     ) -> Result<(), RefusedHeartbeat> {
         let sealed = SealedHeartbeat::decode(datagram).map_err(|fault| match fault {
@@ -134,16 +134,16 @@ impl Exchange {
     }
 
     /// Compares heartbeat arrival with TCP reachability and returns the events to log.
-    pub(super) fn look(
+    pub(super) fn inspect(
         &mut self,
         reachable: &BTreeSet<NodeId>,
         now: Monotonic,
-    ) -> Vec<(NodeId, News)> {
-        let look = |(node, track): (&NodeId, &mut Track)| {
-            let news = track.look(reachable.contains(node), now)?;
-            Some((*node, news))
+    ) -> Vec<(NodeId, UdpEvent)> {
+        let inspect = |(node, track): (&NodeId, &mut Track)| {
+            let events = track.inspect(reachable.contains(node), now)?;
+            Some((*node, events))
         };
-        self.tracks.iter_mut().filter_map(look).collect()
+        self.tracks.iter_mut().filter_map(inspect).collect()
     }
 
     /// Every peer, by node id.

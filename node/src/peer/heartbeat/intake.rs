@@ -8,7 +8,7 @@ use tokio::time::Instant;
 const SPAN: Duration = Duration::from_millis(100);
 
 /// Datagrams processed per window: four times what 128 peers send, about 1% of a core.
-const LOOKED_AT_MAX: u32 = 512;
+const PROCESSED_MAX: u32 = 512;
 
 /// Datagrams read per window. The kernel drops the excess at no cost to this process.
 const TAKEN_MAX: u32 = 2_048;
@@ -36,12 +36,12 @@ impl Intake {
         }
     }
 
-    pub(super) fn judge(&mut self, now: Instant) -> Verdict {
+    pub(super) fn classify(&mut self, now: Instant) -> Verdict {
         if now >= self.ends {
             *self = Self::new(now);
         }
         self.taken += 1;
-        if self.taken <= LOOKED_AT_MAX {
+        if self.taken <= PROCESSED_MAX {
             Verdict::Look
         } else if self.taken < TAKEN_MAX {
             Verdict::Drop
@@ -56,10 +56,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_span_has_its_share_and_the_next_one_begins_anew() {
+    fn the_rate_limit_resets_with_each_window() {
         let start = Instant::now();
         let mut intake = Intake::new(start);
-        let verdicts: Vec<_> = (0..TAKEN_MAX).map(|_| intake.judge(start)).collect();
+        let verdicts: Vec<_> = (0..TAKEN_MAX).map(|_| intake.classify(start)).collect();
         let count = |wanted| {
             verdicts
                 .iter()
@@ -70,6 +70,6 @@ mod tests {
         assert_eq!(count(Verdict::Drop), 2_048 - 512 - 1);
         let pause = Verdict::DropAndPause(start + SPAN);
         assert_eq!(verdicts.last(), Some(&pause));
-        assert_eq!(intake.judge(start + SPAN), Verdict::Look);
+        assert_eq!(intake.classify(start + SPAN), Verdict::Look);
     }
 }

@@ -130,5 +130,5 @@ pub(crate) struct PeerLiveness {
     pub(crate) sent: u64,
     /// Valid ones received from it.
     pub(crate) received: u64,
-    pub(crate) told: Option<PeerReport>,
+    pub(crate) reported: Option<PeerReport>,
 }

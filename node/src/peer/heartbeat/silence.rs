@@ -24,11 +24,11 @@ pub(super) const MISSING_AFTER: Duration = HEARTBEAT_INTERVAL.saturating_mul(10)
 const BLOCKED_AFTER: Duration = Duration::from_secs(5);
 
 /// Minimum interval between warnings about a flapping network.
-const TOLD_INTERVAL: Duration = Duration::from_mins(1);
+const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
 /// An event to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum News {
+pub(super) enum UdpEvent {
     /// The peer is reachable over TCP, but its heartbeats do not arrive.
     Blocked,
     Unblocked,
@@ -41,8 +41,8 @@ pub(super) struct Silence {
     /// Since when the peer is reachable over TCP without a heartbeat.
     reachable_since: Option<Monotonic>,
     /// When a block was last logged, and whether its end must still be logged.
-    told: Option<Monotonic>,
-    owes_end: bool,
+    warned: Option<Monotonic>,
+    must_log_end: bool,
 }
 
 impl Silence {
@@ -51,26 +51,26 @@ impl Silence {
     }
 
     /// Updates the state from the time of the last heartbeat and TCP reachability.
-    pub(super) fn look(
+    pub(super) fn inspect(
         &mut self,
         heard: Option<Monotonic>,
         is_reachable: bool,
         now: Monotonic,
-    ) -> Option<News> {
+    ) -> Option<UdpEvent> {
         let before = self.state;
-        self.state = self.judge(heard, is_reachable, now);
+        self.state = self.classify(heard, is_reachable, now);
         match (before, self.state) {
             (HeartbeatState::Blocked, HeartbeatState::Blocked) => None,
-            (_, HeartbeatState::Blocked) => self.tell_blocked(now),
-            (_, HeartbeatState::Arriving) if self.owes_end => {
-                self.owes_end = false;
-                Some(News::Unblocked)
+            (_, HeartbeatState::Blocked) => self.report_blocked(now),
+            (_, HeartbeatState::Arriving) if self.must_log_end => {
+                self.must_log_end = false;
+                Some(UdpEvent::Unblocked)
             }
             _ => None,
         }
     }
 
-    fn judge(
+    fn classify(
         &mut self,
         heard: Option<Monotonic>,
         is_reachable: bool,
@@ -98,14 +98,14 @@ impl Silence {
         HeartbeatState::Blocked
     }
 
-    fn tell_blocked(&mut self, now: Monotonic) -> Option<News> {
-        let recently = |told: Monotonic| now.saturating_duration_since(told) < TOLD_INTERVAL;
-        if self.told.is_some_and(recently) {
+    fn report_blocked(&mut self, now: Monotonic) -> Option<UdpEvent> {
+        let recently = |warned: Monotonic| now.saturating_duration_since(warned) < WARN_INTERVAL;
+        if self.warned.is_some_and(recently) {
             return None;
         }
-        self.told = Some(now);
-        self.owes_end = true;
-        Some(News::Blocked)
+        self.warned = Some(now);
+        self.must_log_end = true;
+        Some(UdpEvent::Blocked)
     }
 }
 

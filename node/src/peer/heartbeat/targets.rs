@@ -26,7 +26,7 @@ pub(super) struct Targets {
     /// Whether the local socket is IPv4.
     is_ipv4: bool,
     known: BTreeMap<NodeId, Target>,
-    under_way: FuturesUnordered<BoxFuture<'static, LookedUp>>,
+    in_flight: FuturesUnordered<BoxFuture<'static, LookedUp>>,
 }
 
 struct Target {
@@ -43,7 +43,7 @@ impl Targets {
             transport,
             is_ipv4: own.is_ipv4(),
             known: BTreeMap::new(),
-            under_way: FuturesUnordered::new(),
+            in_flight: FuturesUnordered::new(),
         }
     }
 
@@ -73,14 +73,14 @@ impl Targets {
                 let address = look_up(transport.as_ref(), &text, is_ipv4).await;
                 (peer, text, address)
             };
-            self.under_way.push(look_up.boxed());
+            self.in_flight.push(look_up.boxed());
         }
         target.address
     }
 
     /// Waits for a lookup and stores its result; pending if there is none. Cancel-safe.
     pub(super) async fn next(&mut self) {
-        let Some((peer, text, address)) = self.under_way.next().await else {
+        let Some((peer, text, address)) = self.in_flight.next().await else {
             return std::future::pending().await;
         };
         let target = self.known.get_mut(&peer).filter(|known| known.text == text);

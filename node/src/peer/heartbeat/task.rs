@@ -9,9 +9,9 @@ use kelp_raft::NodeId;
 use kelp_wire::{DATAGRAM_BYTES_MAX, HEARTBEAT_BYTES_MAX};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
+use super::host::Look;
 use super::intake::{Intake, Verdict};
-use super::silence::News;
-use super::surroundings::Look;
+use super::silence::UdpEvent;
 use super::targets::Targets;
 use super::{HEARTBEAT_INTERVAL, Heartbeats};
 use crate::base::lock::lock;
@@ -23,7 +23,7 @@ const BIND_PAUSE: Duration = Duration::from_secs(5);
 const RECEIVE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Interval between checks of TCP reachability.
-const LOOK_INTERVAL: Duration = HEARTBEAT_INTERVAL.saturating_mul(5);
+const CHECK_INTERVAL: Duration = HEARTBEAT_INTERVAL.saturating_mul(5);
 
 /// Interval between samples of free disk space and memory use.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ impl Heartbeats {
 
     /// Sends and receives. Retries a failed bind; the node works without heartbeats.
     async fn exchange(&self) -> Infallible {
-        let mut told = false;
+        let mut warned = false;
         loop {
             let error = match self.transport.bind_datagrams(self.address).await {
                 Ok(socket) => {
@@ -48,8 +48,8 @@ impl Heartbeats {
                 }
                 Err(error) => error,
             };
-            if !told {
-                told = true;
+            if !warned {
+                warned = true;
                 let address = self.address;
                 tracing::warn!(
                     %address,
@@ -57,17 +57,17 @@ impl Heartbeats {
                     "no udp port for heartbeats; the node works without them"
                 );
             }
-            self.go_without().await;
+            self.run_without_socket().await;
         }
     }
 
     /// Keeps updating peer states during the pause between bind attempts.
-    async fn go_without(&self) {
-        let mut looks = interval(LOOK_INTERVAL);
+    async fn run_without_socket(&self) {
+        let mut checks = interval(CHECK_INTERVAL);
         let until = Instant::now() + BIND_PAUSE;
-        while looks.tick().await < until {
-            let look = self.surroundings.look();
-            lock(&self.exchange).set_peers(&look.peers);
+        while checks.tick().await < until {
+            let inspect = self.host.inspect();
+            lock(&self.exchange).set_peers(&inspect.peers);
             self.compare_with_tcp();
         }
     }
@@ -77,21 +77,21 @@ impl Heartbeats {
         let mut beats = interval(HEARTBEAT_INTERVAL);
         // After a stall, send one heartbeat instead of a burst.
         beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut next_look = Instant::now() + LOOK_INTERVAL;
+        let mut next_check = Instant::now() + CHECK_INTERVAL;
         let mut buffer = BytesMut::with_capacity(HEARTBEAT_BYTES_MAX);
         loop {
             tokio::select! {
                 _ = beats.tick() => {}
                 () = targets.next() => continue,
             }
-            let look = self.surroundings.look();
-            lock(&self.exchange).set_peers(&look.peers);
-            targets.retain(&look.peers);
-            for peer in &look.peers {
-                self.send_to(*peer, &look, socket, &mut targets, &mut buffer);
+            let inspect = self.host.inspect();
+            lock(&self.exchange).set_peers(&inspect.peers);
+            targets.retain(&inspect.peers);
+            for peer in &inspect.peers {
+                self.send_to(*peer, &inspect, socket, &mut targets, &mut buffer);
             }
-            if Instant::now() >= next_look {
-                next_look = Instant::now() + LOOK_INTERVAL;
+            if Instant::now() >= next_check {
+                next_check = Instant::now() + CHECK_INTERVAL;
                 self.compare_with_tcp();
             }
         }
@@ -100,41 +100,43 @@ impl Heartbeats {
     fn send_to(
         &self,
         peer: NodeId,
-        look: &Look,
+        inspect: &Look,
         socket: &dyn Datagrams,
         targets: &mut Targets,
         buffer: &mut BytesMut,
     ) {
-        let Some(text) = self.surroundings.address(peer) else {
+        let Some(text) = self.host.address(peer) else {
             return;
         };
         let Some(address) = targets.address(peer, &text, Instant::now()) else {
             return;
         };
-        let Some(secret) = self.surroundings.dialled_secret(peer) else {
+        let Some(secret) = self.host.dialled_secret(peer) else {
             return;
         };
         buffer.clear();
         let now = self.now();
-        lock(&self.exchange).beat(peer, &look.vitals, &secret, now, buffer);
+        lock(&self.exchange).beat(peer, &inspect.vitals, &secret, now, buffer);
         if !buffer.is_empty() && socket.try_send_to(buffer, address).is_err() {
             self.count_dropped();
         }
     }
 
     fn compare_with_tcp(&self) {
-        let reachable = self.surroundings.reachable();
+        let reachable = self.host.reachable();
         let now = self.clock.monotonic();
-        let news = lock(&self.exchange).look(&reachable, now);
-        for (peer, news) in news {
+        let events = lock(&self.exchange).inspect(&reachable, now);
+        for (peer, events) in events {
             let (peer, port) = (peer.get(), self.address.port());
-            match news {
-                News::Blocked => tracing::warn!(
+            match events {
+                UdpEvent::Blocked => tracing::warn!(
                     peer,
                     port,
                     "udp heartbeats of a peer do not arrive; the cluster works without them"
                 ),
-                News::Unblocked => tracing::info!(peer, "udp heartbeats of a peer arrive again"),
+                UdpEvent::Unblocked => {
+                    tracing::info!(peer, "udp heartbeats of a peer arrive again");
+                }
             }
         }
     }
@@ -149,7 +151,7 @@ impl Heartbeats {
                 sleep(RECEIVE_PAUSE).await;
                 continue;
             };
-            match intake.judge(Instant::now()) {
+            match intake.classify(Instant::now()) {
                 Verdict::Look => self.take(buffer.get(..length).unwrap_or_default(), from),
                 Verdict::Drop => self.count_dropped(),
                 Verdict::DropAndPause(until) => {
@@ -162,7 +164,7 @@ impl Heartbeats {
 
     async fn sample(&self) -> Infallible {
         loop {
-            self.surroundings.sample().await;
+            self.host.sample().await;
             sleep(SAMPLE_INTERVAL).await;
         }
     }

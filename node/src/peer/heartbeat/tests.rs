@@ -8,7 +8,7 @@ use kelp_raft::{Boot, ClusterId, GroupId, NodeId};
 use kelp_wire::HeartbeatRole;
 
 use super::exchange::Identity;
-use super::surroundings::Vitals;
+use super::host::NodeHealth;
 use crate::security::link_secret::LinkSecret;
 
 mod exchange;
@@ -39,8 +39,8 @@ fn secret(from: u16, to: u16) -> Arc<LinkSecret> {
     Arc::new(LinkSecret::of_seed(u8::try_from(from * 16 + to).unwrap()))
 }
 
-fn vitals() -> Vitals {
-    Vitals {
+fn vitals() -> NodeHealth {
+    NodeHealth {
         role: HeartbeatRole::Follower,
         term: 3,
         committed: Some(10),

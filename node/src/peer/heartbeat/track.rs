@@ -7,9 +7,9 @@ use kelp_seams::Monotonic;
 use kelp_wire::{Heartbeat, HeartbeatEcho, HeartbeatStamp};
 
 use super::estimate::Estimate;
-use super::exchange::Moment;
+use super::exchange::ClockReading;
 use super::liveness::{HeartbeatState, Lost, PeerLiveness, PeerReport};
-use super::silence::{MISSING_AFTER, News, Silence};
+use super::silence::{MISSING_AFTER, Silence, UdpEvent};
 use super::window::Window;
 
 /// Keeps the content of a peer's newest heartbeat, and only counts of the older ones.
@@ -30,10 +30,10 @@ struct Newest {
     /// By the peer's clocks.
     sent: HeartbeatStamp,
     /// By the clocks here.
-    received: Moment,
+    received: ClockReading,
     interval: Duration,
     lost_there: Option<Lost>,
-    told: PeerReport,
+    reported: PeerReport,
 }
 
 impl Track {
@@ -44,7 +44,7 @@ impl Track {
     }
 
     /// The echo for a heartbeat sent now.
-    pub(super) fn echo(&self, now: Moment) -> Option<HeartbeatEcho> {
+    pub(super) fn echo(&self, now: ClockReading) -> Option<HeartbeatEcho> {
         let newest = self.newest.as_ref()?;
         let lost = self.lost(now.monotonic)?;
         let held = now
@@ -62,7 +62,12 @@ impl Track {
     }
 
     /// Records a verified heartbeat; `false` if duplicate or late. Echoes must match `own_boot`.
-    pub(super) fn accept(&mut self, heartbeat: &Heartbeat<'_>, own_boot: u64, now: Moment) -> bool {
+    pub(super) fn accept(
+        &mut self,
+        heartbeat: &Heartbeat<'_>,
+        own_boot: u64,
+        now: ClockReading,
+    ) -> bool {
         if !self.window.accept(heartbeat.boot, heartbeat.sequence) {
             return false;
         }
@@ -85,14 +90,14 @@ impl Track {
             received: now,
             interval: Duration::from_millis(heartbeat.interval_millis.max(1).into()),
             lost_there: echo.and_then(lost_there),
-            told: told(heartbeat),
+            reported: reported(heartbeat),
         });
         true
     }
 
     /// Updates the state from TCP reachability.
-    pub(super) fn look(&mut self, is_reachable: bool, now: Monotonic) -> Option<News> {
-        self.silence.look(self.heard(), is_reachable, now)
+    pub(super) fn inspect(&mut self, is_reachable: bool, now: Monotonic) -> Option<UdpEvent> {
+        self.silence.inspect(self.heard(), is_reachable, now)
     }
 
     pub(super) fn liveness(&self, node: NodeId, now: Monotonic) -> PeerLiveness {
@@ -109,7 +114,7 @@ impl Track {
             lost_there: newest.and_then(|newest| newest.lost_there),
             sent: self.sent,
             received: self.received,
-            told: newest.map(|newest| newest.told.clone()),
+            reported: newest.map(|newest| newest.reported.clone()),
         }
     }
 
@@ -147,7 +152,7 @@ fn lost_there(echo: HeartbeatEcho) -> Option<Lost> {
     })
 }
 
-fn told(heartbeat: &Heartbeat<'_>) -> PeerReport {
+fn reported(heartbeat: &Heartbeat<'_>) -> PeerReport {
     PeerReport {
         role: heartbeat.role,
         term: heartbeat.term,

@@ -13,7 +13,7 @@ async fn pair(handler: Arc<Scripted>) -> (TestNode, PeerLinks) {
 }
 
 #[tokio::test]
-async fn call_is_answered_and_health_tells_of_it() {
+async fn call_is_answered_and_counted_in_health() {
     let (node, links) = pair(Arc::default()).await;
     assert_eq!(call(&links, 1, "echo").await.unwrap(), "echo");
     wait_until(|| health_of(&links, 1).round_trip.is_some()).await;
@@ -43,7 +43,7 @@ async fn calls_of_a_class_are_delivered_in_order() {
     for number in 0..500_u32 {
         for class in classes {
             let request = Bytes::copy_from_slice(&number.to_be_bytes());
-            replies.push(links.call(node_id(1), class, request, PATIENCE));
+            replies.push(links.call(node_id(1), class, request, TEST_TIMEOUT));
         }
     }
     for reply in replies {
@@ -67,7 +67,7 @@ async fn calls_of_a_class_are_delivered_in_order() {
 async fn reply_overtakes_a_slower_one() {
     let (_node, links) = pair(Arc::default()).await;
     let stuck = Bytes::from_static(b"stuck");
-    let stuck = links.call(node_id(1), PeerClass::Control, stuck, PATIENCE);
+    let stuck = links.call(node_id(1), PeerClass::Control, stuck, TEST_TIMEOUT);
     assert_eq!(call(&links, 1, "echo").await.unwrap(), "echo");
     assert!(stuck.now_or_never().is_none());
 }
@@ -87,7 +87,7 @@ async fn call_ends_at_its_deadline() {
 async fn broken_link_loses_sent_calls_and_the_next_call_dials_again() {
     let (_node, links) = pair(Arc::default()).await;
     let stuck = Bytes::from_static(b"stuck");
-    let stuck = links.call(node_id(1), PeerClass::Control, stuck, PATIENCE);
+    let stuck = links.call(node_id(1), PeerClass::Control, stuck, TEST_TIMEOUT);
     assert!(matches!(
         call(&links, 1, "break").await,
         Err(BusError::Lost(_))
@@ -135,7 +135,7 @@ async fn large_requests_pass_and_oversize_ones_are_refused() {
     let (_node, links) = pair(Arc::default()).await;
     let call = |bytes: usize| {
         let request = Bytes::from(vec![5; bytes]);
-        links.call(node_id(1), PeerClass::Append, request, PATIENCE)
+        links.call(node_id(1), PeerClass::Append, request, TEST_TIMEOUT)
     };
     let (small, large, small_again) = (call(100), call(3 * 1024 * 1024), call(20_000));
     assert_eq!(small.await.unwrap().len(), 100);
@@ -183,7 +183,7 @@ async fn stopped_links_fail_open_and_later_calls() {
     let (_node, links) = pair(Arc::default()).await;
     call(&links, 1, "echo").await.unwrap();
     let stuck = Bytes::from_static(b"stuck");
-    let stuck = links.call(node_id(1), PeerClass::Control, stuck, PATIENCE);
+    let stuck = links.call(node_id(1), PeerClass::Control, stuck, TEST_TIMEOUT);
     links.stop().await;
     assert!(stuck.await.is_err());
     assert!(matches!(
@@ -192,7 +192,7 @@ async fn stopped_links_fail_open_and_later_calls() {
     ));
 }
 
-fn impatient_limits() -> PeerLimits {
+fn short_silence_limits() -> PeerLimits {
     PeerLimits {
         ping_interval: Duration::from_millis(5),
         silence: Duration::from_millis(30),
@@ -206,7 +206,7 @@ async fn dialler_gives_up_on_a_silent_peer() {
     let listener = TokioTransport.listen("127.0.0.1:0".parse().unwrap()).await;
     let listener = listener.unwrap();
     let (bundle, transport) = (node_bundle(&authority, 2), Arc::new(TokioTransport));
-    let links = links_with(impatient_limits(), transport, &bundle, 2, START);
+    let links = links_with(short_silence_limits(), transport, &bundle, 2, START);
     links.set_peer_address(node_id(1), listener.local_addr().unwrap().to_string());
     let server = material(&node_bundle(&authority, 1), clock_at(START));
     let server = PeerTls::new(&server, CLUSTER, node_id(1)).unwrap();
@@ -242,7 +242,7 @@ async fn pings_keep_an_idle_connection_and_a_slow_handler_does_not_break_it() {
     let authority = authority(CLUSTER, 1);
     let node = TestNode::start(&authority, 1, Arc::new(Scripted::default())).await;
     let (bundle, transport) = (node_bundle(&authority, 2), Arc::new(TokioTransport));
-    let links = links_with(impatient_limits(), transport, &bundle, 2, START);
+    let links = links_with(short_silence_limits(), transport, &bundle, 2, START);
     node.introduce(&links);
     call(&links, 1, "echo").await.unwrap();
     let stuck = Bytes::from_static(b"stuck");
@@ -256,9 +256,9 @@ async fn pings_keep_an_idle_connection_and_a_slow_handler_does_not_break_it() {
 #[tokio::test]
 async fn connection_lives_while_its_acceptor_is_full_and_does_not_read() {
     let authority = authority(CLUSTER, 1);
-    let node = TestNode::start_with(impatient_limits(), &authority, 1).await;
+    let node = TestNode::start_with(short_silence_limits(), &authority, 1).await;
     let (bundle, transport) = (node_bundle(&authority, 2), Arc::new(TokioTransport));
-    let links = links_with(impatient_limits(), transport, &bundle, 2, START);
+    let links = links_with(short_silence_limits(), transport, &bundle, 2, START);
     node.introduce(&links);
     call(&links, 1, "echo").await.unwrap();
     let stuck = |deadline| {
@@ -266,7 +266,7 @@ async fn connection_lives_while_its_acceptor_is_full_and_does_not_read() {
         links.call(node_id(1), PeerClass::Control, request, deadline)
     };
     let running: Vec<_> = (0..super::super::session::RUNNING_MAX)
-        .map(|_| stuck(PATIENCE))
+        .map(|_| stuck(TEST_TIMEOUT))
         .collect();
     // Several times the silence timeout.
     let unread = stuck(Duration::from_millis(150));
@@ -278,7 +278,7 @@ async fn connection_lives_while_its_acceptor_is_full_and_does_not_read() {
 #[tokio::test]
 async fn acceptor_gives_up_on_a_silent_peer() {
     let authority = authority(CLUSTER, 1);
-    let node = TestNode::start_with(impatient_limits(), &authority, 1).await;
+    let node = TestNode::start_with(short_silence_limits(), &authority, 1).await;
     let bundle = node_bundle(&authority, 2);
     let stream = intrude(&intruder(&bundle, &bundle), &node).await.unwrap();
     let mut pipe = say_hello(stream, &hello(2, 1)).await;
@@ -314,7 +314,13 @@ async fn withdrawn_call_is_never_sent_and_a_sent_one_cannot_be_withdrawn() {
     let (_node, links) = pair(Arc::clone(&handler)).await;
     let call = |request: &'static [u8], permit: &SendPermit| {
         let (request, permit) = (Bytes::from_static(request), permit.clone());
-        links.call_permitted(node_id(1), PeerClass::Forward, request, PATIENCE, permit)
+        links.call_permitted(
+            node_id(1),
+            PeerClass::Forward,
+            request,
+            TEST_TIMEOUT,
+            permit,
+        )
     };
     // Nothing leaves before this task yields.
     let [withdrawn, sent] = [SendPermit::default(), SendPermit::default()];
@@ -336,7 +342,7 @@ async fn a_call_that_its_caller_has_dropped_is_never_sent() {
     let (_node, links) = pair(Arc::clone(&handler)).await;
     let call = |request: &'static [u8]| {
         let request = Bytes::from_static(request);
-        links.call(node_id(1), PeerClass::Append, request, PATIENCE)
+        links.call(node_id(1), PeerClass::Append, request, TEST_TIMEOUT)
     };
     // Nothing leaves before this task yields.
     drop(call(b"dropped"));
@@ -354,7 +360,7 @@ async fn a_request_that_the_peer_does_not_know_is_never_sent() {
     let call = |request: &'static [u8], features_min| {
         let permit = SendPermit::for_features(features_min);
         let (request, class) = (Bytes::from_static(request), PeerClass::Control);
-        links.call_permitted(node_id(1), class, request, PATIENCE, permit)
+        links.call_permitted(node_id(1), class, request, TEST_TIMEOUT, permit)
     };
     // The first call waits for the handshake, which carries the feature version.
     assert_eq!(call(b"newer", 5).await, Err(BusError::Outdated));
@@ -371,7 +377,7 @@ async fn unsent_calls_are_bounded_and_surely_not_delivered() {
     let request = Bytes::from(vec![0; 16 * 1024 * 1024]);
     let call = |deadline| links.call(node_id(1), PeerClass::Append, request.clone(), deadline);
     let queued: Vec<_> = (0..4).map(|_| call(Duration::from_millis(20))).collect();
-    let over = call(PATIENCE).now_or_never();
+    let over = call(TEST_TIMEOUT).now_or_never();
     assert!(
         matches!(over, Some(Err(BusError::Unreachable(_)))),
         "{over:?}"

@@ -46,7 +46,7 @@ async fn dialler_refuses_an_emptied_node_which_learns_it() {
     node.introduce(&links);
     let text = text_of(call(&links, 2, "echo").await);
     assert!(text.contains("emptied or replaced"), "{text}");
-    tokio::time::timeout(PATIENCE, node.links.disowned())
+    tokio::time::timeout(TEST_TIMEOUT, node.links.disowned())
         .await
         .expect("the dialler tells it");
     assert!(lock(&handler.seen).is_empty(), "no request is sent");

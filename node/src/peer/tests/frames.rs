@@ -137,9 +137,9 @@ async fn kept_frames_share_their_blocks() {
 }
 
 /// Accepts all writes, as TLS does for a while, and never flushes them.
-struct Hoard;
+struct NeverFlushes;
 
-impl AsyncRead for Hoard {
+impl AsyncRead for NeverFlushes {
     fn poll_read(
         self: Pin<&mut Self>,
         _: &mut Context<'_>,
@@ -149,7 +149,7 @@ impl AsyncRead for Hoard {
     }
 }
 
-impl AsyncWrite for Hoard {
+impl AsyncWrite for NeverFlushes {
     fn poll_write(
         self: Pin<&mut Self>,
         _: &mut Context<'_>,
@@ -169,7 +169,7 @@ impl AsyncWrite for Hoard {
 
 #[test]
 fn bytes_that_cannot_leave_are_no_sign_that_the_peer_reads() {
-    let mut pipe = FramePipe::new(Hoard);
+    let mut pipe = FramePipe::new(NeverFlushes);
     let mut context = Context::from_waker(Waker::noop());
     let mut written = Vec::new();
     for id in 0..10 {

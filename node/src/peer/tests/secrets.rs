@@ -3,7 +3,7 @@
 use kelp_wire::HeartbeatKeyId;
 
 use super::*;
-use crate::security::link_secret::SECRET_AFTERLIFE;
+use crate::security::link_secret::SECRET_GRACE_PERIOD;
 
 /// Node 1 that dials node 2, with their clocks.
 struct Pair {
@@ -49,7 +49,7 @@ async fn a_wanted_connection_is_dialled_and_both_ends_share_its_secret() {
 #[tokio::test]
 async fn other_connections_have_no_secret() {
     let pair = Pair::new().await;
-    let (request, deadline) = (Bytes::from_static(b"echo"), PATIENCE);
+    let (request, deadline) = (Bytes::from_static(b"echo"), TEST_TIMEOUT);
     let reply = pair
         .dialler
         .call(node_id(2), PeerClass::Append, request, deadline);
@@ -66,7 +66,7 @@ async fn a_connection_that_is_dialled_again_has_another_secret() {
     let breaking = Bytes::from_static(b"break");
     let broken = pair
         .dialler
-        .call(node_id(2), PeerClass::Control, breaking, PATIENCE);
+        .call(node_id(2), PeerClass::Control, breaking, TEST_TIMEOUT);
     assert!(broken.await.is_err());
     wait_until(|| !pair.dialler.book().holds_dialled_secret(node_id(2))).await;
     assert_eq!(pair.dialled().unwrap().id(), first.id(), "for a while yet");
@@ -85,5 +85,5 @@ async fn a_connection_that_is_dialled_again_has_another_secret() {
         pair.accepts(first.id()),
         "ten seconds of the acceptor's clock"
     );
-    assert!(SECRET_AFTERLIFE >= Duration::from_secs(1));
+    assert!(SECRET_GRACE_PERIOD >= Duration::from_secs(1));
 }

@@ -12,7 +12,7 @@ async fn victim() -> (Authority, TestNode) {
 
 async fn hasty_victim() -> (Authority, TestNode) {
     let authority = authority(CLUSTER, 1);
-    let node = TestNode::start_with(hasty_limits(), &authority, 1).await;
+    let node = TestNode::start_with(short_handshake_limits(), &authority, 1).await;
     (authority, node)
 }
 
@@ -26,8 +26,8 @@ fn assert_unreachable(result: Result<Bytes, BusError>, expected: &str) {
 #[tokio::test]
 async fn dialler_refuses_a_server_of_another_authority() {
     let (_, node) = victim().await;
-    let stranger = authority(CLUSTER, 2);
-    let links = links(&node_bundle(&stranger, 2), 2, START);
+    let outsider = authority(CLUSTER, 2);
+    let links = links(&node_bundle(&outsider, 2), 2, START);
     node.introduce(&links);
     assert_unreachable(call(&links, 1, "echo").await, "tls");
     node.refused(RefusalReason::Handshake).await;
@@ -147,7 +147,7 @@ async fn plaintext_is_refused() {
 }
 
 #[tokio::test]
-async fn silent_strangers_do_not_keep_a_peer_out() {
+async fn silent_connections_do_not_keep_a_peer_out() {
     let authority = authority(CLUSTER, 1);
     let limits = PeerLimits {
         strangers: 2,
@@ -186,7 +186,7 @@ async fn connection_that_says_nothing_is_ended_soon() {
     let authority = authority(CLUSTER, 1);
     let limits = PeerLimits {
         first_byte: Duration::from_millis(50),
-        handshake: PATIENCE,
+        handshake: TEST_TIMEOUT,
         ..PeerLimits::default()
     };
     let node = TestNode::start_with(limits, &authority, 1).await;

@@ -32,13 +32,13 @@ pub(super) const FRAME_BYTES_TARGET: usize = 256 << 10;
 
 /// Approximate maximum of deleted keys that a page skips (0.1 s). After a mass delete there may be
 /// millions between two live keys, and the page must meet its deadline.
-const PASSED_MAX: usize = 1 << 16;
+const SKIPPED_MAX: usize = 1 << 16;
 
 /// The same limit on the connection's task. Beyond it the page is read on a blocking thread.
-const PASSED_QUICKLY_MAX: usize = 1 << 11;
+const SKIPPED_INLINE_MAX: usize = 1 << 11;
 
 /// The limit is checked after this many consecutive deleted keys.
-const PASSED_STEP: usize = 64;
+const SKIPPED_STEP: usize = 64;
 
 /// The range map has one range and has never changed.
 pub(super) const EPOCH: u64 = 0;
@@ -148,7 +148,7 @@ impl Read {
                 get(view, record, *without_value, mark, out)
             }
             Self::Scan(job) => {
-                let served = job.serve(view, mark, out, PASSED_MAX, true)?;
+                let served = job.serve(view, mark, out, SKIPPED_MAX, true)?;
                 Ok(served.expect("a page that may be empty is always served"))
             }
             Self::Transaction {
@@ -222,14 +222,14 @@ impl ScanJob {
             start,
             end,
             prefix_bytes,
-            moment,
+            snapshot_id,
         } = Bounds::of(scan).map_err(ScanFault::Bad)?;
-        let snapshot = match moment {
+        let snapshot = match snapshot_id {
             Some((node, _)) if node != port.node => return Err(ScanFault::Gone),
-            moment => (scan.snapshot || moment.is_some()).then(|| Snapshot {
+            snapshot_id => (scan.snapshot || snapshot_id.is_some()).then(|| Snapshot {
                 node: port.node,
                 scan_snapshots: Arc::clone(&port.scan_snapshots),
-                held: moment.map(|(_, number)| number),
+                held: snapshot_id.map(|(_, number)| number),
             }),
         };
         Ok(Self {
@@ -264,7 +264,7 @@ impl ScanJob {
         mark: RequestMark,
         out: &mut BytesMut,
     ) -> Result<Option<Status>, StateError> {
-        self.serve(view, mark, out, PASSED_QUICKLY_MAX, false)
+        self.serve(view, mark, out, SKIPPED_INLINE_MAX, false)
     }
 
     /// Serves a page. After `passed_max` deleted keys it ends early if allowed, or returns `None`.
@@ -300,7 +300,7 @@ impl ScanJob {
         let mut last_key = Bytes::new();
         let (mut entry_count, mut bytes, mut passed) = (0, 0, 0);
         let mut cursor = Bytes::new();
-        for found in view.scan(self.range.clone()).steps(PASSED_STEP) {
+        for found in view.scan(self.range.clone()).steps(SKIPPED_STEP) {
             let (key, record) = match found? {
                 ScanStep::Record(key, record) => (key, record),
                 ScanStep::Passed(count, through) => {
@@ -363,7 +363,7 @@ impl ScanJob {
     ) -> Result<Bytes, TooMany> {
         let cursor = Cursor {
             prefix_bytes: self.prefix_bytes,
-            moment: self.hold(view, mark.started)?,
+            snapshot_id: self.hold(view, mark.started)?,
             last_key,
         };
         Ok(cursor.encode())
@@ -407,7 +407,7 @@ struct Bounds {
     start: Bound<Bytes>,
     end: Bound<Bytes>,
     prefix_bytes: u16,
-    moment: Option<(NodeId, u64)>,
+    snapshot_id: Option<(NodeId, u64)>,
 }
 
 impl Bounds {
@@ -416,7 +416,7 @@ impl Bounds {
             start: Bound::Unbounded,
             end: Bound::Unbounded,
             prefix_bytes: 0,
-            moment: None,
+            snapshot_id: None,
         };
         if !scan.start.is_empty() {
             bounds.start = Bound::Included(Bytes::copy_from_slice(scan.start));
@@ -450,7 +450,7 @@ impl Bounds {
 
     fn resume(&mut self, scan: &Scan<'_>, cursor: &Cursor<'_>) -> Result<(), &'static str> {
         let last_key = Bytes::copy_from_slice(cursor.last_key);
-        self.moment = cursor.moment;
+        self.snapshot_id = cursor.snapshot_id;
         if scan.reverse {
             let prefix = &cursor.last_key[..usize::from(cursor.prefix_bytes)];
             self.narrow_to_prefix(scan.start, prefix)?;

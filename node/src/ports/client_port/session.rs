@@ -25,15 +25,15 @@ use super::read::Read;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
-use crate::ports::connections::connection::{Dialogue, Frame};
+use crate::ports::connections::connection::{Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
-use crate::ports::connections::holdings::Holdings;
 use crate::ports::connections::lane::{Lane, LaneRefusal, RequestOutcome};
 use crate::ports::connections::mailbox::{Mailbox, ServedRead};
+use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::connections::{Answered, KeyStart};
 use crate::replica::proposer::outbox::WriteOutcome;
-use crate::security::door_reason::DoorReason;
+use crate::security::handshake_refusal::HandshakeRefusal;
 
 pub(crate) use deletions::KEYS_MANY;
 
@@ -60,22 +60,22 @@ pub(crate) struct Session {
     port: Arc<PortContext>,
     caller: Caller,
     lane: Lane<RequestMark, Read>,
-    holdings: Holdings,
+    memory_use: MemoryUse,
     /// Taken by the hello.
     slot: Option<ClientSlot>,
 }
 
-impl Dialogue for Session {
+impl ProtocolSession for Session {
     fn mailbox(&self) -> &Mailbox {
         self.lane.mailbox()
     }
 
     fn output(&self) -> &Output {
-        &self.holdings.output
+        &self.memory_use.output
     }
 
     fn output_mut(&mut self) -> &mut Output {
-        &mut self.holdings.output
+        &mut self.memory_use.output
     }
 
     /// Until the client has said hello, frames are small.
@@ -84,7 +84,7 @@ impl Dialogue for Session {
     }
 
     fn accepts_input(&self) -> bool {
-        self.holdings.accepts_input(self.lane.in_flight_count())
+        self.memory_use.accepts_input(self.lane.in_flight_count())
     }
 
     fn is_idle(&self) -> bool {
@@ -96,11 +96,11 @@ impl Dialogue for Session {
     }
 
     fn report_held(&mut self, input_bytes: usize) {
-        self.holdings.report(input_bytes);
+        self.memory_use.report(input_bytes);
     }
 
-    fn has_room(&self) -> bool {
-        self.holdings.has_room()
+    fn has_budget(&self) -> bool {
+        self.memory_use.has_budget()
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
@@ -126,8 +126,8 @@ impl Dialogue for Session {
             Err(error) => {
                 tracing::debug!(%error, "client sent a malformed frame");
                 if !self.is_greeted() {
-                    let (metrics, reason) = (self.port.slots.metrics(), DoorReason::Protocol);
-                    metrics.turned_away(PORT, reason, self.caller.address(), None, &error);
+                    let (metrics, reason) = (self.port.slots.metrics(), HandshakeRefusal::Protocol);
+                    metrics.rejected(PORT, reason, self.caller.address(), None, &error);
                 }
                 self.give_up(&error);
                 Frame::Broken
@@ -146,19 +146,19 @@ impl Dialogue for Session {
         self.give_up(&FrameError::within(input, fault));
     }
 
-    fn take_letters(&mut self) {
-        self.lane.take_letters();
-        self.tell_all();
+    fn take_completions(&mut self) {
+        self.lane.take_completions();
+        self.reply_finished();
     }
 
     fn advance(&mut self) {
-        while self.holdings.may_serve()
+        while self.memory_use.may_serve()
             && let Some((mark, read, view)) = self.lane.next_ready()
         {
             self.serve(mark, read, view);
         }
         self.lane.release();
-        self.tell_all();
+        self.reply_finished();
     }
 
     fn wants_round(&self) -> bool {
@@ -171,12 +171,12 @@ impl Dialogue for Session {
 
     fn end_round(&mut self, result: Result<StateView, ReadError>) {
         self.lane.end_round(result);
-        self.tell_all();
+        self.reply_finished();
     }
 
     fn expire(&mut self, now: Monotonic) {
         self.lane.expire(now);
-        self.tell_all();
+        self.reply_finished();
     }
 }
 
@@ -185,7 +185,7 @@ impl Session {
         Self {
             caller,
             lane: Lane::new(&port),
-            holdings: Holdings::new(&port),
+            memory_use: MemoryUse::new(&port),
             port,
             slot: None,
         }
@@ -194,14 +194,14 @@ impl Session {
     /// Sends the one error frame.
     fn give_up(&mut self, error: &FrameError) {
         self.port.metrics.refused(error.status());
-        error.encode(&mut self.holdings.output.bytes);
+        error.encode(&mut self.memory_use.output.bytes);
     }
 
     /// Replies to all requests that the lane has completed.
-    fn tell_all(&mut self) {
-        while let Some((mark, told)) = self.lane.next_told() {
-            match told {
-                RequestOutcome::Written(outcome) => self.tell(mark, &outcome),
+    fn reply_finished(&mut self) {
+        while let Some((mark, completed)) = self.lane.next_outcome() {
+            match completed {
+                RequestOutcome::Written(outcome) => self.reply_write(mark, &outcome),
                 RequestOutcome::Served(result) => self.served(mark, result),
                 RequestOutcome::Refused(LaneRefusal::Leaderless) => {
                     let hints = self.port.view.hints();
@@ -224,11 +224,11 @@ impl Session {
             }
             Err(error) => return self.refuse_broken(mark, &error),
         }
-        match read.serve_cached(&view, mark, &mut self.holdings.output.bytes) {
+        match read.serve_cached(&view, mark, &mut self.memory_use.output.bytes) {
             Ok(Some(status)) => self.finished(mark, status),
             Ok(None) => self
                 .lane
-                .go_to_disk(mark, move |reply| read.serve(&view, mark, reply)),
+                .read_from_disk(mark, move |reply| read.serve(&view, mark, reply)),
             Err(error) => self.refuse_broken(mark, &error),
         }
     }
@@ -236,7 +236,7 @@ impl Session {
     fn served(&mut self, mark: RequestMark, result: Result<ServedRead, StateError>) {
         match result {
             Ok(ServedRead { status, reply }) => {
-                self.holdings.output.append(reply);
+                self.memory_use.output.append(reply);
                 self.finished(mark, status);
             }
             Err(error) => self.refuse_broken(mark, &error),
@@ -249,25 +249,25 @@ impl Session {
         self.refuse(mark, Status::Unavailable, BROKEN_READ);
     }
 
-    fn tell(&mut self, mark: RequestMark, outcome: &WriteOutcome) {
-        let out = &mut self.holdings.output.bytes;
+    fn reply_write(&mut self, mark: RequestMark, outcome: &WriteOutcome) {
+        let out = &mut self.memory_use.output.bytes;
         let status = answer::write_outcome(out, mark, outcome, &self.port);
         self.finished(mark, status);
     }
 
     fn answer(&mut self, mark: RequestMark, value: &[u8]) {
-        answer::value(&mut self.holdings.output.bytes, mark, value);
+        answer::value(&mut self.memory_use.output.bytes, mark, value);
         self.finished(mark, Status::Ok);
     }
 
     fn refuse(&mut self, mark: RequestMark, status: Status, text: &str) {
-        let out = &mut self.holdings.output.bytes;
+        let out = &mut self.memory_use.output.bytes;
         answer::refusal(out, mark, status, text, &self.port);
         self.finished(mark, status);
     }
 
     fn finished(&mut self, mark: RequestMark, status: Status) {
-        self.holdings.in_flight_bytes -= mark.bytes;
+        self.memory_use.in_flight_bytes -= mark.bytes;
         let now = self.port.clock.monotonic();
         let elapsed = now.saturating_duration_since(mark.started);
         if !mark.waits {

@@ -47,7 +47,7 @@ impl Share {
     }
 
     /// Whether the connection may allocate more. `bytes` is its usage, reported or not.
-    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+    pub(crate) fn has_budget(&self, bytes: usize) -> bool {
         let held = self.budget.metrics.held_bytes().load(Ordering::Relaxed);
         held.saturating_add(bytes) < self.budget.bytes_max.saturating_add(self.bytes)
     }
@@ -69,12 +69,12 @@ mod tests {
         let budget = Budget::new(100, Arc::clone(&metrics));
         let (mut one, other) = (budget.share(), budget.share());
         one.set(60);
-        assert!(other.has_room(39));
-        assert!(!other.has_room(40));
-        assert!(one.has_room(99), "its own bytes count once");
-        assert!(!one.has_room(100));
+        assert!(other.has_budget(39));
+        assert!(!other.has_budget(40));
+        assert!(one.has_budget(99), "its own bytes count once");
+        assert!(!one.has_budget(100));
         one.set(20);
-        assert!(other.has_room(79));
+        assert!(other.has_budget(79));
         drop(one);
         assert_eq!(metrics.held_bytes().load(Ordering::Relaxed), 0);
     }

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn output_that_nobody_takes_is_overdue_after_thirty_seconds() {
+    fn unread_output_is_overdue_after_thirty_seconds() {
         let mut timeouts = ClientTimeouts::default();
         timeouts.watch(false, true, || at(0));
         assert_eq!(timeouts.overdue(at(29)), None);

@@ -1,6 +1,6 @@
 //! The socket side of one client connection: bytes to frames, output to bytes, and the time limits.
 //!
-//! One task owns the connection; a [`Dialogue`] implements the protocol. While that accepts no
+//! One task owns the connection; a [`ProtocolSession`] implements the protocol. While that accepts no
 //! input, the client gets backpressure: the socket is not read, or, if the protocol lets clients
 //! send everything before they read, input waits in a [`Backlog`].
 
@@ -66,7 +66,7 @@ pub(crate) enum Frame {
 
 /// The protocol state of one connection. It has no socket: the connection feeds it frames, mailbox
 /// messages and ReadIndex results, and sends its output.
-pub(crate) trait Dialogue {
+pub(crate) trait ProtocolSession {
     /// Receives the results of pending requests.
     fn mailbox(&self) -> &Mailbox;
     /// The bytes to send.
@@ -89,7 +89,7 @@ pub(crate) trait Dialogue {
     /// Reports the connection's memory use, including its input buffer, to the budget.
     fn report_held(&mut self, input_bytes: usize);
     /// True while the node's memory budget is not exhausted.
-    fn has_room(&self) -> bool;
+    fn has_budget(&self) -> bool;
     /// Consumes one frame. After `Incomplete`, the next call gets the same bytes plus more.
     fn frame(&mut self, input: &[u8]) -> Frame;
     /// Writes the closing message for a client that closed in the middle of this frame.
@@ -97,10 +97,10 @@ pub(crate) trait Dialogue {
     /// Writes the closing message for a client that timed out in this frame.
     fn too_slow(&mut self, input: &[u8]);
     /// Handles the mailbox messages from the proposer, the applier and disk reads.
-    fn take_letters(&mut self);
+    fn take_completions(&mut self);
     /// Serves reads that have a view and releases held requests.
     fn advance(&mut self);
-    /// True when a ReadIndex round should start; [`Dialogue::begin_round`] takes its readers.
+    /// True when a ReadIndex round should start; [`ProtocolSession::begin_round`] takes its readers.
     fn wants_round(&self) -> bool;
     /// The waiting reads share the round that starts now.
     fn begin_round(&mut self);
@@ -132,7 +132,7 @@ enum Reading {
 }
 
 enum Event {
-    Letters,
+    Completions,
     Sent { bytes: usize },
     Received { bytes: usize },
     ReadAhead { bytes: usize },
@@ -143,7 +143,7 @@ enum Event {
 
 struct Connection<D> {
     port: Arc<PortContext>,
-    dialogue: D,
+    session: D,
     /// Held until the hello.
     unauthenticated: Option<UnauthenticatedSlot>,
     input: BytesMut,
@@ -164,16 +164,16 @@ struct Connection<D> {
 pub(crate) async fn serve<S, D>(
     stream: S,
     unauthenticated: Option<UnauthenticatedSlot>,
-    dialogue: D,
+    session: D,
     port: Arc<PortContext>,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<End>
 where
     S: AsyncRead + AsyncWrite,
-    D: Dialogue,
+    D: ProtocolSession,
 {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    let mut connection = Connection::new(port, dialogue, unauthenticated);
+    let mut connection = Connection::new(port, session, unauthenticated);
     let mut round: Option<Round> = None;
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -182,22 +182,22 @@ where
         if let Some(end) = connection.end() {
             break end;
         }
-        if round.is_none() && connection.dialogue.wants_round() {
-            connection.dialogue.begin_round();
+        if round.is_none() && connection.session.wants_round() {
+            connection.session.begin_round();
             round = Some(start_round(connection.port.ranges.first()));
         }
         let (reading, may_write) = (connection.reading(), connection.wants_output());
         let is_timed = connection.is_timed();
         let is_draining = connection.draining;
         let Connection {
-            dialogue,
+            session,
             input,
             backlog,
             ..
         } = &mut connection;
         let event = tokio::select! {
-            () = dialogue.mailbox().arrived() => Event::Letters,
-            sent = send(&mut writer, dialogue.output()), if may_write => {
+            () = session.mailbox().arrived() => Event::Completions,
+            sent = send(&mut writer, session.output()), if may_write => {
                 Event::Sent { bytes: sent? }
             }
             received = receive(&mut reader, input, backlog, reading), if reading != Reading::Not => {
@@ -218,15 +218,15 @@ where
     Ok(end)
 }
 
-impl<D: Dialogue> Connection<D> {
+impl<D: ProtocolSession> Connection<D> {
     fn new(
         port: Arc<PortContext>,
-        dialogue: D,
+        session: D,
         unauthenticated: Option<UnauthenticatedSlot>,
     ) -> Self {
-        let backlog = Backlog::new(dialogue.read_ahead());
+        let backlog = Backlog::new(session.read_ahead());
         let mut connection = Self {
-            dialogue,
+            session,
             port,
             unauthenticated,
             input: BytesMut::with_capacity(INPUT_BYTES),
@@ -244,10 +244,10 @@ impl<D: Dialogue> Connection<D> {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Letters => self.dialogue.take_letters(),
+            Event::Completions => self.session.take_completions(),
             Event::Sent { bytes } => {
                 self.flush_due = bytes > 0;
-                self.dialogue.output_mut().sent(bytes);
+                self.session.output_mut().sent(bytes);
                 self.timeouts.output_was_taken();
             }
             Event::Received { bytes: 0 } => self.input_ended = true,
@@ -256,20 +256,20 @@ impl<D: Dialogue> Connection<D> {
                 self.backlog.grew(bytes);
                 self.input_came();
             }
-            Event::RoundEnded(result) => self.dialogue.end_round(result),
+            Event::RoundEnded(result) => self.session.end_round(result),
             Event::Tick => self.check_times(),
             Event::StopAsked => self.draining = true,
         }
         self.parse();
         if let Some(bytes) = self.backlog.excess(self.input.len()) {
-            self.dialogue.ran_ahead(bytes);
+            self.session.ran_ahead(bytes);
             self.break_off(End::TooFarAhead);
         }
-        self.dialogue.advance();
-        if self.unauthenticated.is_some() && self.dialogue.is_greeted() {
+        self.session.advance();
+        if self.unauthenticated.is_some() && self.session.is_greeted() {
             self.unauthenticated = None;
         }
-        self.dialogue.report_held(self.input.capacity());
+        self.session.report_held(self.input.capacity());
         self.watch();
     }
 
@@ -284,9 +284,9 @@ impl<D: Dialogue> Connection<D> {
     fn parse(&mut self) {
         loop {
             self.parse_input();
-            let goes_on = self.ending.is_none() && !self.draining && self.lacks_input();
-            if !goes_on
-                || !self.dialogue.accepts_input()
+            let continues = self.ending.is_none() && !self.draining && self.lacks_input();
+            if !continues
+                || !self.session.accepts_input()
                 || !self.backlog.move_into(&mut self.input)
             {
                 break;
@@ -295,7 +295,7 @@ impl<D: Dialogue> Connection<D> {
         let has_ended = self.input_ended && self.backlog.is_empty();
         if has_ended && self.ending.is_none() && self.lacks_input() {
             if !self.input.is_empty() {
-                self.dialogue.cut_short(&self.input);
+                self.session.cut_short(&self.input);
             }
             self.ending = Some(End::ClientClosed);
         }
@@ -307,10 +307,10 @@ impl<D: Dialogue> Connection<D> {
     fn parse_input(&mut self) {
         let mut consumed = 0;
         while self.ending.is_none()
-            && self.dialogue.accepts_input()
+            && self.session.accepts_input()
             && self.input.len() - consumed >= self.needed
         {
-            match self.dialogue.frame(&self.input[consumed..]) {
+            match self.session.frame(&self.input[consumed..]) {
                 Frame::Taken { bytes, flow } => {
                     consumed += bytes;
                     self.needed = 0;
@@ -340,7 +340,7 @@ impl<D: Dialogue> Connection<D> {
     fn watch(&mut self) {
         let frame_begun = !self.input.is_empty() && self.input.len() < self.needed;
         // Also runs when the budget is exhausted, or partial frames could hold it forever.
-        let frame = (frame_begun || !self.dialogue.is_greeted()) && self.awaits_input();
+        let frame = (frame_begun || !self.session.is_greeted()) && self.awaits_input();
         let output = self.wants_output();
         let clock = self.port.clock.as_ref();
         self.timeouts.watch(frame, output, || clock.monotonic());
@@ -350,31 +350,31 @@ impl<D: Dialogue> Connection<D> {
         let now = self.port.clock.monotonic();
         match self.timeouts.overdue(now) {
             Some(Overdue::Frame) if self.ending.is_none() => {
-                self.dialogue.too_slow(&self.input);
+                self.session.too_slow(&self.input);
                 self.ending = Some(End::TooSlow);
             }
             Some(Overdue::Output) => self.break_off(End::NotReading),
             _ => {}
         }
-        self.dialogue.expire(now);
+        self.session.expire(now);
     }
 
     /// Closes and discards unsent replies.
     fn break_off(&mut self, end: End) {
         self.backlog.clear();
         self.input.clear();
-        self.dialogue.output_mut().clear();
+        self.session.output_mut().clear();
         self.ending = Some(end);
     }
 
     /// True while timeouts or the budget must be polled. False on an idle connection.
     fn is_timed(&self) -> bool {
-        self.timeouts.is_running() || self.dialogue.is_timed() || !self.has_room_for_input()
+        self.timeouts.is_running() || self.session.is_timed() || !self.has_input_budget()
     }
 
     fn reading(&self) -> Reading {
         let is_open = self.ending.is_none() && !self.input_ended && !self.draining;
-        if self.backlog.is_empty() && self.awaits_input() && self.has_room_for_input() {
+        if self.backlog.is_empty() && self.awaits_input() && self.has_input_budget() {
             Reading::Input
         } else if is_open && self.backlog.is_allowed() {
             Reading::Backlog
@@ -385,18 +385,17 @@ impl<D: Dialogue> Connection<D> {
 
     /// True if the connection is ready for more requests.
     fn awaits_input(&self) -> bool {
-        self.ending.is_none()
-            && !self.input_ended
-            && !self.draining
-            && self.dialogue.accepts_input()
+        self.ending.is_none() && !self.input_ended && !self.draining && self.session.accepts_input()
     }
 
-    fn has_room_for_input(&self) -> bool {
-        self.backlog.is_allowed() || self.input.len() < INPUT_BYTES_FREE || self.dialogue.has_room()
+    fn has_input_budget(&self) -> bool {
+        self.backlog.is_allowed()
+            || self.input.len() < INPUT_BYTES_FREE
+            || self.session.has_budget()
     }
 
     fn wants_output(&self) -> bool {
-        self.flush_due || !self.dialogue.output().is_empty()
+        self.flush_due || !self.session.output().is_empty()
     }
 
     /// Why the connection is over, once nothing is left to send.
@@ -408,7 +407,7 @@ impl<D: Dialogue> Connection<D> {
             return None;
         }
         // Requests in flight still get their replies; deadlines bound the wait.
-        let over = self.dialogue.is_idle() || self.ending == Some(End::TooSlow);
+        let over = self.session.is_idle() || self.ending == Some(End::TooSlow);
         self.ending
             .or(self.draining.then_some(End::Drained))
             .filter(|_| over)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::observe::{ConnectionMetrics, DoorReason};
+use crate::observe::{ConnectionMetrics, HandshakeRefusal};
 
 /// How long a new connection waits for a slot before its hello. Clients that reconnect all at once need less; after it,
 /// further ones are refused at once.
@@ -18,20 +18,20 @@ const SLOT_TIME_MAX: Duration = Duration::from_secs(1);
 /// The slots of a port.
 pub(crate) struct ConnectionSlots {
     client_count_max: usize,
-    strangers: Arc<Semaphore>,
+    unauthenticated: Arc<Semaphore>,
     /// No slot became free within [`SLOT_TIME_MAX`]; the next ones need not wait.
     crowded: AtomicBool,
     metrics: Arc<ConnectionMetrics>,
 }
 
 /// A permit for one unauthenticated connection.
-pub(crate) struct Place {
+pub(crate) struct SlotPermit {
     _permit: OwnedSemaphorePermit,
 }
 
 /// The slot of a connection before its hello.
 pub(crate) struct UnauthenticatedSlot {
-    _place: Place,
+    _place: SlotPermit,
     _counted: Counted,
 }
 
@@ -54,12 +54,12 @@ impl Drop for Counted {
 impl ConnectionSlots {
     pub(crate) fn new(
         client_count_max: usize,
-        stranger_count_max: usize,
+        unauthenticated_max: usize,
         metrics: Arc<ConnectionMetrics>,
     ) -> Self {
         Self {
             client_count_max,
-            strangers: Arc::new(Semaphore::new(stranger_count_max)),
+            unauthenticated: Arc::new(Semaphore::new(unauthenticated_max)),
             crowded: AtomicBool::new(false),
             metrics,
         }
@@ -74,29 +74,29 @@ impl ConnectionSlots {
     }
 
     /// Counts a rejected connection.
-    pub(crate) fn refused(&self, reason: DoorReason) {
+    pub(crate) fn refused(&self, reason: HandshakeRefusal) {
         self.metrics.refused(reason);
     }
 
     /// Waits for an unauthenticated permit, unless the last wait timed out. Cancel-safe.
-    pub(crate) async fn wait_for_place(&self) -> Option<Place> {
+    pub(crate) async fn wait_for_permit(&self) -> Option<SlotPermit> {
         let place = self.place();
         if place.is_some() || self.crowded.load(Ordering::Relaxed) {
             return place;
         }
-        let permit = Arc::clone(&self.strangers).acquire_owned();
+        let permit = Arc::clone(&self.unauthenticated).acquire_owned();
         let Ok(Ok(permit)) = tokio::time::timeout(SLOT_TIME_MAX, permit).await else {
             self.crowded.store(true, Ordering::Relaxed);
             return None;
         };
-        Some(Place { _permit: permit })
+        Some(SlotPermit { _permit: permit })
     }
 
     /// Takes an unauthenticated permit without waiting.
-    pub(crate) fn place(&self) -> Option<Place> {
-        let permit = Arc::clone(&self.strangers).try_acquire_owned().ok()?;
+    pub(crate) fn place(&self) -> Option<SlotPermit> {
+        let permit = Arc::clone(&self.unauthenticated).try_acquire_owned().ok()?;
         self.crowded.store(false, Ordering::Relaxed);
-        Some(Place { _permit: permit })
+        Some(SlotPermit { _permit: permit })
     }
 
     /// Takes a client slot. If none is free, counts a refusal and returns `None`.
@@ -108,15 +108,15 @@ impl ConnectionSlots {
         if taken <= self.client_count_max {
             return Some(slot);
         }
-        self.refused(DoorReason::Full);
+        self.refused(HandshakeRefusal::Full);
         None
     }
 
     /// Assigns a permit to a new connection.
-    pub(crate) fn unauthenticated(&self, place: Place) -> UnauthenticatedSlot {
+    pub(crate) fn unauthenticated(&self, place: SlotPermit) -> UnauthenticatedSlot {
         UnauthenticatedSlot {
             _place: place,
-            _counted: self.counted(ConnectionMetrics::strangers),
+            _counted: self.counted(ConnectionMetrics::unauthenticated),
         }
     }
 
@@ -135,46 +135,46 @@ mod tests {
 
     use super::*;
 
-    fn slots(clients: usize, strangers: usize) -> (ConnectionSlots, Arc<ConnectionMetrics>) {
+    fn slots(clients: usize, unauthenticated: usize) -> (ConnectionSlots, Arc<ConnectionMetrics>) {
         let metrics = Arc::new(ConnectionMetrics::default());
         (
-            ConnectionSlots::new(clients, strangers, Arc::clone(&metrics)),
+            ConnectionSlots::new(clients, unauthenticated, Arc::clone(&metrics)),
             metrics,
         )
     }
 
     #[test]
-    fn a_client_without_a_seat_is_refused_and_counted_until_one_leaves() {
+    fn a_client_without_a_slot_is_refused_and_counted_until_one_leaves() {
         let (slots, metrics) = slots(2, 1);
         let (first, _second) = (slots.slot().unwrap(), slots.slot().unwrap());
         assert!(slots.slot().is_none());
-        assert_eq!(metrics.refused_count(DoorReason::Full), 1);
+        assert_eq!(metrics.refused_count(HandshakeRefusal::Full), 1);
         assert_eq!(metrics.greeted().load(Ordering::Relaxed), 2);
         drop(first);
         assert!(slots.slot().is_some());
     }
 
     #[test]
-    fn a_stranger_counts_from_its_arrival_until_it_has_a_seat() {
+    fn a_connection_counts_as_unauthenticated_until_it_has_a_slot() {
         let (slots, metrics) = slots(1, 1);
         let place = slots.place().unwrap();
-        assert_eq!(metrics.strangers().load(Ordering::Relaxed), 0);
+        assert_eq!(metrics.unauthenticated().load(Ordering::Relaxed), 0);
         let unauthenticated = slots.unauthenticated(place);
-        assert_eq!(metrics.strangers().load(Ordering::Relaxed), 1);
+        assert_eq!(metrics.unauthenticated().load(Ordering::Relaxed), 1);
         drop(unauthenticated);
-        assert_eq!(metrics.strangers().load(Ordering::Relaxed), 0);
+        assert_eq!(metrics.unauthenticated().load(Ordering::Relaxed), 0);
         assert!(slots.place().is_some());
     }
 
     #[tokio::test]
-    async fn silent_strangers_take_no_seat_and_make_the_next_wait_only_once() {
+    async fn silent_connections_take_no_slot_and_make_the_next_wait_only_once() {
         let (slots, _) = slots(1, 2);
         let silent = (slots.place().unwrap(), slots.place().unwrap());
         assert!(slots.slot().is_some());
-        assert!(slots.wait_for_place().await.is_none());
-        let again = slots.wait_for_place();
+        assert!(slots.wait_for_permit().await.is_none());
+        let again = slots.wait_for_permit();
         assert!(matches!(again.now_or_never(), Some(None)));
         drop(silent);
-        assert!(slots.wait_for_place().await.is_some());
+        assert!(slots.wait_for_permit().await.is_some());
     }
 }

@@ -11,8 +11,8 @@ use crate::observe::{Observer, RequestMetrics};
 use crate::ports::backup::BackupService;
 use crate::ports::client_port::ScanSnapshots;
 use crate::ports::members::MemberService;
+use crate::replica::disk_space::DiskSpace;
 use crate::replica::ranges::Ranges;
-use crate::replica::room::Room;
 
 /// Cluster information that is included in refusals.
 pub(crate) struct Hints {
@@ -54,7 +54,7 @@ pub(crate) struct PortContext {
     pub(crate) ranges: Ranges,
     pub(crate) view: Arc<dyn ClusterView>,
     pub(crate) members: MemberService,
-    pub(crate) room: Arc<Room>,
+    pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) backups: Arc<BackupService>,
     pub(crate) clock: Arc<dyn Clock>,
     /// Runs the reads that need the disk.

@@ -18,7 +18,7 @@
 //! proposer ends the sub-batch after the read.
 //!
 //! The lane is protocol-independent: `M` identifies a request, `R` describes a read. Each outcome
-//! is returned once by [`Lane::next_told`]; [`Lane::next_ready`] returns the reads to serve.
+//! is returned once by [`Lane::next_outcome`]; [`Lane::next_ready`] returns the reads to serve.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ use slab::Slab;
 
 use super::PortContext;
 use super::footprint::Footprint;
-use super::mailbox::Letter;
+use super::mailbox::Completion;
 use super::mailbox::Mailbox;
 use super::mailbox::ServedRead;
 use crate::replica::Replica;
@@ -50,7 +50,7 @@ mod request_outcome;
 const AT_DISK_COUNT_MAX: usize = 8;
 
 /// A pending request whose reply another task will deliver.
-struct Absent<M> {
+struct Pending<M> {
     mark: M,
     is_at_disk: bool,
 }
@@ -91,7 +91,7 @@ pub(crate) struct Lane<M, R> {
     mailbox: Arc<Mailbox>,
     order: ConnectionOrder,
     writes: Slab<Submitted<M>>,
-    rides: Slab<ReadJob<M, R>>,
+    piggybacked: Slab<ReadJob<M, R>>,
     /// How many of them were already refused.
     answered_count: usize,
     /// Reads for the next ReadIndex round.
@@ -100,14 +100,14 @@ pub(crate) struct Lane<M, R> {
     running: Vec<ReadJob<M, R>>,
     ready: VecDeque<(ReadJob<M, R>, StateView)>,
     /// Requests that wait for the disk, another node or a timer.
-    errands: Slab<Absent<M>>,
+    pending: Slab<Pending<M>>,
     /// How many of them are disk reads.
     at_disk_count: usize,
     held: VecDeque<Held<M, R>>,
     /// Whether writes wait here, instead of being refused, while the proposer is full.
     waits_for_proposer: bool,
-    told: VecDeque<(M, RequestOutcome)>,
-    letters: Vec<Letter>,
+    outcomes: VecDeque<(M, RequestOutcome)>,
+    completions: Vec<Completion>,
 }
 
 impl<M: Copy, R> Lane<M, R> {
@@ -118,17 +118,17 @@ impl<M: Copy, R> Lane<M, R> {
             mailbox: Arc::default(),
             order: ConnectionOrder::default(),
             writes: Slab::new(),
-            rides: Slab::new(),
+            piggybacked: Slab::new(),
             answered_count: 0,
             waiting: Vec::new(),
             running: Vec::new(),
             ready: VecDeque::new(),
-            errands: Slab::new(),
+            pending: Slab::new(),
             at_disk_count: 0,
             held: VecDeque::new(),
             waits_for_proposer: false,
-            told: VecDeque::new(),
-            letters: Vec::new(),
+            outcomes: VecDeque::new(),
+            completions: Vec::new(),
         }
     }
 
@@ -151,13 +151,13 @@ impl<M: Copy, R> Lane<M, R> {
     /// Requests whose outcome has not been returned yet.
     pub(crate) fn in_flight_count(&self) -> usize {
         self.writes.len()
-            + (self.rides.len() - self.answered_count)
+            + (self.piggybacked.len() - self.answered_count)
             + self.waiting.len()
             + self.running.len()
             + self.ready.len()
-            + self.errands.len()
+            + self.pending.len()
             + self.held.len()
-            + self.told.len()
+            + self.outcomes.len()
     }
 
     /// Whether a write has no outcome yet.
@@ -169,7 +169,7 @@ impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn is_timed(&self) -> bool {
         !(self.waiting.is_empty()
             && self.held.is_empty()
-            && self.rides.is_empty()
+            && self.piggybacked.is_empty()
             && self.ready.is_empty())
     }
 
@@ -181,7 +181,7 @@ impl<M: Copy, R> Lane<M, R> {
         deadline: Monotonic,
         encode: impl FnOnce(&mut BytesMut),
     ) {
-        let encode = if self.held.is_empty() && !self.is_asked(footprint) {
+        let encode = if self.held.is_empty() && !self.is_in_round(footprint) {
             match self.submit(mark, footprint, deadline, encode) {
                 Ok(()) => return,
                 Err(encode) => encode,
@@ -246,8 +246,8 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Returns the next outcome. Each is returned once.
-    pub(crate) fn next_told(&mut self) -> Option<(M, RequestOutcome)> {
-        self.told.pop_front()
+    pub(crate) fn next_outcome(&mut self) -> Option<(M, RequestOutcome)> {
+        self.outcomes.pop_front()
     }
 
     /// A read that may be served from this view now.
@@ -260,13 +260,13 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Runs a disk read on a blocking thread. The reply arrives as an outcome.
-    pub(crate) fn go_to_disk(
+    pub(crate) fn read_from_disk(
         &mut self,
         mark: M,
         serve: impl FnOnce(&mut BytesMut) -> Result<Status, StateError> + Send + 'static,
     ) {
         self.at_disk_count += 1;
-        let pending_request = self.send(Absent {
+        let pending_request = self.send(Pending {
             mark,
             is_at_disk: true,
         });
@@ -279,54 +279,55 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// Registers a request that another task will finish.
     pub(crate) fn pending_request(&mut self, mark: M) -> PendingRequest {
-        self.send(Absent {
+        self.send(Pending {
             mark,
             is_at_disk: false,
         })
     }
 
-    fn send(&mut self, absent: Absent<M>) -> PendingRequest {
-        let token = self.errands.insert(absent);
+    fn send(&mut self, request: Pending<M>) -> PendingRequest {
+        let token = self.pending.insert(request);
         let token = u32::try_from(token).expect("few are pending");
         PendingRequest::new(token, Arc::clone(&self.mailbox))
     }
 
     /// Handles the mailbox messages from the proposer, the applier and disk reads.
-    pub(crate) fn take_letters(&mut self) {
-        let mut letters = std::mem::take(&mut self.letters);
-        self.mailbox.take(&mut letters);
-        for letter in letters.drain(..) {
-            match letter {
-                Letter::Written { token, outcome } => {
+    pub(crate) fn take_completions(&mut self) {
+        let mut completions = std::mem::take(&mut self.completions);
+        self.mailbox.take(&mut completions);
+        for completion in completions.drain(..) {
+            match completion {
+                Completion::Written { token, outcome } => {
                     let mark = self.writes.remove(slot(token)).mark;
-                    self.told
+                    self.outcomes
                         .push_back((mark, RequestOutcome::Written(outcome)));
                 }
-                Letter::View { token, view } => {
-                    if let Some(job) = self.take_ride(token) {
+                Completion::View { token, view } => {
+                    if let Some(job) = self.take_piggybacked(token) {
                         self.ready.push_back((job, view));
                     }
                 }
-                Letter::RideLost { token } => {
+                Completion::PiggybackLost { token } => {
                     // No fallback to a ReadIndex round, which could expose later writes.
-                    if let Some(job) = self.take_ride(token) {
+                    if let Some(job) = self.take_piggybacked(token) {
                         let is_leaderless = self.replica.leadership.is_lost();
                         let refusal = if is_leaderless {
                             LaneRefusal::Leaderless
                         } else {
-                            LaneRefusal::RideLost
+                            LaneRefusal::PiggybackLost
                         };
                         self.refuse(job.mark, refusal);
                     }
                 }
-                Letter::Served { token, result } => {
-                    let Absent { mark, is_at_disk } = self.errands.remove(slot(token));
+                Completion::Served { token, result } => {
+                    let Pending { mark, is_at_disk } = self.pending.remove(slot(token));
                     self.at_disk_count -= usize::from(is_at_disk);
-                    self.told.push_back((mark, RequestOutcome::Served(result)));
+                    self.outcomes
+                        .push_back((mark, RequestOutcome::Served(result)));
                 }
             }
         }
-        self.letters = letters;
+        self.completions = completions;
     }
 
     /// Releases held requests in order, until one must still wait.
@@ -335,7 +336,7 @@ impl<M: Copy, R> Lane<M, R> {
             let held = match held {
                 Held::Write(write) => {
                     let encode = |buffer: &mut BytesMut| buffer.extend_from_slice(&write.command);
-                    let is_submitted = !self.is_asked(write.footprint)
+                    let is_submitted = !self.is_in_round(write.footprint)
                         && self
                             .submit(write.mark, write.footprint, write.deadline, encode)
                             .is_ok();
@@ -406,7 +407,7 @@ impl<M: Copy, R> Lane<M, R> {
             Held::Read(job) => keep(job.mark, job.deadline, LaneRefusal::LateRead),
             Held::Write(write) => keep(write.mark, write.deadline, LaneRefusal::LateWrite),
         });
-        for (_, job) in self.rides.iter_mut().filter(|(_, job)| !job.answered) {
+        for (_, job) in self.piggybacked.iter_mut().filter(|(_, job)| !job.answered) {
             job.answered = !keep(job.mark, job.deadline, LaneRefusal::LateRead);
             self.answered_count += usize::from(job.answered);
         }
@@ -416,20 +417,20 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Whether a read of these keys waits for a ReadIndex round, and so could see later writes.
-    fn is_asked(&self, footprint: Footprint) -> bool {
+    fn is_in_round(&self, footprint: Footprint) -> bool {
         let mut asking = self.waiting.iter().chain(&self.running);
         asking.any(|job| job.footprint.overlaps(footprint))
     }
 
     /// Whether a piggybacked read of these keys is in flight.
-    fn is_ridden(&self, footprint: Footprint) -> bool {
-        let mut rides = self.rides.iter();
-        rides.any(|(_, job)| !job.answered && job.footprint.overlaps(footprint))
+    fn is_piggybacked(&self, footprint: Footprint) -> bool {
+        let mut piggybacked = self.piggybacked.iter();
+        piggybacked.any(|(_, job)| !job.answered && job.footprint.overlaps(footprint))
     }
 
     /// Removes a piggybacked read. Returns `None` if it was already refused.
-    fn take_ride(&mut self, token: u32) -> Option<ReadJob<M, R>> {
-        let job = self.rides.remove(slot(token));
+    fn take_piggybacked(&mut self, token: u32) -> Option<ReadJob<M, R>> {
+        let job = self.piggybacked.remove(slot(token));
         self.answered_count -= usize::from(job.answered);
         (!job.answered).then_some(job)
     }
@@ -453,16 +454,16 @@ impl<M: Copy, R> Lane<M, R> {
         }
         let token = self.writes.insert(Submitted { mark, footprint });
         let ticket = self.ticket(token);
-        let behind_rides = self.is_ridden(footprint) && !mutant!("join_ridden_batch");
+        let after_reads = self.is_piggybacked(footprint) && !mutant!("join_ridden_batch");
         let proposer = &self.replica.proposer;
-        let queued = proposer.write(&mut self.order, behind_rides, deadline, ticket, encode);
+        let queued = proposer.write(&mut self.order, after_reads, deadline, ticket, encode);
         if let Err(encode) = queued {
             self.writes.remove(token);
             if self.waits_for_proposer {
                 return Err(encode);
             }
             let outcome = WriteOutcome::NotExecuted(Refusal::Overloaded);
-            self.told
+            self.outcomes
                 .push_back((mark, RequestOutcome::Written(outcome)));
         }
         Ok(())
@@ -471,17 +472,17 @@ impl<M: Copy, R> Lane<M, R> {
     /// Piggybacks a read on unsent writes or adds it to the next round. Returns it if it must wait.
     fn place(&mut self, job: ReadJob<M, R>) -> Option<ReadJob<M, R>> {
         let footprint = job.footprint;
-        let job = if job.asks || self.is_asked(footprint) {
+        let job = if job.asks || self.is_in_round(footprint) {
             job
         } else {
-            let token = self.rides.insert(job);
+            let token = self.piggybacked.insert(job);
             let ticket = self.ticket(token);
-            if self.replica.proposer.ride(&mut self.order, ticket) {
+            if self.replica.proposer.piggyback(&mut self.order, ticket) {
                 return None;
             }
-            self.rides.remove(token)
+            self.piggybacked.remove(token)
         };
-        if self.is_written(footprint) || self.is_ridden(footprint) {
+        if self.is_written(footprint) || self.is_piggybacked(footprint) {
             return Some(job);
         }
         self.waiting.push(job);
@@ -489,7 +490,7 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     fn refuse(&mut self, mark: M, refusal: LaneRefusal) {
-        self.told
+        self.outcomes
             .push_back((mark, RequestOutcome::Refused(refusal)));
     }
 

@@ -13,13 +13,13 @@ use crate::replica::proposer::Waiter;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// One message for a connection.
-pub(crate) enum Letter {
+pub(crate) enum Completion {
     /// The write `token` has an outcome.
     Written { token: u32, outcome: WriteOutcome },
     /// The read `token` may be served from `view`.
     View { token: u32, view: StateView },
     /// The read `token` gets no view from the writes that it piggybacked on.
-    RideLost { token: u32 },
+    PiggybackLost { token: u32 },
     /// The disk read or other pending request `token` has finished.
     Served {
         token: u32,
@@ -37,7 +37,7 @@ pub(crate) struct ServedRead {
 /// Unread messages.
 #[derive(Default)]
 pub(crate) struct Mailbox {
-    letters: Mutex<Vec<Letter>>,
+    completions: Mutex<Vec<Completion>>,
     arrived: Notify,
 }
 
@@ -48,34 +48,37 @@ impl Mailbox {
     }
 
     /// Takes all messages, in order of arrival, by swapping them with an empty vector.
-    pub(crate) fn take(&self, letters: &mut Vec<Letter>) {
+    pub(crate) fn take(&self, completions: &mut Vec<Completion>) {
         debug_assert!(
-            letters.is_empty(),
+            completions.is_empty(),
             "letters already taken must be handled first"
         );
-        let mut waiting = self.letters.lock().unwrap_or_else(PoisonError::into_inner);
-        std::mem::swap(&mut *waiting, letters);
+        let mut waiting = self
+            .completions
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        std::mem::swap(&mut *waiting, completions);
     }
 
-    pub(crate) fn post(&self, letter: Letter) {
-        self.letters
+    pub(crate) fn post(&self, completion: Completion) {
+        self.completions
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .push(letter);
+            .push(completion);
         self.arrived.notify_one();
     }
 }
 
 impl Waiter for Mailbox {
     fn written(&self, token: u32, outcome: WriteOutcome) {
-        self.post(Letter::Written { token, outcome });
+        self.post(Completion::Written { token, outcome });
     }
 
     fn view_ready(&self, token: u32, view: StateView) {
-        self.post(Letter::View { token, view });
+        self.post(Completion::View { token, view });
     }
 
-    fn ride_lost(&self, token: u32) {
-        self.post(Letter::RideLost { token });
+    fn piggyback_lost(&self, token: u32) {
+        self.post(Completion::PiggybackLost { token });
     }
 }

@@ -120,7 +120,7 @@ impl SlowLog {
         let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
         let mut both: Vec<&Slow> = newest.slow.iter().chain(&newest.major).collect();
         both.sort_by_key(|slow| Reverse(slow.ended));
-        let told: Vec<SlowRequest<'_>> = both
+        let entries: Vec<SlowRequest<'_>> = both
             .into_iter()
             .map(|slow| SlowRequest {
                 ago_ms: millis(now.saturating_duration_since(slow.ended)),
@@ -132,7 +132,7 @@ impl SlowLog {
                 client: &slow.client,
             })
             .collect();
-        serde_json::to_string(&told).expect("numbers and text are JSON")
+        serde_json::to_string(&entries).expect("numbers and text are JSON")
     }
 }
 
@@ -170,17 +170,17 @@ mod tests {
             let ended = now + Duration::from_millis(1 + u64::try_from(number).unwrap());
             log.note(request(&format!("k\n{number}"), SLOW), ended);
         }
-        let told = log.to_json(now + Duration::from_secs(1));
-        let told: Vec<serde_json::Value> = serde_json::from_str(&told).unwrap();
-        assert_eq!(told.len(), COUNT_MAX + 1);
-        assert_eq!(told[0]["key"], format!("k\\n{COUNT_MAX}"));
-        assert_eq!(told[0]["client"], "10.0.0.4:5000");
+        let entries = log.to_json(now + Duration::from_secs(1));
+        let entries: Vec<serde_json::Value> = serde_json::from_str(&entries).unwrap();
+        assert_eq!(entries.len(), COUNT_MAX + 1);
+        assert_eq!(entries[0]["key"], format!("k\\n{COUNT_MAX}"));
+        assert_eq!(entries[0]["client"], "10.0.0.4:5000");
         assert_eq!(
-            (&told[0]["ago_ms"], &told[0]["took_ms"]),
+            (&entries[0]["ago_ms"], &entries[0]["took_ms"]),
             (&871.into(), &100.into())
         );
         assert_eq!(
-            told[COUNT_MAX]["took_ms"], 0,
+            entries[COUNT_MAX]["took_ms"], 0,
             "the major one is not pushed out"
         );
     }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
-use crate::base::accept::{Accepting, asked_to_stop};
+use crate::base::accept::{AcceptLoop, asked_to_stop};
 
 /// A connection is closed after this long, whatever it does; a scrape takes milliseconds.
 const CONNECTION_TIME_MAX: Duration = Duration::from_mins(1);
@@ -34,7 +34,7 @@ const HEADERS_MAX: usize = 64;
 /// Serves up to `count_max` connections until `stop` is set or its sender is dropped, then closes
 /// all. `enter` prepares a stream for HTTP or refuses it.
 pub(super) async fn serve<S, F>(
-    mut accepting: Accepting,
+    mut accepting: AcceptLoop,
     count_max: usize,
     router: &Router,
     enter: impl Fn(BoxStream, SocketAddr) -> F,

@@ -14,7 +14,7 @@ use kelp_client::{Listener, Transport};
 use tokio::sync::watch;
 
 use super::{PLAIN_TYPE, Page, ReadinessSource, check, connections, live, page, verdict};
-use crate::base::accept::Accepting;
+use crate::base::accept::AcceptLoop;
 
 /// Connections at a time. A probe has one for some milliseconds.
 const CONNECTIONS_MAX: usize = 32;
@@ -74,7 +74,7 @@ async fn run(listener: Box<dyn Listener>, node: NodeToAsk, stop: watch::Receiver
         .route("/readyz", check(is_ready))
         .with_state(node);
     let enter = |stream, _| ready(Some(stream));
-    let accepting = Accepting::new(listener, "health");
+    let accepting = AcceptLoop::new(listener, "health");
     connections::serve(accepting, CONNECTIONS_MAX, &router, enter, stop).await;
 }
 

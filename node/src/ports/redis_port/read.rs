@@ -25,13 +25,13 @@ const QUICK_KEYS: usize = 1_000;
 
 /// Approximate maximum of deleted keys that a page skips (0.1 s). After a mass delete there may be
 /// millions between two live keys; the page is then empty, with a cursor past the skipped keys.
-const PASSED_MAX: usize = 1 << 16;
+const SKIPPED_MAX: usize = 1 << 16;
 
 /// The same for a page that is served on the connection's task.
-const PASSED_QUICKLY_MAX: usize = 1 << 11;
+const SKIPPED_INLINE_MAX: usize = 1 << 11;
 
 /// The limit is checked after this many consecutive deleted keys.
-const PASSED_STEP: usize = 64;
+const SKIPPED_STEP: usize = 64;
 
 /// Keys that are counted one by one; beyond, the number is an estimate.
 pub(super) const SIZE_EXACT_MAX: usize = 1_000_000;
@@ -240,16 +240,16 @@ impl ScanJob {
         let mut last = None;
         let mut cursor = 0;
         if self.strings {
-            for found in view.scan(self.range(database)).steps(PASSED_STEP) {
+            for found in view.scan(self.range(database)).steps(SKIPPED_STEP) {
                 let key = match found? {
                     ScanStep::Record(key, _) => key,
                     ScanStep::Passed(more, key) => {
                         passed += more;
                         let is_full = count >= self.count;
-                        if access == Access::Memory && passed >= PASSED_QUICKLY_MAX && !is_full {
+                        if access == Access::Memory && passed >= SKIPPED_INLINE_MAX && !is_full {
                             return Ok(None);
                         }
-                        if passed >= PASSED_MAX || is_full {
+                        if passed >= SKIPPED_MAX || is_full {
                             cursor = self.cursors.keep(Position { database, key }).number();
                             break;
                         }

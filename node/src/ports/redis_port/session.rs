@@ -35,11 +35,11 @@ use super::read::{Access, ReadJob, ScanJob};
 use super::slots::Slots;
 use crate::observe::{CommandResult, ReadAhead};
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
-use crate::ports::connections::connection::{Dialogue, Flow, Frame};
+use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
-use crate::ports::connections::holdings::Holdings;
 use crate::ports::connections::lane::{Lane, RequestOutcome};
 use crate::ports::connections::mailbox::{Mailbox, ServedRead};
+use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 use crate::ports::connections::{Answered, KeyStart};
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -55,7 +55,7 @@ const DEADLINE: Duration = Duration::from_mins(1);
 
 /// Maximum command bytes in flight per connection; a larger command runs alone. A cluster that
 /// commits 2 MiB per second answers them all in time.
-const UNDER_WAY_BYTES_MAX: usize = 4 << 20;
+const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
 const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
 
@@ -95,7 +95,7 @@ pub(super) struct Session {
     database: u8,
     lane: Lane<Mark, ReadJob>,
     slots: Slots,
-    holdings: Holdings,
+    memory_use: MemoryUse,
     flush: Option<Flush>,
     deletion: Option<Deletion>,
     reply_clock: ReplyClock,
@@ -106,17 +106,17 @@ pub(super) struct Session {
     _slot: ClientSlot,
 }
 
-impl Dialogue for Session {
+impl ProtocolSession for Session {
     fn mailbox(&self) -> &Mailbox {
         self.lane.mailbox()
     }
 
     fn output(&self) -> &Output {
-        &self.holdings.output
+        &self.memory_use.output
     }
 
     fn output_mut(&mut self) -> &mut Output {
-        &mut self.holdings.output
+        &mut self.memory_use.output
     }
 
     fn is_greeted(&self) -> bool {
@@ -126,15 +126,17 @@ impl Dialogue for Session {
     /// Applies backpressure instead of refusing, because Redis clients do not retry. One command
     /// per connection is always accepted, to guarantee progress.
     fn accepts_input(&self) -> bool {
-        let holdings = &self.holdings;
+        let memory_use = &self.memory_use;
         let may_take = || {
             let is_behind = self.lane.is_writing() && self.lane.replica().proposer.is_behind();
-            holdings.in_flight_bytes < UNDER_WAY_BYTES_MAX && holdings.has_room() && !is_behind
+            memory_use.in_flight_bytes < IN_FLIGHT_BYTES_MAX
+                && memory_use.has_budget()
+                && !is_behind
         };
         self.flush.is_none()
             && self.deletion.is_none()
             && self.scan.is_none()
-            && holdings.accepts_input(self.slots.len())
+            && memory_use.accepts_input(self.slots.len())
             && (self.slots.len() == 0 || may_take())
     }
 
@@ -159,11 +161,12 @@ impl Dialogue for Session {
     /// Input beyond 64 KiB counts only as read-ahead, so partial commands do not block others.
     fn report_held(&mut self, input_bytes: usize) {
         let input_bytes = input_bytes.min(64 << 10);
-        self.holdings.report(input_bytes + self.parser.allocated());
+        self.memory_use
+            .report(input_bytes + self.parser.allocated());
     }
 
-    fn has_room(&self) -> bool {
-        self.holdings.has_room()
+    fn has_budget(&self) -> bool {
+        self.memory_use.has_budget()
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
@@ -192,7 +195,7 @@ impl Dialogue for Session {
                 if self.slots.is_unused() {
                     self.note_wrong_protocol(&error);
                 }
-                self.last_words(&format!("ERR {error}"));
+                self.closing_message(&format!("ERR {error}"));
                 Frame::Broken
             }
         };
@@ -205,24 +208,24 @@ impl Dialogue for Session {
 
     fn too_slow(&mut self, _input: &[u8]) {
         let seconds = FRAME_TIME_MAX.as_secs();
-        self.last_words(&format!(
+        self.closing_message(&format!(
             "ERR Protocol error: the command was not complete within {seconds} s"
         ));
     }
 
-    fn take_letters(&mut self) {
-        self.lane.take_letters();
-        self.tell_all();
+    fn take_completions(&mut self) {
+        self.lane.take_completions();
+        self.reply_finished();
     }
 
     fn advance(&mut self) {
-        while self.holdings.may_serve()
+        while self.memory_use.may_serve()
             && let Some((mark, job, view)) = self.lane.next_ready()
         {
             self.serve(mark, job, view);
         }
         self.lane.release();
-        self.tell_all();
+        self.reply_finished();
     }
 
     fn wants_round(&self) -> bool {
@@ -235,7 +238,7 @@ impl Dialogue for Session {
 
     fn end_round(&mut self, result: Result<StateView, ReadError>) {
         self.lane.end_round(result);
-        self.tell_all();
+        self.reply_finished();
     }
 
     fn expire(&mut self, now: Monotonic) {
@@ -243,7 +246,7 @@ impl Dialogue for Session {
             self.lane.give_up(now);
         }
         self.lane.expire(now);
-        self.tell_all();
+        self.reply_finished();
     }
 }
 
@@ -257,7 +260,7 @@ impl Session {
             database: 0,
             lane: Lane::waiting_for_proposer(port),
             slots: Slots::default(),
-            holdings: Holdings::new(port),
+            memory_use: MemoryUse::new(port),
             flush: None,
             deletion: None,
             reply_clock: ReplyClock::new(port.clock.monotonic()),
@@ -271,7 +274,7 @@ impl Session {
     /// Handles one command of length `bytes`.
     fn command(&mut self, name: &[u8], arguments: RespArguments<'_>, bytes: usize) -> Flow {
         if guard::is_http(name) {
-            return self.leave_browser();
+            return self.reject_http();
         }
         let found = commands::find(name);
         let mark = Mark {
@@ -284,7 +287,7 @@ impl Session {
             key: KeyStart::of(key_of(found, arguments)),
             is_major: found.is_some_and(|(_, spec)| spec.deletes_much(arguments.len())),
         };
-        self.holdings.in_flight_bytes += bytes;
+        self.memory_use.in_flight_bytes += bytes;
         if self.slots.len() == 1 {
             self.reply_clock.begin(mark.started);
         }
@@ -346,19 +349,19 @@ impl Session {
     }
 
     /// Replies to all commands that the lane has completed.
-    fn tell_all(&mut self) {
-        while let Some((mark, told)) = self.lane.next_told() {
-            match (told, mark.wait) {
+    fn reply_finished(&mut self) {
+        while let Some((mark, completed)) = self.lane.next_outcome() {
+            match (completed, mark.wait) {
                 (RequestOutcome::Written(outcome), Wait::Flush) => {
-                    self.go_on_flushing(mark, &outcome);
+                    self.continue_flush(mark, &outcome);
                 }
                 (RequestOutcome::Written(outcome), Wait::Deletion) => {
-                    self.go_on_deleting(mark, &outcome);
+                    self.continue_delete(mark, &outcome);
                 }
                 (RequestOutcome::Written(outcome), Wait::Write(answer)) => {
                     self.written(mark, answer, &outcome);
                 }
-                (RequestOutcome::Served(result), Wait::Cursor) => self.go_on_scanning(mark, result),
+                (RequestOutcome::Served(result), Wait::Cursor) => self.continue_scan(mark, result),
                 (RequestOutcome::Served(result), _) => self.served(mark, result),
                 (RequestOutcome::Refused(refusal), wait) => {
                     let text = answer::lane_text(refusal, &self.context.port);
@@ -385,7 +388,7 @@ impl Session {
     /// Answers from memory, or sends the read to the disk.
     fn serve(&mut self, mark: Mark, job: ReadJob, view: StateView) {
         let mut failure = None;
-        let output = &mut self.holdings.output;
+        let output = &mut self.memory_use.output;
         let served = self.slots.answer(mark.slot, output, |out| {
             let served = job.serve(&view, Access::Memory, out);
             served.unwrap_or_else(|error| {
@@ -396,7 +399,7 @@ impl Session {
         match (served, failure) {
             (Some(status), _) => self.finished(mark, result_of(status)),
             (None, Some(error)) => self.served(mark, Err(error)),
-            (None, None) => self.lane.go_to_disk(mark, move |reply| {
+            (None, None) => self.lane.read_from_disk(mark, move |reply| {
                 let status = job.serve(&view, Access::Disk, reply)?;
                 Ok(status.expect("nothing is out of reach at the disk"))
             }),
@@ -406,7 +409,7 @@ impl Session {
     fn served(&mut self, mark: Mark, result: Result<ServedRead, StateError>) {
         match result {
             Ok(ServedRead { status, reply }) => {
-                let output = &mut self.holdings.output;
+                let output = &mut self.memory_use.output;
                 self.slots.answer_with(mark.slot, output, reply);
                 self.finished(mark, result_of(status));
             }
@@ -444,7 +447,7 @@ impl Session {
 
     /// Replies with what `encode` appends.
     fn encode(&mut self, mark: Mark, encode: impl FnOnce(&mut RespEncoder<'_>) -> CommandResult) {
-        let output = &mut self.holdings.output;
+        let output = &mut self.memory_use.output;
         let result = self.slots.answer(mark.slot, output, |out| {
             Some(encode(&mut RespEncoder::new(out, mark.version)))
         });
@@ -452,20 +455,20 @@ impl Session {
     }
 
     /// Queues the closing message after the pending replies.
-    fn last_words(&mut self, text: &str) {
+    fn closing_message(&mut self, text: &str) {
         let slot = self.slots.open();
-        let (version, output) = (self.version, &mut self.holdings.output);
+        let (version, output) = (self.version, &mut self.memory_use.output);
         self.slots.answer(slot, output, |out| {
             RespEncoder::new(out, version).error(text);
             Some(())
         });
-        self.holdings.waiting_bytes = self.slots.bytes();
+        self.memory_use.waiting_bytes = self.slots.bytes();
         self.context.metrics.failed();
     }
 
     fn finished(&mut self, mark: Mark, result: CommandResult) {
-        self.holdings.in_flight_bytes -= mark.bytes;
-        self.holdings.waiting_bytes = self.slots.bytes();
+        self.memory_use.in_flight_bytes -= mark.bytes;
+        self.memory_use.waiting_bytes = self.slots.bytes();
         let now = self.context.port.clock.monotonic();
         self.reply_clock.replied(self.slots.next_reply(), now);
         let elapsed = now.saturating_duration_since(mark.started);

@@ -12,20 +12,20 @@ const MEMBERS_MAX: usize = 64;
 
 /// The sender's membership status, confirmed by a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum MemberStatus {
     /// There is no log or no majority.
     Unknown,
     Member,
     /// It was removed or never added. This is final for its id.
-    Stranger,
+    NotMember,
 }
 
 /// A discovery reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct DiscoveryReply {
     /// Whether the node has a log, which means that the cluster is initialized.
     pub(crate) has_log: bool,
-    pub(crate) standing: Standing,
+    pub(crate) member_status: MemberStatus,
     /// Where it dials the others.
     pub(crate) addresses: Vec<(NodeId, String)>,
 }
@@ -59,13 +59,13 @@ pub(crate) fn decode_request(body: &Bytes) -> Result<Option<String>, DiscoveryEr
     Ok((!address.is_empty()).then_some(address))
 }
 
-pub(crate) fn encode_reply(wall: WallMillis, found: &Found) -> Bytes {
+pub(crate) fn encode_reply(wall: WallMillis, found: &DiscoveryReply) -> Bytes {
     let mut body = BytesMut::with_capacity(64);
     body.put_u8(u8::from(found.has_log));
-    body.put_u8(match found.standing {
-        Standing::Unknown => 0,
-        Standing::Member => 1,
-        Standing::Stranger => 2,
+    body.put_u8(match found.member_status {
+        MemberStatus::Unknown => 0,
+        MemberStatus::Member => 1,
+        MemberStatus::NotMember => 2,
     });
     for (node, address) in found.addresses.iter().take(MEMBERS_MAX) {
         body.put_u16(node.get());
@@ -79,22 +79,22 @@ pub(crate) fn encode_reply(wall: WallMillis, found: &Found) -> Bytes {
     .encode()
 }
 
-pub(crate) fn decode_reply(reply: Bytes) -> Result<Found, DiscoveryError> {
+pub(crate) fn decode_reply(reply: Bytes) -> Result<DiscoveryReply, DiscoveryError> {
     let PeerReply { kind, body, .. } = PeerReply::decode(reply)?;
     let found = decode_found(body).filter(|_| kind == DISCOVER);
     found.ok_or(DiscoveryError::Malformed)
 }
 
-fn decode_found(mut body: Bytes) -> Option<Found> {
+fn decode_found(mut body: Bytes) -> Option<DiscoveryReply> {
     let has_log = match body.try_get_u8().ok()? {
         0 => false,
         1 => true,
         _ => return None,
     };
-    let standing = match body.try_get_u8().ok()? {
-        0 => Standing::Unknown,
-        1 => Standing::Member,
-        2 => Standing::Stranger,
+    let member_status = match body.try_get_u8().ok()? {
+        0 => MemberStatus::Unknown,
+        1 => MemberStatus::Member,
+        2 => MemberStatus::NotMember,
         _ => return None,
     };
     let mut addresses = Vec::new();
@@ -105,9 +105,9 @@ fn decode_found(mut body: Bytes) -> Option<Found> {
             return None;
         }
     }
-    Some(Found {
+    Some(DiscoveryReply {
         has_log,
-        standing,
+        member_status,
         addresses,
     })
 }

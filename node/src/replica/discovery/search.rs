@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::Addresses;
-use super::message::{self, Found, Standing};
+use super::message::{self, DiscoveryReply, MemberStatus};
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::security::tls::ForeignNode;
@@ -22,7 +22,7 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Interval between warnings that no member has replied.
-const SAY_EVERY: Duration = Duration::from_secs(30);
+const WARN_EVERY: Duration = Duration::from_secs(30);
 
 pub(crate) struct SearchParts {
     pub(crate) cluster: ClusterId,
@@ -59,14 +59,14 @@ pub enum Refusal {
 
 /// Queries the peers whenever there is no leader. Returns if the cluster rejects this node.
 pub(crate) async fn search(parts: SearchParts) {
-    let mut said = Instant::now();
+    let mut warned_at = Instant::now();
     loop {
         sleep(ASK_EVERY).await;
         if parts.replica.leadership.route().is_some() {
             continue;
         }
         let has_log = parts.replica.raft.status().last_log.is_some();
-        let found = match parts.ask_around().await {
+        let found = match parts.query_peers().await {
             Ok(found) => found,
             // A reassigned address is no reason to leave the cluster.
             Err(refusal @ Refusal::WrongCluster { .. }) if has_log => {
@@ -78,8 +78,8 @@ pub(crate) async fn search(parts: SearchParts) {
                 return;
             }
         };
-        if found.is_empty() && !has_log && said.elapsed() >= SAY_EVERY {
-            said = Instant::now();
+        if found.is_empty() && !has_log && warned_at.elapsed() >= WARN_EVERY {
+            warned_at = Instant::now();
             let seeds = parts.seeds.join(", ");
             tracing::warn!(
                 seeds,
@@ -91,7 +91,7 @@ pub(crate) async fn search(parts: SearchParts) {
 
 impl SearchParts {
     /// Collects the replies of all reachable peers. Fails if this node is rejected.
-    async fn ask_around(&self) -> Result<Vec<Found>, Refusal> {
+    async fn query_peers(&self) -> Result<Vec<DiscoveryReply>, Refusal> {
         let seeds = join_all(self.seeds.iter().map(|seed| self.links.identify(seed))).await;
         let own = self.links.node();
         let mut foreign = None;
@@ -114,9 +114,9 @@ impl SearchParts {
         }
         peers.remove(&own);
         let answers = join_all(peers.into_iter().map(|peer| self.ask(peer))).await;
-        let answers: Vec<Found> = answers.into_iter().flatten().collect();
-        let is_stranger = |found: &Found| found.standing == Standing::Stranger;
-        if answers.iter().any(is_stranger) {
+        let answers: Vec<DiscoveryReply> = answers.into_iter().flatten().collect();
+        let is_not_member = |found: &DiscoveryReply| found.member_status == MemberStatus::NotMember;
+        if answers.iter().any(is_not_member) {
             return Err(Refusal::NotMember(own));
         }
         if let (true, Some((address, found))) = (answers.is_empty(), foreign) {
@@ -132,7 +132,7 @@ impl SearchParts {
         Ok(answers)
     }
 
-    async fn ask(&self, peer: NodeId) -> Option<Found> {
+    async fn ask(&self, peer: NodeId) -> Option<DiscoveryReply> {
         let question = message::encode_request(self.replica.group, &self.own);
         let reply = self
             .links

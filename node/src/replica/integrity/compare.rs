@@ -13,7 +13,7 @@ use kelp_storage::{Damage, DamageKind, Database};
 use tokio::time::sleep;
 
 use super::message::{self, Subject};
-use super::verdict::{Verdict, judge};
+use super::verdict::{Verdict, classify};
 use crate::replica::Replica;
 
 /// Bounds how long a diverged node serves wrong data. Idle clusters compare nothing.
@@ -66,7 +66,7 @@ pub(crate) async fn compare(parts: CompareParts) {
         if let Some((index, hash)) = parts.replica.raft.chain_hash()
             && chain_agreed < Some(index)
         {
-            let found = look(&parts, Subject::Chain, index, hash.get()).await;
+            let found = compare_hash(&parts, Subject::Chain, index, hash.get()).await;
             differing = found.differing;
             if found.verdict == Verdict::Agreed {
                 chain_agreed = Some(index);
@@ -83,7 +83,7 @@ pub(crate) async fn compare(parts: CompareParts) {
             if ranges_agreed.contains(&index) {
                 continue;
             }
-            let found = look(&parts, Subject::Range, index, hash).await;
+            let found = compare_hash(&parts, Subject::Range, index, hash).await;
             differing = differing.max(found.differing);
             if found.verdict == Verdict::Agreed {
                 ranges_agreed.insert(index);
@@ -102,14 +102,14 @@ struct Found {
 }
 
 /// Compares one hash with all other voters.
-async fn look(parts: &CompareParts, subject: Subject, index: LogIndex, own: u128) -> Found {
+async fn compare_hash(parts: &CompareParts, subject: Subject, index: LogIndex, own: u128) -> Found {
     let members = parts.replica.raft.status().members;
     let voters = members.iter().filter(|(_, member)| member.voter);
     let mut voters: BTreeSet<NodeId> = voters.map(|(node, _)| *node).collect();
     let is_voter = voters.remove(&parts.node);
     let asked = voters.iter().map(|node| ask(parts, *node, subject, index));
     let answers = join_all(asked).await;
-    let verdict = judge(own, is_voter, &answers);
+    let verdict = classify(own, is_voter, &answers);
     let answers = voters.iter().zip(&answers);
     let differing = answers.filter(|(_, answer)| answer.is_some_and(|hash| hash != own));
     let differing: Vec<&NodeId> = differing.map(|(node, _)| node).collect();

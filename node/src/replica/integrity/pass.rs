@@ -20,7 +20,7 @@ const RANGE_BYTES: u32 = 4 << 20;
 const HASHING: u32 = 2;
 
 /// Poll interval, and the delay of a cluster's first pass, unless passes are more frequent.
-const LOOK_EVERY: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Timeout for committing one entry, and for hashing its range locally.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -54,7 +54,7 @@ pub(crate) async fn pass(parts: PassParts) {
     loop {
         sleep(match progress {
             Progress::At(_) => pace,
-            _ => LOOK_EVERY.min(interval),
+            _ => POLL_INTERVAL.min(interval),
         })
         .await;
         if !parts.replica.leads() {
@@ -125,7 +125,7 @@ mod tests {
     const DAY: Duration = Duration::from_hours(24);
 
     #[test]
-    fn a_pass_begins_once_a_day_and_goes_on_under_the_next_leader() {
+    fn a_pass_begins_daily_and_continues_under_the_next_leader() {
         let now = StampMillis::new(100 * 24 * 3_600_000);
         let pass = |hours: u64, from: &'static [u8]| {
             Some(HashPass {

@@ -6,7 +6,7 @@ use kelp_seams::WallMillis;
 use proptest::prelude::*;
 
 use super::message::{decode_reply, encode_request};
-use super::verdict::{Verdict, judge};
+use super::verdict::{Verdict, classify};
 use super::*;
 use crate::golden;
 
@@ -33,7 +33,7 @@ fn only_a_majority_of_the_voters_can_be_right() {
         (false, &[other, None, None], Verdict::Open),
     ];
     for (votes, answers, expected) in cases {
-        assert_eq!(judge(1, votes, answers), expected, "{votes} {answers:?}");
+        assert_eq!(classify(1, votes, answers), expected, "{votes} {answers:?}");
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) enum Verdict {
 }
 
 /// Compares this node's hash with the replies of all other voters.
-pub(super) fn judge(own: u128, is_voter: bool, answers: &[Option<u128>]) -> Verdict {
+pub(super) fn classify(own: u128, is_voter: bool, answers: &[Option<u128>]) -> Verdict {
     let voters = answers.len() + usize::from(is_voter);
     let majority = voters / 2 + 1;
     let count = |hash: u128| {

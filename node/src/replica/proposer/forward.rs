@@ -10,7 +10,7 @@ use kelp_raft::{
 };
 use kelp_seams::WallMillis;
 
-use super::packer::{HandOverError, HandOverResult};
+use super::packer::{SubmitError, SubmitResult};
 
 #[cfg(test)]
 mod tests;
@@ -68,7 +68,7 @@ pub(crate) fn decode_request(from: NodeId, body: &Bytes) -> Result<SubBatch, Req
     Ok(sub_batch)
 }
 
-pub(crate) fn encode_reply(wall: WallMillis, result: &HandOverResult) -> Bytes {
+pub(crate) fn encode_reply(wall: WallMillis, result: &SubmitResult) -> Bytes {
     let mut body = BytesMut::new();
     match result {
         Ok((outcome, index)) => {
@@ -76,13 +76,13 @@ pub(crate) fn encode_reply(wall: WallMillis, result: &HandOverResult) -> Bytes {
             body.put_u64(index.get());
             outcome.encode_into(&mut body);
         }
-        Err(HandOverError::NotLeader { leader }) => {
+        Err(SubmitError::NotLeader { leader }) => {
             body.put_u8(NOT_LEADER);
             body.put_u16(leader.map_or(NO_NODE, NodeId::get));
         }
-        Err(HandOverError::Overloaded) => body.put_u8(OVERLOADED),
-        Err(HandOverError::Unknown) => body.put_u8(UNKNOWN),
-        Err(HandOverError::Unreadable) => body.put_u8(UNREADABLE),
+        Err(SubmitError::Overloaded) => body.put_u8(OVERLOADED),
+        Err(SubmitError::Unknown) => body.put_u8(UNKNOWN),
+        Err(SubmitError::Unreadable) => body.put_u8(UNREADABLE),
     }
     PeerReply {
         kind: FORWARD,
@@ -93,7 +93,7 @@ pub(crate) fn encode_reply(wall: WallMillis, result: &HandOverResult) -> Bytes {
 }
 
 /// Decodes a reply; the inner result is the leader's answer.
-pub(crate) fn decode_reply(reply: Bytes) -> Result<HandOverResult, ForwardError> {
+pub(crate) fn decode_reply(reply: Bytes) -> Result<SubmitResult, ForwardError> {
     let PeerReply { kind, mut body, .. } = PeerReply::decode(reply)?;
     if kind != FORWARD {
         return Err(ForwardError::Malformed("the reply is of another kind"));
@@ -112,13 +112,13 @@ pub(crate) fn decode_reply(reply: Bytes) -> Result<HandOverResult, ForwardError>
             let leader = body
                 .try_get_u16()
                 .map_err(|_| ForwardError::Malformed("the refusal names no leader"))?;
-            Err(HandOverError::NotLeader {
+            Err(SubmitError::NotLeader {
                 leader: (leader != NO_NODE).then(|| NodeId::new(leader)),
             })
         }
-        OVERLOADED => Err(HandOverError::Overloaded),
-        UNKNOWN => Err(HandOverError::Unknown),
-        UNREADABLE => Err(HandOverError::Unreadable),
+        OVERLOADED => Err(SubmitError::Overloaded),
+        UNKNOWN => Err(SubmitError::Unknown),
+        UNREADABLE => Err(SubmitError::Unreadable),
         _ => return Err(ForwardError::Malformed("the reply has an unknown shape")),
     };
     if body.has_remaining() {

@@ -73,7 +73,7 @@ pub(crate) enum Refusal {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ConnectionOrder {
     last_write: Option<BatchNumber>,
-    last_ride: Option<BatchNumber>,
+    last_piggyback: Option<BatchNumber>,
     /// The outbox epoch in which these numbers are valid.
     epoch: u64,
 }
@@ -113,7 +113,7 @@ pub(crate) struct Outbox<W, R> {
     sent: usize,
     window: Window,
     bytes: usize,
-    riders: BTreeMap<u64, Vec<R>>,
+    readers: BTreeMap<u64, Vec<R>>,
     /// The oldest unanswered sub-batch at the last deadline check.
     oldest: Option<BatchNumber>,
     /// Whether it was the same at the check before: replies are slow or missing.
@@ -134,30 +134,30 @@ impl<W, R> Outbox<W, R> {
             sent: 0,
             window: Window::new(&limits),
             bytes: 0,
-            riders: BTreeMap::new(),
+            readers: BTreeMap::new(),
             oldest: None,
             is_slow: false,
         }
     }
 
     /// Queues one atomic write. `encode` appends its commands, at most [`COMMAND_BYTES_MAX`] in
-    /// total. With `behind_rides`, earlier piggybacked reads of the connection do not see it.
+    /// total. With `after_reads`, earlier piggybacked reads of the connection do not see it.
     ///
     /// # Errors
     /// Returns the waiter, without executing, if the outbox is full or the deadline cannot be met.
     pub(crate) fn push(
         &mut self,
         order: &mut ConnectionOrder,
-        behind_rides: bool,
+        after_reads: bool,
         deadline: Monotonic,
         waiter: W,
         encode: impl FnOnce(&mut BytesMut),
     ) -> Result<(), W> {
         order.catch_up(self.epoch);
-        let cut = behind_rides
+        let cut = after_reads
             && order
-                .last_ride
-                .is_some_and(|ride| ride.get() >= self.next_batch);
+                .last_piggyback
+                .is_some_and(|piggyback| piggyback.get() >= self.next_batch);
         if cut || self.open_is_full() {
             self.close_open();
         }
@@ -186,31 +186,31 @@ impl<W, R> Outbox<W, R> {
     ///
     /// # Errors
     /// Returns the read if there is neither; it then needs a ReadIndex round.
-    pub(crate) fn ride(&mut self, order: &mut ConnectionOrder, rider: R) -> Result<(), R> {
+    pub(crate) fn piggyback(&mut self, order: &mut ConnectionOrder, reader: R) -> Result<(), R> {
         order.catch_up(self.epoch);
         // A write after a piggybacked read may close the sub-batch early. Unusually many in flight
         // indicate this, and more piggybacking would make them ever smaller.
         let is_usual = self.closed.len() <= self.limits.sent_before_collecting;
         let collecting = is_usual && !self.is_slow && !self.open.pending.is_empty();
         let collecting = collecting.then(|| BatchNumber::new(self.next_batch));
-        let own = order.last_write.max(order.last_ride);
+        let own = order.last_write.max(order.last_piggyback);
         let Some(batch) = collecting.or(own.filter(|batch| self.is_unsent(*batch))) else {
-            return Err(rider);
+            return Err(reader);
         };
-        self.riders.entry(batch.get()).or_default().push(rider);
-        order.last_ride = Some(batch);
+        self.readers.entry(batch.get()).or_default().push(reader);
+        order.last_piggyback = Some(batch);
         Ok(())
     }
 
     /// Returns the piggybacked reads of a sub-batch that was applied.
     pub(crate) fn applied(&mut self, batch: BatchNumber) -> Vec<R> {
-        self.riders.remove(&batch.get()).unwrap_or_default()
+        self.readers.remove(&batch.get()).unwrap_or_default()
     }
 
     /// Returns the piggybacked reads up to `last`, whose states the applier has skipped.
     pub(crate) fn skipped(&mut self, last: BatchNumber) -> Vec<R> {
-        let later = self.riders.split_off(&last.get().saturating_add(1));
-        let skipped = std::mem::replace(&mut self.riders, later);
+        let later = self.readers.split_off(&last.get().saturating_add(1));
+        let skipped = std::mem::replace(&mut self.readers, later);
         skipped.into_values().flatten().collect()
     }
 
@@ -235,7 +235,7 @@ impl<W, R> Outbox<W, R> {
         let oldest = self.closed.front().map(|closed| closed.sub_batch.id.batch);
         self.is_slow = oldest.is_some() && oldest == self.oldest;
         self.oldest = oldest;
-        let mut told = Vec::new();
+        let mut outcomes = Vec::new();
         let is_late = |first: Option<Monotonic>, at| first.is_some_and(|first| first <= at);
         let first_late = self
             .closed
@@ -248,15 +248,15 @@ impl<W, R> Outbox<W, R> {
         let answered_at = self.window.answer_expected_at().unwrap_or(now);
         for (at, closed) in self.closed.iter_mut().enumerate() {
             if at >= unsent_from && is_late(closed.deadline_first, answered_at) {
-                self.bytes -= closed.remove_expired(now, answered_at, &mut told);
+                self.bytes -= closed.remove_expired(now, answered_at, &mut outcomes);
             } else if is_late(closed.deadline_first, now) {
-                closed.tell_expired(now, &mut told);
+                closed.notify_expired(now, &mut outcomes);
             }
         }
         if is_late(self.open.deadline_first, answered_at) {
-            self.bytes -= self.open.remove_expired(now, answered_at, &mut told);
+            self.bytes -= self.open.remove_expired(now, answered_at, &mut outcomes);
         }
-        told
+        outcomes
     }
 
     /// Refuses all writes that were certainly not sent, and returns their piggybacked reads.
@@ -274,17 +274,17 @@ impl<W, R> Outbox<W, R> {
         pending.extend(open.pending);
         self.sent = self.sent.min(self.closed.len());
         self.epoch += 1;
-        let riders = self
-            .riders
+        let readers = self
+            .readers
             .split_off(&self.next_batch)
             .into_values()
             .flatten()
             .collect();
-        let told = pending
+        let outcomes = pending
             .into_iter()
             .filter_map(|pending| Some((pending.waiter?, WriteOutcome::NotExecuted(refusal))))
             .collect();
-        (told, riders)
+        (outcomes, readers)
     }
 
     /// Whether a command that is pushed now would wait long for its answer, or be refused.
@@ -302,7 +302,7 @@ impl<W, R> Outbox<W, R> {
     /// True if no command and no piggybacked read is waiting.
     #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
-        self.closed.is_empty() && self.open.pending.is_empty() && self.riders.is_empty()
+        self.closed.is_empty() && self.open.pending.is_empty() && self.readers.is_empty()
     }
 
     fn open_is_full(&self) -> bool {
@@ -313,7 +313,7 @@ impl<W, R> Outbox<W, R> {
 
     fn close_open(&mut self) {
         // A sub-batch whose commands have all expired is still sent for its piggybacked reads.
-        let wanted = !self.open.pending.is_empty() || self.riders.contains_key(&self.next_batch);
+        let wanted = !self.open.pending.is_empty() || self.readers.contains_key(&self.next_batch);
         if !wanted || self.closed.len() >= self.limits.sub_batch_count_max {
             return;
         }
@@ -339,8 +339,8 @@ impl<W, R> Outbox<W, R> {
             pending: open.pending,
             deadline_first: open.deadline_first,
             uncertain: Vec::new(),
-            under_way: None,
-            handed_over: false,
+            in_flight: None,
+            was_sent: false,
             answered: false,
         });
     }

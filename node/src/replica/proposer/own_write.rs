@@ -17,9 +17,9 @@ pub(crate) async fn execute(
     operation: &Operation,
     deadline: Duration,
 ) -> WriteOutcome {
-    let (sender, told) = oneshot::channel();
+    let (sender, completion) = oneshot::channel();
     let waiter = OwnWrite {
-        told: Mutex::new(Some(sender)),
+        completion: Mutex::new(Some(sender)),
     };
     let ticket = Ticket {
         waiter: Arc::new(waiter),
@@ -31,18 +31,22 @@ pub(crate) async fn execute(
     match proposer.write(&mut order, false, deadline, ticket, |out| {
         command.encode_into(out);
     }) {
-        Ok(()) => told.await.unwrap_or(WriteOutcome::Unknown),
+        Ok(()) => completion.await.unwrap_or(WriteOutcome::Unknown),
         Err(_) => WriteOutcome::NotExecuted(Refusal::Overloaded),
     }
 }
 
 struct OwnWrite {
-    told: Mutex<Option<oneshot::Sender<WriteOutcome>>>,
+    completion: Mutex<Option<oneshot::Sender<WriteOutcome>>>,
 }
 
 impl Waiter for OwnWrite {
     fn written(&self, _token: u32, outcome: WriteOutcome) {
-        let sender = self.told.lock().ok().and_then(|mut told| told.take());
+        let sender = self
+            .completion
+            .lock()
+            .ok()
+            .and_then(|mut completion| completion.take());
         if let Some(sender) = sender {
             // The task ends only with the node.
             let _ = sender.send(outcome);
@@ -51,5 +55,5 @@ impl Waiter for OwnWrite {
 
     fn view_ready(&self, _token: u32, _view: StateView) {}
 
-    fn ride_lost(&self, _token: u32) {}
+    fn piggyback_lost(&self, _token: u32) {}
 }

@@ -22,7 +22,7 @@ use kelp_seams::mutant;
 use kelp_storage::Database;
 use tokio::sync::{mpsc, oneshot};
 
-use super::queue::{Contents, HandOver, Packed, Queue};
+use super::queue::{Contents, Packed, Queue, Submission};
 use crate::replica::proposer::metrics::OutboxMetrics;
 
 /// Poll interval during a write stall: a few fsyncs.
@@ -33,7 +33,7 @@ const QUEUE_SUB_BATCHES_MAX: usize = 8_192;
 
 /// Why a sub-batch got no answer from the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum HandOverError {
+pub(crate) enum SubmitError {
     /// This node does not lead; the copy never executes.
     NotLeader {
         /// The leader, if known.
@@ -48,12 +48,12 @@ pub(crate) enum HandOverError {
 }
 
 /// The outcome of a sub-batch and the index of its entry.
-pub(crate) type HandOverResult = Result<(SubBatchOutcome, LogIndex), HandOverError>;
+pub(crate) type SubmitResult = Result<(SubBatchOutcome, LogIndex), SubmitError>;
 
 /// Handle to the packer task of a node.
 #[derive(Clone)]
 pub(crate) struct Packer {
-    queue: mpsc::Sender<HandOver>,
+    queue: mpsc::Sender<Submission>,
 }
 
 impl Packer {
@@ -74,21 +74,21 @@ impl Packer {
 
     /// Queues the sub-batch before it returns, so that the order of calls is the order of entries.
     /// It may be withdrawn until it is packed.
-    pub(crate) fn hand_over(
+    pub(crate) fn submit(
         &self,
         sub_batch: SubBatch,
         permit: SendPermit,
-    ) -> impl Future<Output = HandOverResult> + Send + 'static {
+    ) -> impl Future<Output = SubmitResult> + Send + 'static {
         let (answer, receiver) = oneshot::channel();
-        let queued = self.queue.try_send(HandOver {
+        let queued = self.queue.try_send(Submission {
             sub_batch,
             permit,
             answer,
         });
         async move {
             match queued {
-                Ok(()) => receiver.await.unwrap_or(Err(HandOverError::Unknown)),
-                Err(_) => Err(HandOverError::Overloaded),
+                Ok(()) => receiver.await.unwrap_or(Err(SubmitError::Unknown)),
+                Err(_) => Err(SubmitError::Overloaded),
             }
         }
     }
@@ -99,7 +99,7 @@ async fn run(
     database: Database,
     metrics: Arc<OutboxMetrics>,
     in_flight_max: NonZeroUsize,
-    mut incoming: mpsc::Receiver<HandOver>,
+    mut incoming: mpsc::Receiver<Submission>,
 ) {
     let mut in_flight = FuturesUnordered::new();
     let mut in_flight_commands = 0;
@@ -117,14 +117,14 @@ async fn run(
         // the nodes' windows, and the nodes refuse new writes.
         let is_behind = is_due && !database.admission_open();
         if !is_due || is_behind {
-            let has_room = queue.len() < QUEUE_SUB_BATCHES_MAX;
+            let has_capacity = queue.len() < QUEUE_SUB_BATCHES_MAX;
             tokio::select! {
                 Some((contents, outcome)) = in_flight.next() => {
                     let contents: Contents = contents;
                     in_flight_commands -= contents.command_count;
                     queue.settle(contents, outcome);
                 }
-                next = incoming.recv(), if has_room => match next {
+                next = incoming.recv(), if has_capacity => match next {
                     Some(next) => queue.push(next),
                     None => break,
                 },
@@ -154,7 +154,7 @@ async fn run(
 async fn propose(
     raft: Raft,
     entry: Bytes,
-) -> impl Future<Output = Result<EntryOutcome, HandOverError>> {
+) -> impl Future<Output = Result<EntryOutcome, SubmitError>> {
     let presumed = mutant!("reply_before_apply").then(|| presumed(&raft, &entry));
     let proposal = raft.propose(entry).await;
     async move {
@@ -163,7 +163,7 @@ async fn propose(
             (_, Ok(proposal)) => proposal.await,
             (_, Err(error)) => Err(error),
         };
-        outcome.map_err(|error| hand_over_error(&error))
+        outcome.map_err(|error| submit_error(&error))
     }
 }
 
@@ -183,10 +183,10 @@ fn presumed(raft: &Raft, entry: &Bytes) -> EntryOutcome {
     }
 }
 
-fn hand_over_error(error: &ProposeError) -> HandOverError {
+fn submit_error(error: &ProposeError) -> SubmitError {
     match error {
-        ProposeError::NotLeader { leader } => HandOverError::NotLeader { leader: *leader },
-        ProposeError::Invalid(_) => HandOverError::Unreadable,
-        _ => HandOverError::Unknown,
+        ProposeError::NotLeader { leader } => SubmitError::NotLeader { leader: *leader },
+        ProposeError::Invalid(_) => SubmitError::Unreadable,
+        _ => SubmitError::Unknown,
     }
 }

@@ -10,15 +10,15 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use kelp_raft::{BatchNumber, Boot, EntryBuilder, EntryOutcome, SendPermit, SubBatch, SubBatchId};
 use tokio::sync::oneshot;
 
-use super::packer::{HandOverError, HandOverResult};
+use super::packer::{SubmitError, SubmitResult};
 use super::resends_late_writes;
 
 /// A sub-batch submitted to the packer.
-pub(super) struct HandOver {
+pub(super) struct Submission {
     pub(super) sub_batch: SubBatch,
     /// Claimed when it is packed.
     pub(super) permit: SendPermit,
-    pub(super) answer: oneshot::Sender<HandOverResult>,
+    pub(super) answer: oneshot::Sender<SubmitResult>,
 }
 
 /// An entry to be proposed.
@@ -48,7 +48,7 @@ struct Waiting {
 struct Awaited {
     /// The permit of the copy that is queued or in the log.
     permit: SendPermit,
-    answer: oneshot::Sender<HandOverResult>,
+    answer: oneshot::Sender<SubmitResult>,
 }
 
 /// Invariants:
@@ -77,8 +77,8 @@ impl Queue {
     }
 
     /// Adds a sub-batch at the end, unless a copy of it is here.
-    pub(super) fn push(&mut self, next: HandOver) {
-        let HandOver {
+    pub(super) fn push(&mut self, next: Submission) {
+        let Submission {
             sub_batch,
             permit,
             answer,
@@ -91,9 +91,9 @@ impl Queue {
             let (answer, result) = if permit.claim() {
                 // The sender of the first copy has timed out or lost its link.
                 let earlier = std::mem::replace(&mut awaited.answer, answer);
-                (earlier, Err(HandOverError::Unknown))
+                (earlier, Err(SubmitError::Unknown))
             } else {
-                (answer, Err(HandOverError::Overloaded))
+                (answer, Err(SubmitError::Overloaded))
             };
             let _ = answer.send(result);
             return;
@@ -150,7 +150,7 @@ impl Queue {
                 entry.push(sub_batch).expect("it was just found to fit");
             } else {
                 // The sender has withdrawn it.
-                self.answer(&SubBatchCopy { id, permit }, Err(HandOverError::Overloaded));
+                self.answer(&SubBatchCopy { id, permit }, Err(SubmitError::Overloaded));
             }
         }
         Packed { entry, contents }
@@ -160,7 +160,7 @@ impl Queue {
     pub(super) fn settle(
         &mut self,
         contents: Contents,
-        outcome: Result<EntryOutcome, HandOverError>,
+        outcome: Result<EntryOutcome, SubmitError>,
     ) {
         let sub_batches = contents.sub_batches.into_iter();
         match outcome {
@@ -179,7 +179,7 @@ impl Queue {
 
     /// Reports a copy's outcome, unless a later version replaced it. A dropped receiver means a
     /// broken link, after which the sub-batch is resent.
-    fn answer(&mut self, copy: &SubBatchCopy, result: HandOverResult) {
+    fn answer(&mut self, copy: &SubBatchCopy, result: SubmitResult) {
         if let Entry::Occupied(awaited) = self.awaited.entry(copy.id)
             && awaited.get().permit.is_same(&copy.permit)
         {
@@ -189,11 +189,11 @@ impl Queue {
 }
 
 /// The error for a replaced copy.
-fn error_of(permit: &SendPermit) -> HandOverError {
+fn error_of(permit: &SendPermit) -> SubmitError {
     if permit.claim() {
-        HandOverError::Unknown
+        SubmitError::Unknown
     } else {
-        HandOverError::Overloaded
+        SubmitError::Overloaded
     }
 }
 

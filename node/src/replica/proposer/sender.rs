@@ -17,7 +17,7 @@ use kelp_raft::{BusError, NodeId, PeerBus, PeerClass};
 use kelp_seams::{Monotonic, mutant};
 
 use super::outbox::{Attempt, AttemptFailure, Refusal};
-use super::packer::{HandOverError, HandOverResult};
+use super::packer::{SubmitError, SubmitResult};
 use super::{Proposer, forward, resends_late_writes};
 use crate::replica::Replica;
 use crate::replica::leadership::Route;
@@ -30,16 +30,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(10);
 const TICK: Duration = Duration::from_millis(20);
 
 /// Last-resort timeout before a resend. A live leader always replies, and links detect a dead one.
-const HAND_OVER_DEADLINE: Duration = Duration::from_mins(1);
+const SUBMIT_DEADLINE: Duration = Duration::from_mins(1);
 
-type HandOver = BoxFuture<'static, (Attempt, HandOverResult)>;
+type Submission = BoxFuture<'static, (Attempt, SubmitResult)>;
 
 struct Sender {
     replica: Arc<Replica>,
     bus: Arc<dyn PeerBus>,
     route: Option<Route>,
     retry_at: Option<Monotonic>,
-    under_way: FuturesUnordered<HandOver>,
+    in_flight: FuturesUnordered<Submission>,
 }
 
 /// Runs until the node stops or is fenced.
@@ -50,15 +50,15 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
         bus,
         route,
         retry_at: None,
-        under_way: FuturesUnordered::new(),
+        in_flight: FuturesUnordered::new(),
     };
     let mut leader_changes = sender.replica.leadership.changes();
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        sender.hand_over_what_waits();
+        sender.submit_waiting();
         tokio::select! {
-            Some((attempt, result)) = sender.under_way.next() => {
+            Some((attempt, result)) = sender.in_flight.next() => {
                 sender.take_result(&attempt, result);
             }
             () = sender.replica.proposer.woken() => {}
@@ -69,7 +69,7 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
 }
 
 impl Sender {
-    fn hand_over_what_waits(&mut self) {
+    fn submit_waiting(&mut self) {
         let Some(route) = self.route.filter(|_| self.retry_at.is_none()) else {
             return;
         };
@@ -77,18 +77,18 @@ impl Sender {
             let Some(attempt) = self.replica.proposer.next_to_send() else {
                 return;
             };
-            let hand_over = self.hand_over(route, attempt);
-            self.under_way.push(hand_over);
+            let submit = self.submit(route, attempt);
+            self.in_flight.push(submit);
         }
     }
 
-    fn hand_over(&self, route: Route, mut attempt: Attempt) -> HandOver {
+    fn submit(&self, route: Route, mut attempt: Attempt) -> Submission {
         match route {
             Route::Here => {
                 let answer = self
                     .replica
                     .packer
-                    .hand_over(attempt.sub_batch.clone(), attempt.permit.clone());
+                    .submit(attempt.sub_batch.clone(), attempt.permit.clone());
                 Box::pin(async move { (attempt, answer.await) })
             }
             Route::Peer(leader) => {
@@ -98,7 +98,7 @@ impl Sender {
                 let deadline = if resends_late_writes() {
                     Duration::from_secs(5)
                 } else {
-                    HAND_OVER_DEADLINE
+                    SUBMIT_DEADLINE
                 };
                 let reply = self.bus.call_permitted(
                     leader,
@@ -112,7 +112,7 @@ impl Sender {
         }
     }
 
-    fn take_result(&mut self, attempt: &Attempt, result: HandOverResult) {
+    fn take_result(&mut self, attempt: &Attempt, result: SubmitResult) {
         let failure = match result {
             Ok((outcome, index)) => {
                 let answered = self
@@ -121,19 +121,19 @@ impl Sender {
                     .lock()
                     .answered(attempt, outcome, index);
                 match answered {
-                    Ok(told) => Proposer::tell(told),
+                    Ok(outcomes) => Proposer::notify(outcomes),
                     Err(fenced) => self.replica.proposer.fenced(fenced),
                 }
                 return;
             }
-            Err(HandOverError::NotLeader { .. } | HandOverError::Overloaded) => {
+            Err(SubmitError::NotLeader { .. } | SubmitError::Overloaded) => {
                 AttemptFailure::NotExecuted
             }
-            Err(HandOverError::Unknown) if mutant!("forget_uncertain_copy") => {
+            Err(SubmitError::Unknown) if mutant!("forget_uncertain_copy") => {
                 AttemptFailure::NotExecuted
             }
-            Err(HandOverError::Unknown) => AttemptFailure::Unknown,
-            Err(HandOverError::Unreadable) => {
+            Err(SubmitError::Unknown) => AttemptFailure::Unknown,
+            Err(SubmitError::Unreadable) => {
                 self.replica.proposer.fail(
                     "the leader cannot read this node's writes; run the same version on all nodes",
                 );
@@ -177,13 +177,13 @@ impl Sender {
 }
 
 /// Converts the result of a forward call.
-fn answer_of(leader: NodeId, reply: Result<Bytes, BusError>) -> HandOverResult {
+fn answer_of(leader: NodeId, reply: Result<Bytes, BusError>) -> SubmitResult {
     match reply {
         Ok(reply) => forward::decode_reply(reply).unwrap_or_else(|error| {
             tracing::warn!(peer = %leader, %error, "answer to a forwarded sub-batch is malformed");
-            Err(HandOverError::Unknown)
+            Err(SubmitError::Unknown)
         }),
-        Err(BusError::Unreachable(_)) => Err(HandOverError::NotLeader { leader: None }),
-        Err(_) => Err(HandOverError::Unknown),
+        Err(BusError::Unreachable(_)) => Err(SubmitError::NotLeader { leader: None }),
+        Err(_) => Err(SubmitError::Unknown),
     }
 }

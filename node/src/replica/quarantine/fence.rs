@@ -19,10 +19,10 @@ use super::replacement_text;
 const END_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Timeout for notifying a member. If it fails, another member relays the notice.
-const TELL_TIME_MAX: Duration = Duration::from_secs(1);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Pause before a member that cannot be reached is tried again.
-const TELL_PAUSE: Duration = Duration::from_millis(100);
+const NOTIFY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) struct FenceParts {
     pub(crate) node: NodeId,
@@ -42,14 +42,14 @@ pub(crate) struct Fence {
 
 impl Fence {
     pub(crate) fn new(database: &Database) -> Self {
-        let (tell_found, found) = watch::channel(None);
-        let (tell_marked, marked) = watch::channel(false);
-        let tell_found = move |damage: &Damage| {
-            tell_found.send_replace(Some(Arc::new(damage.clone())));
+        let (found_sender, found) = watch::channel(None);
+        let (marked_sender, marked) = watch::channel(false);
+        let found_sender = move |damage: &Damage| {
+            found_sender.send_replace(Some(Arc::new(damage.clone())));
         };
-        database.on_damage(Box::new(tell_found));
+        database.on_damage(Box::new(found_sender));
         database.on_quarantined(Box::new(move |_| {
-            tell_marked.send_replace(true);
+            marked_sender.send_replace(true);
         }));
         Self {
             found,
@@ -76,10 +76,10 @@ impl Fence {
         );
         let members = parts.raft.status().members;
         let end = async {
-            let told = tell_all(&parts, &damage, &members);
+            let notified = notify_all(&parts, &damage, &members);
             tokio::join!(
                 parts.raft.shutdown(),
-                told,
+                notified,
                 happened(&self.marked, |is| *is)
             )
         };
@@ -105,7 +105,7 @@ async fn happened<T>(event: &watch::Receiver<T>, is: impl FnMut(&T) -> bool) {
     }
 }
 
-async fn tell_all(parts: &FenceParts, damage: &Damage, members: &BTreeMap<NodeId, Member>) {
+async fn notify_all(parts: &FenceParts, damage: &Damage, members: &BTreeMap<NodeId, Member>) {
     let notice = Notice {
         node: parts.node,
         boot: parts.boot,
@@ -113,30 +113,30 @@ async fn tell_all(parts: &FenceParts, damage: &Damage, members: &BTreeMap<NodeId
     };
     let request = notice::encode_request(parts.group, &notice);
     let others = members.keys().filter(|member| **member != parts.node);
-    let told = others.map(|member| {
+    let notified = others.map(|member| {
         let call = || {
             let bus = &parts.bus;
-            bus.call(*member, PeerClass::Control, request.clone(), TELL_TIME_MAX)
+            bus.call(*member, PeerClass::Control, request.clone(), NOTIFY_TIMEOUT)
         };
-        tell(*member, call)
+        notify(*member, call)
     });
-    join_all(told).await;
+    join_all(notified).await;
 }
 
 /// Retries until the member replies or the timeout expires.
-async fn tell<Answer>(member: NodeId, call: impl Fn() -> Answer)
+async fn notify<Answer>(member: NodeId, call: impl Fn() -> Answer)
 where
     Answer: Future<Output = Result<bytes::Bytes, BusError>>,
 {
-    let until = Instant::now() + TELL_TIME_MAX;
+    let until = Instant::now() + NOTIFY_TIMEOUT;
     loop {
         match call().await {
             Ok(_) => return,
-            Err(error) if Instant::now() + TELL_PAUSE >= until => {
+            Err(error) if Instant::now() + NOTIFY_PAUSE >= until => {
                 tracing::warn!(%member, %error, "a member was not told of the quarantine");
                 return;
             }
-            Err(_) => sleep(TELL_PAUSE).await,
+            Err(_) => sleep(NOTIFY_PAUSE).await,
         }
     }
 }

@@ -82,7 +82,7 @@ fn an_alarm_is_new_once_and_ends_when_its_member_is_back() {
 }
 
 #[test]
-fn nobody_raises_an_alarm_about_itself_or_about_strangers() {
+fn a_node_keeps_no_alarm_about_itself_or_non_members() {
     let alarms = Alarms::new(NodeId::new(1));
     assert!(!alarms.raise(&notice(1, 7)));
     assert!(alarms.raise(&notice(2, 1)));

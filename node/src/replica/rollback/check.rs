@@ -34,9 +34,9 @@ pub(super) enum Verdict {
     /// More nodes have to answer.
     Wait,
     /// No peer that replied knows a later position than the disk has.
-    GoOn,
+    Proceed,
     /// The disk was rolled back.
-    GoneBack {
+    RolledBack {
         /// The peer that reported it.
         by: NodeId,
         /// The position that the peer remembers.
@@ -59,7 +59,7 @@ impl StartCheck<'_> {
             }
         });
         if let Some((by, heard)) = latest {
-            return Verdict::GoneBack {
+            return Verdict::RolledBack {
                 by: *by,
                 known: heard.remembered,
             };
@@ -73,11 +73,11 @@ impl StartCheck<'_> {
                 .iter()
                 .all(|other| self.heard.contains_key(other));
         if is_new || is_alone || have_all {
-            return Verdict::GoOn;
+            return Verdict::Proceed;
         }
         let has_leader = self.heard.values().any(|heard| heard.has_leader);
         if self.had_time && (has_leader || self.is_majority()) {
-            return Verdict::GoOn;
+            return Verdict::Proceed;
         }
         Verdict::Wait
     }

@@ -18,13 +18,13 @@ use tokio::time::sleep;
 
 use super::Gate;
 use super::check::{Heard, StartCheck, Verdict};
-use super::memory::Memory;
+use super::memory::PeerPositions;
 use super::message::{FEATURES_MIN, Positions};
 use super::position::{DiskPosition, FoundDisk};
 use crate::base::lock::lock;
 
 /// Report interval. Entries acknowledged this shortly before a disconnect are not remembered.
-const TELL_EVERY: Duration = Duration::from_millis(250);
+const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Pause before a node that starts asks the others again.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ pub(crate) struct ExchangeParts {
     pub(crate) election_max: Duration,
     /// Nodes that the command line names.
     pub(crate) named: BTreeSet<NodeId>,
-    pub(crate) memory: Memory,
+    pub(crate) memory: PeerPositions,
     pub(crate) gate: Arc<Gate>,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Exchange {
     /// A leader that reported a rollback after the gate opened, and the position it remembers.
     missed: Mutex<Option<(NodeId, DiskPosition)>>,
     /// Notified when `heard` or `missed` changes.
-    news: Notify,
+    changed: Notify,
 }
 
 impl Exchange {
@@ -78,7 +78,7 @@ impl Exchange {
             counted: OnceLock::new(),
             heard: Mutex::default(),
             missed: Mutex::default(),
-            news: Notify::new(),
+            changed: Notify::new(),
         }
     }
 
@@ -88,7 +88,7 @@ impl Exchange {
     /// # Errors
     /// The boot number cannot be persisted.
     pub(crate) fn begin(&self) -> Result<(), StorageError> {
-        if self.verdict(false) == Verdict::GoOn {
+        if self.verdict(false) == Verdict::Proceed {
             let counted = self.parts.database.raise_boot()?;
             self.counted.get_or_init(|| counted);
             self.parts.gate.open();
@@ -116,27 +116,27 @@ impl Exchange {
         from: NodeId,
         body: &Bytes,
     ) -> Result<BoxFuture<'static, Result<Bytes, HandleError>>, HandleError> {
-        let told = Positions::decode(body);
-        let told = told.map_err(|error| HandleError::Malformed(error.to_string()))?;
+        let reported = Positions::decode(body);
+        let reported = reported.map_err(|error| HandleError::Malformed(error.to_string()))?;
         let exchange = Arc::clone(self);
         let answer = async move {
             // Reply with the earlier knowledge: an unchecked boot must not overwrite it.
             let positions = exchange.positions(from);
-            exchange.take(from, &told).await;
+            exchange.take(from, &reported).await;
             Ok(positions.encode_reply(exchange.parts.clock.wall()))
         };
         Ok(answer.boxed())
     }
 
     async fn take_part(&self) {
-        let mut told = BTreeMap::new();
+        let mut reported = BTreeMap::new();
         if !self.parts.gate.is_open() {
-            self.join(&mut told).await;
+            self.join(&mut reported).await;
         }
         loop {
             tokio::select! {
-                () = sleep(TELL_EVERY) => {}
-                () = self.news.notified() => {}
+                () = sleep(REPORT_INTERVAL) => {}
+                () = self.changed.notified() => {}
             }
             let missed = *lock(&self.missed);
             if let Some((by, known)) = missed {
@@ -144,14 +144,14 @@ impl Exchange {
                 return std::future::pending().await;
             }
             let others = self.others();
-            told.retain(|node, _| others.contains(node));
-            self.parts.memory.make_room(|node| others.contains(&node));
-            self.tell(&others, &mut told, TELL_EVERY).await;
+            reported.retain(|node, _| others.contains(node));
+            self.parts.memory.prune(|node| others.contains(&node));
+            self.report(&others, &mut reported, REPORT_INTERVAL).await;
         }
     }
 
     /// Opens the gate once the check passes. Never returns after a rollback.
-    async fn join(&self, told: &mut BTreeMap<NodeId, DiskPosition>) {
+    async fn join(&self, reported: &mut BTreeMap<NodeId, DiskPosition>) {
         if let Some((by, known)) = self.check().await {
             self.leave(by, known).await;
             return std::future::pending().await;
@@ -165,33 +165,34 @@ impl Exchange {
         self.counted.get_or_init(|| counted);
         // Live peers must know this boot before they rely on any message from it.
         let present: BTreeSet<NodeId> = lock(&self.heard).keys().copied().collect();
-        self.tell(&present, told, self.parts.election_max).await;
+        self.report(&present, reported, self.parts.election_max)
+            .await;
         self.parts.gate.open();
     }
 
     /// Waits for the verdict. After a rollback, returns the peer and the position it remembers.
     async fn check(&self) -> Option<(NodeId, DiskPosition)> {
         // A slower peer could not follow a leader either.
-        let mut patience = pin!(sleep(self.parts.election_max));
+        let mut grace = pin!(sleep(self.parts.election_max));
         let mut had_time = false;
-        let mut has_said = false;
+        let mut has_logged = false;
         loop {
             let mut asked = pin!(self.ask());
             loop {
                 match self.verdict(had_time) {
-                    Verdict::GoOn => return None,
-                    Verdict::GoneBack { .. } if mutant!("trust_old_disk") => return None,
-                    Verdict::GoneBack { by, known } => {
+                    Verdict::Proceed => return None,
+                    Verdict::RolledBack { .. } if mutant!("trust_old_disk") => return None,
+                    Verdict::RolledBack { by, known } => {
                         // Others may know of a later boot.
                         asked.await;
                         return Some(match self.verdict(had_time) {
-                            Verdict::GoneBack { by, known } => (by, known),
-                            Verdict::GoOn | Verdict::Wait => (by, known),
+                            Verdict::RolledBack { by, known } => (by, known),
+                            Verdict::Proceed | Verdict::Wait => (by, known),
                         });
                     }
-                    Verdict::Wait if !had_time || has_said => {}
+                    Verdict::Wait if !had_time || has_logged => {}
                     Verdict::Wait => {
-                        has_said = true;
+                        has_logged = true;
                         let silent = self.silent(self.others());
                         tracing::info!(
                             ?silent,
@@ -201,8 +202,8 @@ impl Exchange {
                 }
                 tokio::select! {
                     () = &mut asked => break,
-                    () = self.news.notified() => {}
-                    () = &mut patience, if !had_time => had_time = true,
+                    () = self.changed.notified() => {}
+                    () = &mut grace, if !had_time => had_time = true,
                 }
             }
         }
@@ -237,23 +238,23 @@ impl Exchange {
         others
     }
 
-    /// Sends this disk's position to peers that lack it. `told` has the last one that each got.
-    async fn tell(
+    /// Sends this disk's position to peers that lack it. `reported` has the last one that each got.
+    async fn report(
         &self,
         others: &BTreeSet<NodeId>,
-        told: &mut BTreeMap<NodeId, DiskPosition>,
+        reported: &mut BTreeMap<NodeId, DiskPosition>,
         deadline: Duration,
     ) {
         let own = self.own();
         let knows = |known: &DiskPosition| known.later(own) == *known;
         let outdated = others
             .iter()
-            .filter(|other| !told.get(other).is_some_and(knows));
+            .filter(|other| !reported.get(other).is_some_and(knows));
         let answers =
             outdated.map(|other| async { (*other, self.exchange(*other, deadline).await) });
         for (other, heard) in join_all(answers).await {
             if let Some(heard) = heard {
-                told.insert(other, heard);
+                reported.insert(other, heard);
             }
         }
     }
@@ -275,8 +276,8 @@ impl Exchange {
             Err(_) => return None,
         };
         match Positions::decode_reply(reply) {
-            Ok(told) => {
-                self.take(peer, &told).await;
+            Ok(reported) => {
+                self.take(peer, &reported).await;
                 Some(positions.own)
             }
             Err(error) => {
@@ -286,13 +287,13 @@ impl Exchange {
         }
     }
 
-    async fn take(&self, from: NodeId, told: &Positions) {
+    async fn take(&self, from: NodeId, reported: &Positions) {
         let heard = Heard {
-            remembered: told.remembered,
-            has_leader: told.has_leader,
+            remembered: reported.remembered,
+            has_leader: reported.has_leader,
         };
         self.hear(from, heard);
-        self.parts.memory.note(from, told.own).await;
+        self.parts.memory.note(from, reported.own).await;
     }
 
     fn hear(&self, from: NodeId, heard: Heard) {
@@ -303,7 +304,7 @@ impl Exchange {
         } else {
             return;
         }
-        self.news.notify_one();
+        self.changed.notify_one();
     }
 
     /// Whether the leader `from` remembers more of its entries than this disk has. It missed the
@@ -337,18 +338,18 @@ impl Exchange {
     /// The latest known disk position of `peer`, from all sources.
     fn remembered(&self, peer: NodeId) -> DiskPosition {
         let raft = &self.parts.raft;
-        let told = self.parts.memory.of(peer);
+        let reported = self.parts.memory.of(peer);
         // A deposed leader may not know that the peer was rebuilt.
         let kept = self.has_leader().then(|| raft.kept_by(peer)).flatten();
         let acknowledged = DiskPosition {
-            boot: told.boot,
+            boot: reported.boot,
             last: kept,
         };
         let wrote = DiskPosition {
             boot: raft.boot_of(peer),
             last: None,
         };
-        told.later(acknowledged).later(wrote)
+        reported.later(acknowledged).later(wrote)
     }
 
     fn has_leader(&self) -> bool {

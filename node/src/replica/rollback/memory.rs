@@ -21,7 +21,7 @@ const SAVE_EVERY: Duration = Duration::from_secs(1);
 const SAVE_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The persistent disk positions that the peers have reported.
-pub(crate) struct Memory {
+pub(crate) struct PeerPositions {
     state: Mutex<State>,
     file: Arc<Mutex<PeersFile>>,
     /// Requests an immediate save.
@@ -36,7 +36,7 @@ struct State {
     change: u64,
 }
 
-impl Memory {
+impl PeerPositions {
     /// Loads the positions from the data directory.
     pub(crate) fn open(vfs: Arc<dyn Vfs>, directory: &Path, database: DatabaseId) -> Self {
         let (file, known) = PeersFile::open(vfs, directory, database);
@@ -82,7 +82,7 @@ impl Memory {
     }
 
     /// Forgets nodes that are no members any more, once there are many.
-    pub(super) fn make_room(&self, is_member: impl Fn(NodeId) -> bool) {
+    pub(super) fn prune(&self, is_member: impl Fn(NodeId) -> bool) {
         let mut state = lock(&self.state);
         if state.known.len() > NODES_MAX / 2 {
             state.known.retain(|node, _| is_member(*node));

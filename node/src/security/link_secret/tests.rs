@@ -10,7 +10,7 @@ fn held(slot: &Arc<SecretSlot>, seed: u8, clock: &Arc<ManualClock>) -> HeldSecre
 }
 
 /// One nanosecond less than the grace period.
-const ALMOST: Duration = SECRET_AFTERLIFE.saturating_sub(Duration::from_nanos(1));
+const ALMOST: Duration = SECRET_GRACE_PERIOD.saturating_sub(Duration::from_nanos(1));
 
 fn id(seed: u8) -> HeartbeatKeyId {
     LinkSecret::of_seed(seed).id()

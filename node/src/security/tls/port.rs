@@ -17,7 +17,7 @@ use super::refused::{self, NamingVerifier, RefusedClient};
 use super::{FirstByte, Sniffed, TlsError, TlsMaterial, sniff};
 use crate::base::closing;
 use crate::security::certs::{Identity, summarize_der};
-use crate::security::door_reason::DoorReason;
+use crate::security::handshake_refusal::HandshakeRefusal;
 
 /// Whether clients must present a certificate from the cluster CA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ impl PortTls {
         match self.meet(stream).await? {
             Accepted::Ready(stream) => Ok(stream),
             Accepted::NotTls(_) => Err(RefusedClient::by_port(
-                DoorReason::Plaintext,
+                HandshakeRefusal::Plaintext,
                 "this port speaks tls only",
             )),
         }
@@ -94,7 +94,7 @@ impl PortTls {
                 let (mut reader, mut writer) = tokio::io::split(stream);
                 closing::close(&mut reader, &mut writer).await;
                 Err(RefusedClient::by_port(
-                    DoorReason::Protocol,
+                    HandshakeRefusal::Protocol,
                     "tls is not configured on this port",
                 ))
             }

@@ -13,7 +13,7 @@ use tokio_rustls::server::TlsStream;
 
 use crate::base::closing;
 use crate::security::certs::summarize_der;
-use crate::security::door_reason::DoorReason;
+use crate::security::handshake_refusal::HandshakeRefusal;
 
 /// Passes the name of a rejected certificate from the verifier to the handshake task.
 type Shown = Arc<Mutex<Option<String>>>;
@@ -27,7 +27,7 @@ tokio::task_local! {
 #[error("{error}")]
 pub struct RefusedClient {
     /// The reason for the refusal.
-    pub reason: DoorReason,
+    pub reason: HandshakeRefusal,
     /// The name in the certificate that it showed.
     pub certificate: Option<String>,
     error: io::Error,
@@ -40,7 +40,7 @@ impl RefusedClient {
     }
 
     /// The error for TLS on a plaintext-only port, or the reverse.
-    pub(super) fn by_port(reason: DoorReason, text: &'static str) -> io::Error {
+    pub(super) fn by_port(reason: HandshakeRefusal, text: &'static str) -> io::Error {
         let refused = Self {
             reason,
             certificate: None,
@@ -64,19 +64,19 @@ impl RefusedClient {
     }
 }
 
-fn reason_of(error: &Error) -> DoorReason {
+fn reason_of(error: &Error) -> HandshakeRefusal {
     match error {
-        Error::NoCertificatesPresented => DoorReason::NoCertificate,
+        Error::NoCertificatesPresented => HandshakeRefusal::NoCertificate,
         Error::InvalidCertificate(
             CertificateError::Expired
             | CertificateError::ExpiredContext { .. }
             | CertificateError::NotValidYet
             | CertificateError::NotValidYetContext { .. },
-        ) => DoorReason::Expired,
-        Error::InvalidCertificate(_) => DoorReason::Foreign,
+        ) => HandshakeRefusal::Expired,
+        Error::InvalidCertificate(_) => HandshakeRefusal::Foreign,
         // The client says that it does not trust this node.
-        Error::AlertReceived(_) => DoorReason::Distrusted,
-        _ => DoorReason::Protocol,
+        Error::AlertReceived(_) => HandshakeRefusal::Distrusted,
+        _ => HandshakeRefusal::Protocol,
     }
 }
 

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 use super::*;
 use crate::security::certs::{Authority, Identity, LEAF_LIFETIME, NodeRequest};
-use crate::security::door_reason::DoorReason;
+use crate::security::handshake_refusal::HandshakeRefusal;
 
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
 
@@ -115,7 +115,7 @@ async fn port_serves_tls_and_plaintext_by_the_first_byte() {
 }
 
 #[tokio::test]
-async fn port_tells_who_the_client_is() {
+async fn port_reports_the_client_identity() {
     let (authority, port) = port(ClientAuth::Required, false);
     let client = authority.issue_client("app", LEAF_LIFETIME, &*clock(), &SeededRng::new(4));
     let client = client.unwrap();
@@ -141,7 +141,7 @@ async fn a_node_opens_its_own_port_and_no_other() {
 }
 
 #[tokio::test]
-async fn port_that_demands_tls_refuses_plaintext_and_strangers() {
+async fn tls_only_port_refuses_plaintext_and_unauthenticated_clients() {
     let (authority, port) = port(ClientAuth::Required, false);
     let (mut near, far) = pipe();
     near.write_all(&[0xa1]).await.unwrap();
@@ -151,8 +151,8 @@ async fn port_that_demands_tls_refuses_plaintext_and_strangers() {
     let (_, accepted) = tokio::join!(dial(near, &authority, None), port.accept(far));
     assert!(accepted.is_err());
 
-    let stranger = self::authority(2);
-    let shown = stranger.issue_client("app", LEAF_LIFETIME, &*clock(), &SeededRng::new(4));
+    let outsider = self::authority(2);
+    let shown = outsider.issue_client("app", LEAF_LIFETIME, &*clock(), &SeededRng::new(4));
     let (near, far) = pipe();
     let shown = shown.unwrap();
     let (_, accepted) = tokio::join!(dial(near, &authority, Some(&shown)), port.accept(far));
@@ -172,12 +172,22 @@ async fn a_refused_client_hears_why_and_the_port_knows_who_it_was() {
     for (shown, reason, alert, name) in [
         (
             Some(&expired),
-            DoorReason::Expired,
+            HandshakeRefusal::Expired,
             "CertificateExpired",
             Some("u.late."),
         ),
-        (Some(&foreign), DoorReason::Foreign, "", Some("u.spy.")),
-        (None, DoorReason::NoCertificate, "CertificateRequired", None),
+        (
+            Some(&foreign),
+            HandshakeRefusal::Foreign,
+            "",
+            Some("u.spy."),
+        ),
+        (
+            None,
+            HandshakeRefusal::NoCertificate,
+            "CertificateRequired",
+            None,
+        ),
     ] {
         let (near, far) = pipe();
         // With TLS 1.3 the client sees the rejection only on its first read.

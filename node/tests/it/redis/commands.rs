@@ -158,7 +158,7 @@ fn databases_are_apart() {
 }
 
 #[test]
-fn what_nobody_knows_is_refused_and_the_connection_goes_on() {
+fn unknown_commands_are_refused_and_the_connection_stays_open() {
     alone(async |mut wire| {
         let script = [
             (

@@ -1,7 +1,7 @@
 //! Replies in the order of commands, and what a pipeline may rely on.
 
 use super::*;
-use crate::cluster::patient;
+use crate::cluster::long_timeout;
 
 /// Commands in one pipeline; enough to span several entries.
 const ROUNDS: usize = 300;
@@ -88,7 +88,7 @@ fn the_binary_protocol_sees_the_same_keys() {
         let mut wire = Wire::open(&cluster.nodes[0].resp).await;
         assert_eq!(wire.ask("SET from-redis 1").await, "OK");
         let found = client
-            .get_with("from-redis", &patient())
+            .get_with("from-redis", &long_timeout())
             .await
             .expect("read");
         assert_eq!(found.map(|found| found.value.to_vec()), Some(b"1".to_vec()));

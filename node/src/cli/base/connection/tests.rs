@@ -7,7 +7,7 @@ fn none(_: &str) -> Option<String> {
 }
 
 #[test]
-fn what_stands_nearest_wins() {
+fn most_specific_option_wins() {
     let args = |endpoints: &str| ClientArgs {
         endpoints: Some(endpoints.to_owned()),
         ..ClientArgs::default()
@@ -131,7 +131,7 @@ fn failed_calls_have_their_documented_exit_codes() {
 }
 
 #[test]
-fn an_unavailable_cluster_is_told_from_an_absent_one() {
+fn unavailable_and_unreachable_clusters_get_different_hints() {
     let message = |reached| {
         let error = ClientError::Unavailable {
             attempts: 3,

@@ -24,6 +24,6 @@ fn this_process_is_alive_and_another_start_time_is_not() {
 }
 
 #[test]
-fn a_number_that_no_process_has_is_nobody() {
+fn an_unused_pid_has_no_identity() {
     assert_eq!(ProcessIdentity::of(u32::MAX).unwrap(), None);
 }

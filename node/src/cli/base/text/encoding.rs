@@ -47,17 +47,18 @@ fn is_utf16(head: &[u8], unit: impl Fn([u8; 2]) -> u16) -> bool {
     };
     let mut letters = char::decode_utf16(whole.iter().copied());
     let is_text = letters.all(|letter| letter.is_ok());
-    let is_clean = line.iter().all(|unit| *unit >= 0x20 || is_mark(*unit));
-    let marks = line.iter().filter(|unit| is_mark(**unit)).count() + usize::from(end.is_some());
+    let is_clean = line.iter().all(|unit| *unit >= 0x20 || is_separator(*unit));
+    let marks =
+        line.iter().filter(|unit| is_separator(**unit)).count() + usize::from(end.is_some());
     let bytes = head.iter().take(2 * (line.len() + 1));
-    let bytes = bytes.filter(|byte| is_mark(u16::from(**byte))).count();
+    let bytes = bytes.filter(|byte| is_separator(u16::from(**byte))).count();
     // JSON may be a single line without a line feed.
     let letters = line.iter().filter(|unit| **unit < 0x80).count();
     is_text && is_clean && (marks * 2 > bytes || (bytes == 0 && letters * 2 > line.len()))
 }
 
 /// Tab, line feed and carriage return.
-fn is_mark(unit: u16) -> bool {
+fn is_separator(unit: u16) -> bool {
     matches!(unit, 0x09 | 0x0a | 0x0d)
 }
 

@@ -61,7 +61,7 @@ fn every_wrapping_of_a_text_gives_the_text() {
         [b"\xfe\xff", &big[..]].concat(),
     ] {
         let text = opened(&marked, None).unwrap();
-        assert_eq!(without_mark(text.as_bytes()), TEXT.as_bytes());
+        assert_eq!(without_bom(text.as_bytes()), TEXT.as_bytes());
     }
 }
 

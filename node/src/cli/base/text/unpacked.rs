@@ -9,13 +9,13 @@ use super::invalid;
 
 /// A file's compression format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Packing {
+pub(super) enum Compression {
     None,
     Gzip,
     Zstd,
 }
 
-impl Packing {
+impl Compression {
     /// Detects the format from its magic bytes.
     pub(super) fn of(head: &[u8]) -> io::Result<Self> {
         let refused: [(&[u8], &str); 3] = [

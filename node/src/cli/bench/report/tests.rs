@@ -72,7 +72,7 @@ fn the_table_leaves_out_what_was_not_asked_for() {
 }
 
 #[test]
-fn what_watchers_saw_and_missed_is_told() {
+fn watched_and_missed_changes_are_reported() {
     let mut tally = Tally::new();
     for seen in [Ok(30), Ok(10), Err(Executed::No)] {
         tally.count_watched(seen);

@@ -81,16 +81,16 @@ pub(crate) async fn ask_members_for(
     let found = &found;
     let answers = join_all(members.into_iter().map(|member| async move {
         let answer = ask_member(target, times, found, cluster, &member).await;
-        let (report, way) = match answer {
+        let (report, route) = match answer {
             Ok(answer) => answer,
             Err(failure) => return Answer::silent(member, failure.message),
         };
-        let told = reports.iter().map(|kind| {
-            let told = way.report(target, *kind, times.deadline());
-            async move { told.await.map_err(|failure| failure.message) }
+        let reported = reports.iter().map(|kind| {
+            let reported = route.report(target, *kind, times.deadline());
+            async move { reported.await.map_err(|failure| failure.message) }
         });
         Answer {
-            told: join_all(told).await,
+            reported: join_all(reported).await,
             ..Answer::heard(member, report)
         }
     }));
@@ -137,10 +137,10 @@ async fn ask_member(
     found: &[Found],
     cluster: &str,
     member: &ReportedMember,
-) -> Result<(StatusReport, Way), Failure> {
+) -> Result<(StatusReport, Route), Failure> {
     let is_it = |report: &StatusReport| report.node == member.id && report.cluster_id == *cluster;
     if let Some(found) = found.iter().find(|found| is_it(&found.report)) {
-        return Ok((found.report.clone(), Way::Direct(found.endpoint.clone())));
+        return Ok((found.report.clone(), Route::Direct(found.endpoint.clone())));
     }
     let deadline = times.deadline();
     let direct = Box::pin(async {
@@ -149,7 +149,7 @@ async fn ask_member(
             let text = format!("another node answers at {}", member.client);
             return Err(Failure::new(Exit::Refused, text));
         }
-        Ok((report, Way::Direct(member.client.clone())))
+        Ok((report, Route::Direct(member.client.clone())))
     });
     let through = Box::pin(async {
         sleep(HEAD_START).await;
@@ -168,16 +168,18 @@ async fn ask_through(
     found: &[Found],
     node: u16,
     deadline: Instant,
-) -> Result<(StatusReport, Way), Failure> {
+) -> Result<(StatusReport, Route), Failure> {
     let mut failure = no_answer(Vec::new(), &target.endpoints);
     for found in found {
-        let way = Way::Through {
+        let route = Route::Through {
             endpoint: found.endpoint.clone(),
             node,
         };
-        let report = way.report(target, ReportKind::Status, deadline).await;
+        let report = route.report(target, ReportKind::Status, deadline).await;
         match report.and_then(|json| decode(&json, &found.endpoint)) {
-            Ok(report) if report.cluster_id == found.report.cluster_id => return Ok((report, way)),
+            Ok(report) if report.cluster_id == found.report.cluster_id => {
+                return Ok((report, route));
+            }
             Ok(_) => {}
             Err(error) => failure = error,
         }
@@ -187,14 +189,14 @@ async fn ask_through(
 
 /// The route to a member.
 #[derive(Clone, Debug)]
-enum Way {
+enum Route {
     /// At this endpoint.
     Direct(String),
     /// Through the node at `endpoint`.
     Through { endpoint: String, node: u16 },
 }
 
-impl Way {
+impl Route {
     /// Asks the node for a report.
     async fn report(
         &self,
@@ -246,8 +248,8 @@ impl Way {
 
 /// Asks one node how it sees itself and the cluster.
 async fn ask(target: &Target, endpoint: &str, deadline: Instant) -> Result<StatusReport, Failure> {
-    let way = Way::Direct(endpoint.to_owned());
-    let json = way.report(target, ReportKind::Status, deadline).await?;
+    let route = Route::Direct(endpoint.to_owned());
+    let json = route.report(target, ReportKind::Status, deadline).await?;
     decode(&json, endpoint)
 }
 

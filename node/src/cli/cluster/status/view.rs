@@ -1,7 +1,7 @@
 //! Combines the nodes' reports into one view of the cluster and its health.
 
+mod checker;
 mod explain;
-mod judge;
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::observe::status_report::{
     ReportedHeartbeat, ReportedMember, ReportedQuarantine, ReportedRole, StatusReport,
 };
 
-use judge::{Judge, behind};
+use checker::{Checker, behind};
 
 /// The result of querying one member.
 #[derive(Clone, Debug)]
@@ -24,13 +24,13 @@ pub(crate) struct Answer {
     /// Why there is no answer.
     pub(crate) failure: Option<String>,
     /// The additional reports or their errors, in request order.
-    pub(crate) told: Vec<Result<String, String>>,
+    pub(crate) reported: Vec<Result<String, String>>,
 }
 
 /// The one-word state of each member, in the order of `answers`.
 pub(crate) fn states(answers: &[Answer]) -> Vec<&'static str> {
-    let judge = Judge::new(answers);
-    answers.iter().map(|answer| judge.state(answer)).collect()
+    let checker = Checker::new(answers);
+    answers.iter().map(|answer| checker.state(answer)).collect()
 }
 
 impl Answer {
@@ -40,7 +40,7 @@ impl Answer {
             member,
             report: Some(report),
             failure: None,
-            told: Vec::new(),
+            reported: Vec::new(),
         }
     }
 
@@ -50,14 +50,14 @@ impl Answer {
             member,
             report: None,
             failure: Some(failure),
-            told: Vec::new(),
+            reported: Vec::new(),
         }
     }
 
     /// The additional report at this index, or its error.
-    pub(crate) fn told(&self, place: usize) -> Result<&str, &str> {
-        match self.told.get(place) {
-            Some(told) => told.as_deref().map_err(String::as_str),
+    pub(crate) fn reported(&self, place: usize) -> Result<&str, &str> {
+        match self.reported.get(place) {
+            Some(reported) => reported.as_deref().map_err(String::as_str),
             None => Err(self.failure.as_deref().unwrap_or("no answer")),
         }
     }
@@ -152,13 +152,13 @@ impl ClusterView {
             .iter()
             .filter_map(|answer| answer.report.as_ref())
             .collect();
-        let judge = Judge::new(answers);
-        let (leader, health) = (judge.leader, judge.health());
+        let checker = Checker::new(answers);
+        let (leader, health) = (checker.leader, checker.health());
         let nodes = answers
             .iter()
             .map(|answer| {
                 let heartbeat = heartbeat_of(answer.member.id, leader, &reports);
-                NodeView::new(answer, &judge, heartbeat)
+                NodeView::new(answer, &checker, heartbeat)
             })
             .collect();
         let quarantined = quarantined(&reports);
@@ -168,13 +168,13 @@ impl ClusterView {
             cluster_id,
             // A leader without a majority is not reported.
             leader: leads,
-            term: judge.term,
+            term: checker.term,
             nodes,
             heartbeats_blocked: blocked(&reports),
             quarantined,
-            can_lose: judge.can_lose(),
+            can_lose: checker.can_lose(),
             voters: answers.iter().filter(|answer| answer.member.voter).count(),
-            notes: explain::notes(answers, &judge),
+            notes: explain::notes(answers, &checker),
             health,
         }
     }
@@ -299,24 +299,24 @@ impl ClusterView {
 }
 
 impl NodeView {
-    fn new(answer: &Answer, judge: &Judge<'_>, heartbeat: Option<&ReportedHeartbeat>) -> Self {
+    fn new(answer: &Answer, checker: &Checker<'_>, heartbeat: Option<&ReportedHeartbeat>) -> Self {
         let report = answer.report.as_ref();
         Self {
             id: answer.member.id,
             role: answer.role(),
-            state: judge.state(answer),
+            state: checker.state(answer),
             client: answer.member.client.clone(),
             last_log: report.and_then(|report| report.last_log),
             applied: report.and_then(|report| report.applied),
-            lag: report.and_then(|report| Some(behind(judge.committed?, report))),
+            lag: report.and_then(|report| Some(behind(checker.committed?, report))),
             heartbeat_age_ms: heartbeat.and_then(|heartbeat| heartbeat.age_ms),
             heartbeat_state: heartbeat.map(|heartbeat| heartbeat.state.clone()),
             round_trip_us: heartbeat.and_then(|heartbeat| heartbeat.round_trip_us),
             lost_permille: heartbeat.and_then(|heartbeat| heartbeat.lost_permille),
             clock_offset_ms: heartbeat.and_then(|heartbeat| heartbeat.clock_offset_ms),
-            reads: judge.serves_reads(answer),
-            writes: judge.serves_writes(answer),
-            problem: explain::problem(answer, judge),
+            reads: checker.serves_reads(answer),
+            writes: checker.serves_writes(answer),
+            problem: explain::problem(answer, checker),
         }
     }
 
@@ -377,9 +377,9 @@ fn quarantined(reports: &[&StatusReport]) -> Vec<ReportedQuarantine> {
             .iter()
             .any(|report| report.node == node && report.role != ReportedRole::Stopped)
     };
-    let told = reports.iter().flat_map(|report| &report.quarantined);
-    let told = told.filter(|quarantined| !answers(quarantined.node));
-    let by_node: BTreeMap<u16, &ReportedQuarantine> = told
+    let reported = reports.iter().flat_map(|report| &report.quarantined);
+    let reported = reported.filter(|quarantined| !answers(quarantined.node));
+    let by_node: BTreeMap<u16, &ReportedQuarantine> = reported
         .map(|quarantined| (quarantined.node, quarantined))
         .collect();
     by_node.into_values().cloned().collect()

@@ -65,7 +65,7 @@ fn a_cluster_whose_directory_was_moved_lives_where_it_is_now() {
 }
 
 #[test]
-fn children_are_told_everything_by_flags() {
+fn children_are_configured_by_flags_alone() {
     let directory = tempfile::tempdir().unwrap();
     let layout = Layout::new(directory.path());
     let cluster = create(&layout, &options(directory.path())).unwrap();
@@ -94,24 +94,24 @@ fn a_temporary_directory_is_removed_unless_kept() {
         directory: None,
         ..options(Path::new(""))
     };
-    let home = Home::open(&nowhere).unwrap();
-    let path = home.layout.root().to_owned();
+    let cluster_dir = ClusterDir::open(&nowhere).unwrap();
+    let path = cluster_dir.layout.root().to_owned();
     assert!(files::exists(&path));
-    home.close(false);
+    cluster_dir.close(false);
     assert!(!files::exists(&path));
-    let home = Home::open(&nowhere).unwrap();
-    let path = home.layout.root().to_owned();
-    home.close(true);
+    let cluster_dir = ClusterDir::open(&nowhere).unwrap();
+    let path = cluster_dir.layout.root().to_owned();
+    cluster_dir.close(true);
     assert!(files::exists(&path));
     files::remove_directory(&path).unwrap();
 }
 
 #[test]
-fn a_directory_of_somebody_else_is_refused_and_left_alone() {
+fn a_foreign_directory_is_refused_and_left_alone() {
     let directory = tempfile::tempdir().unwrap();
     let precious = directory.path().join("n1");
     files::create_directory(&precious).unwrap();
-    let refused = Home::open(&options(directory.path())).err().unwrap();
+    let refused = ClusterDir::open(&options(directory.path())).err().unwrap();
     assert_eq!(refused.exit, Exit::Refused);
     assert!(refused.message.contains("holds n1"), "{refused}");
     assert_eq!(files::list(directory.path()).unwrap(), ["n1"]);
@@ -122,9 +122,9 @@ fn an_empty_directory_is_marked_and_taken_again() {
     let parent = tempfile::tempdir().unwrap();
     let directory = parent.path().join("new");
     for _ in 0..2 {
-        let home = Home::open(&options(&directory)).unwrap();
-        create(&home.layout, &options(&directory)).unwrap();
-        forget(&home.layout, 3).unwrap();
+        let cluster_dir = ClusterDir::open(&options(&directory)).unwrap();
+        create(&cluster_dir.layout, &options(&directory)).unwrap();
+        forget(&cluster_dir.layout, 3).unwrap();
     }
     assert_eq!(files::list(&directory).unwrap(), ["KELP_DEV", "certs"]);
 }

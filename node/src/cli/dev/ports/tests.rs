@@ -68,7 +68,7 @@ fn free_ports_are_free() {
 }
 
 #[test]
-fn a_drawn_redis_port_that_falls_together_with_another_port_is_drawn_again() {
+fn a_colliding_random_redis_port_is_drawn_again() {
     /// Draws the client port of the first node, then numbers from a seed.
     struct FirstGiven(std::sync::atomic::AtomicBool, u64, SeededRng);
     impl Rng for FirstGiven {

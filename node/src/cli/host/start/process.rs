@@ -30,16 +30,16 @@ use crate::security::certs::Identity;
 use crate::security::tls::{ClientAuth, PortTls, TlsMaterial};
 
 use crate::cli::base::files;
-use crate::cli::host::background::PoliteExecutor;
+use crate::cli::host::background::PriorityExecutor;
 use crate::cli::host::{origin, removal};
-use ends::Ends;
 use failure::{listen_failure, start_failure};
+use shutdown::Shutdown;
 
 pub(crate) use failure::fenced;
 
-mod ends;
 mod failure;
 mod renewal;
+mod shutdown;
 
 /// Requests take half of the cores; the log writer, the applier and the kernel's sockets take the
 /// rest. More workers only wake each other: docs/benchmarks/etcd.md.
@@ -107,7 +107,7 @@ async fn serve(
     health: Option<SocketAddr>,
     has_parent: bool,
 ) -> Result<Exit, Failure> {
-    let mut ends = Ends::new(has_parent)
+    let mut shutdown = Shutdown::new(has_parent)
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     if let Some(failure) = removal::refuse(&settings.directory) {
         return Err(failure);
@@ -126,7 +126,7 @@ async fn serve(
         started = Node::start(options, seams, NodeNetwork::new(Arc::new(TokioTransport))) => {
             started.map_err(|error| start_failure(&error))?
         }
-        end = ends.next() => return Ok(end.exit()),
+        end = shutdown.next() => return Ok(end.exit()),
     };
     if let Some(health) = &health {
         health.ask(running.readiness());
@@ -146,11 +146,11 @@ async fn serve(
         "node serves"
     );
     tokio::select! {
-        end = ends.next() => {
+        end = shutdown.next() => {
             tracing::info!(?end, "node stops");
             tokio::select! {
                 () = running.stop(end.grace(settings.stop_grace)) => {}
-                _ = ends.signal() => tracing::warn!("second signal: exiting at once"),
+                _ = shutdown.signal() => tracing::warn!("second signal: exiting at once"),
             }
             Ok(end.exit())
         }
@@ -193,7 +193,7 @@ pub(crate) fn seams(clock: Arc<dyn Clock>) -> Result<Seams, Failure> {
         .map_err(|error| Failure::new(Exit::Refused, format!("/dev/urandom: {error}")))?;
     Ok(Seams {
         vfs: Arc::new(RealFs),
-        executor: Arc::new(PoliteExecutor(ThreadExecutor::new(Arc::clone(&clock)))),
+        executor: Arc::new(PriorityExecutor(ThreadExecutor::new(Arc::clone(&clock)))),
         rng: Arc::new(rng),
         clock,
     })
@@ -221,7 +221,7 @@ pub(crate) fn identity(
 /// Builds the node's options from the settings and the identity in its certificate.
 fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOptions, Failure> {
     let (material, node, cluster) = identity(&settings.certs, clock)?;
-    let company = company(settings, node, cluster)?;
+    let initial_peers = initial_peers(settings, node, cluster)?;
     let port = |listener, alpn| {
         let plaintext = settings.allows_plaintext(listener);
         let auth = if plaintext {
@@ -240,9 +240,9 @@ fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOp
         peer: settings.peer,
         http: settings.http,
         resp: settings.resp,
-        members: company.members,
-        advertised: company.own,
-        seeds: company.seeds,
+        members: initial_peers.members,
+        advertised: initial_peers.own,
+        seeds: initial_peers.seeds,
         timing: Timing {
             heartbeat: settings.heartbeat,
             election_min: settings.election_min,
@@ -274,7 +274,7 @@ fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOp
 
 /// The members and seeds that a node is configured with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Company {
+struct InitialPeers {
     /// The initial members, including this node.
     members: BTreeMap<NodeId, Member>,
     /// The name and addresses that this node advertises.
@@ -285,11 +285,15 @@ struct Company {
 
 /// Derives members and seeds from the options. They may be omitted only if the node has data: empty
 /// nodes that guessed the membership could bootstrap two histories of one cluster.
-fn company(settings: &NodeSettings, node: NodeId, cluster: ClusterId) -> Result<Company, Failure> {
+fn initial_peers(
+    settings: &NodeSettings,
+    node: NodeId,
+    cluster: ClusterId,
+) -> Result<InitialPeers, Failure> {
     let has_data = files::exists(&settings.directory.join(IDENTITY_FILE));
     if settings.members.is_empty() {
         if has_data {
-            return Ok(Company::default());
+            return Ok(InitialPeers::default());
         }
         return Err(Failure::usage(format!(
             "{} holds no data yet, and nothing says who the members are: name all first ones on \
@@ -307,7 +311,7 @@ fn company(settings: &NodeSettings, node: NodeId, cluster: ClusterId) -> Result<
     if differences.as_ref().is_some_and(Vec::is_empty) {
         let members = settings.members.iter();
         let members = members.map(|member| (NodeId::new(member.id), member_of(member)));
-        return Ok(Company {
+        return Ok(InitialPeers {
             members: members.collect(),
             own: own.map(member_of),
             seeds,
@@ -317,7 +321,7 @@ fn company(settings: &NodeSettings, node: NodeId, cluster: ClusterId) -> Result<
     if !seeds.is_empty() && (own.is_none() || has_data) {
         let mut listed = settings.members.iter();
         let own = listed.find(|listed| settings.listens_as(listed));
-        return Ok(Company {
+        return Ok(InitialPeers {
             members: BTreeMap::new(),
             own: own.map(|own| Member {
                 name: settings.name.clone().unwrap_or_default(),

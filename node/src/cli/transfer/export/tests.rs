@@ -31,7 +31,7 @@ fn resuming_cuts_a_torn_line_and_finds_the_last_key() {
 }
 
 #[test]
-fn a_part_without_a_whole_line_starts_anew_and_a_missing_one_is_named() {
+fn a_part_without_a_complete_line_restarts_and_a_missing_one_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let part = directory.path().join("x.part");
     let failure = last_key(&part, RecordFormat::Tsv).unwrap_err();
@@ -51,8 +51,8 @@ fn an_interrupted_export_says_how_to_go_on() {
 }
 
 #[test]
-fn a_name_that_promises_another_format_is_worth_a_word() {
-    let says = |name, has_format| surprise(name, has_format).unwrap_or_default();
+fn a_misleading_file_extension_gets_a_warning() {
+    let says = |name, has_format| name_warning(name, has_format).unwrap_or_default();
     assert!(says("users.jsonl.GZ", false).contains("is not packed"));
     assert!(says("users.csv", false).contains("is written as tsv"));
     for (name, has_format) in [
@@ -60,6 +60,6 @@ fn a_name_that_promises_another_format_is_worth_a_word() {
         ("users.jsonl", false),
         ("users", false),
     ] {
-        assert_eq!(surprise(name, has_format), None, "{name}");
+        assert_eq!(name_warning(name, has_format), None, "{name}");
     }
 }

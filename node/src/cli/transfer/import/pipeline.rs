@@ -90,7 +90,7 @@ pub(super) enum Certainty {
     Once,
     /// It was retried after an unknown outcome, and the first attempt may still be applied. That is
     /// harmless unless the key gets another value in between.
-    Perhaps,
+    Retried,
 }
 
 /// Where records go.
@@ -103,7 +103,7 @@ pub(super) trait Sink {
 pub(super) struct Pipeline<'a> {
     sink: &'a dyn Sink,
     show: &'a dyn Fn(Outcome),
-    under_way: FuturesOrdered<BoxFuture<'static, Written>>,
+    in_flight: FuturesOrdered<BoxFuture<'static, Written>>,
     keys: BTreeSet<Vec<u8>>,
     doubtful: BTreeSet<Vec<u8>>,
     bytes: usize,
@@ -129,7 +129,7 @@ impl<'a> Pipeline<'a> {
         Self {
             sink,
             show,
-            under_way: FuturesOrdered::new(),
+            in_flight: FuturesOrdered::new(),
             keys: BTreeSet::new(),
             doubtful: BTreeSet::new(),
             bytes: 0,
@@ -158,18 +158,18 @@ impl<'a> Pipeline<'a> {
             {
                 self.start(record, offset);
             }
-            if self.under_way.is_empty() && !waiting.is_empty() {
+            if self.in_flight.is_empty() && !waiting.is_empty() {
                 return Stop::Doubtful {
                     record: self.done.records + 1,
                 };
             }
             let wants_more = waiting.is_empty() && end.is_none();
-            if self.under_way.is_empty() && !wants_more {
+            if self.in_flight.is_empty() && !wants_more {
                 return end.unwrap_or(Stop::End);
             }
             let event = tokio::select! {
                 biased;
-                written = self.under_way.next(), if !self.under_way.is_empty() => {
+                written = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     Event::Written(written)
                 }
                 batch = batches.recv(), if wants_more => Event::Batch(batch),
@@ -190,10 +190,10 @@ impl<'a> Pipeline<'a> {
 
     /// Whether a record may start now.
     fn takes(&self, record: &Record) -> bool {
-        let room = self.under_way.len() < REQUESTS_MAX
+        let fits = self.in_flight.len() < REQUESTS_MAX
             && self.bytes.saturating_add(weight(record)) <= BYTES_MAX;
         let is_free = !self.keys.contains(&record.key) && !self.doubtful.contains(&record.key);
-        (room || self.under_way.is_empty()) && is_free
+        (fits || self.in_flight.is_empty()) && is_free
     }
 
     fn start(&mut self, record: Record, offset: u64) {
@@ -202,7 +202,7 @@ impl<'a> Pipeline<'a> {
         self.bytes += bytes;
         self.keys.insert(key.clone());
         let write = self.sink.put(record);
-        self.under_way.push_back(Box::pin(async move {
+        self.in_flight.push_back(Box::pin(async move {
             Written {
                 key,
                 bytes,
@@ -217,7 +217,7 @@ impl<'a> Pipeline<'a> {
         self.keys.remove(&written.key);
         match written.result {
             Ok(certainty) => {
-                if certainty == Certainty::Perhaps {
+                if certainty == Certainty::Retried {
                     self.doubtful.insert(written.key);
                 }
                 self.done.records += 1;

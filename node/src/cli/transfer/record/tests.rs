@@ -80,7 +80,7 @@ fn a_name_suggests_its_format() {
 }
 
 #[test]
-fn the_reader_gives_the_place_behind_each_record() {
+fn the_reader_returns_the_end_offset_of_each_record() {
     let mut reader = RecordReader::new(&b"a\t1\n\nb\t2"[..], Layout::Lines).unwrap();
     let (first, offset) = reader.next().unwrap().unwrap();
     assert_eq!((first.key.as_slice(), offset), (&b"a"[..], 4));

@@ -32,8 +32,8 @@ impl Pair {
         }
     }
 
-    fn now(&self) -> Moment {
-        Moment {
+    fn now(&self) -> ClockReading {
+        ClockReading {
             monotonic: self.here.monotonic(),
             wall: self.here.wall(),
         }
@@ -102,7 +102,7 @@ fn offset_is_found_in_both_directions_when_the_ways_are_alike() {
 }
 
 #[test]
-fn the_quickest_exchange_of_the_last_eight_tells_the_offset() {
+fn the_quickest_exchange_of_the_last_eight_gives_the_offset() {
     let mut pair = Pair::new(100);
     pair.exchange(90, 0, 10);
     assert_eq!(pair.measured().1, Some(140));
@@ -190,7 +190,7 @@ proptest::proptest! {
             window: 0,
         };
         let sent = HeartbeatStamp { monotonic_nanos: walls[0], wall_millis: walls[1] };
-        let now = Moment {
+        let now = ClockReading {
             monotonic: Monotonic::from_nanos(now[0]),
             wall: WallMillis::new(now[1]),
         };

@@ -29,7 +29,7 @@ fn names(gauges: &Gauges, now: Monotonic) -> Vec<String> {
 }
 
 #[test]
-fn telemetry_that_nobody_asked_for_is_counted_and_not_kept() {
+fn disabled_telemetry_is_counted_and_not_kept() {
     let gauges = Gauges::new(TelemetryMode::Off, OWN);
     send(&gauges, "a", 1.0, LOOPBACK, at(0));
     assert_eq!(gauges.values(at(0)), []);

@@ -5,7 +5,7 @@ struct Watch {
     silence: Silence,
     heard: Option<Monotonic>,
     now: Monotonic,
-    news: Vec<News>,
+    events: Vec<UdpEvent>,
 }
 
 impl Watch {
@@ -14,7 +14,7 @@ impl Watch {
             silence: Silence::default(),
             heard: None,
             now: Monotonic::from_nanos(0),
-            news: Vec::new(),
+            events: Vec::new(),
         }
     }
 
@@ -24,8 +24,8 @@ impl Watch {
             if is_heard {
                 self.heard = Some(self.now);
             }
-            let news = self.silence.look(self.heard, is_reachable, self.now);
-            self.news.extend(news);
+            let events = self.silence.inspect(self.heard, is_reachable, self.now);
+            self.events.extend(events);
         }
         self.silence.state()
     }
@@ -36,7 +36,7 @@ fn a_peer_that_never_came_is_waited_for() {
     let mut watch = Watch::new();
     assert_eq!(watch.pass(60, false, false), HeartbeatState::Waiting);
     assert_eq!(watch.pass(1, true, true), HeartbeatState::Arriving);
-    assert_eq!(watch.news, []);
+    assert_eq!(watch.events, []);
 }
 
 #[test]
@@ -44,17 +44,17 @@ fn silence_of_a_peer_that_is_gone_is_no_blockage() {
     let mut watch = Watch::new();
     watch.pass(5, true, true);
     assert_eq!(watch.pass(60, false, false), HeartbeatState::Missing);
-    assert_eq!(watch.news, []);
+    assert_eq!(watch.events, []);
 }
 
 #[test]
-fn silence_of_a_peer_that_tcp_reaches_is_told_once() {
+fn silence_of_a_peer_that_tcp_reaches_is_reported_once() {
     let mut watch = Watch::new();
     assert_eq!(watch.pass(4, false, true), HeartbeatState::Waiting);
     assert_eq!(watch.pass(600, false, true), HeartbeatState::Blocked);
-    assert_eq!(watch.news, [News::Blocked]);
+    assert_eq!(watch.events, [UdpEvent::Blocked]);
     assert_eq!(watch.pass(1, true, true), HeartbeatState::Arriving);
-    assert_eq!(watch.news, [News::Blocked, News::Unblocked]);
+    assert_eq!(watch.events, [UdpEvent::Blocked, UdpEvent::Unblocked]);
 }
 
 #[test]
@@ -64,22 +64,29 @@ fn a_blocked_peer_that_goes_away_is_missing() {
     assert_eq!(watch.pass(3, false, false), HeartbeatState::Missing);
     assert_eq!(watch.pass(3, false, true), HeartbeatState::Missing);
     assert_eq!(watch.pass(3, false, true), HeartbeatState::Blocked);
-    assert_eq!(watch.news, [News::Blocked], "twice within a minute is once");
+    assert_eq!(
+        watch.events,
+        [UdpEvent::Blocked],
+        "twice within a minute is once"
+    );
 }
 
 #[test]
-fn a_network_that_comes_and_goes_is_told_of_once_a_minute() {
+fn a_flapping_network_is_reported_once_a_minute() {
     let mut watch = Watch::new();
     // Five minutes.
     for _ in 0..30 {
         watch.pass(2, true, true);
         watch.pass(8, false, true);
     }
-    let blocked = watch.news.iter().filter(|news| **news == News::Blocked);
-    assert!(blocked.count() <= 5, "{:?}", watch.news);
-    let pairs = watch.news.chunks(2);
+    let blocked = watch
+        .events
+        .iter()
+        .filter(|events| **events == UdpEvent::Blocked);
+    assert!(blocked.count() <= 5, "{:?}", watch.events);
+    let pairs = watch.events.chunks(2);
     for pair in pairs {
-        assert_eq!(pair[0], News::Blocked);
-        assert!(pair.get(1).is_none_or(|end| *end == News::Unblocked));
+        assert_eq!(pair[0], UdpEvent::Blocked);
+        assert!(pair.get(1).is_none_or(|end| *end == UdpEvent::Unblocked));
     }
 }

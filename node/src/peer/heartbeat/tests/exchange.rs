@@ -5,7 +5,7 @@ use kelp_seams::{Clock, ManualClock, Monotonic, WallMillis};
 use kelp_wire::Datagram;
 
 use super::*;
-use crate::peer::heartbeat::exchange::{Exchange, Moment};
+use crate::peer::heartbeat::exchange::{ClockReading, Exchange};
 use crate::peer::heartbeat::liveness::{Lost, PeerLiveness, RefusedHeartbeat};
 
 /// Nodes 1 and 2, with separate clocks at the same rate.
@@ -27,9 +27,9 @@ impl Pair {
         Self { exchanges, clocks }
     }
 
-    fn now(&self, number: u16) -> Moment {
+    fn now(&self, number: u16) -> ClockReading {
         let clock = &self.clocks[place(number)];
-        Moment {
+        ClockReading {
             monotonic: clock.monotonic(),
             wall: clock.wall(),
         }
@@ -101,14 +101,14 @@ fn two_nodes_learn_of_each_other() {
         };
         assert_eq!((seen.lost, seen.lost_there), (all(20), all(19)));
         assert_eq!((seen.sent, seen.received), (20, 20));
-        let told = seen.told.unwrap();
+        let reported = seen.reported.unwrap();
         assert_eq!(
-            (told.term, told.committed, told.applied),
+            (reported.term, reported.committed, reported.applied),
             (3, Some(10), None)
         );
-        assert_eq!(told.sync_age_millis, Some(7));
-        assert_eq!(told.sync_p99_micros, Some(u32::MAX), "as much as fits");
-        assert_eq!(told.software_version, env!("CARGO_PKG_VERSION"));
+        assert_eq!(reported.sync_age_millis, Some(7));
+        assert_eq!(reported.sync_p99_micros, Some(u32::MAX), "as much as fits");
+        assert_eq!(reported.software_version, env!("CARGO_PKG_VERSION"));
     }
 }
 
@@ -128,7 +128,7 @@ fn one_changed_bit_anywhere_is_refused() {
 }
 
 #[test]
-fn what_is_wrong_is_told_apart() {
+fn refusal_reasons_are_distinguished() {
     let mut pair = Pair::new();
     let genuine = pair.beat(1);
     let changed = |at: usize, byte: u8| {
@@ -215,7 +215,7 @@ fn lost_heartbeats_are_counted_on_both_sides() {
 }
 
 #[test]
-fn a_restarted_peer_begins_anew() {
+fn a_peer_restart_resets_its_state() {
     let mut pair = Pair::new();
     pair.talk(50);
     let old = pair.beat(1);
@@ -247,7 +247,7 @@ fn a_restarted_peer_begins_anew() {
 }
 
 #[test]
-fn who_is_no_member_leaves_no_trace() {
+fn a_non_member_leaves_no_state() {
     let mut pair = Pair::new();
     pair.talk(1);
     pair.exchanges[1].set_peers(&peers(&[2, 3]));

@@ -30,7 +30,7 @@ pub(super) struct Network {
 }
 
 /// The transport of one node.
-pub(super) struct Door(pub(super) Arc<Network>);
+pub(super) struct TestTransport(pub(super) Arc<Network>);
 
 impl Network {
     pub(super) fn set_filter(
@@ -63,7 +63,7 @@ struct Socket {
     arrivals: AsyncMutex<mpsc::Receiver<Packet>>,
 }
 
-impl Transport for Door {
+impl Transport for TestTransport {
     fn listen(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         async { Err(io::ErrorKind::Unsupported.into()) }.boxed()
     }

@@ -10,10 +10,10 @@ use kelp_wire::{HeartbeatKeyId, MAGIC, Reading, encode_telemetry};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::network::{Door, Network};
+use super::network::{Network, TestTransport};
 use super::*;
 use crate::base::lock::lock;
-use crate::peer::heartbeat::surroundings::{Look, Surroundings};
+use crate::peer::heartbeat::host::{HeartbeatHost, Look};
 use crate::peer::heartbeat::{
     HeartbeatParts, HeartbeatState, Heartbeats, PeerLiveness, RefusedHeartbeat, TelemetryMode,
 };
@@ -39,8 +39,8 @@ struct Scripted {
     name_of: fn(u16) -> String,
 }
 
-impl Surroundings for Scripted {
-    fn look(&self) -> Look {
+impl HeartbeatHost for Scripted {
+    fn inspect(&self) -> Look {
         Look {
             peers: self.members.clone(),
             vitals: vitals(),
@@ -70,7 +70,7 @@ impl Surroundings for Scripted {
 
 struct TestNode {
     heartbeats: Arc<Heartbeats>,
-    surroundings: Arc<Scripted>,
+    host: Arc<Scripted>,
     task: JoinHandle<()>,
 }
 
@@ -86,7 +86,7 @@ fn address(number: u16) -> SocketAddr {
 
 fn start_named(network: &Arc<Network>, number: u16, name_of: fn(u16) -> String) -> TestNode {
     let others: Vec<u16> = (1..=3).filter(|other| *other != number).collect();
-    let surroundings = Arc::new(Scripted {
+    let host = Arc::new(Scripted {
         number,
         members: peers(&others),
         reachable: Mutex::new(peers(&others)),
@@ -101,9 +101,9 @@ fn start_named(network: &Arc<Network>, number: u16, name_of: fn(u16) -> String) 
         address: address(number),
         telemetry: TelemetryMode::Local,
         clock: Arc::new(PausedClock(Instant::now())),
-        surroundings: Arc::clone(&surroundings) as Arc<dyn Surroundings>,
+        host: Arc::clone(&host) as Arc<dyn HeartbeatHost>,
     };
-    let transport = Arc::new(Door(Arc::clone(network)));
+    let transport = Arc::new(TestTransport(Arc::clone(network)));
     let heartbeats = Arc::new(Heartbeats::new(parts, transport));
     let running = Arc::clone(&heartbeats);
     let task = tokio::spawn(async move {
@@ -111,7 +111,7 @@ fn start_named(network: &Arc<Network>, number: u16, name_of: fn(u16) -> String) 
     });
     TestNode {
         heartbeats,
-        surroundings,
+        host,
         task,
     }
 }
@@ -172,7 +172,7 @@ async fn names_are_looked_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn blocked_udp_is_told_from_a_dead_peer() {
+async fn blocked_udp_is_distinguished_from_a_dead_peer() {
     let network = Arc::new(Network::default());
     let nodes = [1, 2, 3].map(|number| start(&network, number));
     network.set_filter(|from, _| from != address(2));
@@ -180,7 +180,7 @@ async fn blocked_udp_is_told_from_a_dead_peer() {
     assert_eq!(seen(&nodes[0], 2).state, HeartbeatState::Blocked);
     assert_eq!(seen(&nodes[0], 3).state, HeartbeatState::Arriving);
     assert_eq!(seen(&nodes[1], 1).state, HeartbeatState::Arriving);
-    lock(&nodes[0].surroundings.reachable).clear();
+    lock(&nodes[0].host.reachable).clear();
     seconds(1).await;
     assert_eq!(seen(&nodes[0], 2).state, HeartbeatState::Missing);
     network.set_filter(|_, _| true);
@@ -193,14 +193,14 @@ async fn a_flood_of_garbage_is_counted_and_does_not_silence_the_peers() {
     let network = Arc::new(Network::default());
     let nodes = [1, 2].map(|number| start(&network, number));
     seconds(1).await;
-    let stranger = address(77);
+    let outsider = address(77);
     for round in 0_u64..2_000 {
         for byte in 0..5 {
             let kind = u8::try_from(round % 7).unwrap();
             let garbage = [MAGIC, kind, 0, byte, 1, 2, 3];
             let length = 4 + usize::from(byte.min(3));
             network
-                .send(&garbage[..length], stranger, address(1))
+                .send(&garbage[..length], outsider, address(1))
                 .unwrap();
         }
         sleep(Duration::from_millis(10)).await;
@@ -215,7 +215,7 @@ async fn a_flood_of_garbage_is_counted_and_does_not_silence_the_peers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_comes_faster_than_it_is_looked_at_is_dropped() {
+async fn datagrams_over_the_rate_limit_are_dropped() {
     let network = Arc::new(Network::default());
     let node = start(&network, 1);
     seconds(1).await;

@@ -37,7 +37,7 @@ fn a_sequence_of_zero_is_refused() {
 }
 
 #[test]
-fn a_newer_boot_begins_anew_and_an_older_one_is_over() {
+fn a_newer_boot_resets_the_window_and_an_older_one_is_refused() {
     let mut window = arrived(&[900, 901]);
     assert!(window.accept(2, 1));
     assert!(!window.accept(1, 902), "the boot before");

@@ -27,7 +27,7 @@ const GROUP: u32 = 0;
 pub(super) struct Cursor<'a> {
     pub(super) prefix_bytes: u16,
     /// The node that holds the scan snapshot, and the snapshot's number.
-    pub(super) moment: Option<(NodeId, u64)>,
+    pub(super) snapshot_id: Option<(NodeId, u64)>,
     pub(super) last_key: &'a [u8],
 }
 
@@ -35,13 +35,13 @@ impl<'a> Cursor<'a> {
     pub(super) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(32 + self.last_key.len());
         bytes.put_u8(
-            self.moment
+            self.snapshot_id
                 .map_or(CURSOR_VERSION, |_| CURSOR_VERSION_SNAPSHOT),
         );
         bytes.put_u32(GROUP);
         bytes.put_u64(EPOCH);
         bytes.put_u16(self.prefix_bytes);
-        if let Some((node, number)) = self.moment {
+        if let Some((node, number)) = self.snapshot_id {
             bytes.put_u16(node.get());
             bytes.put_u64(number);
         }
@@ -53,7 +53,7 @@ impl<'a> Cursor<'a> {
         let version = bytes.try_get_u8().ok()?;
         let history = (bytes.try_get_u32().ok()?, bytes.try_get_u64().ok()?);
         let prefix_bytes = bytes.try_get_u16().ok()?;
-        let moment = match version {
+        let snapshot_id = match version {
             CURSOR_VERSION => None,
             CURSOR_VERSION_SNAPSHOT => {
                 let node = NodeId::new(bytes.try_get_u16().ok()?);
@@ -65,7 +65,7 @@ impl<'a> Cursor<'a> {
         let is_whole = !bytes.is_empty() && usize::from(prefix_bytes) <= bytes.len();
         (is_ours && is_whole).then_some(Self {
             prefix_bytes,
-            moment,
+            snapshot_id,
             last_key: bytes,
         })
     }

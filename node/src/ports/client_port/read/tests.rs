@@ -87,8 +87,8 @@ fn page(reply: &[u8]) -> (Vec<Bytes>, Option<Bytes>) {
 }
 
 #[test]
-fn a_page_ends_at_its_bound_of_removed_keys_and_the_next_one_goes_on_there() {
-    let removed = PASSED_MAX + 1_000;
+fn a_page_ends_at_its_limit_of_deleted_keys_and_the_next_continues() {
+    let removed = SKIPPED_MAX + 1_000;
     let view = state(removed);
     let mut reply = BytesMut::new();
     let first = job(Bound::Unbounded, 10);
@@ -98,7 +98,7 @@ fn a_page_ends_at_its_bound_of_removed_keys_and_the_next_one_goes_on_there() {
     let (keys, cursor) = page(&reply);
     assert_eq!(keys, [user_key(0)]);
     let passed = cursor.expect("there is more");
-    assert!(passed >= user_key(PASSED_MAX - PASSED_STEP) && passed < user_key(removed));
+    assert!(passed >= user_key(SKIPPED_MAX - SKIPPED_STEP) && passed < user_key(removed));
 
     reply.clear();
     let second = job(Bound::Excluded(passed), 10);
@@ -109,7 +109,7 @@ fn a_page_ends_at_its_bound_of_removed_keys_and_the_next_one_goes_on_there() {
 
 #[test]
 fn a_full_page_does_not_look_for_the_next_key_behind_removed_ones() {
-    let view = state(PASSED_MAX);
+    let view = state(SKIPPED_MAX);
     let mut reply = BytesMut::new();
     let quick = job(Bound::Unbounded, 1).serve_cached(&view, mark(), &mut reply);
     assert_eq!(quick.unwrap(), Some(Status::Ok));

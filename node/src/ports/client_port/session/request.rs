@@ -18,10 +18,10 @@ use crate::ports::client_port::read::{EPOCH, Read, ScanFault, ScanJob};
 use crate::ports::client_port::watching::WatchJob;
 use crate::ports::client_port::{PORT, answer};
 use crate::ports::connections::KeyStart;
-use crate::ports::connections::connection::{Dialogue, Flow};
+use crate::ports::connections::connection::{Flow, ProtocolSession};
 use crate::ports::connections::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
-use crate::security::door_reason::DoorReason;
+use crate::security::handshake_refusal::HandshakeRefusal;
 
 /// Deadline of a request that names none.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(5);
@@ -62,7 +62,7 @@ impl Session {
             is_major: false,
             waits: opcode == Opcode::Watch.to_byte(),
         };
-        self.holdings.in_flight_bytes += bytes;
+        self.memory_use.in_flight_bytes += bytes;
         if let Request::Hello(hello) = request {
             return self.hello(mark, &hello);
         }
@@ -75,7 +75,7 @@ impl Session {
         self.port.metrics.refused(status);
         let fields = ResponseFields::default();
         encode_error(
-            &mut self.holdings.output.bytes,
+            &mut self.memory_use.output.bytes,
             id,
             opcode,
             status,
@@ -326,9 +326,9 @@ impl Session {
     fn hello(&mut self, mark: RequestMark, hello: &Hello<'_>) -> Flow {
         let reply = answer::hello_reply(&self.port);
         if !hello.version_matches() {
-            let (metrics, reason) = (self.port.slots.metrics(), DoorReason::Protocol);
+            let (metrics, reason) = (self.port.slots.metrics(), HandshakeRefusal::Protocol);
             let detail = "it speaks another version of the protocol";
-            metrics.turned_away(PORT, reason, self.caller.address(), None, &detail);
+            metrics.rejected(PORT, reason, self.caller.address(), None, &detail);
             self.refuse(
                 mark,
                 Status::Unsupported,
@@ -367,12 +367,12 @@ impl Session {
 
     /// Refuses the request and returns false if the memory budget is exhausted.
     fn admits(&mut self, mark: RequestMark) -> bool {
-        let has_room = self.holdings.has_room();
-        if !has_room {
+        let has_budget = self.memory_use.has_budget();
+        if !has_budget {
             let text = "this node holds too many bytes of requests and replies; try again";
             self.refuse(mark, Status::Overloaded, text);
         }
-        has_room
+        has_budget
     }
 
     fn write(
@@ -385,7 +385,7 @@ impl Session {
         if !self.admits(mark) {
             return;
         }
-        if let Some(reason) = self.port.room.refusal()
+        if let Some(reason) = self.port.disk_space.refusal()
             && operation.may_add_data()
         {
             return self.refuse(mark, Status::Unavailable, &reason);

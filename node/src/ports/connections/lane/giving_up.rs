@@ -12,8 +12,8 @@ impl<M: Copy, R> Lane<M, R> {
     /// Moves all deadlines to `now`. [`Lane::expire`] and the proposer then report the outcomes.
     pub(crate) fn give_up(&mut self, now: Monotonic) {
         let reads = self.waiting.iter_mut().chain(&mut self.running);
-        let rides = self.rides.iter_mut().map(|(_, job)| job);
-        let deadlines = reads.chain(rides).map(|job| &mut job.deadline);
+        let piggybacked = self.piggybacked.iter_mut().map(|(_, job)| job);
+        let deadlines = reads.chain(piggybacked).map(|job| &mut job.deadline);
         let held = self.held.iter_mut().map(|held| match held {
             Held::Write(write) => &mut write.deadline,
             Held::Read(job) => &mut job.deadline,

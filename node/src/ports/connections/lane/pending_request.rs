@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kelp_raft::StateError;
 
-use crate::ports::connections::mailbox::{Letter, Mailbox, ServedRead};
+use crate::ports::connections::mailbox::{Completion, Mailbox, ServedRead};
 
 /// A request whose reply another task delivers. It must be finished, or no reply is ever sent.
 pub(crate) struct PendingRequest {
@@ -19,6 +19,6 @@ impl PendingRequest {
 
     pub(crate) fn finish(self, result: Result<ServedRead, StateError>) {
         let token = self.token;
-        self.mailbox.post(Letter::Served { token, result });
+        self.mailbox.post(Completion::Served { token, result });
     }
 }

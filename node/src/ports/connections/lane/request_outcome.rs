@@ -25,7 +25,7 @@ pub(crate) enum LaneRefusal {
     /// The deadline of a write has passed while it waited for an earlier read, or for the proposer.
     LateWrite,
     /// This node skipped the state that the piggybacked read had to see.
-    RideLost,
+    PiggybackLost,
 }
 
 impl LaneRefusal {
@@ -39,7 +39,9 @@ impl LaneRefusal {
                 "deadline passed while the write waited in this node for those before it; it was not \
                  executed, try again"
             }
-            Self::RideLost => "this node passed over the state that the read waited for; try again",
+            Self::PiggybackLost => {
+                "this node passed over the state that the read waited for; try again"
+            }
         }
     }
 }

@@ -61,7 +61,7 @@ async fn a_process_is_alive_before_its_node_and_ready_only_with_it() {
 }
 
 #[tokio::test]
-async fn every_method_of_a_probe_gets_the_status_and_nobody_more_than_a_word() {
+async fn every_probe_method_gets_the_status_without_details() {
     let port = open().await;
     let waiting = node(false);
     port.ask(&waiting);

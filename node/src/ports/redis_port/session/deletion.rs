@@ -53,7 +53,7 @@ impl Session {
     }
 
     /// Takes the outcome of one piece.
-    pub(super) fn go_on_deleting(&mut self, mark: Mark, outcome: &WriteOutcome) {
+    pub(super) fn continue_delete(&mut self, mark: Mark, outcome: &WriteOutcome) {
         let reply = match outcome {
             WriteOutcome::Done { reply, .. } if reply.status == ReplyStatus::Ok => reply,
             WriteOutcome::Done { reply, .. } => {

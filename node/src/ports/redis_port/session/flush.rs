@@ -59,7 +59,7 @@ impl Session {
     }
 
     /// Takes the outcome of one piece.
-    pub(super) fn go_on_flushing(&mut self, mark: Mark, outcome: &WriteOutcome) {
+    pub(super) fn continue_flush(&mut self, mark: Mark, outcome: &WriteOutcome) {
         let reply = match outcome {
             WriteOutcome::Done { reply, .. } => reply,
             other => {

@@ -6,7 +6,7 @@ use kelp_wire::MAGIC;
 
 use super::{Flow, Mark, Session};
 use crate::ports::redis_port::PORT;
-use crate::security::door_reason::DoorReason;
+use crate::security::handshake_refusal::HandshakeRefusal;
 
 const BINARY: &str =
     "ERR Protocol error: this port speaks the protocol of Redis; the client port is another one";
@@ -57,7 +57,7 @@ impl Session {
     }
 
     /// Closes an HTTP connection without a reply that a web page could read.
-    pub(super) fn leave_browser(&mut self) -> Flow {
+    pub(super) fn reject_http(&mut self) -> Flow {
         self.note_wrong_protocol(&"it sent an HTTP request");
         self.context.metrics.failed();
         Flow::Close
@@ -68,7 +68,7 @@ impl Session {
         let is_binary = input.first() == Some(&MAGIC) && self.slots.is_unused();
         if is_binary {
             self.note_wrong_protocol(&"it speaks the protocol of the client port");
-            self.last_words(BINARY);
+            self.closing_message(BINARY);
         }
         is_binary
     }
@@ -77,6 +77,6 @@ impl Session {
     pub(super) fn note_wrong_protocol(&self, detail: &dyn Display) {
         let connections = self.context.port.slots.metrics();
         let address = self.client.address();
-        connections.turned_away(PORT, DoorReason::Protocol, address, None, detail);
+        connections.rejected(PORT, HandshakeRefusal::Protocol, address, None, detail);
     }
 }

@@ -208,7 +208,7 @@ impl Session {
     }
 
     /// Continues a scan with the result of the cursor lookup.
-    pub(super) fn go_on_scanning(&mut self, mut mark: Mark, found: Result<ServedRead, StateError>) {
+    pub(super) fn continue_scan(&mut self, mut mark: Mark, found: Result<ServedRead, StateError>) {
         mark.wait = Wait::Read;
         let Some(job) = self.scan.take() else {
             return self.error(mark, "ERR the scan is gone");
@@ -259,7 +259,7 @@ impl Session {
     }
 
     pub(super) fn write(&mut self, mut mark: Mark, answer: Answer, operation: &OperationRef<'_>) {
-        if let Some(text) = fault(operation).or_else(|| self.no_room(operation)) {
+        if let Some(text) = fault(operation).or_else(|| self.disk_full_error(operation)) {
             return self.error(mark, &text);
         }
         mark.wait = Wait::Write(answer);
@@ -267,8 +267,8 @@ impl Session {
     }
 
     /// Why a write that adds data is refused while a disk is full.
-    fn no_room(&self, operation: &OperationRef<'_>) -> Option<String> {
-        let reason = self.context.port.room.refusal()?;
+    fn disk_full_error(&self, operation: &OperationRef<'_>) -> Option<String> {
+        let reason = self.context.port.disk_space.refusal()?;
         operation.may_add_data().then(|| format!("OOM {reason}"))
     }
 
@@ -309,7 +309,7 @@ impl Session {
             let text = format!("ERR the keys and values are over {bytes_max} bytes together");
             return self.error(mark, &text);
         }
-        if let Some(text) = self.no_room(first) {
+        if let Some(text) = self.disk_full_error(first) {
             return self.error(mark, &text);
         }
         mark.wait = Wait::Write(answer);
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_over_the_limits_are_refused_at_the_door() {
+    fn writes_over_the_limits_are_refused_before_proposal() {
         let key = vec![b'k'; KEY_BYTES_MAX + 1];
         let value = vec![b'v'; VALUE_BYTES_MAX + 1];
         let put = |key, value| fault(&OperationRef::put(key, value));

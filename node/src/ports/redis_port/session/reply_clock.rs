@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_reply_that_is_due_begins_the_time_anew() {
+    fn only_the_next_reply_restarts_the_timer() {
         let at = |millis: u64| Monotonic::from_nanos(millis * 1_000_000);
         let mut clock = ReplyClock::new(at(0));
         clock.begin(at(1_000));

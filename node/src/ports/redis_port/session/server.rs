@@ -145,7 +145,7 @@ impl Session {
         }
         let view = self.context.port.ranges.first().raft.state().view();
         let context = Arc::clone(&self.context);
-        self.lane.go_to_disk(mark, move |out| {
+        self.lane.read_from_disk(mark, move |out| {
             let sizes = context.sizes(&view)?;
             let text = report.text(&sections, &sizes);
             RespEncoder::new(out, mark.version).verbatim(&text);

@@ -3,10 +3,10 @@ use kelp_raft::GroupId;
 use super::*;
 use crate::golden;
 
-fn found() -> Found {
-    Found {
+fn found() -> DiscoveryReply {
+    DiscoveryReply {
         has_log: true,
-        standing: Standing::Stranger,
+        member_status: MemberStatus::NotMember,
         addresses: vec![
             (NodeId::new(2), "10.0.0.2:4801".to_owned()),
             (NodeId::new(3), String::new()),

@@ -23,22 +23,22 @@ fn sub_batch(node: u16) -> SubBatch {
 }
 
 /// One of each answer.
-fn every_answer() -> Vec<HandOverResult> {
+fn every_answer() -> Vec<SubmitResult> {
     let replies = vec![CommandReply::done(Revision::new(70_000))];
     vec![
         Ok((SubBatchOutcome::Executed(replies), LogIndex::new(1))),
         Ok((SubBatchOutcome::ExecutedForgotten, LogIndex::new(u64::MAX))),
-        Err(HandOverError::NotLeader { leader: None }),
-        Err(HandOverError::NotLeader {
+        Err(SubmitError::NotLeader { leader: None }),
+        Err(SubmitError::NotLeader {
             leader: Some(NodeId::new(3)),
         }),
-        Err(HandOverError::Overloaded),
-        Err(HandOverError::Unknown),
-        Err(HandOverError::Unreadable),
+        Err(SubmitError::Overloaded),
+        Err(SubmitError::Unknown),
+        Err(SubmitError::Unreadable),
     ]
 }
 
-fn reply_round_trip(result: &HandOverResult) -> HandOverResult {
+fn reply_round_trip(result: &SubmitResult) -> SubmitResult {
     decode_reply(encode_reply(WallMillis::new(9), result)).expect("it was just encoded")
 }
 
@@ -105,7 +105,7 @@ proptest::proptest! {
 
 #[test]
 fn a_cut_or_longer_reply_is_refused() {
-    let refused = Err(HandOverError::NotLeader {
+    let refused = Err(SubmitError::NotLeader {
         leader: Some(NodeId::new(3)),
     });
     let whole = encode_reply(WallMillis::new(9), &refused);

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use kelp_raft::{CommandReply, Commands, ReplyStatus, SendPermit, SubBatch};
 use kelp_seams::Monotonic;
 
-use super::window::HandOver;
+use super::window::Submission;
 use super::{Outcomes, Refusal, WriteOutcome};
 
 pub(super) struct Pending<W> {
@@ -45,16 +45,16 @@ pub(super) struct Closed<W> {
     /// The attempts that may still execute.
     pub(super) uncertain: Vec<SendPermit>,
     /// The newest attempt, while its reply is awaited.
-    pub(super) under_way: Option<UnderWay>,
+    pub(super) in_flight: Option<InFlight>,
     /// Whether it was ever sent.
-    pub(super) handed_over: bool,
+    pub(super) was_sent: bool,
     pub(super) answered: bool,
 }
 
 /// An attempt in flight.
-pub(super) struct UnderWay {
+pub(super) struct InFlight {
     pub(super) permit: SendPermit,
-    pub(super) hand_over: HandOver,
+    pub(super) submit: Submission,
 }
 
 impl<W> Batch<W> {
@@ -114,7 +114,7 @@ impl<W> Batch<W> {
         &mut self,
         now: Monotonic,
         answered_at: Monotonic,
-        told: &mut Outcomes<W>,
+        outcomes: &mut Outcomes<W>,
     ) -> usize {
         let before = self.commands.len();
         let old = std::mem::take(&mut self.commands);
@@ -130,7 +130,7 @@ impl<W> Batch<W> {
                     Refusal::Overloaded
                 };
                 let outcome = WriteOutcome::NotExecuted(refusal);
-                told.extend(pending.waiter.map(|waiter| (waiter, outcome)));
+                outcomes.extend(pending.waiter.map(|waiter| (waiter, outcome)));
             } else {
                 self.commands.extend_from_slice(command);
                 pending.command_end = self.commands.len();
@@ -149,13 +149,13 @@ impl<W> Closed<W> {
     }
 
     /// Reports "unknown" to expired waiters. The commands stay: a sent sub-batch never changes.
-    pub(super) fn tell_expired(&mut self, now: Monotonic, told: &mut Outcomes<W>) {
+    pub(super) fn notify_expired(&mut self, now: Monotonic, outcomes: &mut Outcomes<W>) {
         for pending in self
             .pending
             .iter_mut()
             .filter(|pending| pending.deadline <= now)
         {
-            told.extend(
+            outcomes.extend(
                 pending
                     .waiter
                     .take()
@@ -170,7 +170,7 @@ impl<W> Closed<W> {
         &mut self,
         now: Monotonic,
         answered_at: Monotonic,
-        told: &mut Outcomes<W>,
+        outcomes: &mut Outcomes<W>,
     ) -> usize {
         let mut batch = Batch {
             commands: BytesMut::from(&self.sub_batch.commands[..]),
@@ -178,7 +178,7 @@ impl<W> Closed<W> {
             command_count: self.sub_batch.command_count,
             deadline_first: None,
         };
-        let freed = batch.remove_expired(now, answered_at, told);
+        let freed = batch.remove_expired(now, answered_at, outcomes);
         self.sub_batch.commands = batch.commands.freeze();
         self.sub_batch.command_count = batch.command_count;
         self.pending = batch.pending;

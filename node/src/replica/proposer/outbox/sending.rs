@@ -2,7 +2,7 @@
 
 use kelp_raft::{BatchNumber, CommandReply, LogIndex, SendPermit, SubBatch, SubBatchOutcome};
 
-use super::batch::{Closed, UnderWay};
+use super::batch::{Closed, InFlight};
 use super::{Fenced, Outbox, Outcomes, WriteOutcome};
 
 /// One attempt to send a sub-batch to a leader.
@@ -46,18 +46,18 @@ impl<W, R> Outbox<W, R> {
             self.close_open();
         }
         let closed = self.closed.get_mut(self.sent)?;
-        if let Some(earlier) = closed.under_way.take() {
-            self.window.give_back(&earlier.hand_over);
+        if let Some(earlier) = closed.in_flight.take() {
+            self.window.release(&earlier.submit);
         }
         if !self.window.admits(closed.bytes()) {
             return None;
         }
         let permit = SendPermit::default();
-        let is_repeated = std::mem::replace(&mut closed.handed_over, true);
+        let is_repeated = std::mem::replace(&mut closed.was_sent, true);
         closed.uncertain.push(permit.clone());
-        closed.under_way = Some(UnderWay {
+        closed.in_flight = Some(InFlight {
             permit: permit.clone(),
-            hand_over: self.window.hand_over(closed.bytes(), is_repeated),
+            submit: self.window.submit(closed.bytes(), is_repeated),
         });
         self.sent += 1;
         Some(Attempt {
@@ -92,8 +92,8 @@ impl<W, R> Outbox<W, R> {
             SubBatchOutcome::StaleBoot => return Err(Fenced),
         };
         let replies = replies.map(Vec::into_iter);
-        let told = self.settle(attempt.sub_batch.id.batch, replies, index);
-        Ok(told.unwrap_or_default())
+        let outcomes = self.settle(attempt.sub_batch.id.batch, replies, index);
+        Ok(outcomes.unwrap_or_default())
     }
 
     /// Handles an outcome from the local applier, so that no write depends on the leader's reply.
@@ -128,10 +128,10 @@ impl<W, R> Outbox<W, R> {
         let at = self.position(batch)?;
         let closed = self.closed.get_mut(at).filter(|closed| !closed.answered)?;
         closed.answered = true;
-        if let Some(under_way) = closed.under_way.take() {
-            self.window.answered(&under_way.hand_over);
+        if let Some(in_flight) = closed.in_flight.take() {
+            self.window.answered(&in_flight.submit);
         }
-        let told = std::mem::take(&mut closed.pending)
+        let outcomes = std::mem::take(&mut closed.pending)
             .into_iter()
             .filter_map(|pending| {
                 let reply = replies.as_mut();
@@ -147,7 +147,7 @@ impl<W, R> Outbox<W, R> {
             self.bytes -= oldest.bytes();
             self.sent = self.sent.saturating_sub(1);
         }
-        Some(told)
+        Some(outcomes)
     }
 
     /// Records a failed attempt and returns whether a resend is due. Unless a later copy is in
@@ -163,13 +163,13 @@ impl<W, R> Outbox<W, R> {
         if failure == AttemptFailure::NotExecuted {
             closed.uncertain.retain(|permit| !is_same(permit));
         }
-        let newest = closed.under_way.take_if(|newest| is_same(&newest.permit));
-        let Some(UnderWay { hand_over, .. }) = newest else {
+        let newest = closed.in_flight.take_if(|newest| is_same(&newest.permit));
+        let Some(InFlight { submit, .. }) = newest else {
             return false;
         };
         match failure {
-            AttemptFailure::NotExecuted => self.window.give_back(&hand_over),
-            AttemptFailure::Unknown => self.window.lost(&hand_over),
+            AttemptFailure::NotExecuted => self.window.release(&submit),
+            AttemptFailure::Unknown => self.window.lost(&submit),
         }
         self.sent = self.sent.min(at);
         true
@@ -178,7 +178,7 @@ impl<W, R> Outbox<W, R> {
     /// Schedules all unanswered sub-batches for resending, in order, after a route change.
     pub(crate) fn rewind(&mut self) {
         for closed in &mut self.closed {
-            closed.under_way = None;
+            closed.in_flight = None;
         }
         self.window.clear();
         self.sent = 0;
@@ -192,8 +192,8 @@ impl<W, R> Outbox<W, R> {
                 break;
             }
             closed.uncertain.clear();
-            if let Some(under_way) = closed.under_way.take() {
-                self.window.give_back(&under_way.hand_over);
+            if let Some(in_flight) = closed.in_flight.take() {
+                self.window.release(&in_flight.submit);
             }
             self.sent = self.sent.min(at);
         }

@@ -35,8 +35,8 @@ fn executed(count: u64) -> SubBatchOutcome {
     SubBatchOutcome::Executed((0..count).map(reply).collect())
 }
 
-fn names(told: &Outcomes<&'static str>) -> Vec<&'static str> {
-    told.iter().map(|(name, _)| *name).collect()
+fn names(outcomes: &Outcomes<&'static str>) -> Vec<&'static str> {
+    outcomes.iter().map(|(name, _)| *name).collect()
 }
 
 #[test]
@@ -52,8 +52,8 @@ fn a_write_that_makes_a_sub_batch_too_long_for_a_leader_starts_another() {
         let attempt = outbox.next_to_send().expect("a sub-batch waits");
         assert_eq!(attempt.sub_batch.commands.len(), bytes);
         assert_eq!(attempt.sub_batch.command_count, 1);
-        let told = outbox.answered(&attempt, executed(1), LogIndex::new(9));
-        assert_eq!(names(&told.expect("not fenced")), [name]);
+        let outcomes = outbox.answered(&attempt, executed(1), LogIndex::new(9));
+        assert_eq!(names(&outcomes.expect("not fenced")), [name]);
     }
     assert!(outbox.is_empty());
 }
@@ -88,14 +88,17 @@ fn a_write_of_several_commands_stays_together_and_gets_one_reply() {
         ReplyStatus::Ok,
     ];
     let outcome = SubBatchOutcome::Executed(statuses.map(CommandReply::of).into());
-    let told = outbox.answered(&attempt, outcome, LogIndex::new(9));
-    let told = told.expect("not fenced");
-    assert_eq!(names(&told), ["one", "three", "two"]);
+    let outcomes = outbox.answered(&attempt, outcome, LogIndex::new(9));
+    let outcomes = outcomes.expect("not fenced");
+    assert_eq!(names(&outcomes), ["one", "three", "two"]);
     let status = |outcome: &WriteOutcome| match outcome {
         WriteOutcome::Done { reply, .. } => Some(reply.status),
         _ => None,
     };
-    let statuses: Vec<_> = told.iter().map(|(_, outcome)| status(outcome)).collect();
+    let statuses: Vec<_> = outcomes
+        .iter()
+        .map(|(_, outcome)| status(outcome))
+        .collect();
     let expected = [ReplyStatus::Ok, ReplyStatus::KeyTooLong, ReplyStatus::Ok];
     assert_eq!(statuses, expected.map(Some));
 }
@@ -113,12 +116,12 @@ fn commands_queued_together_share_a_sub_batch() {
     assert_eq!(&attempt.sub_batch.commands[..], b"ab");
     assert!(outbox.next_to_send().is_none());
 
-    let told = outbox
+    let outcomes = outbox
         .answered(&attempt, executed(2), LogIndex::new(9))
         .expect("not fenced");
-    assert_eq!(names(&told), ["a", "b"]);
+    assert_eq!(names(&outcomes), ["a", "b"]);
     assert_eq!(
-        told[1].1,
+        outcomes[1].1,
         WriteOutcome::Done {
             reply: reply(1),
             index: LogIndex::new(9)
@@ -128,7 +131,7 @@ fn commands_queued_together_share_a_sub_batch() {
 }
 
 #[test]
-fn the_open_sub_batch_collects_while_enough_are_under_way() {
+fn the_open_sub_batch_collects_while_enough_are_in_flight() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     let mut attempts = Vec::new();
@@ -165,10 +168,14 @@ fn a_broken_route_sends_everything_again_unchanged_and_in_order() {
         .collect();
     assert_eq!(again, [first.sub_batch.clone(), second.sub_batch]);
 
-    let told = outbox
+    let outcomes = outbox
         .answered(&first, executed(1), LogIndex::new(4))
         .expect("not fenced");
-    assert_eq!(names(&told), ["a"], "an answer to an older copy is as good");
+    assert_eq!(
+        names(&outcomes),
+        ["a"],
+        "an answer to an older copy is as good"
+    );
 }
 
 #[test]
@@ -224,12 +231,12 @@ fn a_write_is_settled_by_the_applier_of_its_node() {
     let gap = SubBatchOutcome::Gap { expected: batch };
     assert_eq!(outbox.executed(batch, &gap, LogIndex::new(3)), Ok(None));
 
-    let told = outbox.executed(batch, &executed(1), LogIndex::new(4));
+    let outcomes = outbox.executed(batch, &executed(1), LogIndex::new(4));
     let done = WriteOutcome::Done {
         reply: reply(0),
         index: LogIndex::new(4),
     };
-    assert_eq!(told, Ok(Some(vec![("a", done)])));
+    assert_eq!(outcomes, Ok(Some(vec![("a", done)])));
     assert!(outbox.is_empty());
     let late = outbox.answered(&attempt, executed(1), LogIndex::new(4));
     assert_eq!(late, Ok(Vec::new()), "nobody is told twice");
@@ -254,7 +261,7 @@ fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
     assert!(slow.permit.claim());
     outbox.expire(at(3_000));
     let answered = outbox.answered(&slow, executed(1), LogIndex::new(1));
-    assert_eq!(answered.map(|told| told.len()), Ok(1));
+    assert_eq!(answered.map(|outcomes| outcomes.len()), Ok(1));
 
     for (name, deadline) in [("sent", 5_000), ("short", 5_000), ("long", 12_000)] {
         write(&mut outbox, name, deadline);
@@ -268,7 +275,7 @@ fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
 }
 
 #[test]
-fn a_deadline_after_the_hand_over_is_unknown_and_the_sub_batch_stays() {
+fn a_deadline_after_sending_is_unknown_and_the_sub_batch_stays() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "a");
@@ -288,7 +295,7 @@ fn a_deadline_after_the_hand_over_is_unknown_and_the_sub_batch_stays() {
 }
 
 #[test]
-fn a_deadline_before_the_hand_over_removes_the_command() {
+fn a_deadline_before_sending_removes_the_command() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "late");
@@ -311,7 +318,7 @@ fn a_deadline_before_the_hand_over_removes_the_command() {
 }
 
 #[test]
-fn a_deadline_in_a_refused_hand_over_removes_the_command() {
+fn a_deadline_in_a_refused_attempt_removes_the_command() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "late");
@@ -331,7 +338,7 @@ fn a_deadline_in_a_refused_hand_over_removes_the_command() {
 }
 
 #[test]
-fn a_deadline_while_the_hand_over_waits_on_its_way_out_removes_the_command() {
+fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "sent");
@@ -365,22 +372,22 @@ fn a_deadline_while_the_hand_over_waits_on_its_way_out_removes_the_command() {
 }
 
 #[test]
-fn a_hand_over_that_waits_on_its_way_out_is_refused_without_a_leader() {
+fn a_queued_attempt_is_refused_without_a_leader() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "waiting");
     let waiting = outbox.next_to_send().expect("waits");
 
-    let (told, _) = outbox.refuse_unsent(Refusal::NoLeader);
+    let (outcomes, _) = outbox.refuse_unsent(Refusal::NoLeader);
     let refused = WriteOutcome::NotExecuted(Refusal::NoLeader);
-    assert_eq!(told, [("waiting", refused)]);
+    assert_eq!(outcomes, [("waiting", refused)]);
     assert!(!waiting.permit.claim());
     outbox.attempt_failed(&waiting, AttemptFailure::NotExecuted);
     assert!(outbox.is_empty());
 }
 
 #[test]
-fn without_a_leader_only_what_nobody_was_handed_is_refused() {
+fn without_a_leader_only_unsent_writes_are_refused() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "sent");
@@ -389,15 +396,15 @@ fn without_a_leader_only_what_nobody_was_handed_is_refused() {
     outbox.attempt_failed(&sent, AttemptFailure::Unknown);
     push(&mut outbox, &mut order, "unsent");
     outbox
-        .ride(&mut order, "rider")
+        .piggyback(&mut order, "rider")
         .expect("the write is unsent");
 
-    let (told, riders) = outbox.refuse_unsent(Refusal::NoLeader);
+    let (outcomes, readers) = outbox.refuse_unsent(Refusal::NoLeader);
     assert_eq!(
-        told,
+        outcomes,
         [("unsent", WriteOutcome::NotExecuted(Refusal::NoLeader))]
     );
-    assert_eq!(riders, ["rider"]);
+    assert_eq!(readers, ["rider"]);
     assert_eq!(
         outbox.next_to_send().expect("sent is re-sent").sub_batch,
         sent.sub_batch
@@ -405,22 +412,26 @@ fn without_a_leader_only_what_nobody_was_handed_is_refused() {
 }
 
 #[test]
-fn a_read_rides_on_writes_that_nobody_has_been_handed() {
+fn a_read_piggybacks_on_unsent_writes() {
     let mut outbox = outbox();
     let (mut order, mut stranger) = (ConnectionOrder::default(), ConnectionOrder::default());
     assert_eq!(
-        outbox.ride(&mut order, "before any write"),
+        outbox.piggyback(&mut order, "before any write"),
         Err("before any write")
     );
     push(&mut outbox, &mut order, "w1");
-    outbox.ride(&mut stranger, "r0").expect("w1 is unsent");
-    outbox.ride(&mut order, "r1").expect("w1 is unsent");
+    outbox.piggyback(&mut stranger, "r0").expect("w1 is unsent");
+    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     push(&mut outbox, &mut order, "w2");
 
     let first = outbox.next_to_send().expect("waits");
     assert_eq!(&first.sub_batch.commands[..], b"w1", "r1 must not see w2");
     let second = outbox.next_to_send().expect("waits");
-    assert_eq!(outbox.ride(&mut order, "r2"), Err("r2"), "w2 is under way");
+    assert_eq!(
+        outbox.piggyback(&mut order, "r2"),
+        Err("r2"),
+        "w2 is under way"
+    );
     assert_eq!(outbox.applied(first.sub_batch.id.batch), ["r0", "r1"]);
     assert!(outbox.applied(second.sub_batch.id.batch).is_empty());
 }
@@ -432,7 +443,7 @@ fn reads_that_cut_sub_batches_soon_ask_the_quorum_instead() {
     push(&mut outbox, &mut ConnectionOrder::default(), "w");
     loop {
         let mut order = ConnectionOrder::default();
-        if outbox.ride(&mut order, "r").is_err() {
+        if outbox.piggyback(&mut order, "r").is_err() {
             break;
         }
         push(&mut outbox, &mut order, "behind r");
@@ -442,7 +453,7 @@ fn reads_that_cut_sub_batches_soon_ask_the_quorum_instead() {
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "own");
     outbox
-        .ride(&mut order, "r")
+        .piggyback(&mut order, "r")
         .expect("its own write is unsent");
 }
 
@@ -451,7 +462,7 @@ fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
     let mut outbox = outbox();
     let rides = |outbox: &mut TestOutbox| {
         let mut stranger = ConnectionOrder::default();
-        outbox.ride(&mut stranger, "r").is_ok()
+        outbox.piggyback(&mut stranger, "r").is_ok()
     };
     push(&mut outbox, &mut ConnectionOrder::default(), "w1");
     let attempt = outbox.next_to_send().expect("waits");
@@ -472,11 +483,11 @@ fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
 }
 
 #[test]
-fn a_write_that_no_rider_can_see_joins_the_sub_batch() {
+fn a_write_that_no_piggybacked_read_can_see_joins_the_sub_batch() {
     let mut outbox = outbox();
     let (mut order, mut stranger) = (ConnectionOrder::default(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "w1");
-    outbox.ride(&mut order, "r1").expect("w1 is unsent");
+    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     outbox
         .push(&mut order, false, at(1_000), "w2", |buffer| {
             buffer.put_slice(b"w2");
@@ -496,15 +507,15 @@ fn a_write_that_no_rider_can_see_joins_the_sub_batch() {
 }
 
 #[test]
-fn riders_of_what_a_snapshot_skipped_come_back() {
+fn piggybacked_reads_that_a_snapshot_skipped_are_returned() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "w1");
-    outbox.ride(&mut order, "r1").expect("w1 is unsent");
+    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     push(&mut outbox, &mut order, "w2");
-    outbox.ride(&mut order, "r2").expect("w2 is unsent");
+    outbox.piggyback(&mut order, "r2").expect("w2 is unsent");
     push(&mut outbox, &mut order, "w3");
-    outbox.ride(&mut order, "r3").expect("w3 is unsent");
+    outbox.piggyback(&mut order, "r3").expect("w3 is unsent");
     assert_eq!(outbox.skipped(BatchNumber::new(2)), ["r1", "r2"]);
     assert!(outbox.skipped(BatchNumber::new(2)).is_empty());
     assert_eq!(outbox.applied(BatchNumber::new(3)), ["r3"]);
@@ -549,12 +560,12 @@ fn a_sub_batch_answered_without_results_was_executed() {
     push(&mut outbox, &mut ConnectionOrder::default(), "a");
     let attempt = outbox.next_to_send().expect("waits");
     outbox.rewind();
-    let told = outbox.answered(
+    let outcomes = outbox.answered(
         &attempt,
         SubBatchOutcome::ExecutedForgotten,
         LogIndex::new(1),
     );
-    assert_eq!(told, Ok(vec![("a", WriteOutcome::Executed)]));
+    assert_eq!(outcomes, Ok(vec![("a", WriteOutcome::Executed)]));
 }
 
 #[test]
@@ -562,14 +573,14 @@ fn numbers_taken_back_are_forgotten_by_their_connection() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();
     push(&mut outbox, &mut order, "w1");
-    outbox.ride(&mut order, "r1").expect("w1 is unsent");
+    outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     push(&mut outbox, &mut order, "w2");
-    outbox.ride(&mut order, "r2").expect("w2 is unsent");
+    outbox.piggyback(&mut order, "r2").expect("w2 is unsent");
     push(&mut outbox, &mut order, "w3");
     outbox.refuse_unsent(Refusal::NoLeader);
 
     assert_eq!(
-        outbox.ride(&mut order, "r3"),
+        outbox.piggyback(&mut order, "r3"),
         Err("r3"),
         "w3 was refused: the read must not wait for a number that others will get"
     );

@@ -27,12 +27,12 @@ const SUB_BATCH_COST: usize = 2 << 10;
 /// The smallest size at which a sub-batch is closed while the window is small.
 const SUB_BATCH_BYTES_MIN: usize = 16 << 10;
 
-/// Invariant: `under_way` is the total cost of attempts that were neither answered nor released.
+/// Invariant: `in_flight` is the total cost of attempts that were neither answered nor released.
 pub(super) struct Window {
     bytes: usize,
     bytes_max: usize,
     answer_time_max: Duration,
-    under_way: usize,
+    in_flight: usize,
     /// Counts reductions. The window shrinks only once for all attempts in flight at that time.
     round: u64,
     /// How long the next answer is likely to take.
@@ -43,10 +43,10 @@ pub(super) struct Window {
 
 /// The window's record of an attempt in flight.
 #[derive(Debug)]
-pub(super) struct HandOver {
+pub(super) struct Submission {
     cost: usize,
     /// The bytes in flight when it was sent, including its own.
-    under_way: usize,
+    in_flight: usize,
     round: u64,
     /// The send time; `None` if it gives no valid latency sample.
     since: Option<Monotonic>,
@@ -58,7 +58,7 @@ impl Window {
             bytes: BYTES_START,
             bytes_max: limits.bytes_max,
             answer_time_max: limits.answer_time_max,
-            under_way: 0,
+            in_flight: 0,
             round: 0,
             answer_time: Duration::ZERO,
             now: None,
@@ -73,51 +73,51 @@ impl Window {
     /// Whether a sub-batch may be sent now. One of any size, and empty ones, are always allowed.
     pub(super) fn admits(&self, command_bytes: usize) -> bool {
         let cost = cost_of(command_bytes);
-        self.under_way == 0 || cost == 0 || self.under_way + cost <= self.bytes
+        self.in_flight == 0 || cost == 0 || self.in_flight + cost <= self.bytes
     }
 
     /// Records an attempt. A resend gives no latency sample: the reply may be to the first copy.
-    pub(super) fn hand_over(&mut self, command_bytes: usize, is_repeated: bool) -> HandOver {
+    pub(super) fn submit(&mut self, command_bytes: usize, is_repeated: bool) -> Submission {
         let cost = cost_of(command_bytes);
-        self.under_way += cost;
-        HandOver {
+        self.in_flight += cost;
+        Submission {
             cost,
-            under_way: self.under_way,
+            in_flight: self.in_flight,
             round: self.round,
             since: self.now.filter(|_| !is_repeated && cost > 0),
         }
     }
 
-    pub(super) fn answered(&mut self, hand_over: &HandOver) {
-        if let Some(took) = self.time_since(hand_over) {
-            self.learn(hand_over, took);
+    pub(super) fn answered(&mut self, submit: &Submission) {
+        if let Some(took) = self.time_since(submit) {
+            self.learn(submit, took);
         }
-        self.give_back(hand_over);
+        self.release(submit);
     }
 
     /// Records an attempt that will get no reply.
-    pub(super) fn lost(&mut self, hand_over: &HandOver) {
-        let waited = self.time_since(hand_over);
+    pub(super) fn lost(&mut self, submit: &Submission) {
+        let waited = self.time_since(submit);
         if let Some(waited) = waited.filter(|waited| *waited > self.answer_time_max) {
-            self.learn(hand_over, waited);
+            self.learn(submit, waited);
         }
-        self.give_back(hand_over);
+        self.release(submit);
     }
 
     /// Releases a refused or withdrawn attempt, without a latency sample.
-    pub(super) fn give_back(&mut self, hand_over: &HandOver) {
-        self.under_way -= hand_over.cost;
+    pub(super) fn release(&mut self, submit: &Submission) {
+        self.in_flight -= submit.cost;
     }
 
     /// Releases all attempts.
     pub(super) fn clear(&mut self) {
-        self.under_way = 0;
+        self.in_flight = 0;
     }
 
     /// The expected reply time of a command sent now, if replies are slow; an earlier deadline
     /// cannot be met. `None` while nothing is in flight, so that the next command is a probe.
     pub(super) fn answer_expected_at(&self) -> Option<Monotonic> {
-        let is_slow = self.under_way > 0 && self.answer_time > self.answer_time_max / 4;
+        let is_slow = self.in_flight > 0 && self.answer_time > self.answer_time_max / 4;
         let expected = self.answer_time * 5 / 4;
         self.now.filter(|_| is_slow).map(|now| now + expected)
     }
@@ -134,15 +134,15 @@ impl Window {
         target.min(SUB_BATCH_BYTES_MIN.max(self.bytes / 8))
     }
 
-    fn time_since(&self, hand_over: &HandOver) -> Option<Duration> {
-        Some(self.now?.saturating_duration_since(hand_over.since?))
+    fn time_since(&self, submit: &Submission) -> Option<Duration> {
+        Some(self.now?.saturating_duration_since(submit.since?))
     }
 
-    fn learn(&mut self, hand_over: &HandOver, took: Duration) {
-        let (used, allowed) = (hand_over.under_way, self.answer_time_max);
+    fn learn(&mut self, submit: &Submission, took: Duration) {
+        let (used, allowed) = (submit.in_flight, self.answer_time_max);
         let fitting = scaled(used, allowed, took);
         let is_late = took > allowed;
-        if is_late && hand_over.round == self.round {
+        if is_late && submit.round == self.round {
             self.round += 1;
             self.bytes = fitting;
         } else {
@@ -194,16 +194,16 @@ mod tests {
 
     /// Fills the window and answers everything after `millis`.
     fn round(window: &mut Window, now: &mut u64, millis: u64) -> usize {
-        let mut under_way = Vec::new();
+        let mut in_flight = Vec::new();
         while window.admits(16 << 10) {
-            under_way.push(window.hand_over(16 << 10, false));
+            in_flight.push(window.submit(16 << 10, false));
         }
         *now += millis;
         window.tick(at(*now));
-        for hand_over in &under_way {
-            window.answered(hand_over);
+        for submit in &in_flight {
+            window.answered(submit);
         }
-        under_way.len()
+        in_flight.len()
     }
 
     #[test]
@@ -235,9 +235,9 @@ mod tests {
     fn one_sub_batch_is_always_admitted() {
         let mut window = window();
         assert!(window.admits(9 << 20));
-        let large = window.hand_over(9 << 20, false);
+        let large = window.submit(9 << 20, false);
         assert!(!window.admits(1));
-        window.give_back(&large);
+        window.release(&large);
         assert!(window.admits(9 << 20));
     }
 }

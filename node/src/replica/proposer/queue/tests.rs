@@ -6,7 +6,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 use super::*;
 
-type Answer = oneshot::Receiver<HandOverResult>;
+type Answer = oneshot::Receiver<SubmitResult>;
 
 fn sub_batch(node: u16, boot: u64, batch: u64) -> SubBatch {
     SubBatch {
@@ -27,7 +27,7 @@ fn push(queue: &mut Queue, sub_batch: SubBatch) -> Answer {
 
 fn push_permitted(queue: &mut Queue, sub_batch: SubBatch, permit: SendPermit) -> Answer {
     let (answer, receiver) = oneshot::channel();
-    queue.push(HandOver {
+    queue.push(Submission {
         sub_batch,
         permit,
         answer,
@@ -62,12 +62,12 @@ fn a_copy_gets_the_outcome_of_the_one_that_waits_or_is_in_the_log() {
     let mut queue = Queue::default();
     let mut first = push(&mut queue, sub_batch(2, 1, 1));
     let mut second = push(&mut queue, sub_batch(2, 1, 1));
-    assert_eq!(first.try_recv(), Ok(Err(HandOverError::Unknown)));
+    assert_eq!(first.try_recv(), Ok(Err(SubmitError::Unknown)));
     let entry = queue.pack().contents;
     assert_eq!((entry.sub_batches.len(), queue.len()), (1, 0));
 
     let mut third = push(&mut queue, sub_batch(2, 1, 1));
-    assert_eq!(second.try_recv(), Ok(Err(HandOverError::Unknown)));
+    assert_eq!(second.try_recv(), Ok(Err(SubmitError::Unknown)));
     assert!(queue.is_empty(), "it is in the log");
     settle(&mut queue, entry, 7);
     assert_eq!(third.try_recv(), Ok(Ok(executed(7))));
@@ -85,7 +85,7 @@ fn a_withdrawn_sub_batch_is_refused_and_its_next_version_is_not() {
     let mut withdrawn = push_permitted(&mut queue, sub_batch(1, 1, 1), permit.clone());
     assert!(permit.withdraw());
     let mut next = push(&mut queue, sub_batch(1, 1, 1));
-    assert_eq!(withdrawn.try_recv(), Ok(Err(HandOverError::Overloaded)));
+    assert_eq!(withdrawn.try_recv(), Ok(Err(SubmitError::Overloaded)));
     assert_eq!(commit(&mut queue, 7), [1]);
     assert_eq!(next.try_recv(), Ok(Ok(executed(7))));
 
@@ -93,7 +93,7 @@ fn a_withdrawn_sub_batch_is_refused_and_its_next_version_is_not() {
     let mut withdrawn = push_permitted(&mut queue, sub_batch(1, 1, 2), permit.clone());
     assert!(permit.withdraw());
     assert!(commit(&mut queue, 8).is_empty());
-    assert_eq!(withdrawn.try_recv(), Ok(Err(HandOverError::Overloaded)));
+    assert_eq!(withdrawn.try_recv(), Ok(Err(SubmitError::Overloaded)));
 }
 
 #[test]

@@ -15,8 +15,8 @@ use tokio::sync::oneshot::error::TryRecvError;
 use crate::replica::proposer::outbox::{
     Attempt, AttemptFailure, ConnectionOrder, Outbox, OutboxLimits, Refusal, WriteOutcome,
 };
-use crate::replica::proposer::packer::{HandOverError, HandOverResult};
-use crate::replica::proposer::queue::{Contents, HandOver, Packed, Queue};
+use crate::replica::proposer::packer::{SubmitError, SubmitResult};
+use crate::replica::proposer::queue::{Contents, Packed, Queue, Submission};
 
 /// As in the sender.
 const TICK_MILLIS: u64 = 20;
@@ -37,7 +37,7 @@ struct Node {
     order: ConnectionOrder,
     retry_at: u64,
     link: VecDeque<(u64, Attempt)>,
-    awaited: Vec<(Attempt, oneshot::Receiver<HandOverResult>)>,
+    awaited: Vec<(Attempt, oneshot::Receiver<SubmitResult>)>,
     /// Own sub-batches in applied entries, each with its time.
     to_apply: VecDeque<(u64, BatchNumber, SubBatchOutcome, LogIndex)>,
     /// The last executed sub-batch.
@@ -156,8 +156,8 @@ impl Cluster {
             }
             self.apply(node);
             if self.now.is_multiple_of(TICK_MILLIS) {
-                let told = self.nodes[node].outbox.expire(at(self.now));
-                self.tell(told);
+                let reported = self.nodes[node].outbox.expire(at(self.now));
+                self.notify(reported);
             }
         }
         self.commit();
@@ -196,7 +196,7 @@ impl Cluster {
             } else {
                 continue;
             };
-            self.queue.push(HandOver {
+            self.queue.push(Submission {
                 sub_batch,
                 permit,
                 answer,
@@ -211,7 +211,7 @@ impl Cluster {
         for (attempt, mut receiver) in awaited {
             let result = match receiver.try_recv() {
                 Ok(result) => result,
-                Err(TryRecvError::Closed) => Err(HandOverError::Unknown),
+                Err(TryRecvError::Closed) => Err(SubmitError::Unknown),
                 Err(TryRecvError::Empty) => {
                     self.nodes[node].awaited.push((attempt, receiver));
                     continue;
@@ -221,14 +221,14 @@ impl Cluster {
         }
     }
 
-    fn take_answer(&mut self, node: usize, attempt: &Attempt, result: HandOverResult) {
+    fn take_answer(&mut self, node: usize, attempt: &Attempt, result: SubmitResult) {
         let outbox = &mut self.nodes[node].outbox;
         let failure = match result {
             Ok((outcome, index)) => {
-                let told = outbox.answered(attempt, outcome, index);
-                return self.tell(told.expect("nobody else runs"));
+                let reported = outbox.answered(attempt, outcome, index);
+                return self.notify(reported.expect("nobody else runs"));
             }
-            Err(HandOverError::Unknown) => AttemptFailure::Unknown,
+            Err(SubmitError::Unknown) => AttemptFailure::Unknown,
             Err(_) => AttemptFailure::NotExecuted,
         };
         if outbox.attempt_failed(attempt, failure) {
@@ -242,13 +242,13 @@ impl Cluster {
             .to_apply
             .pop_front_if(|(due, ..)| *due <= self.now)
         {
-            let told = self.nodes[node].outbox.executed(batch, &outcome, index);
-            self.tell(told.expect("nobody else runs").unwrap_or_default());
+            let reported = self.nodes[node].outbox.executed(batch, &outcome, index);
+            self.notify(reported.expect("nobody else runs").unwrap_or_default());
         }
     }
 
-    fn tell(&mut self, told: Vec<(usize, WriteOutcome)>) {
-        for (id, outcome) in told {
+    fn notify(&mut self, reported: Vec<(usize, WriteOutcome)>) {
+        for (id, outcome) in reported {
             let before = self.writes[id].outcome.replace(outcome);
             assert_eq!(before, None, "write {id} is told twice");
         }
@@ -352,9 +352,9 @@ impl Cluster {
         }
         let Node { link, awaited, .. } = &mut self.nodes[node];
         let unsent = std::mem::take(link).into_iter();
-        let unsent = unsent.map(|(_, attempt)| (attempt, HandOverError::Overloaded));
+        let unsent = unsent.map(|(_, attempt)| (attempt, SubmitError::Overloaded));
         let sent = std::mem::take(awaited).into_iter();
-        let sent = sent.map(|(attempt, _)| (attempt, HandOverError::Unknown));
+        let sent = sent.map(|(attempt, _)| (attempt, SubmitError::Unknown));
         for (attempt, error) in sent.chain(unsent).collect::<Vec<_>>() {
             self.take_answer(node, &attempt, Err(error));
         }
@@ -378,8 +378,8 @@ impl Cluster {
 
     /// A node hears of no leader.
     pub(super) fn refuse_unsent(&mut self, node: usize) {
-        let (told, _) = self.nodes[node].outbox.refuse_unsent(Refusal::NoLeader);
-        self.tell(told);
+        let (reported, _) = self.nodes[node].outbox.refuse_unsent(Refusal::NoLeader);
+        self.notify(reported);
     }
 
     pub(super) fn is_idle(&self) -> bool {

@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 const BYTES_PER_MILLI: [u64; 3] = [20, 300, 5_000];
 
 #[test]
-fn every_write_is_executed_once_at_most_and_told_the_truth() {
+fn every_write_executes_at_most_once_and_gets_a_correct_outcome() {
     for seed in 0..30 {
         let rng = SeededRng::new(seed);
         let below = |limit: usize| usize::try_from(rng.next_u64() % limit as u64).unwrap();

@@ -106,9 +106,9 @@ fn entry(raft: &Raft) -> Bytes {
 /// Damages a table, and lets it be read.
 async fn damage(database: &Database, disk: &MemFs) {
     let keyspace = database.unlogged_keyspace("damaged").unwrap();
-    let (tell, mut flushed) = mpsc::unbounded_channel();
+    let (notify, mut flushed) = mpsc::unbounded_channel();
     keyspace.on_flushed(Arc::new(move || {
-        let _ = tell.send(());
+        let _ = notify.send(());
     }));
     let mut batch = WriteBatch::new();
     batch.put("key", vec![7; 500]);

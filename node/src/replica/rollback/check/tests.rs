@@ -61,23 +61,23 @@ impl Case {
 }
 
 #[test]
-fn a_node_goes_on_once_all_have_answered_or_a_majority_and_nobody_else_does() {
+fn a_node_proceeds_after_all_replies_or_a_majority_and_a_timeout() {
     assert_eq!(Case::of(3).verdict(), Verdict::Wait);
     assert_eq!(Case::of(3).waits().verdict(), Verdict::Wait, "alone");
     let one = Case::of(3).hears(2, 4);
     assert_eq!(one.verdict(), Verdict::Wait, "the other may answer yet");
-    assert_eq!(one.waits().verdict(), Verdict::GoOn, "it may be gone");
+    assert_eq!(one.waits().verdict(), Verdict::Proceed, "it may be gone");
     let all = Case::of(3).hears(1, 0).hears(2, 4);
-    assert_eq!(all.verdict(), Verdict::GoOn);
+    assert_eq!(all.verdict(), Verdict::Proceed);
     let two_of_five = Case::of(5).hears(1, 4).waits();
     assert_eq!(two_of_five.verdict(), Verdict::Wait);
-    assert_eq!(two_of_five.hears(5, 4).verdict(), Verdict::GoOn);
+    assert_eq!(two_of_five.hears(5, 4).verdict(), Verdict::Proceed);
 }
 
 #[test]
-fn one_that_knows_of_a_later_state_is_enough_and_the_latest_is_told() {
+fn one_later_position_is_enough_and_the_latest_is_reported() {
     let case = Case::of(5).hears(1, 4).hears(2, 5);
-    let gone_back = |by, boot| Verdict::GoneBack {
+    let gone_back = |by, boot| Verdict::RolledBack {
         by: NodeId::new(by),
         known: DiskPosition {
             boot: Boot::new(boot),
@@ -90,14 +90,14 @@ fn one_that_knows_of_a_later_state_is_enough_and_the_latest_is_told() {
 }
 
 #[test]
-fn who_has_nobody_to_ask_or_nothing_to_forget_does_not_wait() {
+fn a_single_voter_or_a_new_node_does_not_wait() {
     assert_eq!(Case::of(3).verdict(), Verdict::Wait);
     let mut alone = Case::of(3);
     alone.voters = vec![nodes([3])];
-    assert_eq!(alone.verdict(), Verdict::GoOn);
+    assert_eq!(alone.verdict(), Verdict::Proceed);
     let mut new = Case::of(3);
     new.boot = 0;
-    assert_eq!(new.verdict(), Verdict::GoOn);
+    assert_eq!(new.verdict(), Verdict::Proceed);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_majority_of_both_sets_of_voters_is_needed_during_a_change() {
     let mut case = Case::of(3).hears(2, 4).waits();
     case.voters.push(nodes([3, 4, 5]));
     assert_eq!(case.verdict(), Verdict::Wait);
-    assert_eq!(case.hears(4, 4).verdict(), Verdict::GoOn);
+    assert_eq!(case.hears(4, 4).verdict(), Verdict::Proceed);
 }
 
 #[test]
@@ -114,15 +114,15 @@ fn a_leader_that_needs_nobody_else_is_joined_though_all_known_members_are_gone()
     assert_eq!(case.verdict(), Verdict::Wait);
     let heard = case.heard.get_mut(&NodeId::new(9)).unwrap();
     heard.has_leader = true;
-    assert_eq!(case.verdict(), Verdict::GoOn);
+    assert_eq!(case.verdict(), Verdict::Proceed);
     case.had_time = false;
     assert_eq!(case.verdict(), Verdict::Wait, "others may know more");
 }
 
 #[test]
-fn a_node_without_a_log_waits_for_those_that_it_was_told_of() {
+fn a_node_without_a_log_waits_for_its_configured_peers() {
     let mut case = Case::of(3);
     case.voters.clear();
     assert_eq!(case.verdict(), Verdict::Wait);
-    assert_eq!(case.waits().verdict(), Verdict::GoOn);
+    assert_eq!(case.waits().verdict(), Verdict::Proceed);
 }

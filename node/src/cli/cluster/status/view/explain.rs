@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Answer;
-use super::judge::Judge;
-use super::judge::has_expired;
-use super::judge::unreached;
+use super::checker::Checker;
+use super::checker::has_expired;
+use super::checker::unreached;
 use crate::observe::status_report::{ReportedTransfer, StatusReport};
-use crate::peer::heartbeat::odd_clocks;
+use crate::peer::heartbeat::skewed_clocks;
 
 /// Warn about certificates that expire within this time.
 const CERTIFICATE_LEFT_MIN_S: i64 = 30 * DAY_S;
@@ -15,14 +15,14 @@ const CERTIFICATE_LEFT_MIN_S: i64 = 30 * DAY_S;
 const DAY_S: i64 = 86_400;
 
 /// One line per finding.
-pub(super) fn notes(answers: &[Answer], judge: &Judge<'_>) -> Vec<String> {
-    let leader = judge.leader.filter(|_| judge.has_quorum());
+pub(super) fn notes(answers: &[Answer], checker: &Checker<'_>) -> Vec<String> {
+    let leader = checker.leader.filter(|_| checker.has_quorum());
     let mut notes = Vec::new();
     if leader.is_none() {
         notes.extend(why_no_leader(answers));
     } else {
         let problems = answers.iter().filter_map(|answer| {
-            let problem = problem(answer, judge)?;
+            let problem = problem(answer, checker)?;
             Some(format!("node {} {problem}", answer.member.id))
         });
         notes.extend(problems);
@@ -35,10 +35,10 @@ pub(super) fn notes(answers: &[Answer], judge: &Judge<'_>) -> Vec<String> {
 }
 
 /// A member's problem while the cluster has a leader. The text follows "node N ".
-pub(super) fn problem(answer: &Answer, judge: &Judge<'_>) -> Option<String> {
+pub(super) fn problem(answer: &Answer, checker: &Checker<'_>) -> Option<String> {
     let id = answer.member.id;
     let Some(report) = &answer.report else {
-        let mut problem = if judge.is_heard_by_leader(id) == Some(true) {
+        let mut problem = if checker.is_heard_by_leader(id) == Some(true) {
             "takes part, but answers neither here nor through others".to_owned()
         } else {
             "does not answer".to_owned()
@@ -55,10 +55,10 @@ pub(super) fn problem(answer: &Answer, judge: &Judge<'_>) -> Option<String> {
                 .to_owned(),
         );
     }
-    if judge.state(answer) == "isolated" {
-        return Some(why_isolated(answer, report, judge));
+    if checker.state(answer) == "isolated" {
+        return Some(why_isolated(answer, report, checker));
     }
-    let leader = judge.leader?;
+    let leader = checker.leader?;
     if let Some(reason) = unreached(report, leader) {
         return Some(format!(
             "does not reach node {leader}, which leads: {reason}"
@@ -70,12 +70,12 @@ pub(super) fn problem(answer: &Answer, judge: &Judge<'_>) -> Option<String> {
 }
 
 /// Why a reachable member is isolated, according to the leader or else the member itself.
-fn why_isolated(answer: &Answer, report: &StatusReport, judge: &Judge<'_>) -> String {
+fn why_isolated(answer: &Answer, report: &StatusReport, checker: &Checker<'_>) -> String {
     let id = answer.member.id;
-    let Some(leader) = judge.leader else {
+    let Some(leader) = checker.leader else {
         return "hears from no leader".to_owned();
     };
-    let from_leader = judge.leading().and_then(|leading| unreached(leading, id));
+    let from_leader = checker.leading().and_then(|leading| unreached(leading, id));
     let peer = &answer.member.peer;
     match (from_leader, unreached(report, leader)) {
         (Some(reason), _) => {
@@ -196,7 +196,7 @@ fn wrong_clocks(answers: &[Answer], leader: Option<u16>) -> Vec<String> {
     let Some(viewer) = leading.or(first) else {
         return Vec::new();
     };
-    let odd = odd_clocks(&clocks(viewer)).into_iter();
+    let odd = skewed_clocks(&clocks(viewer)).into_iter();
     let said = odd.map(|(node, ahead)| {
         let side = if ahead < 0 { "behind" } else { "ahead of" };
         let millis = ahead.unsigned_abs();

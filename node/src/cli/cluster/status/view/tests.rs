@@ -70,7 +70,7 @@ pub(super) fn up(id: u16, leader: Option<u16>) -> Answer {
             certificate_left_s: None,
         }),
         failure: None,
-        told: Vec::new(),
+        reported: Vec::new(),
     }
 }
 
@@ -79,7 +79,7 @@ pub(super) fn down(id: u16) -> Answer {
         member: member(id),
         report: None,
         failure: None,
-        told: Vec::new(),
+        reported: Vec::new(),
     }
 }
 
@@ -114,7 +114,7 @@ fn the_json_is_the_fixed_one() {
 
 #[test]
 fn a_quarantined_node_is_named_with_its_reason_until_it_answers() {
-    let told = ReportedQuarantine {
+    let reported = ReportedQuarantine {
         node: 3,
         reason: "corrupt".to_owned(),
         file: "000012.sst".to_owned(),
@@ -124,7 +124,7 @@ fn a_quarantined_node_is_named_with_its_reason_until_it_answers() {
     };
     let mut leader = up(1, Some(1));
     if let Some(report) = &mut leader.report {
-        report.quarantined.push(told);
+        report.quarantined.push(reported);
     }
     let without = view(&[leader.clone(), up(2, Some(1)), down(3)]);
     assert_eq!(without.health(), Health::Degraded);
@@ -164,7 +164,7 @@ fn a_node_that_is_up_but_does_not_take_its_part_makes_it_degraded() {
         }
         let mut leader = up(1, Some(1));
         if let Some(report) = &mut leader.report {
-            report.committed = Some(judge::LAG_MAX + 50);
+            report.committed = Some(checker::LAG_MAX + 50);
             report.applied = report.committed;
         }
         let mut second = leader.clone();
@@ -177,18 +177,18 @@ fn a_node_that_is_up_but_does_not_take_its_part_makes_it_degraded() {
     check(|report| report.applied = Some(50), Health::Healthy);
     check(|report| report.applied = Some(49), Health::Degraded);
     check(|report| report.applied = None, Health::Degraded);
-    let caught_up = |report: &mut StatusReport| report.applied = Some(judge::LAG_MAX);
+    let caught_up = |report: &mut StatusReport| report.applied = Some(checker::LAG_MAX);
     check(caught_up, Health::Healthy);
     check(
         |report| {
-            report.applied = Some(judge::LAG_MAX);
+            report.applied = Some(checker::LAG_MAX);
             report.stopping = true;
         },
         Health::Degraded,
     );
     check(
         |report| {
-            report.applied = Some(judge::LAG_MAX);
+            report.applied = Some(checker::LAG_MAX);
             report.role = ReportedRole::Learner;
         },
         Health::Degraded,

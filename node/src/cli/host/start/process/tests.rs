@@ -4,8 +4,8 @@ use kelp_client::Transport;
 use kelp_seams::WallMillis;
 use kelp_storage::{Damage, DamageKind, OpenError, Quarantine};
 
-use super::ends::End;
-use super::ends::ORPHAN_GRACE;
+use super::shutdown::ORPHAN_GRACE;
+use super::shutdown::ShutdownCause;
 use super::*;
 use crate::node::{StartError, TelemetryMode};
 
@@ -49,13 +49,13 @@ fn cluster() -> ClusterId {
 }
 
 #[test]
-fn a_node_without_data_founds_nothing_unless_told_who_the_members_are() {
+fn an_empty_node_does_not_bootstrap_without_a_member_list() {
     let directory = tempfile::tempdir().unwrap();
     let alone = NodeSettings {
         directory: directory.path().to_owned(),
         ..settings(&[])
     };
-    let failure = company(&alone, NodeId::new(4), cluster()).unwrap_err();
+    let failure = initial_peers(&alone, NodeId::new(4), cluster()).unwrap_err();
     assert_eq!(failure.exit, Exit::Usage);
     assert!(
         failure.message.contains("--join 127.0.0.1:4801"),
@@ -63,18 +63,19 @@ fn a_node_without_data_founds_nothing_unless_told_who_the_members_are() {
     );
     files::write_atomically(&directory.path().join(IDENTITY_FILE), b"").unwrap();
     assert_eq!(
-        company(&alone, NodeId::new(4), cluster()),
-        Ok(Company::default())
+        initial_peers(&alone, NodeId::new(4), cluster()),
+        Ok(InitialPeers::default())
     );
     assert_eq!(
-        company(&settings(&[1]), NodeId::new(1), cluster()).map(|company| company.members.len()),
+        initial_peers(&settings(&[1]), NodeId::new(1), cluster())
+            .map(|initial_peers| initial_peers.members.len()),
         Ok(1)
     );
 }
 
 #[test]
-fn a_node_that_others_cannot_reach_as_told_is_refused() {
-    let failure = company(&settings(&[1, 2]), NodeId::new(2), cluster()).unwrap_err();
+fn a_node_not_listening_on_its_listed_addresses_is_refused() {
+    let failure = initial_peers(&settings(&[1, 2]), NodeId::new(2), cluster()).unwrap_err();
     assert_eq!(failure.exit, Exit::Usage);
     for port in ["client", "peer", "http"] {
         assert!(
@@ -86,7 +87,7 @@ fn a_node_that_others_cannot_reach_as_told_is_refused() {
         name: Some("west".to_owned()),
         ..settings(&[1, 2])
     };
-    let failure = company(&named, NodeId::new(1), cluster()).unwrap_err();
+    let failure = initial_peers(&named, NodeId::new(1), cluster()).unwrap_err();
     assert!(
         failure.message.contains("name n1 but --name west"),
         "{failure}"
@@ -94,7 +95,7 @@ fn a_node_that_others_cannot_reach_as_told_is_refused() {
 }
 
 #[test]
-fn a_path_through_a_file_is_told_from_one_that_is_not_writable() {
+fn a_path_through_a_file_and_an_unwritable_one_get_different_hints() {
     let hint = |kind: io::ErrorKind| {
         let failure = start_failure(&StartError::Directory(OpenError::Io {
             action: "create",
@@ -109,7 +110,7 @@ fn a_path_through_a_file_is_told_from_one_that_is_not_writable() {
 }
 
 #[test]
-fn only_what_may_heal_by_itself_is_worth_a_new_start() {
+fn only_transient_errors_suggest_a_restart() {
     let directory = |kind: io::ErrorKind| {
         start_failure(&StartError::Directory(OpenError::Io {
             action: "read",
@@ -166,7 +167,7 @@ fn a_quarantined_directory_is_refused_with_what_was_found_and_what_helps() {
 }
 
 #[test]
-fn a_node_that_joins_is_told_of_others_and_founds_nothing() {
+fn a_joining_node_gets_seeds_and_does_not_bootstrap() {
     let joins = |own: u16| {
         let settings = settings(&[1, 2]);
         let seeds = settings.members.iter().map(|member| member.peer.clone());
@@ -174,7 +175,7 @@ fn a_node_that_joins_is_told_of_others_and_founds_nothing() {
             seeds: seeds.collect(),
             ..settings
         };
-        company(&settings, NodeId::new(own), cluster())
+        initial_peers(&settings, NodeId::new(own), cluster())
     };
     let joiner = joins(4).unwrap();
     assert_eq!(joiner.members, BTreeMap::new());
@@ -195,7 +196,7 @@ fn a_node_that_joins_is_told_of_others_and_founds_nothing() {
 
 #[test]
 fn members_without_this_node_are_refused() {
-    let failure = company(&settings(&[1, 2]), NodeId::new(3), cluster()).unwrap_err();
+    let failure = initial_peers(&settings(&[1, 2]), NodeId::new(3), cluster()).unwrap_err();
     assert_eq!(failure.exit, Exit::Usage);
     assert!(failure.message.contains("node 3"), "{failure}");
 }
@@ -251,10 +252,10 @@ fn directories_of_others_are_refused() {
 }
 
 #[test]
-fn an_orphan_does_not_wait_for_a_handover() {
+fn an_orphan_does_not_wait_for_a_leadership_transfer() {
     let wanted = Duration::from_secs(5);
-    assert_eq!(End::ParentGone.grace(wanted), ORPHAN_GRACE);
-    assert_eq!(End::Terminated.grace(wanted), wanted);
-    assert_eq!(End::Interrupted.exit(), Exit::Interrupted);
-    assert_eq!(End::Terminated.exit(), Exit::Done);
+    assert_eq!(ShutdownCause::ParentGone.grace(wanted), ORPHAN_GRACE);
+    assert_eq!(ShutdownCause::Terminated.grace(wanted), wanted);
+    assert_eq!(ShutdownCause::Interrupted.exit(), Exit::Interrupted);
+    assert_eq!(ShutdownCause::Terminated.exit(), Exit::Done);
 }

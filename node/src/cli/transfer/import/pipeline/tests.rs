@@ -42,9 +42,9 @@ impl Sink for Held {
 }
 
 /// Answers every write at once.
-struct Willing;
+struct InstantSink;
 
-impl Sink for Willing {
+impl Sink for InstantSink {
     fn put(&self, _: Record) -> BoxFuture<'static, Result<Certainty, ClientError>> {
         Box::pin(std::future::ready(Ok(Certainty::Once)))
     }
@@ -96,7 +96,7 @@ macro_rules! settle {
 #[tokio::test]
 async fn all_records_are_counted_to_the_last_byte() {
     let text = thousand_records();
-    let mut pipeline = Pipeline::new(&Willing, 0, &|_| {});
+    let mut pipeline = Pipeline::new(&InstantSink, 0, &|_| {});
     assert!(matches!(pipeline.run(source(&text)).await, Stop::End));
     assert_eq!(
         pipeline.outcome(),
@@ -147,7 +147,7 @@ async fn a_key_that_is_being_written_waits() {
 }
 
 #[tokio::test]
-async fn what_is_under_way_is_bounded() {
+async fn writes_in_flight_are_bounded() {
     let sink = Held::default();
     let text = thousand_records();
     let mut pipeline = Pipeline::new(&sink, 0, &|_| {});
@@ -159,7 +159,7 @@ async fn what_is_under_way_is_bounded() {
 
 #[tokio::test]
 async fn a_fault_of_the_input_comes_after_what_was_read_before() {
-    let mut pipeline = Pipeline::new(&Willing, 100, &|_| {});
+    let mut pipeline = Pipeline::new(&InstantSink, 100, &|_| {});
     let stop = pipeline.run(source("a\t1\nwrong\nb\t2\n")).await;
     assert!(matches!(stop, Stop::Input(ReadError::Line { line: 2, .. })));
     assert_eq!(pipeline.outcome().records, 1);
@@ -173,7 +173,7 @@ async fn a_key_in_doubt_is_not_written_again() {
         let run = pipeline.run(source("a\t1\nb\t2\na\t3\n"));
         tokio::pin!(run);
         settle!(run);
-        sink.answer("a=1", Ok(Certainty::Perhaps));
+        sink.answer("a=1", Ok(Certainty::Retried));
         sink.answer("b=2", Ok(Certainty::Once));
         assert!(matches!(run.await, Stop::Doubtful { record: 3 }));
     }

@@ -4,7 +4,7 @@ use std::io::{self, BufRead};
 
 use super::LINE_BYTES_MAX;
 use super::ReadError;
-use crate::cli::base::text::without_mark;
+use crate::cli::base::text::without_bom;
 
 /// Counts bytes and lines as they are consumed.
 pub(super) struct Counted<R> {
@@ -27,7 +27,7 @@ impl<R: BufRead> Counted<R> {
             line_end: b'\n',
         };
         let head = text.available()?;
-        let mark = head.len() - without_mark(head).len();
+        let mark = head.len() - without_bom(head).len();
         // The last byte may be the CR of a CRLF.
         let (_, whole) = head.split_last().unwrap_or((&b'\n', &[]));
         if whole.contains(&b'\r') && !head.contains(&b'\n') {

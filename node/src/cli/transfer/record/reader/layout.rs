@@ -1,6 +1,6 @@
 //! Chooses the record layout from the options, the file name and the first line.
 
-use crate::cli::base::text::without_mark;
+use crate::cli::base::text::without_bom;
 
 /// Which fields of an object, or columns of a table, a record is made of.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl Layout {
         let packed = [".gz", ".gzip", ".zst", ".zstd"];
         let plain = packed.iter().find_map(|ending| lower.strip_suffix(ending));
         let plain = plain.unwrap_or(&lower);
-        let head = without_mark(head);
+        let head = without_bom(head);
         let mut lines = head.split(|byte| matches!(byte, b'\n' | b'\r'));
         let has_tab = lines.next().is_some_and(|line| line.contains(&b'\t'));
         let is_json = matches!(head.trim_ascii_start().first(), Some(b'{' | b'['));
@@ -67,7 +67,7 @@ impl Layout {
 
     /// Whether the first line of tsv, which has no header, could be one.
     pub(crate) fn is_like_header(head: &[u8]) -> bool {
-        let mut lines = without_mark(head).split(|byte| matches!(byte, b'\n' | b'\r'));
+        let mut lines = without_bom(head).split(|byte| matches!(byte, b'\n' | b'\r'));
         let first = lines.next().unwrap_or_default();
         first.eq_ignore_ascii_case(b"key\tvalue")
     }

@@ -23,7 +23,7 @@ enum Place {
     /// After the opening bracket.
     First,
     /// After a record in the array.
-    Behind,
+    AfterRecord,
 }
 
 impl Objects {
@@ -47,7 +47,7 @@ impl Objects {
     /// Text up to the end of a record was skipped.
     pub(super) fn skipped(&mut self) {
         if self.place == Place::First {
-            self.place = Place::Behind;
+            self.place = Place::AfterRecord;
         }
     }
 
@@ -62,10 +62,10 @@ impl Objects {
         };
         match (self.place, text.peek()?) {
             (Place::Outside, None) => return Ok(None),
-            (Place::First | Place::Behind, None) => {
+            (Place::First | Place::AfterRecord, None) => {
                 return Err(fault(text, "the array has no end: is the file cut short?"));
             }
-            (Place::First | Place::Behind, Some(b']')) => {
+            (Place::First | Place::AfterRecord, Some(b']')) => {
                 text.take(1)?;
                 text.skip_blanks()?;
                 self.place = Place::Outside;
@@ -74,11 +74,13 @@ impl Objects {
                     Some(_) => Err(fault(text, "something stands behind the end of the array")),
                 };
             }
-            (Place::Behind, Some(b',')) => {
+            (Place::AfterRecord, Some(b',')) => {
                 text.take(1)?;
                 text.skip_blanks()?;
             }
-            (Place::Behind, Some(_)) => return Err(fault(text, "no comma between two records")),
+            (Place::AfterRecord, Some(_)) => {
+                return Err(fault(text, "no comma between two records"));
+            }
             (Place::Outside | Place::First, Some(_)) => {}
         }
         let line = text.line();
@@ -86,7 +88,7 @@ impl Objects {
         let record = json::decode(&self.object, &self.columns);
         let record = record.map_err(|error| ReadError::Line { line, error })?;
         if self.place == Place::First {
-            self.place = Place::Behind;
+            self.place = Place::AfterRecord;
         }
         text.end_line()?;
         Ok(Some(record))

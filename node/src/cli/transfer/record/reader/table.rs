@@ -64,8 +64,8 @@ impl Table {
         while text.read_line(&mut line)? {
             // Excel's `sep=` line names the delimiter.
             if let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', _] = line[..] {
-                let told = delimiters.iter().position(|one| line.last() == Some(one));
-                delimiters = told.map_or(delimiters, |place| &delimiters[place..=place]);
+                let declared = delimiters.iter().position(|one| line.last() == Some(one));
+                delimiters = declared.map_or(delimiters, |place| &delimiters[place..=place]);
             } else if !is_blank(&line) {
                 break;
             }

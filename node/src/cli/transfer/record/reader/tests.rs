@@ -241,7 +241,7 @@ fn ambiguous_tables_are_refused_with_line_and_cause() {
 }
 
 #[test]
-fn every_layout_goes_on_behind_any_record() {
+fn every_layout_resumes_after_any_record() {
     for (layout, text) in [
         (Layout::Lines, "\u{feff}a\t1\r\n\r\nb\t2\r\nc\t3\r\n"),
         (

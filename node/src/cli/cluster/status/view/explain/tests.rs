@@ -3,7 +3,7 @@ use crate::cli::cluster::status::view::tests::{down, up};
 use crate::observe::status_report::ReportedLink;
 
 fn notes_of(answers: &[Answer]) -> Vec<String> {
-    notes(answers, &Judge::new(answers))
+    notes(answers, &Checker::new(answers))
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn voters_that_do_not_hear_each_other_are_named() {
 }
 
 #[test]
-fn a_full_disk_and_a_wrong_clock_are_told_although_all_is_well() {
+fn a_full_disk_and_clock_skew_are_reported_while_the_cluster_serves() {
     let mut leader = up(1, Some(1));
     let mut follower = up(2, Some(1));
     if let Some(report) = &mut follower.report {

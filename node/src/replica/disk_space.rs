@@ -7,7 +7,7 @@
 //! outcome. Refusals end automatically when space is free again.
 //!
 //! ```text
-//! every node: poll the disk -> report to the leader, which decides -> ports check `Room`
+//! every node: poll the disk -> report to the leader, which decides -> ports check `DiskSpace`
 //! ```
 
 mod message;
@@ -23,7 +23,7 @@ use kelp_seams::Monotonic;
 
 use crate::base::lock::lock;
 
-pub(crate) use message::{ROOM, decode_request, encode_reply};
+pub(crate) use message::{DISK_SPACE, decode_request, encode_reply};
 pub(crate) use monitor::{MonitorParts, watch};
 
 /// Lifetime of a disk report: several report intervals.
@@ -31,9 +31,9 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// The disk space state of the cluster, and the resulting refusal.
 #[derive(Default)]
-pub(crate) struct Room {
+pub(crate) struct DiskSpace {
     /// Whether `refusal` is set. Read for each write.
-    is_tight: AtomicBool,
+    is_refusing: AtomicBool,
     is_own_disk_full: AtomicBool,
     refusal: Mutex<Option<Arc<str>>>,
     full: Mutex<BTreeMap<NodeId, Monotonic>>,
@@ -41,10 +41,10 @@ pub(crate) struct Room {
     led_since: Mutex<Option<(Term, Monotonic)>>,
 }
 
-impl Room {
+impl DiskSpace {
     /// Why writes that add data are refused, if they are.
     pub(crate) fn refusal(&self) -> Option<Arc<str>> {
-        if !self.is_tight.load(Ordering::Relaxed) {
+        if !self.is_refusing.load(Ordering::Relaxed) {
             return None;
         }
         lock(&self.refusal).clone()
@@ -77,7 +77,7 @@ impl Room {
             (Some(_), None) => tracing::info!("disk space is free, writes are accepted"),
             _ => {}
         }
-        self.is_tight.store(reason.is_some(), Ordering::Relaxed);
+        self.is_refusing.store(reason.is_some(), Ordering::Relaxed);
         *refusal = reason;
     }
 
@@ -105,7 +105,7 @@ impl Room {
         now: Monotonic,
     ) -> Option<Arc<str>> {
         let mut full = lock(&self.full);
-        full.retain(|_, said| now.saturating_duration_since(*said) <= REPORT_AGE_MAX);
+        full.retain(|_, reported_at| now.saturating_duration_since(*reported_at) <= REPORT_AGE_MAX);
         let is_new = self.leads_newly(status.term, now);
         let voters = status.members.iter().filter(|(_, member)| member.voter);
         let without: Vec<String> = voters
@@ -114,9 +114,9 @@ impl Room {
             .map(|(_, member)| member.name.clone())
             .collect();
         let count = voters.clone().count();
-        let with_room = voters
+        let with_space = voters
             .filter(|(node, _)| (is_new || answering.contains(node)) && !full.contains_key(node));
-        if without.is_empty() || with_room.count() > count / 2 {
+        if without.is_empty() || with_space.count() > count / 2 {
             return None;
         }
         let names = without.join(", ");

@@ -15,7 +15,7 @@ const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 const OUTPUT_HIGH_WATER: usize = 1 << 20;
 
 /// Requests, replies and half-read input of one connection.
-pub(crate) struct Holdings {
+pub(crate) struct MemoryUse {
     share: Share,
     pub(crate) output: Output,
     /// Bytes of requests that have not been answered.
@@ -25,7 +25,7 @@ pub(crate) struct Holdings {
     input_bytes: usize,
 }
 
-impl Holdings {
+impl MemoryUse {
     pub(crate) fn new(port: &PortContext) -> Self {
         Self {
             share: port.budget.share(),
@@ -46,7 +46,7 @@ impl Holdings {
     /// One reply is always allowed, to guarantee progress. More must fit the limit and the budget.
     pub(crate) fn may_serve(&self) -> bool {
         let unsent = self.output.len() + self.waiting_bytes;
-        unsent == 0 || (unsent < OUTPUT_HIGH_WATER && self.has_room())
+        unsent == 0 || (unsent < OUTPUT_HIGH_WATER && self.has_budget())
     }
 
     /// Reports the connection's memory use, including its input buffer, to the budget.
@@ -56,8 +56,8 @@ impl Holdings {
     }
 
     /// True while the node's memory budget is not exhausted.
-    pub(crate) fn has_room(&self) -> bool {
-        self.share.has_room(self.bytes())
+    pub(crate) fn has_budget(&self) -> bool {
+        self.share.has_budget(self.bytes())
     }
 
     fn bytes(&self) -> usize {

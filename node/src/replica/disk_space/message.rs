@@ -7,11 +7,11 @@ use kelp_raft::{EnvelopeError, GroupId, NODE_KIND_FIRST, PeerReply, PeerRequest}
 use kelp_seams::WallMillis;
 
 /// Kind of the message.
-pub(crate) const ROOM: u8 = NODE_KIND_FIRST + 5;
+pub(crate) const DISK_SPACE: u8 = NODE_KIND_FIRST + 5;
 
 /// Bytes that are not a message of this version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RoomError {
+pub(crate) enum DiskSpaceError {
     #[error("malformed disk space message")]
     Malformed,
     #[error(transparent)]
@@ -20,7 +20,7 @@ pub(crate) enum RoomError {
 
 pub(super) fn encode_request(group: GroupId, is_full: bool) -> Bytes {
     PeerRequest {
-        kind: ROOM,
+        kind: DISK_SPACE,
         group,
         body: Bytes::copy_from_slice(&[u8::from(is_full)]),
     }
@@ -28,11 +28,11 @@ pub(super) fn encode_request(group: GroupId, is_full: bool) -> Bytes {
 }
 
 /// Returns whether the sender's disk is full.
-pub(crate) fn decode_request(body: &Bytes) -> Result<bool, RoomError> {
+pub(crate) fn decode_request(body: &Bytes) -> Result<bool, DiskSpaceError> {
     match &body[..] {
         [0] => Ok(false),
         [1] => Ok(true),
-        _ => Err(RoomError::Malformed),
+        _ => Err(DiskSpaceError::Malformed),
     }
 }
 
@@ -43,22 +43,22 @@ pub(crate) fn encode_reply(wall: WallMillis, leads: bool, refusal: Option<&str>)
     body.put_u8(u8::from(leads));
     body.put_slice(text.as_bytes());
     PeerReply {
-        kind: ROOM,
+        kind: DISK_SPACE,
         wall,
         body: body.freeze(),
     }
     .encode()
 }
 
-pub(super) fn decode_reply(reply: Bytes) -> Result<Answer, RoomError> {
+pub(super) fn decode_reply(reply: Bytes) -> Result<Answer, DiskSpaceError> {
     let PeerReply { kind, mut body, .. } = PeerReply::decode(reply)?;
-    let leads = body.try_get_u8().map_err(|_| RoomError::Malformed)?;
-    let text = String::from_utf8(body.into()).map_err(|_| RoomError::Malformed)?;
+    let leads = body.try_get_u8().map_err(|_| DiskSpaceError::Malformed)?;
+    let text = String::from_utf8(body.into()).map_err(|_| DiskSpaceError::Malformed)?;
     match (kind, leads) {
-        (ROOM, 0) if text.is_empty() => Ok(Answer::AskAnother),
-        (ROOM, 1) if text.is_empty() => Ok(Answer::Room),
-        (ROOM, 1) => Ok(Answer::Refused(text.into())),
-        _ => Err(RoomError::Malformed),
+        (DISK_SPACE, 0) if text.is_empty() => Ok(Answer::AskAnother),
+        (DISK_SPACE, 1) if text.is_empty() => Ok(Answer::DiskSpace),
+        (DISK_SPACE, 1) => Ok(Answer::Refused(text.into())),
+        _ => Err(DiskSpaceError::Malformed),
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) enum Answer {
     /// The receiver is not the leader.
     AskAnother,
     /// The cluster accepts more data.
-    Room,
+    DiskSpace,
     /// It does not, for this reason.
     Refused(Arc<str>),
 }

@@ -21,7 +21,7 @@ const REACHABLE_WITHIN: Duration = Duration::from_millis(2_500);
 
 /// The health data that this node's heartbeats carry.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Vitals {
+pub(crate) struct NodeHealth {
     pub(crate) role: HeartbeatRole,
     pub(crate) term: u64,
     pub(crate) committed: Option<u64>,
@@ -37,13 +37,13 @@ pub(crate) struct Vitals {
 pub(crate) struct Look {
     /// The other members.
     pub(crate) peers: BTreeSet<NodeId>,
-    pub(crate) vitals: Vitals,
+    pub(crate) vitals: NodeHealth,
 }
 
 /// The rest of the node.
-pub(crate) trait Surroundings: Send + Sync + 'static {
+pub(crate) trait HeartbeatHost: Send + Sync + 'static {
     /// The current peers and health data. Called for every heartbeat.
-    fn look(&self) -> Look;
+    fn inspect(&self) -> Look;
 
     /// The peers that are reached over TCP.
     fn reachable(&self) -> BTreeSet<NodeId>;
@@ -57,12 +57,12 @@ pub(crate) trait Surroundings: Send + Sync + 'static {
     /// The verification secret of `peer` with this key id.
     fn accepted_secret(&self, peer: NodeId, key: HeartbeatKeyId) -> Option<Arc<LinkSecret>>;
 
-    /// Refreshes the expensive values that [`Surroundings::look`] returns.
+    /// Refreshes the expensive values that [`HeartbeatHost::inspect`] returns.
     fn sample(&self) -> BoxFuture<'_, ()>;
 }
 
 /// The production implementation.
-pub(crate) struct NodeSurroundings {
+pub(crate) struct NodeHost {
     raft: Raft,
     database: Database,
     links: PeerLinks,
@@ -83,7 +83,7 @@ struct Sampled {
     syncs: [Vec<u64>; 2],
 }
 
-impl NodeSurroundings {
+impl NodeHost {
     pub(crate) fn new(
         raft: Raft,
         database: Database,
@@ -106,12 +106,12 @@ impl NodeSurroundings {
     }
 }
 
-impl Surroundings for NodeSurroundings {
-    fn look(&self) -> Look {
+impl HeartbeatHost for NodeHost {
+    fn inspect(&self) -> Look {
         let status = self.raft.status();
         let storage = self.database.metrics();
         let sampled = lock(&self.sampled);
-        let vitals = Vitals {
+        let vitals = NodeHealth {
             role: role(status.role),
             term: status.term.get(),
             committed: status.committed.map(LogIndex::get),

@@ -13,7 +13,7 @@ use crate::cli::base::failure::Exit;
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_millis(500);
 
 /// Waits for a shutdown trigger.
-pub(crate) struct Ends {
+pub(crate) struct Shutdown {
     terminate: unix::Signal,
     interrupt: unix::Signal,
     parent: Option<pipe::Receiver>,
@@ -21,13 +21,13 @@ pub(crate) struct Ends {
 
 /// The reason for a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum ShutdownCause {
     Terminated,
     Interrupted,
     ParentGone,
 }
 
-impl End {
+impl ShutdownCause {
     pub(crate) fn exit(self) -> Exit {
         match self {
             Self::Terminated | Self::ParentGone => Exit::Done,
@@ -50,7 +50,7 @@ const HARMLESS: [SignalKind; 3] = [
     SignalKind::user_defined2(),
 ];
 
-impl Ends {
+impl Shutdown {
     pub(crate) fn new(has_parent: bool) -> io::Result<Self> {
         for kind in HARMLESS {
             // tokio keeps the handler installed after the receiver is dropped.
@@ -70,7 +70,7 @@ impl Ends {
     }
 
     /// Cancel-safe.
-    pub(crate) async fn next(&mut self) -> End {
+    pub(crate) async fn next(&mut self) -> ShutdownCause {
         let parent = self.parent.as_ref();
         let parent_gone = async {
             match parent {
@@ -79,16 +79,16 @@ impl Ends {
             }
         };
         tokio::select! {
-            _ = self.terminate.recv() => End::Terminated,
-            _ = self.interrupt.recv() => End::Interrupted,
-            () = parent_gone => End::ParentGone,
+            _ = self.terminate.recv() => ShutdownCause::Terminated,
+            _ = self.interrupt.recv() => ShutdownCause::Interrupted,
+            () = parent_gone => ShutdownCause::ParentGone,
         }
     }
 
-    pub(crate) async fn signal(&mut self) -> End {
+    pub(crate) async fn signal(&mut self) -> ShutdownCause {
         tokio::select! {
-            _ = self.terminate.recv() => End::Terminated,
-            _ = self.interrupt.recv() => End::Interrupted,
+            _ = self.terminate.recv() => ShutdownCause::Terminated,
+            _ = self.interrupt.recv() => ShutdownCause::Interrupted,
         }
     }
 }

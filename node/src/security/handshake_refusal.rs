@@ -2,7 +2,7 @@
 
 /// The reason why a client connection was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DoorReason {
+pub enum HandshakeRefusal {
     /// The client connection limit is reached.
     Full,
     /// Too many connections have not said hello yet.
@@ -21,7 +21,7 @@ pub enum DoorReason {
     Distrusted,
 }
 
-impl DoorReason {
+impl HandshakeRefusal {
     /// All of them, in the order of their numbers.
     pub const ALL: [Self; 8] = [
         Self::Full,

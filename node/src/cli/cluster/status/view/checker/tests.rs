@@ -39,22 +39,22 @@ fn cut(answers: &mut [Answer], from: u16, to: u16) {
 }
 
 /// Returns health, tolerated failures, and whether node 3 serves reads and writes.
-fn judged(answers: &[Answer]) -> (Health, usize, Option<bool>, Option<bool>) {
-    let judge = Judge::new(answers);
+fn checked(answers: &[Answer]) -> (Health, usize, Option<bool>, Option<bool>) {
+    let checker = Checker::new(answers);
     let third = &answers[2];
     (
-        judge.health(),
-        judge.can_lose(),
-        judge.serves_reads(third),
-        judge.serves_writes(third),
+        checker.health(),
+        checker.can_lose(),
+        checker.serves_reads(third),
+        checker.serves_writes(third),
     )
 }
 
 #[test]
-fn a_whole_cluster_can_lose_what_is_beyond_a_majority() {
+fn a_healthy_cluster_can_lose_a_minority() {
     let well = (Health::Healthy, 1, Some(true), Some(true));
-    assert_eq!(judged(&nodes(3)), well);
-    assert_eq!(judged(&nodes(5)).1, 2);
+    assert_eq!(checked(&nodes(3)), well);
+    assert_eq!(checked(&nodes(5)).1, 2);
 }
 
 #[test]
@@ -62,8 +62,8 @@ fn a_node_that_the_leader_does_not_hear_counts_for_nothing_though_it_answers() {
     let mut answers = nodes(3);
     report(&mut answers, 1).answering = Some(vec![1, 2]);
     let expected = (Health::Degraded, 0, Some(false), Some(false));
-    assert_eq!(judged(&answers), expected);
-    assert_eq!(Judge::new(&answers).state(&answers[2]), "isolated");
+    assert_eq!(checked(&answers), expected);
+    assert_eq!(Checker::new(&answers).state(&answers[2]), "isolated");
 }
 
 #[test]
@@ -71,22 +71,22 @@ fn a_node_that_does_not_hear_the_leader_or_cannot_reach_it_serves_nothing() {
     let mut deaf = nodes(3);
     report(&mut deaf, 3).hears_leader = Some(false);
     assert_eq!(
-        judged(&deaf),
+        checked(&deaf),
         (Health::Degraded, 0, Some(false), Some(false))
     );
     let mut mute = nodes(3);
     cut(&mut mute, 3, 1);
     assert_eq!(
-        judged(&mute),
+        checked(&mute),
         (Health::Degraded, 0, Some(false), Some(false))
     );
 }
 
 #[test]
-fn a_leader_that_nobody_answers_leads_nobody() {
+fn a_leader_without_followers_has_no_quorum() {
     let mut answers = nodes(3);
     report(&mut answers, 1).hears_leader = Some(false);
-    assert_eq!(judged(&answers).0, Health::NoQuorum);
+    assert_eq!(checked(&answers).0, Health::NoQuorum);
 }
 
 #[test]
@@ -94,11 +94,11 @@ fn a_full_disk_serves_and_is_no_spare() {
     let mut answers = nodes(3);
     report(&mut answers, 3).disk_full = true;
     assert_eq!(
-        judged(&answers),
+        checked(&answers),
         (Health::Degraded, 0, Some(true), Some(true))
     );
     report(&mut answers, 1).no_room = Some("too few have space".to_owned());
-    assert_eq!(judged(&answers).3, Some(false));
+    assert_eq!(checked(&answers).3, Some(false));
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn an_expired_certificate_is_no_spare() {
     let mut answers = nodes(3);
     report(&mut answers, 3).certificate_left_s = Some(0);
     assert_eq!(
-        judged(&answers),
+        checked(&answers),
         (Health::Degraded, 0, Some(true), Some(true))
     );
 }
@@ -115,12 +115,12 @@ fn an_expired_certificate_is_no_spare() {
 fn followers_that_do_not_reach_each_other_could_not_go_on_without_the_leader() {
     let mut answers = nodes(3);
     cut(&mut answers, 2, 3);
-    assert_eq!(Judge::new(&answers).can_lose(), 0);
+    assert_eq!(Checker::new(&answers).can_lose(), 0);
     let mut answers = nodes(5);
     cut(&mut answers, 2, 3);
     cut(&mut answers, 4, 2);
     assert_eq!(
-        Judge::new(&answers).can_lose(),
+        Checker::new(&answers).can_lose(),
         1,
         "all but node 2 reach each other"
     );
@@ -130,12 +130,12 @@ fn followers_that_do_not_reach_each_other_could_not_go_on_without_the_leader() {
 fn a_member_that_only_the_leader_reaches_is_up_and_nobody_knows_what_it_serves() {
     let mut answers = nodes(3);
     answers[2] = down(3);
-    assert_eq!(judged(&answers), (Health::Degraded, 1, None, None));
-    assert_eq!(Judge::new(&answers).state(&answers[2]), "up");
+    assert_eq!(checked(&answers), (Health::Degraded, 1, None, None));
+    assert_eq!(Checker::new(&answers).state(&answers[2]), "up");
     report(&mut answers, 1).answering = Some(vec![1, 2]);
     assert_eq!(
-        judged(&answers),
+        checked(&answers),
         (Health::Degraded, 0, Some(false), Some(false))
     );
-    assert_eq!(Judge::new(&answers).state(&answers[2]), "down");
+    assert_eq!(Checker::new(&answers).state(&answers[2]), "down");
 }

@@ -4,15 +4,15 @@ use kelp_storage::Database;
 use tokio::sync::watch;
 
 /// Detects a poisoned database. Raft would notice only at its next append or vote.
-pub(super) struct Writing {
+pub(super) struct WriteFailure {
     failure: watch::Receiver<Option<String>>,
 }
 
-impl Writing {
+impl WriteFailure {
     pub(super) fn new(database: &Database) -> Self {
-        let (tell, failure) = watch::channel(None);
+        let (notify, failure) = watch::channel(None);
         database.on_poisoned(Box::new(move |error| {
-            tell.send_replace(Some(error.to_string()));
+            notify.send_replace(Some(error.to_string()));
         }));
         Self { failure }
     }
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_sync_is_told_although_raft_waits_for_nothing() {
+    fn a_failed_sync_is_reported_while_raft_is_idle() {
         let faults = FaultFs::over(MemFs::new());
         let clock = Arc::new(ManualClock::new());
         let executor = Arc::new(SteppedExecutor::new(clock.clone()));
@@ -56,9 +56,9 @@ mod tests {
         };
         let options = DatabaseOptions::for_tests();
         let database = Database::open(Path::new("/data"), options, seams).unwrap();
-        let writing = Writing::new(&database);
+        let write_failure = WriteFailure::new(&database);
         executor.run_until_idle();
-        assert_eq!(writing.failed().now_or_never(), None);
+        assert_eq!(write_failure.failed().now_or_never(), None);
         faults.add(FaultRule {
             name: Some("*.wal".to_owned()),
             ..FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5))
@@ -66,7 +66,7 @@ mod tests {
         let log = database.log(LogNumber::new(0)).unwrap();
         log.put_vote(b"vote", Box::new(drop)).unwrap();
         executor.run_until_idle();
-        let reason = writing.failed().now_or_never().expect("it is known");
+        let reason = write_failure.failed().now_or_never().expect("it is known");
         assert!(reason.contains("did not take a write"), "{reason}");
     }
 }

@@ -38,64 +38,65 @@ fn all() -> BTreeSet<NodeId> {
 
 #[test]
 fn a_full_disk_counts_when_another_voter_is_away() {
-    let (room, start) = (Room::default(), Monotonic::from_nanos(0));
+    let (disk_space, start) = (DiskSpace::default(), Monotonic::from_nanos(0));
     let two = BTreeSet::from([NodeId::new(1), NodeId::new(2)]);
-    assert_eq!(room.refusal_for_all(&status(3), &two, start), None);
-    room.report(NodeId::new(2), true, start);
-    let new = room.refusal_for_all(&status(3), &two, start);
+    assert_eq!(disk_space.refusal_for_all(&status(3), &two, start), None);
+    disk_space.report(NodeId::new(2), true, start);
+    let new = disk_space.refusal_for_all(&status(3), &two, start);
     assert_eq!(new, None, "a new leader does not know who is away");
     let now = start + REPORT_AGE_MAX;
-    assert!(room.refusal_for_all(&status(3), &two, now).is_some());
-    assert_eq!(room.refusal_for_all(&status(3), &all(), now), None);
+    assert!(disk_space.refusal_for_all(&status(3), &two, now).is_some());
+    assert_eq!(disk_space.refusal_for_all(&status(3), &all(), now), None);
     let next = RaftStatus {
         term: Term::new(2),
         ..status(3)
     };
-    assert_eq!(room.refusal_for_all(&next, &two, now), None);
+    assert_eq!(disk_space.refusal_for_all(&next, &two, now), None);
 }
 
 #[test]
-fn the_cluster_takes_data_while_a_majority_has_room() {
-    let (room, now) = (Room::default(), Monotonic::from_nanos(0));
+fn the_cluster_accepts_data_while_a_majority_has_space() {
+    let (disk_space, now) = (DiskSpace::default(), Monotonic::from_nanos(0));
     let status = status(3);
-    assert_eq!(room.refusal_for_all(&status, &all(), now), None);
-    room.report(NodeId::new(2), true, now);
-    assert_eq!(room.refusal_for_all(&status, &all(), now), None);
-    room.report(NodeId::new(3), true, now);
-    let refusal = room
+    assert_eq!(disk_space.refusal_for_all(&status, &all(), now), None);
+    disk_space.report(NodeId::new(2), true, now);
+    assert_eq!(disk_space.refusal_for_all(&status, &all(), now), None);
+    disk_space.report(NodeId::new(3), true, now);
+    let refusal = disk_space
         .refusal_for_all(&status, &all(), now)
         .expect("two are full");
     assert!(
         refusal.starts_with("the disks of n2, n3 are full"),
         "{refusal}"
     );
-    room.report(NodeId::new(2), false, now);
-    assert_eq!(room.refusal_for_all(&status, &all(), now), None);
+    disk_space.report(NodeId::new(2), false, now);
+    assert_eq!(disk_space.refusal_for_all(&status, &all(), now), None);
 }
 
 #[test]
 fn a_node_that_says_nothing_any_more_does_not_stop_the_others() {
-    let (room, now) = (Room::default(), Monotonic::from_nanos(0));
+    let (disk_space, now) = (DiskSpace::default(), Monotonic::from_nanos(0));
     for node in [2, 3] {
-        room.report(NodeId::new(node), true, now);
+        disk_space.report(NodeId::new(node), true, now);
     }
     let status = status(3);
     assert!(
-        room.refusal_for_all(&status, &all(), now + REPORT_AGE_MAX)
+        disk_space
+            .refusal_for_all(&status, &all(), now + REPORT_AGE_MAX)
             .is_some()
     );
     let later = now + REPORT_AGE_MAX + Duration::from_millis(1);
-    assert_eq!(room.refusal_for_all(&status, &all(), later), None);
+    assert_eq!(disk_space.refusal_for_all(&status, &all(), later), None);
 }
 
 #[test]
-fn a_reason_is_told_until_it_is_gone() {
-    let room = Room::default();
-    assert_eq!(room.refusal(), None);
-    room.decide(Some("full".into()));
-    assert_eq!(room.refusal().as_deref(), Some("full"));
-    room.decide(None);
-    assert_eq!(room.refusal(), None);
+fn a_refusal_is_reported_until_it_is_cleared() {
+    let disk_space = DiskSpace::default();
+    assert_eq!(disk_space.refusal(), None);
+    disk_space.decide(Some("full".into()));
+    assert_eq!(disk_space.refusal().as_deref(), Some("full"));
+    disk_space.decide(None);
+    assert_eq!(disk_space.refusal(), None);
 }
 
 #[test]
@@ -108,7 +109,7 @@ fn messages_keep_their_bytes_and_read_back() {
     let refused = encode_reply(wall, true, Some("full"));
     golden::check("room_reply.bin", &refused);
     assert_eq!(decode_reply(refused), Ok(Answer::Refused("full".into())));
-    let others = [(true, Answer::Room), (false, Answer::AskAnother)];
+    let others = [(true, Answer::DiskSpace), (false, Answer::AskAnother)];
     for (leads, expected) in others {
         assert_eq!(decode_reply(encode_reply(wall, leads, None)), Ok(expected));
     }

@@ -49,7 +49,7 @@ fn malformed_streams_get_their_replies_then_one_error_then_the_end() {
 }
 
 #[test]
-fn a_client_over_the_limit_is_told_and_gets_in_when_another_leaves() {
+fn a_client_over_the_limit_is_refused_until_another_leaves() {
     let options = ClusterOptions {
         limits: NodeLimits {
             connection_count_max: 2,
@@ -150,7 +150,7 @@ fn a_client_that_reads_no_replies_is_not_buffered_without_end() {
 }
 
 #[test]
-fn half_sent_commands_do_not_keep_the_room_of_others() {
+fn half_sent_commands_do_not_hold_the_memory_budget_of_others() {
     let options = ClusterOptions {
         limits: NodeLimits {
             held_bytes_max: 1 << 20,

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use kelp_client::{Client, ClientError, Executed, RequestOptions};
 
-use crate::cluster::{TestCluster, eventually, patient, runtime};
+use crate::cluster::{TestCluster, eventually, long_timeout, runtime};
 
 /// A timeout long enough for one attempt and short enough for polling.
-fn hasty() -> RequestOptions {
+fn short_timeout() -> RequestOptions {
     RequestOptions {
         timeout: Some(Duration::from_millis(300)),
         ..RequestOptions::default()
@@ -17,7 +17,7 @@ fn hasty() -> RequestOptions {
 /// Waits until a write is refused for lack of disk space, and returns the message.
 async fn refusal(client: &Client) -> String {
     eventually(
-        async || match client.put_with("more", "v", &hasty()).await {
+        async || match client.put_with("more", "v", &short_timeout()).await {
             Err(error) if error.to_string().contains("the disks of") => {
                 assert_eq!(error.executed(), Executed::No, "{error}");
                 Some(error.to_string())
@@ -29,7 +29,7 @@ async fn refusal(client: &Client) -> String {
 }
 
 async fn works_again(client: &Client) {
-    let put = async || client.put_with("more", "v", &hasty()).await.ok();
+    let put = async || client.put_with("more", "v", &short_timeout()).await.ok();
     eventually(put).await;
 }
 
@@ -47,12 +47,18 @@ fn a_node_with_a_full_disk_takes_data_that_the_others_have_space_for() {
         })
         .await;
         for at in 0..3 {
-            let written = cluster.client(at).put_with("key", "v", &patient()).await;
+            let written = cluster
+                .client(at)
+                .put_with("key", "v", &long_timeout())
+                .await;
             written.expect("a majority has space");
         }
         let report = cluster.report(full).await.expect("it answers");
         assert_eq!(report.no_room, None);
-        let deleted = cluster.client(full).delete_with("key", &patient()).await;
+        let deleted = cluster
+            .client(full)
+            .delete_with("key", &long_timeout())
+            .await;
         deleted.expect("a delete makes space");
         cluster.nodes[full].disk.set_free(u64::MAX);
         eventually(async || {
@@ -64,10 +70,10 @@ fn a_node_with_a_full_disk_takes_data_that_the_others_have_space_for() {
 }
 
 #[test]
-fn when_too_few_have_room_all_refuse_data_and_nobody_refuses_a_delete() -> Result<(), ClientError> {
+fn a_majority_of_full_disks_blocks_new_data_but_not_deletes() -> Result<(), ClientError> {
     let cluster = TestCluster::start(3);
     let runtime = runtime();
-    runtime.block_on(cluster.client(0).put_with("key", "v", &patient()))?;
+    runtime.block_on(cluster.client(0).put_with("key", "v", &long_timeout()))?;
     for at in [0, 1] {
         cluster.nodes[at].disk.set_free(0);
     }
@@ -75,8 +81,8 @@ fn when_too_few_have_room_all_refuse_data_and_nobody_refuses_a_delete() -> Resul
         let with_room = cluster.client(2);
         let text = refusal(&with_room).await;
         assert!(text.contains("the disks of n1, n2 are full"), "{text}");
-        assert!(with_room.get_with("key", &patient()).await?.is_some());
-        with_room.delete_with("key", &patient()).await?;
+        assert!(with_room.get_with("key", &long_timeout()).await?.is_some());
+        with_room.delete_with("key", &long_timeout()).await?;
         let report = cluster.report(2).await?;
         assert!(report.no_room.is_some(), "it says so");
         cluster.nodes[0].disk.set_free(u64::MAX);

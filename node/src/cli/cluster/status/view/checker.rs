@@ -15,7 +15,7 @@ pub(super) const LAG_MAX: u64 = 1_000;
 const LEADER_SILENCE_MAX_MS: u64 = 5_000;
 
 /// Evaluates the answers of all members together.
-pub(super) struct Judge<'a> {
+pub(super) struct Checker<'a> {
     answers: &'a [Answer],
     /// The leader of the newest term, even if it has no majority.
     pub(super) leader: Option<u16>,
@@ -25,7 +25,7 @@ pub(super) struct Judge<'a> {
     leading: Option<&'a StatusReport>,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Checker<'a> {
     pub(super) fn new(answers: &'a [Answer]) -> Self {
         let reports = || answers.iter().filter_map(|answer| answer.report.as_ref());
         let term = reports().map(|report| report.term).max().unwrap_or(0);
@@ -59,7 +59,8 @@ impl<'a> Judge<'a> {
     pub(super) fn health(&self) -> Health {
         if !self.has_quorum() {
             Health::NoQuorum
-        } else if self.answers.iter().all(|answer| self.is_well(answer)) && self.has_all_spares() {
+        } else if self.answers.iter().all(|answer| self.is_healthy(answer)) && self.has_all_spares()
+        {
             Health::Healthy
         } else {
             Health::Degraded
@@ -154,7 +155,7 @@ impl<'a> Judge<'a> {
     }
 
     /// Whether the member has its expected role, is caught up and has no known problem.
-    fn is_well(&self, answer: &Answer) -> bool {
+    fn is_healthy(&self, answer: &Answer) -> bool {
         let Some(report) = &answer.report else {
             return false;
         };

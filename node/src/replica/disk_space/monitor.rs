@@ -9,16 +9,16 @@ use kelp_storage::{Database, Reserve};
 use tokio::time::sleep;
 
 use super::message::{self, Answer};
-use super::{REPORT_AGE_MAX, Room};
+use super::{DiskSpace, REPORT_AGE_MAX};
 
 /// Poll interval. At a gigabyte per second the reserve lasts for half of it.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time for the leader to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Interval at which a leader with a full disk tries to transfer leadership.
-const HAND_OVER_EVERY: Duration = Duration::from_secs(10);
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Hysteresis: a full disk clears once free space exceeds the limit by this fraction of it.
 const CLEARS_ABOVE_DIVISOR: u64 = 4;
@@ -27,7 +27,7 @@ pub(crate) struct MonitorParts {
     pub(crate) group: GroupId,
     pub(crate) raft: Raft,
     pub(crate) bus: Arc<dyn PeerBus>,
-    pub(crate) room: Arc<Room>,
+    pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) database: Database,
     /// Released when the disk is almost completely full.
     pub(crate) reserve: Reserve,
@@ -42,16 +42,16 @@ pub(crate) async fn watch(parts: MonitorParts) {
     let mut monitor = Monitor {
         parts,
         is_full: false,
-        handed_over: None,
+        transferred_at: None,
         heard: None,
-        cannot_look: false,
+        poll_failed: false,
     };
     if monitor.parts.free_bytes_min == 0 {
         return;
     }
     loop {
         monitor.step().await;
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -59,11 +59,11 @@ struct Monitor {
     parts: MonitorParts,
     is_full: bool,
     /// The time of the last leadership transfer attempt.
-    handed_over: Option<Monotonic>,
+    transferred_at: Option<Monotonic>,
     /// The leader's last decision and its time.
     heard: Option<(Monotonic, Option<Arc<str>>)>,
     /// Whether a failure to read the free space was already logged.
-    cannot_look: bool,
+    poll_failed: bool,
 }
 
 impl Monitor {
@@ -73,25 +73,25 @@ impl Monitor {
         };
         let min = self.parts.free_bytes_min;
         self.is_full = free < min || (self.is_full && free < min + min / CLEARS_ABOVE_DIVISOR);
-        self.parts.room.note_own_disk(self.is_full, free, min);
+        self.parts.disk_space.note_own_disk(self.is_full, free, min);
         let status = self.parts.raft.status();
         let now = self.parts.clock.monotonic();
-        self.parts.room.report(status.node, self.is_full, now);
-        let said = if status.role == Role::Leader {
+        self.parts.disk_space.report(status.node, self.is_full, now);
+        let decision = if status.role == Role::Leader {
             Some(self.lead(&status, now).await)
         } else {
             self.ask(status.leader).await
         };
-        if let Some(said) = said {
-            self.heard = Some((now, said));
+        if let Some(decision) = decision {
+            self.heard = Some((now, decision));
         }
         // Keep the last decision for a while, or each election would end the refusal.
         let heard = self.heard.as_ref();
         let heard = heard.filter(|(at, _)| now.saturating_duration_since(*at) <= REPORT_AGE_MAX);
-        let of_cluster = heard.and_then(|(_, said)| said.clone());
+        let of_cluster = heard.and_then(|(_, decision)| decision.clone());
         let log_waits = self.parts.database.metrics().disk_full;
         let own = log_waits.then(own_refusal);
-        self.parts.room.decide(of_cluster.or(own));
+        self.parts.disk_space.decide(of_cluster.or(own));
     }
 
     /// Reads the free space, and releases or restores the reserve. Returns `None` on failure. A
@@ -117,11 +117,11 @@ impl Monitor {
         });
         match looked.await {
             Ok(Ok(free)) => {
-                self.cannot_look = false;
+                self.poll_failed = false;
                 Some(free)
             }
             Ok(Err(error)) => {
-                if !std::mem::replace(&mut self.cannot_look, true) {
+                if !std::mem::replace(&mut self.poll_failed, true) {
                     tracing::warn!(%error, "the system does not say how much disk space is free");
                 }
                 (error.kind() == std::io::ErrorKind::Unsupported).then_some(u64::MAX)
@@ -132,17 +132,17 @@ impl Monitor {
 
     /// Decides for the cluster. A leader with a full disk transfers leadership if it can.
     async fn lead(&mut self, status: &RaftStatus, now: Monotonic) -> Option<Arc<str>> {
-        let refusal = self
-            .parts
-            .room
-            .refusal_for_all(status, &self.parts.raft.answering(), now);
+        let refusal =
+            self.parts
+                .disk_space
+                .refusal_for_all(status, &self.parts.raft.answering(), now);
         let has_tried = self
-            .handed_over
-            .is_some_and(|at| now.saturating_duration_since(at) < HAND_OVER_EVERY);
+            .transferred_at
+            .is_some_and(|at| now.saturating_duration_since(at) < TRANSFER_INTERVAL);
         if self.is_full && refusal.is_none() && !has_tried {
-            self.handed_over = Some(now);
+            self.transferred_at = Some(now);
             let others = status.members.iter().filter(|(node, member)| {
-                member.voter && **node != status.node && !self.parts.room.is_full(**node)
+                member.voter && **node != status.node && !self.parts.disk_space.is_full(**node)
             });
             for (node, _) in others {
                 match self.parts.raft.transfer_leader(*node).await {
@@ -167,7 +167,7 @@ impl Monitor {
             .await;
         match message::decode_reply(reply.ok()?) {
             Ok(Answer::Refused(reason)) => Some(Some(reason)),
-            Ok(Answer::Room) => Some(None),
+            Ok(Answer::DiskSpace) => Some(None),
             Ok(Answer::AskAnother) => None,
             Err(error) => {
                 tracing::debug!(%error, "the leader does not say whether there is space");

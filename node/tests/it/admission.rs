@@ -23,7 +23,7 @@ async fn greet(address: &str) -> (RawConnection, RawReply) {
 }
 
 #[test]
-fn a_client_over_the_limit_is_told_and_gets_in_when_another_leaves() {
+fn a_client_over_the_limit_is_refused_until_another_leaves() {
     let cluster = limited(NodeLimits {
         connection_count_max: 3,
         ..NodeLimits::default()
