@@ -35,7 +35,7 @@ pub const CAUSES: &[(&str, RealCause)] = &[
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Samples before the fault.
-const WELL: usize = 12;
+const HEALTHY_SAMPLES: usize = 12;
 
 /// Timestamp series that rules compare with the current time, which starts at 0 in rule tests.
 const TIMES: [&str; 2] = [
@@ -49,7 +49,7 @@ fn restarts(program: &Path) -> Result<Sampled> {
     let folder = tempfile::tempdir()?;
     let cluster = DevCluster::start(program, &folder.path().join("cluster"))?;
     let mut sampled = Sampled::new(INTERVAL);
-    sample(&cluster, &mut sampled, WELL)?;
+    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
     sampled.fault_after = sampled.count;
     for _ in 0..4 {
         for action in ["kill", "start"] {
@@ -77,7 +77,7 @@ fn slow_syncs(program: &Path) -> Result<Sampled> {
     let directory = folder.path().join("cluster");
     let mut sampled = Sampled::new(INTERVAL);
     let cluster = DevCluster::start(program, &directory)?;
-    written(program, &cluster, &mut sampled, WELL)?;
+    written(program, &cluster, &mut sampled, HEALTHY_SAMPLES)?;
     sampled.fault_after = sampled.count;
     cluster.stop()?;
     let (source, library) = (folder.path().join("slow.c"), folder.path().join("slow.so"));
@@ -148,7 +148,7 @@ fn descriptors(program: &Path) -> Result<Sampled> {
     let folder = tempfile::tempdir()?;
     let cluster = DevCluster::start(program, &folder.path().join("cluster"))?;
     let mut sampled = Sampled::new(INTERVAL);
-    sample(&cluster, &mut sampled, WELL)?;
+    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
     sampled.fault_after = sampled.count;
     let node = cluster.node(1)?;
     let pid = node.pid.context("node 1 is down")?;
@@ -181,7 +181,7 @@ fn certificate(program: &Path, days: u32) -> Result<Sampled> {
     let directory = folder.path().join("cluster");
     let cluster = DevCluster::start(program, &directory)?;
     let mut sampled = Sampled::new(INTERVAL);
-    sample(&cluster, &mut sampled, WELL)?;
+    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
     sampled.fault_after = sampled.count;
     cluster.stop()?;
     let certificates = directory.join("certs");
@@ -214,7 +214,7 @@ fn refused_clients(program: &Path) -> Result<Sampled> {
     let folder = tempfile::tempdir()?;
     let cluster = DevCluster::start(program, &folder.path().join("cluster"))?;
     let mut sampled = Sampled::new(INTERVAL);
-    sample(&cluster, &mut sampled, WELL)?;
+    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
     sampled.fault_after = sampled.count;
     for _ in 0..3 {
         let mut client = TcpStream::connect(&cluster.node(1)?.client)?;
@@ -238,7 +238,7 @@ fn old_backup(program: &Path) -> Result<Sampled> {
         .status()?;
     ensure!(taken.success(), "no backup: {taken}");
     let mut sampled = Sampled::new(INTERVAL);
-    sample(&cluster, &mut sampled, WELL)?;
+    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
     sampled.fault_after = sampled.count;
     sample_later(&cluster, &mut sampled, 12, 3 * DAY)?;
     cluster.stop()?;

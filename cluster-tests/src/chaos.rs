@@ -7,7 +7,7 @@
 //! applied index and chain hash, data that the ledger allows, and the correct counter value.
 
 mod adder;
-mod journey;
+mod membership;
 mod nodes;
 mod resources;
 mod rounds;
@@ -30,7 +30,7 @@ use rounds::Progress;
 use writer::Writer;
 
 pub use adder::Additions;
-pub use journey::{JourneyReport, run as run_journey};
+pub use membership::{MembershipReport, run as run_membership};
 pub use resources::NodeResources;
 pub use rounds::RoundReport;
 
@@ -110,7 +110,7 @@ pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<Ch
     let counter = Bytes::from(format!("chaos/{:016x}/counter", options.seed));
     let mut adders = JoinSet::new();
     for _ in 0..ADDERS {
-        let client = nodes.patient_client()?;
+        let client = nodes.retrying_client()?;
         adders.spawn(Additions::run(client, counter.clone(), stopped.clone()));
     }
     if options.fill {

@@ -14,12 +14,12 @@ pub mod alerts;
 pub mod chaos;
 mod dev_cluster;
 mod ledger;
-mod patience;
+mod polling;
 mod program;
 pub mod sim;
 
 pub use dev_cluster::{ClusterNode, DevCluster};
 pub use kelp_history as history;
 pub use ledger::{Effect, Ledger, Outcome, Violation};
-pub use patience::until;
+pub use polling::until;
 pub use program::kelp_program;

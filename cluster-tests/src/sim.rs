@@ -42,8 +42,8 @@ pub mod workload;
 pub mod world;
 
 pub use disk::{
-    AtlasMode, Damage, DamageDone, DamageTarget, DiskCounters, DiskFault, DiskFaultKind, DiskSpeed,
-    Expectation, FaultAtlas, FileClass, IoBatch, IoTime, Lasts, SimDisk,
+    Damage, DamageBudget, DamageDone, DamageMode, DamageTarget, DiskCounters, DiskFault,
+    DiskFaultKind, DiskSpeed, Expectation, FileClass, IoBatch, IoTime, Lasts, SimDisk,
 };
 pub use executor::SimExecutor;
 pub use facts::{Fact, Facts};
@@ -51,7 +51,7 @@ pub use failure::Failure;
 pub use host::Host;
 pub use invariants::{CommittedLog, InvariantViolation, Invariants};
 pub use machine::Machine;
-pub use net::{Cut, Death, NetCounters, Network, Weather};
+pub use net::{Cut, Death, NetCounters, NetProfile, Network};
 pub use report::{Outcome, Report};
 pub use rng::SimRng;
 pub use trace::Trace;

@@ -16,18 +16,18 @@ use kelp_cluster_tests::kelp_program;
 use rustix::process::{Pid, Signal};
 
 /// Longer than any reply takes on a busy machine. Certificate errors are reported much sooner.
-const PATIENCE: &str = "60s";
+const TIMEOUT: &str = "60s";
 
 /// An unprivileged user.
 const NOBODY: u32 = 65_534;
 
 /// A working directory and the `kelp` binary.
-struct Stage {
+struct Fixture {
     program: PathBuf,
     folder: tempfile::TempDir,
 }
 
-impl Stage {
+impl Fixture {
     fn new() -> Self {
         Self {
             program: kelp_program().expect("it was built before"),
@@ -156,9 +156,9 @@ impl Drop for RunningNode {
 }
 
 #[test]
-fn a_wrong_command_line_is_told_before_anything_is_touched() {
-    let stage = Stage::new();
-    stage.certify("");
+fn a_wrong_command_line_is_reported_before_any_change() {
+    let fixture = Fixture::new();
+    fixture.certify("");
     let start = "start --dir data --certs n1";
     for (line, says) in [
         ("get key --bogus", "unexpected argument '--bogus'"),
@@ -188,18 +188,18 @@ fn a_wrong_command_line_is_told_before_anything_is_touched() {
         ("dev --nodes 0", "--nodes"),
         ("dev node start 1 --dir absent", "no development cluster"),
     ] {
-        stage.check(line, 2, says);
+        fixture.check(line, 2, says);
     }
-    assert!(!stage.path("data").exists());
+    assert!(!fixture.path("data").exists());
 }
 
 #[test]
 fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
-    let stage = Stage::new();
-    stage.certify("");
-    fs::create_dir(stage.path("foreign")).unwrap();
-    fs::write(stage.path("foreign/notes"), "precious").unwrap();
-    fs::write(stage.path("file"), "precious").unwrap();
+    let fixture = Fixture::new();
+    fixture.certify("");
+    fs::create_dir(fixture.path("foreign")).unwrap();
+    fs::write(fixture.path("foreign/notes"), "precious").unwrap();
+    fs::write(fixture.path("file"), "precious").unwrap();
     for (directory, says) in [
         ("foreign", "holds notes"),
         ("file", "is a file"),
@@ -210,14 +210,17 @@ fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
         let start = format!(
             "start --dir {directory} --certs n1 --join 127.0.0.1:4801 --log error,openraft=off"
         );
-        stage.check(&start, 5, says);
-        stage.check(&format!("dev --base-port 0 --dir {directory}"), 5, says);
+        fixture.check(&start, 5, says);
+        fixture.check(&format!("dev --base-port 0 --dir {directory}"), 5, says);
     }
-    let names: Vec<_> = fs::read_dir(stage.path("foreign")).unwrap().collect();
+    let names: Vec<_> = fs::read_dir(fixture.path("foreign")).unwrap().collect();
     assert_eq!(names.len(), 1);
-    assert_eq!(fs::read(stage.path("foreign/notes")).unwrap(), b"precious");
-    assert_eq!(fs::read(stage.path("file")).unwrap(), b"precious");
-    stage.check(
+    assert_eq!(
+        fs::read(fixture.path("foreign/notes")).unwrap(),
+        b"precious"
+    );
+    assert_eq!(fs::read(fixture.path("file")).unwrap(), b"precious");
+    fixture.check(
         "certs issue --ca-dir ca --node 1 --out n1",
         5,
         "exists already",
@@ -226,75 +229,75 @@ fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
 
 #[test]
 fn without_a_node_every_command_is_unavailable_and_says_how_to_start_one() {
-    let stage = Stage::new();
+    let fixture = Fixture::new();
     for command in ["get key", "put key value", "del key", "scan", "status"] {
         let line = format!("{command} --endpoints 127.0.0.1:1 --timeout 300ms");
-        stage.check(&line, 3, "`kelp dev` or `kelp start`");
+        fixture.check(&line, 3, "`kelp dev` or `kelp start`");
     }
 }
 
 #[test]
 fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
-    let stage = Stage::new();
-    stage.certify("");
-    stage.certify("other-");
+    let fixture = Fixture::new();
+    fixture.certify("");
+    fixture.certify("other-");
     let port = free_ports(3);
     let (peer, http) = (port + 1, port + 2);
     let listeners = format!(
         "--client 127.0.0.1:{port} --peer 127.0.0.1:{peer} --http 127.0.0.1:{http} --log error,openraft=off"
     );
     let join = format!("--join 127.0.0.1:{peer}");
-    let reach = format!("--endpoints 127.0.0.1:{port} --timeout {PATIENCE}");
+    let reach = format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}");
 
-    let node = stage.start(&format!("start --dir data --certs n1 {listeners} {join}"));
-    stage.check(&format!("put key value {reach}"), 0, "");
-    refuses_bad_requests(&stage, &reach);
-    refuses_wrong_certificates(&stage, &reach);
-    ends_a_watch_that_nobody_reads(&stage, &reach);
-    stage.check(&format!("backup data {reach}"), 5, "is no backup");
-    stage.check(&format!("backup copy {reach}"), 0, "");
-    stage.check("recover --dir data", 5, "must not run");
+    let node = fixture.start(&format!("start --dir data --certs n1 {listeners} {join}"));
+    fixture.check(&format!("put key value {reach}"), 0, "");
+    refuses_bad_requests(&fixture, &reach);
+    refuses_wrong_certificates(&fixture, &reach);
+    ends_a_watch_that_nobody_reads(&fixture, &reach);
+    fixture.check(&format!("backup data {reach}"), 5, "is no backup");
+    fixture.check(&format!("backup copy {reach}"), 0, "");
+    fixture.check("recover --dir data", 5, "must not run");
 
     let elsewhere = format!("start --dir elsewhere --certs n1 {listeners} {join}");
-    stage.check(&elsewhere, 3, "choose another with --client");
-    stage.check(&format!("dev --dir dev --base-port {port}"), 3, "is taken");
+    fixture.check(&elsewhere, 3, "choose another with --client");
+    fixture.check(&format!("dev --dir dev --base-port {port}"), 3, "is taken");
     let again = format!("start --dir data --certs n1 {listeners}");
-    stage.check(&again, 5, "is open already");
+    fixture.check(&again, 5, "is open already");
     assert_eq!(node.end(Signal::TERM), Some(0));
 
-    finds_damage_in_a_backup(&stage);
-    refuses_wrong_restores(&stage);
+    finds_damage_in_a_backup(&fixture);
+    refuses_wrong_restores(&fixture);
 
     let stranger = format!("start --dir data --certs other-n1 {listeners}");
-    stage.check(&stranger, 5, "data belongs to node 1 of cluster");
+    fixture.check(&stranger, 5, "data belongs to node 1 of cluster");
     // This file detects a copied directory, if the file system has creation times.
-    let origin = stage.path("data/ORIGIN");
+    let origin = fixture.path("data/ORIGIN");
     if fs::metadata(&origin).unwrap().created().is_ok() {
-        fs::create_dir(stage.path("copied")).unwrap();
-        fs::copy(&origin, stage.path("copied/ORIGIN")).unwrap();
+        fs::create_dir(fixture.path("copied")).unwrap();
+        fs::copy(&origin, fixture.path("copied/ORIGIN")).unwrap();
         let copied = format!("start --dir copied --certs n1 {listeners} {join}");
-        stage.check(&copied, 5, "is a copy of the data directory");
+        fixture.check(&copied, 5, "is a copy of the data directory");
     }
 
     // A renamed directory is not a copy. The member list is in the log by now.
-    fs::rename(stage.path("data"), stage.path("renamed")).unwrap();
-    let node = stage.start(&format!("start --dir renamed --certs n1 {listeners}"));
-    let output = stage.run(&format!("get key {reach}"), b"");
+    fs::rename(fixture.path("data"), fixture.path("renamed")).unwrap();
+    let node = fixture.start(&format!("start --dir renamed --certs n1 {listeners}"));
+    let output = fixture.run(&format!("get key {reach}"), b"");
     assert_eq!(output.stdout, b"value\n");
     assert_eq!(node.end(Signal::INT), Some(130));
 }
 
 #[test]
 fn the_list_of_members_is_needed_only_once() {
-    let stage = Stage::new();
-    stage.certify("");
-    stage.certify_node("", 2);
-    stage.certify_node("", 3);
+    let fixture = Fixture::new();
+    fixture.certify("");
+    fixture.certify_node("", 2);
+    fixture.certify_node("", 3);
     let first = free_ports(9);
     let client = |node: u16| first + 3 * (node - 1);
     let start = |node: u16, list: &str| {
         let port = client(node);
-        stage.start(&format!(
+        fixture.start(&format!(
             "start --dir data{node} --certs n{node} --client 127.0.0.1:{port} \
              --peer 127.0.0.1:{} --http 127.0.0.1:{} --log error,openraft=off {list}",
             port + 1,
@@ -311,8 +314,8 @@ fn the_list_of_members_is_needed_only_once() {
         let nodes: Vec<RunningNode> = (1..=3).map(|node| start(node, list)).collect();
         for node in 1..=3 {
             let port = client(node);
-            let reach = format!("--endpoints 127.0.0.1:{port} --timeout {PATIENCE}");
-            stage.check(&format!("put key{node} value {reach}"), 0, "");
+            let reach = format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}");
+            fixture.check(&format!("put key{node} value {reach}"), 0, "");
         }
         drop(nodes);
     }
@@ -320,8 +323,8 @@ fn the_list_of_members_is_needed_only_once() {
 
 #[test]
 fn a_node_goes_on_when_its_log_lines_cannot_be_written() {
-    let stage = Stage::new();
-    stage.certify("");
+    let fixture = Fixture::new();
+    fixture.certify("");
     let port = free_ports(3);
     let full = fs::File::options().write(true).open("/dev/full");
     let line = format!(
@@ -331,19 +334,19 @@ fn a_node_goes_on_when_its_log_lines_cannot_be_written() {
         port + 2,
         port + 1,
     );
-    let mut command = stage.command(&line);
+    let mut command = fixture.command(&line);
     let child = command.stderr(full.expect("every Linux has it")).spawn();
     let node = RunningNode(child.expect("the program starts"));
-    let reach = format!("--endpoints 127.0.0.1:{port} --timeout {PATIENCE}");
-    stage.check(&format!("put key value {reach}"), 0, "");
-    stage.check(&format!("get key {reach}"), 0, "");
+    let reach = format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}");
+    fixture.check(&format!("put key value {reach}"), 0, "");
+    fixture.check(&format!("get key {reach}"), 0, "");
     drop(node);
 }
 
 /// Expects no running node and a backup in `copy`, which it leaves intact.
-fn finds_damage_in_a_backup(stage: &Stage) {
-    stage.check("backup verify copy", 0, "");
-    let files = fs::read_dir(stage.path("copy")).expect("it was made");
+fn finds_damage_in_a_backup(fixture: &Fixture) {
+    fixture.check("backup verify copy", 0, "");
+    let files = fs::read_dir(fixture.path("copy")).expect("it was made");
     let mut names: Vec<String> = files
         .map(|file| file.expect("the folder can be read").file_name())
         .map(|name| name.into_string().expect("it is text"))
@@ -352,56 +355,56 @@ fn finds_damage_in_a_backup(stage: &Stage) {
     names.sort();
     assert!(names.len() > 1, "it has data: {names:?}");
     for name in names {
-        let path = stage.path("copy").join(&name);
+        let path = fixture.path("copy").join(&name);
         let whole = fs::read(&path).expect("it is a file");
         let mut damaged = whole.clone();
         damaged[whole.len() / 2] ^= 1;
         fs::write(&path, damaged).expect("it can be written");
         let says = format!("copy/{name} is damaged");
-        stage.check("backup verify copy", 5, &says);
+        fixture.check("backup verify copy", 5, &says);
         fs::write(&path, whole).expect("it can be written");
     }
 }
 
 /// The node does not run, and `copy` is a backup of it.
-fn refuses_wrong_restores(stage: &Stage) {
-    stage.check("recover --dir nowhere", 5, "not the data of a node");
-    stage.check("rebuild --dir nowhere", 5, "not the data of a node");
-    stage.check("rebuild --dir data", 5, "is not quarantined");
-    shows_what_is_in_files(stage);
-    looks_at_what_it_cannot_write(stage);
-    stage.check("recover --dir data --unsafe", 5, "is the only voter");
+fn refuses_wrong_restores(fixture: &Fixture) {
+    fixture.check("recover --dir nowhere", 5, "not the data of a node");
+    fixture.check("rebuild --dir nowhere", 5, "not the data of a node");
+    fixture.check("rebuild --dir data", 5, "is not quarantined");
+    shows_what_is_in_files(fixture);
+    inspects_read_only_files(fixture);
+    fixture.check("recover --dir data --unsafe", 5, "is the only voter");
     for (line, says) in [
         ("nowhere --dir new --certs other-n1", "no finished backup"),
         ("copy --dir data --certs other-n1", "is not empty"),
         ("copy --dir new --certs n1", "of this very cluster"),
     ] {
-        stage.check(&format!("restore {line}"), 5, says);
+        fixture.check(&format!("restore {line}"), 5, says);
     }
-    stage.check("restore copy --dir new/ --certs other-n1", 0, "");
+    fixture.check("restore copy --dir new/ --certs other-n1", 0, "");
 }
 
 /// The node wrote `key`, and does not run any more.
-fn shows_what_is_in_files(stage: &Stage) {
+fn shows_what_is_in_files(fixture: &Fixture) {
     for (line, says) in [
         ("debug verify data", " are whole, 0 are not"),
         ("debug wal data", ": entry "),
         ("debug manifest data", "keyspace"),
         ("debug log data", "committed"),
     ] {
-        let output = stage.run(line, b"");
+        let output = fixture.run(line, b"");
         let text = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(0), "{line}: {text}");
         assert!(text.contains(says), "{line}: {text}");
     }
-    stage.check("debug verify nowhere", 5, "nowhere");
-    stage.check("debug sst data 999999.sst", 5, "999999.sst");
-    stage.check("debug sst data ../key", 5, "../key");
+    fixture.check("debug verify nowhere", 5, "nowhere");
+    fixture.check("debug sst data 999999.sst", 5, "999999.sst");
+    fixture.check("debug sst data ../key", 5, "../key");
 }
 
 /// The watch must exit even though it has no changes to print.
-fn ends_a_watch_that_nobody_reads(stage: &Stage, reach: &str) {
-    let mut command = stage.command(&format!("watch quiet {reach}"));
+fn ends_a_watch_that_nobody_reads(fixture: &Fixture, reach: &str) {
+    let mut command = fixture.command(&format!("watch quiet {reach}"));
     let mut watch = command.stdout(Stdio::piped()).spawn();
     let watch = watch.as_mut().expect("the program starts");
     drop(watch.stdout.take());
@@ -409,19 +412,19 @@ fn ends_a_watch_that_nobody_reads(stage: &Stage, reach: &str) {
 }
 
 /// `data` and `copy` as on a read-only disk, for a user who is not root.
-fn looks_at_what_it_cannot_write(stage: &Stage) {
+fn inspects_read_only_files(fixture: &Fixture) {
     let allow = |name: &str, mode: u32| {
         let permissions = fs::Permissions::from_mode(mode);
-        fs::set_permissions(stage.path(name), permissions).expect("it is ours");
+        fs::set_permissions(fixture.path(name), permissions).expect("it is ours");
     };
     // The folders above the usual place may be closed to that user.
-    let program = stage.path("kelp");
-    fs::copy(&stage.program, &program).expect("there is space");
+    let program = fixture.path("kelp");
+    fs::copy(&fixture.program, &program).expect("there is space");
     allow("", 0o755);
     let allow_all = |directory: u32, file: u32| {
         for name in ["data", "copy"] {
             allow(name, 0o755);
-            for found in fs::read_dir(stage.path(name)).expect("it is a folder") {
+            for found in fs::read_dir(fixture.path(name)).expect("it is a folder") {
                 let found = found.expect("it can be read").file_name();
                 allow(&format!("{name}/{}", found.to_string_lossy()), file);
             }
@@ -435,7 +438,7 @@ fn looks_at_what_it_cannot_write(stage: &Stage) {
         ("backup verify copy", 0, "all whole"),
         ("recover --dir data", 5, "copy the directory to where"),
     ] {
-        let mut command = stage.command_of(&program, line);
+        let mut command = fixture.command_of(&program, line);
         if rustix::process::geteuid().is_root() {
             command.uid(NOBODY).gid(NOBODY);
         }
@@ -448,34 +451,34 @@ fn looks_at_what_it_cannot_write(stage: &Stage) {
     allow_all(0o700, 0o600);
 }
 
-fn refuses_bad_requests(stage: &Stage, reach: &str) {
+fn refuses_bad_requests(fixture: &Fixture, reach: &str) {
     let long_key = "k".repeat(32 * 1024 + 1);
     let value_bytes = 8 * 1024 * 1024;
-    stage.check(&format!("get absent {reach}"), 1, "no key 'absent'");
-    stage.check(&format!("del absent {reach}"), 1, "no key 'absent'");
-    stage.check(&format!("put '' value {reach}"), 5, "key is empty");
-    stage.check(&format!("get '' {reach}"), 5, "key is empty");
+    fixture.check(&format!("get absent {reach}"), 1, "no key 'absent'");
+    fixture.check(&format!("del absent {reach}"), 1, "no key 'absent'");
+    fixture.check(&format!("put '' value {reach}"), 5, "key is empty");
+    fixture.check(&format!("get '' {reach}"), 5, "key is empty");
     let oversize = format!("put {long_key} value {reach}");
-    stage.check(&oversize, 5, "over the limit of 32768");
+    fixture.check(&oversize, 5, "over the limit of 32768");
     let put = format!("put big - {reach}");
-    stage.check_with(&put, &vec![0; value_bytes + 1], 5, "over the limit");
-    stage.check_with(&put, &vec![0; value_bytes], 0, "");
-    stage.check(&format!("scan z a {reach}"), 2, "before its start");
-    stage.check(&format!("status {reach}"), 0, "");
+    fixture.check_with(&put, &vec![0; value_bytes + 1], 5, "over the limit");
+    fixture.check_with(&put, &vec![0; value_bytes], 0, "");
+    fixture.check(&format!("scan z a {reach}"), 2, "before its start");
+    fixture.check(&format!("status {reach}"), 0, "");
 }
 
-fn refuses_wrong_certificates(stage: &Stage, reach: &str) {
+fn refuses_wrong_certificates(fixture: &Fixture, reach: &str) {
     let bundle = |ca: &str, own: &str| {
         format!("{reach} --ca {ca}/ca.crt --cert {own}/client.crt --key {own}/client.key")
     };
     let right = bundle("client", "client");
-    stage.check(&format!("get absent {right}"), 1, "");
+    fixture.check(&format!("get absent {right}"), 1, "");
     for wrong in [
         bundle("other-client", "other-client"),
         bundle("client", "other-client"),
     ] {
         for command in ["get key", "put key lost", "scan", "status", "bench"] {
-            stage.check(&format!("{command} {wrong}"), 5, "--ca, --cert and --key");
+            fixture.check(&format!("{command} {wrong}"), 5, "--ca, --cert and --key");
         }
     }
 }

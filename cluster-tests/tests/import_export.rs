@@ -14,7 +14,7 @@ use kelp_cluster_tests::{DevCluster, kelp_program};
 const INDEX: &str = include_str!("../testdata/debian-packages.txt");
 
 /// Longer than any command takes on a busy machine.
-const PATIENCE: &str = "60s";
+const TIMEOUT: &str = "60s";
 
 /// Package names and their stanzas, as `kelp` shall hold them.
 fn packages() -> BTreeMap<String, String> {
@@ -42,7 +42,7 @@ fn json_lines<'a>(records: impl IntoIterator<Item = (&'a String, &'a String)>) -
 fn kelp(endpoint: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(kelp_program().expect("it was built before"));
     command
-        .args(["--endpoints", endpoint, "--timeout", PATIENCE])
+        .args(["--endpoints", endpoint, "--timeout", TIMEOUT])
         .args(arguments);
     command.output().expect("the program starts")
 }

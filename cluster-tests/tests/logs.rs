@@ -92,7 +92,7 @@ async fn a_dead_leader_costs_a_line_when_it_goes_and_one_when_it_returns() {
 }
 
 #[tokio::test]
-async fn who_clears_data_or_changes_the_cluster_is_logged_and_in_the_slow_log() {
+async fn admin_actions_are_in_the_log_and_the_slow_log() {
     let directory = tempfile::tempdir().unwrap();
     let program = kelp_program().unwrap();
     let cluster = DevCluster::start(&program, &directory.path().join("c")).unwrap();

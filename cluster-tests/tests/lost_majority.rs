@@ -13,7 +13,7 @@ use kelp_client::{Client, Executed};
 use kelp_cluster_tests::{ClusterNode, DevCluster, kelp_program};
 
 /// Longer than an election takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
 async fn writes_resume_when_one_of_the_lost_returns_or_is_given_up() {
@@ -42,7 +42,7 @@ async fn writes_resume_when_one_of_the_lost_returns_or_is_given_up() {
     );
 
     cluster.restart(2).unwrap();
-    let resumed = tokio::time::timeout(PATIENCE, async {
+    let resumed = tokio::time::timeout(TIMEOUT, async {
         while client.put("key", "after").await.is_err() {}
     });
     resumed
@@ -53,7 +53,7 @@ async fn writes_resume_when_one_of_the_lost_returns_or_is_given_up() {
     cluster.stop().unwrap();
 
     recover(&program, &survivor);
-    goes_on_alone(&program, &survivor, &certificates).await;
+    serves_alone(&program, &survivor, &certificates).await;
 }
 
 /// Previews the recovery, then makes the survivor the only member.
@@ -100,7 +100,7 @@ fn recover(program: &Path, survivor: &ClusterNode) {
 }
 
 /// Asserts that the node alone has all acknowledged data and accepts writes.
-async fn goes_on_alone(program: &Path, survivor: &ClusterNode, certificates: &Path) {
+async fn serves_alone(program: &Path, survivor: &ClusterNode, certificates: &Path) {
     // All ports are free at an address that no other test uses.
     let [.., high, low] = std::process::id().to_be_bytes();
     let host = format!("127.1.{high}.{low}");
@@ -115,7 +115,7 @@ async fn goes_on_alone(program: &Path, survivor: &ClusterNode, certificates: &Pa
     let mut node = node.expect("the program starts");
     let client = Client::builder()
         .endpoints([format!("{host}:4800")])
-        .timeout(PATIENCE)
+        .timeout(TIMEOUT)
         .build()
         .expect("the address is one");
     let found = client.get("key").await.expect("it serves");

@@ -97,7 +97,7 @@ async fn stop(mut node: Child) {
     assert!(node.wait().await.expect("it ends").success());
 }
 
-async fn until_all_are_well(site: &Site, network: u16, node: u16) {
+async fn until_all_are_healthy(site: &Site, network: u16, node: u16) {
     until(async || site.asks(network, node, "status").await.ok()).await;
 }
 
@@ -117,7 +117,7 @@ async fn all_nodes_get_other_addresses_while_clients_are_served() {
             .await;
         nodes.push(site.start(0, node, &peers(0)));
     }
-    until_all_are_well(&site, 0, 1).await;
+    until_all_are_healthy(&site, 0, 1).await;
     site.asks(0, 1, "put kept value").await.unwrap();
 
     let mut moved = Vec::new();
@@ -127,7 +127,7 @@ async fn all_nodes_get_other_addresses_while_clients_are_served() {
         let join = format!("{},{}", peers(1), peers(0));
         stop(running).await;
         moved.push(site.start(1, node, &join));
-        until_all_are_well(&site, 1, node).await;
+        until_all_are_healthy(&site, 1, node).await;
         let read = site.asks(1, node, "get kept").await;
         assert_eq!(read.as_deref(), Ok("value\n"), "node {node}");
     }

@@ -17,7 +17,7 @@ use tokio::process::{Child, Command};
 use tokio::time::Instant;
 
 /// Long enough that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A leader counts a voter as reachable for two election timeouts after its last reply.
 const SILENCE: Duration = Duration::from_millis(1_500);
@@ -60,7 +60,7 @@ impl Operator {
 
     fn client(&self) -> Client {
         let client = Client::builder().endpoints([&self.known]);
-        let client = client.timeout(PATIENCE).build();
+        let client = client.timeout(TIMEOUT).build();
         client.expect("the address is one")
     }
 
@@ -76,12 +76,14 @@ impl Operator {
     }
 
     /// Starts a new node with the commands that `kelp member add` printed, in other directories.
-    async fn follow(&self, told: &str) -> Child {
-        let told = told
+    async fn follow(&self, advice: &str) -> Child {
+        let advice = advice
             .replace("\\\n", " ")
             .replace("--ca-dir authority", "--ca-dir c/certs");
-        let certify = told.lines().find(|line| line.contains("kelp certs issue"));
-        let start = told.lines().find(|line| line.contains("kelp start"));
+        let certify = advice
+            .lines()
+            .find(|line| line.contains("kelp certs issue"));
+        let start = advice.lines().find(|line| line.contains("kelp start"));
         let [certify, start] = [certify, start].map(|line| {
             let (_, arguments) = line
                 .and_then(|line| line.split_once("kelp "))
@@ -111,7 +113,7 @@ fn own_host(number: u8) -> String {
 }
 
 #[tokio::test]
-async fn a_cluster_tells_how_it_is_and_what_it_does_but_not_what_it_keeps() {
+async fn diagnostics_show_health_and_load_but_no_user_data() {
     let directory = tempfile::tempdir().unwrap();
     let program = kelp_program().unwrap();
     let cluster = DevCluster::start(&program, &directory.path().join("c")).unwrap();

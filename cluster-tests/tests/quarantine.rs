@@ -15,13 +15,13 @@ use kelp_client::Client;
 use kelp_cluster_tests::{DevCluster, kelp_program, until};
 
 /// Long enough that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The file that is damaged. It is there from the start, unlike tables, which take megabytes.
-const ROTTEN: &str = "CURRENT";
+const CORRUPTED: &str = "CURRENT";
 
 #[tokio::test]
-async fn a_rotten_file_fences_its_node_and_nobody_else() {
+async fn a_corrupt_file_quarantines_only_its_node() {
     let directory = tempfile::tempdir().unwrap();
     let program = kelp_program().unwrap();
     let often = [("KELP_SCRUB_INTERVAL", "1s"), ("KELP_SCRUB_RATE", "1GiB")];
@@ -30,12 +30,12 @@ async fn a_rotten_file_fences_its_node_and_nobody_else() {
     let nodes = cluster.nodes().unwrap();
     let client = Client::builder()
         .endpoints(nodes.iter().map(|node| node.client.clone()))
-        .timeout(PATIENCE)
+        .timeout(TIMEOUT)
         .build()
         .unwrap();
     client.put("key0", "value").await.unwrap();
     let rotten = &nodes[1];
-    flip_bit(&rotten.data_dir.join(ROTTEN), 0);
+    flip_bit(&rotten.data_dir.join(CORRUPTED), 0);
 
     until(async || cluster.node(2).ok()?.pid.is_none().then_some(())).await;
     let log = fs::read_to_string(&rotten.log).unwrap();
@@ -60,12 +60,12 @@ async fn a_rotten_file_fences_its_node_and_nobody_else() {
     })
     .await;
     assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains(ROTTEN), "{said}");
+    assert!(said.contains(CORRUPTED), "{said}");
 
     let root = folder.to_string_lossy();
     let (code, said) = kelp(&["dev", "node", "start", "2", "--dir", &*root]);
     assert_eq!(code, Some(5), "{said}");
-    for word in [ROTTEN, "QUARANTINE", "docs/operations/bad-data.md"] {
+    for word in [CORRUPTED, "QUARANTINE", "docs/operations/bad-data.md"] {
         assert!(said.contains(word), "{word}: {said}");
     }
 

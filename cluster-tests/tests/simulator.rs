@@ -32,7 +32,7 @@ fn a_leader_that_reaches_one_node_of_a_majority_does_not_keep_it_from_electing()
 }
 
 #[test]
-fn what_is_unknown_is_refused_with_what_there_is() {
+fn an_unknown_name_is_refused_with_the_valid_names() {
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(["--seed", "1", "--faults", "earthquake"])
         .output()

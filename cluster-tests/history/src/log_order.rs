@@ -19,9 +19,9 @@
 //! Writes are identified by the revision in their reply, or else by content. Identical writes, such
 //! as deletes of one key, are matched in order.
 
+mod check;
 mod explain;
-mod judge;
-mod life;
+mod key_versions;
 mod model;
 mod places;
 mod plain;
@@ -36,7 +36,7 @@ use kelp_raft::{LogIndex, Term};
 
 use super::recorder::History;
 use super::refused::Refused;
-use judge::Judge;
+use check::Checker;
 use replay::Replay;
 
 /// An entry of the committed log.
@@ -83,5 +83,5 @@ pub fn check_log_order(
 ) -> Result<LogOrderReport, Refused> {
     let replay = Replay::of(log)?;
     let calls = history.calls();
-    Judge::new(&calls, &replay).judge()
+    Checker::new(&calls, &replay).check()
 }

@@ -136,9 +136,9 @@ impl History {
         self.lock().calls.clone()
     }
 
-    /// Passes all calls to `look` without copying them.
-    pub fn with_calls<T>(&self, look: impl FnOnce(&[Call]) -> T) -> T {
-        look(&self.lock().calls)
+    /// Passes all calls to `inspect` without copying them.
+    pub fn with_calls<T>(&self, inspect: impl FnOnce(&[Call]) -> T) -> T {
+        inspect(&self.lock().calls)
     }
 
     /// All marks so far, in order.

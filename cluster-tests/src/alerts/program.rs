@@ -32,7 +32,7 @@ struct Arguments {
 /// Runs the command. Fails if any fault cannot be injected.
 #[expect(clippy::print_stderr, reason = "a program says what is wrong")]
 pub fn run() -> ExitCode {
-    match happen_all(&Arguments::parse_from(std::env::args_os().skip(1))) {
+    match inject_all(&Arguments::parse_from(std::env::args_os().skip(1))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("sim alerts: {error:#}");
@@ -41,10 +41,10 @@ pub fn run() -> ExitCode {
     }
 }
 
-fn happen_all(arguments: &Arguments) -> Result<()> {
+fn inject_all(arguments: &Arguments) -> Result<()> {
     std::fs::create_dir_all(&arguments.folder)?;
     if let ([name], true) = (&arguments.names[..], arguments.here) {
-        return happen(&arguments.folder, name);
+        return inject_fault(&arguments.folder, name);
     }
     let mut names: Vec<&str> = arguments.names.iter().map(String::as_str).collect();
     if names.is_empty() {
@@ -72,10 +72,10 @@ fn wait((name, mut child): (&str, Child)) -> Result<Option<String>> {
     Ok((!child.wait()?.success()).then(|| name.to_owned()))
 }
 
-fn happen(folder: &Path, name: &str) -> Result<()> {
+fn inject_fault(folder: &Path, name: &str) -> Result<()> {
     let mut simulated = causes();
     if let Some(cause) = simulated.find(|cause| cause.alert == name) {
-        let sampled = cause.happen().with_context(|| name.to_owned())?;
+        let sampled = cause.inject_fault().with_context(|| name.to_owned())?;
         return write(folder, name, cause.shrunk, &sampled);
     }
     let mut real = CAUSES.iter();

@@ -88,17 +88,17 @@ fn run() -> Result<bool> {
         .build()?;
     let say = |line: &str| println!("{line}");
     if arguments.members {
-        let report = runtime.block_on(chaos::run_journey(&options, say))?;
+        let report = runtime.block_on(chaos::run_membership(&options, say))?;
         print_ledger(&report.ledger, report.additions);
         println!("members in the end: {:?}", report.members);
-        return Ok(judge(&report.violations));
+        return Ok(print_verdict(&report.violations));
     }
     let report = runtime.block_on(chaos::run(&options, say))?;
     print_ledger(&report.ledger, report.additions);
     println!("{} records", report.record_count);
     let (applied, hash) = &report.agreed;
     println!("all nodes agree at index {applied}, chain hash {hash}");
-    Ok(judge(&report.violations))
+    Ok(print_verdict(&report.violations))
 }
 
 fn print_ledger(ledger: &Ledger, additions: Additions) {
@@ -115,7 +115,7 @@ fn print_ledger(ledger: &Ledger, additions: Additions) {
 }
 
 /// Prints the verdict and returns true if there are no violations.
-fn judge(violations: &[Violation]) -> bool {
+fn print_verdict(violations: &[Violation]) -> bool {
     for violation in violations {
         println!("violation: {violation:?}");
     }

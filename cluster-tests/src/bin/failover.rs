@@ -34,7 +34,7 @@ const PROBE_EVERY: Duration = Duration::from_millis(10);
 const PROBE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Far longer than a cluster may take for anything here.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Healthy period before the next fault.
 const CALM: Duration = Duration::from_millis(700);
@@ -215,8 +215,8 @@ impl Cluster {
                 sleep(PROBE_EVERY).await;
             }
         };
-        let leader = timeout(PATIENCE, settled).await;
-        leader.with_context(|| format!("the cluster does not settle within {PATIENCE:?}"))
+        let leader = timeout(TIMEOUT, settled).await;
+        leader.with_context(|| format!("the cluster does not settle within {TIMEOUT:?}"))
     }
 
     async fn agreed(&self) -> Result<Option<u8>> {
@@ -239,15 +239,15 @@ impl Cluster {
         self.settled().await?;
         sleep(CALM).await;
         let leader = self.settled().await?;
-        let (tell, mut acknowledged) = mpsc::unbounded_channel();
+        let (sender, mut acknowledged) = mpsc::unbounded_channel();
         let mut probes = Vec::new();
         for node in (1..=NODES).filter(|node| *node != leader) {
             let client = self.client(node)?;
             client.put("probe", "").await?;
-            probes.push(tokio::spawn(probe(client, tell.clone())));
+            probes.push(tokio::spawn(probe(client, sender.clone())));
         }
         sleep(CALM).await;
-        self.strike(leader, fault)?;
+        self.inject(leader, fault)?;
         let struck = Instant::now();
         let waited = async {
             while let Some((begun, answered)) = acknowledged.recv().await {
@@ -257,14 +257,14 @@ impl Cluster {
             }
             None
         };
-        let waited = timeout(PATIENCE, waited).await;
+        let waited = timeout(TIMEOUT, waited).await;
         probes.iter().for_each(tokio::task::JoinHandle::abort);
         self.heal(leader, fault)?;
-        let waited = waited.with_context(|| format!("no write within {PATIENCE:?}: {fault:?}"))?;
+        let waited = waited.with_context(|| format!("no write within {TIMEOUT:?}: {fault:?}"))?;
         waited.context("the probes ended")
     }
 
-    fn strike(&mut self, leader: u8, fault: Fault) -> Result<()> {
+    fn inject(&mut self, leader: u8, fault: Fault) -> Result<()> {
         match fault {
             Fault::Kill => {
                 let process = &mut self.processes[usize::from(leader) - 1];
@@ -339,17 +339,17 @@ impl Drop for Cluster {
 }
 
 /// Starts writes at a fixed rate and reports when each started and was acknowledged.
-async fn probe(client: Client, tell: mpsc::UnboundedSender<(Instant, Instant)>) {
+async fn probe(client: Client, sender: mpsc::UnboundedSender<(Instant, Instant)>) {
     let mut beat = interval(PROBE_EVERY);
     beat.set_missed_tick_behavior(MissedTickBehavior::Burst);
     loop {
         beat.tick().await;
-        let (client, tell) = (client.clone(), tell.clone());
+        let (client, sender) = (client.clone(), sender.clone());
         tokio::spawn(async move {
             let begun = Instant::now();
             if client.put("probe", "").await.is_ok() {
                 // The receiver is dropped when the measurement ends.
-                let _ = tell.send((begun, Instant::now()));
+                let _ = sender.send((begun, Instant::now()));
             }
         });
     }

@@ -14,7 +14,7 @@ use crate::DevCluster;
 /// Timeout of a call with its retries: longer than an election, but too short to stall a round.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than a full cluster outage, so that no outcome stays unknown.
-const PATIENT_CALL_TIMEOUT: Duration = Duration::from_mins(1);
+const LONG_CALL_TIMEOUT: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(50);
 
 /// The fields of a node's status that are needed here.
@@ -55,8 +55,8 @@ impl Nodes {
     }
 
     /// A client that uses any node and retries until the outcome is known.
-    pub(super) fn patient_client(&self) -> Result<Client> {
-        client(self.endpoints.clone(), PATIENT_CALL_TIMEOUT)
+    pub(super) fn retrying_client(&self) -> Result<Client> {
+        client(self.endpoints.clone(), LONG_CALL_TIMEOUT)
     }
 
     /// A client that only uses the node at `position`, modulo the node count.

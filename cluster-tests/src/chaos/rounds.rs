@@ -14,7 +14,7 @@ use super::torn_tail;
 use crate::DevCluster;
 
 /// Time for replies that were in flight at a kill to arrive.
-const STRAGGLERS: Duration = Duration::from_millis(500);
+const REPLY_DRAIN_TIME: Duration = Duration::from_millis(500);
 /// Writing every key once may take this long without any progress.
 const FILL_STALL: Duration = Duration::from_secs(30);
 /// A generous limit for an election and client failover.
@@ -179,7 +179,7 @@ pub(super) async fn run(
 /// Waits for a write that was acknowledged well after now.
 async fn wait_until_writes_go_on(progress: &Progress) -> Result<()> {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
-    sleep(STRAGGLERS).await;
+    sleep(REPLY_DRAIN_TIME).await;
     let count = progress.count();
     while progress.count() == count {
         if Instant::now() > deadline {

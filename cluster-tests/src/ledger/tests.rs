@@ -66,7 +66,7 @@ fn refused_write_is_never_found() {
 }
 
 #[test]
-fn whole_state_is_judged_in_both_directions() {
+fn full_state_is_checked_in_both_directions() {
     let mut ledger = Ledger::new();
     ledger.record(&KEY, &Effect::Put(value("a")), Outcome::Acknowledged);
     assert_eq!(ledger.check_all(&BTreeMap::from([(KEY, value("a"))])), []);

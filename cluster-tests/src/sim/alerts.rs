@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::plan::{Phases, Plan};
 use super::world::World;
-use super::{Failure, Trace, Weather};
+use super::{Failure, NetProfile, Trace};
 
 pub use scrape::Sampled;
 use scrape::Scraper;
@@ -27,16 +27,16 @@ pub struct Cause {
     /// Adapts the default plan to the fault.
     prepare: fn(&mut Plan),
     /// Injects the fault and runs for as long as the alert needs.
-    bring: fn(&mut Watched) -> Result<(), Failure>,
+    inject: fn(&mut Watched) -> Result<(), Failure>,
 }
 
 impl Cause {
-    const fn new(alert: &'static str, bring: fn(&mut Watched) -> Result<(), Failure>) -> Self {
+    const fn new(alert: &'static str, inject: fn(&mut Watched) -> Result<(), Failure>) -> Self {
         Self {
             alert,
             shrunk: None,
             prepare: |_| {},
-            bring,
+            inject,
         }
     }
 
@@ -55,10 +55,10 @@ impl Cause {
     ///
     /// # Errors
     /// The failure of the run.
-    pub fn happen(&self) -> Result<Sampled, Failure> {
+    pub fn inject_fault(&self) -> Result<Sampled, Failure> {
         let mut plan = Plan::of(1);
         plan.faults.clear();
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.workloads = vec!["register".to_owned()];
         plan.clients = 6;
         plan.knobs = usual(&plan);
@@ -76,9 +76,9 @@ impl Cause {
             scraper: Scraper::new(&world),
             world,
         };
-        watched.pass(WELL)?;
+        watched.pass(HEALTHY_PERIOD)?;
         watched.scraper.mark_fault();
-        (self.bring)(&mut watched)?;
+        (self.inject)(&mut watched)?;
         Ok(watched.scraper.into_samples())
     }
 }
@@ -87,7 +87,7 @@ impl Cause {
 const SETTLED_AFTER: Duration = Duration::from_secs(15);
 
 /// How long the alert has to be silent.
-const WELL: Duration = Duration::from_mins(1);
+const HEALTHY_PERIOD: Duration = Duration::from_mins(1);
 
 /// Long enough for a rule with a five-minute window and a five-minute `for` clause.
 const LONG: Duration = Duration::from_mins(12);

@@ -73,7 +73,7 @@ impl NodeClock {
     }
 
     /// Converts `time` to an instant of the runtime.
-    pub(crate) fn moment(&self, time: Monotonic) -> Instant {
+    pub(crate) fn instant(&self, time: Monotonic) -> Instant {
         self.start + Duration::from_nanos(time.as_nanos())
     }
 

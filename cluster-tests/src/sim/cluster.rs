@@ -11,7 +11,7 @@ use tracing::Level;
 
 use super::clock::WorldClock;
 use super::disk::{
-    AtlasMode, Damage, DamageTarget, Expectation, FaultAtlas, FileClass, SimDisk, VolumeSnapshot,
+    Damage, DamageBudget, DamageMode, DamageTarget, Expectation, FileClass, SimDisk, VolumeSnapshot,
 };
 use super::machine::Machine;
 use super::net::{Death, Network};
@@ -23,7 +23,7 @@ use super::{SimRng, Trace};
 const RESTART_PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(2));
 
 /// Interval of the check for new members without a machine; a multiple of every tick length.
-const LOOK_FOR_RECRUITS_NANOS: u64 = 20_000_000;
+const MEMBER_POLL_NANOS: u64 = 20_000_000;
 
 /// A process that exited without being killed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,11 +47,11 @@ pub struct Cluster {
     /// Nodes that were removed and have ended.
     departed: BTreeSet<NodeId>,
     /// Whether new members are started automatically.
-    recruits: bool,
+    joins_enabled: bool,
     /// Scheduled restarts.
     restarts: BTreeMap<NodeId, Monotonic>,
     ended: Vec<Ended>,
-    atlas: FaultAtlas,
+    budget: DamageBudget,
     /// Nodes whose disks were damaged since the last `take_damaged`.
     newly_damaged: Vec<NodeId>,
     /// Each pending membership change holds a clone.
@@ -83,10 +83,10 @@ impl Cluster {
             tick,
             network,
             departed: BTreeSet::new(),
-            recruits: false,
+            joins_enabled: false,
             restarts: BTreeMap::new(),
             ended: Vec::new(),
-            atlas: FaultAtlas::new(AtlasMode::Recover, setup.nodes()),
+            budget: DamageBudget::new(DamageMode::Recover, setup.nodes()),
             newly_damaged: Vec::new(),
             changes: Arc::default(),
             setup,
@@ -146,8 +146,8 @@ impl Cluster {
     }
 
     /// From now on, starts every newly added member, as an operator would.
-    pub fn recruit(&mut self) {
-        self.recruits = true;
+    pub fn enable_joins(&mut self) {
+        self.joins_enabled = true;
     }
 
     /// Requests a membership change from `leader` and ignores the result.
@@ -181,7 +181,7 @@ impl Cluster {
     }
 
     /// Creates and starts a node for each committed member that has none.
-    fn start_recruits(&mut self) {
+    fn start_new_members(&mut self) {
         let statuses = self.statuses();
         let Some(status) = self.leader().and_then(|leader| statuses.get(&leader)) else {
             return;
@@ -227,9 +227,9 @@ impl Cluster {
         let node = self.nodes.get_mut(&id).expect("only ids of nodes are used");
         if !node.is_up() {
             node.start(&self.clock, &self.network);
-            let lives = node.lives();
+            let starts = node.starts();
             self.trace
-                .note(now, "node", format_args!("n{id} starts, life {lives}"));
+                .note(now, "node", format_args!("n{id} starts, life {starts}"));
         }
     }
 
@@ -281,10 +281,10 @@ impl Cluster {
         for node in self.nodes.values_mut() {
             node.advance(self.tick);
         }
-        self.bury(now);
-        self.scrap();
-        if self.recruits && now.as_nanos().is_multiple_of(LOOK_FOR_RECRUITS_NANOS) {
-            self.start_recruits();
+        self.record_exits(now);
+        self.drop_removed();
+        if self.joins_enabled && now.as_nanos().is_multiple_of(MEMBER_POLL_NANOS) {
+            self.start_new_members();
         }
         let due = self.restarts.iter().filter(|(_, at)| **at <= now);
         let due: Vec<NodeId> = due.map(|(id, _)| *id).collect();
@@ -294,7 +294,7 @@ impl Cluster {
     }
 
     /// Records exited processes and schedules their restarts.
-    fn bury(&mut self, now: Monotonic) {
+    fn record_exits(&mut self, now: Monotonic) {
         for (id, node) in &mut self.nodes {
             let Some(exit) = node.take_exit(&self.network) else {
                 continue;
@@ -316,31 +316,31 @@ impl Cluster {
     }
 
     /// Takes away the machines of nodes that were removed.
-    fn scrap(&mut self) {
+    fn drop_removed(&mut self) {
         let departed = &self.departed;
         self.nodes.retain(|id, _| !departed.contains(id));
     }
 
     /// Sets the damage limit. Call it before any damage is done.
-    pub fn allow_damage(&mut self, mode: AtlasMode) {
-        self.atlas = FaultAtlas::new(mode, self.setup.nodes());
+    pub fn allow_damage(&mut self, mode: DamageMode) {
+        self.budget = DamageBudget::new(mode, self.setup.nodes());
     }
 
     /// Whether the damage allows the cluster to halt. Its replies must still be correct.
     pub fn may_halt(&self) -> bool {
-        self.atlas.expect() == Expectation::MayHalt
+        self.budget.expect() == Expectation::MayHalt
     }
 
     /// Corrupts a node's disk if the damage limit allows it. Returns whether it did.
     pub fn damage(&mut self, id: NodeId, damage: Damage, class: FileClass) -> bool {
-        if !self.atlas.allows(id, class) {
+        if !self.budget.allows(id, class) {
             return false;
         }
         let disk = self.node(id).disk();
         let Some(done) = disk.damage(damage, DamageTarget::Class(class)) else {
             return false;
         };
-        self.atlas.record(id, &done);
+        self.budget.record(id, &done);
         self.newly_damaged.push(id);
         true
     }
@@ -364,7 +364,7 @@ impl Cluster {
 
     /// Records that a node has lost data, so that it may stay down permanently.
     pub fn lose(&mut self, id: NodeId) {
-        self.atlas.lost(id);
+        self.budget.lost(id);
         self.newly_damaged.push(id);
     }
 
@@ -375,13 +375,13 @@ impl Cluster {
 
     /// Whether a node's disk was damaged.
     pub fn is_damaged(&self, id: NodeId) -> bool {
-        self.atlas.is_damaged(id)
+        self.budget.is_damaged(id)
     }
 
     /// The Raft status of each serving node.
     pub fn statuses(&self) -> BTreeMap<NodeId, RaftStatus> {
         let status = |node: &SimNode| {
-            let status = node.look(|inside| inside.raft.status())?;
+            let status = node.observe(|inside| inside.raft.status())?;
             Some((node.id(), status))
         };
         self.nodes.values().filter_map(status).collect()

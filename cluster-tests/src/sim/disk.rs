@@ -12,7 +12,7 @@
 //!                        '-- frozen, stalled                '-- kill, power cut --> next SimDisk
 //! ```
 
-mod atlas;
+mod budget;
 mod counters;
 mod damage;
 mod fault;
@@ -31,7 +31,7 @@ use kelp_raft::NodeId;
 use kelp_seams::{Clock, Monotonic};
 use kelp_storage::MemFs;
 
-pub use self::atlas::{AtlasMode, Expectation, FaultAtlas};
+pub use self::budget::{DamageBudget, DamageMode, Expectation};
 pub use self::counters::DiskCounters;
 pub use self::damage::{Damage, DamageDone, DamageTarget, FileClass};
 use self::fault::Operation;
@@ -49,14 +49,14 @@ type Wake = Box<dyn FnOnce() + Send>;
 /// The disk of one node process. Clones share it.
 #[derive(Clone)]
 pub struct SimDisk {
-    life: Arc<Life>,
+    mount: Arc<Mount>,
 }
 
 /// A point-in-time copy of a disk.
 pub struct VolumeSnapshot(MemFs);
 
 /// One process's view of the drive.
-struct Life {
+struct Mount {
     memory: MemFs,
     drive: Arc<Mutex<Drive>>,
     view: Mutex<View>,
@@ -110,7 +110,7 @@ impl SimDisk {
             wakes: Vec::new(),
             timeline: Timeline::new(lock(&drive).stalled),
         };
-        let life = Life {
+        let mount = Mount {
             memory,
             drive,
             view: Mutex::new(view),
@@ -119,7 +119,7 @@ impl SimDisk {
             clock,
         };
         Self {
-            life: Arc::new(life),
+            mount: Arc::new(mount),
         }
     }
 
@@ -128,17 +128,17 @@ impl SimDisk {
     #[must_use]
     pub fn killed(&self) -> Self {
         let before = self.freeze();
-        lock(&self.life.drive).counters.kills += 1;
-        self.next(self.life.memory.kill_before(before))
+        lock(&self.mount.drive).counters.kills += 1;
+        self.next(self.mount.memory.kill_before(before))
     }
 
     /// Freezes this disk and returns one with the synced data and a random part of the rest.
     #[must_use]
     pub fn power_cut(&self) -> Self {
         let before = self.freeze();
-        let mut cut = PowerCut::draw(&lock(&self.life.drive).rng);
-        let memory = self.life.memory.crash_before(before, &mut cut);
-        let mut drive = lock(&self.life.drive);
+        let mut cut = PowerCut::draw(&lock(&self.mount.drive).rng);
+        let memory = self.mount.memory.crash_before(before, &mut cut);
+        let mut drive = lock(&self.mount.drive);
         drive.counters.power_cuts += 1;
         cut.lost.count_in(&mut drive.counters);
         drop(drive);
@@ -148,10 +148,10 @@ impl SimDisk {
 
     /// Takes a crash-consistent snapshot of the volume.
     pub fn snapshot(&self) -> VolumeSnapshot {
-        let reached = lock(&self.life.view).timeline.reached(self.now());
+        let reached = lock(&self.mount.view).timeline.reached(self.now());
         self.finish_changes(reached.settled);
-        let mut cut = PowerCut::draw(&lock(&self.life.drive).rng);
-        VolumeSnapshot(self.life.memory.crash_before(reached.begun, &mut cut))
+        let mut cut = PowerCut::draw(&lock(&self.mount.drive).rng);
+        VolumeSnapshot(self.mount.memory.crash_before(reached.begun, &mut cut))
     }
 
     /// Returns a disk restored from `snapshot`. No process may be running.
@@ -164,14 +164,14 @@ impl SimDisk {
 
     /// Whether the process that it belonged to died.
     pub fn is_frozen(&self) -> bool {
-        lock(&self.life.view).frozen
+        lock(&self.mount.view).frozen
     }
 
     /// Begins a batch of operations, see [`IoBatch`]. Batches do not nest, and end when they are
     /// first asked for their time.
     pub fn begin(&self) -> IoBatch {
-        lock(&self.life.view).timeline.begin_batch();
-        self.life.memory.hold_syncs(true);
+        lock(&self.mount.view).timeline.begin_batch();
+        self.mount.memory.hold_syncs(true);
         IoBatch::new(self.clone())
     }
 
@@ -185,13 +185,13 @@ impl SimDisk {
 
     /// Completes all batches in flight.
     pub fn finish_all(&self) {
-        self.finish_changes(self.life.memory.position());
+        self.finish_changes(self.mount.memory.position());
     }
 
     /// Calls `wake` once the disk is not stalled; at once when it is not.
     pub fn on_unstall(&self, wake: Wake) {
         if self.is_stalled() {
-            lock(&self.life.view).wakes.push(wake);
+            lock(&self.mount.view).wakes.push(wake);
         } else {
             wake();
         }
@@ -199,7 +199,7 @@ impl SimDisk {
 
     /// Stalls or resumes the disk of the current process. No batch completes during a stall.
     pub fn set_stalled(&self, stalled: bool) {
-        let mut drive = lock(&self.life.drive);
+        let mut drive = lock(&self.mount.drive);
         if drive.stalled == stalled {
             return;
         }
@@ -207,13 +207,13 @@ impl SimDisk {
         drive.counters.stalls += u64::from(stalled);
         drop(drive);
         let now = self.now();
-        let mut view = lock(&self.life.view);
+        let mut view = lock(&self.mount.view);
         if stalled {
             view.timeline.stall(now);
             drop(view);
             return self.note(format_args!("stalls"));
         }
-        view.timeline.go_on(now);
+        view.timeline.resume(now);
         let wakes = std::mem::take(&mut view.wakes);
         drop(view);
         self.note(format_args!("goes on"));
@@ -224,40 +224,40 @@ impl SimDisk {
 
     /// Whether the disk is stalled.
     pub fn is_stalled(&self) -> bool {
-        lock(&self.life.drive).stalled
+        lock(&self.mount.drive).stalled
     }
 
     /// A one-word name for the drive's current fault, if any. `usual` is its healthy speed.
-    pub fn trouble(&self, usual: DiskSpeed) -> Option<&'static str> {
-        let drive = lock(&self.life.drive);
-        let troubles = [
+    pub fn fault_state(&self, usual: DiskSpeed) -> Option<&'static str> {
+        let drive = lock(&self.mount.drive);
+        let active_faults = [
             (drive.stalled, "stalled"),
             (!drive.faults.is_empty(), "failing"),
             (drive.capacity.is_some(), "full"),
             (drive.speed != usual, "slow"),
         ];
-        let mut troubles = troubles.into_iter();
-        troubles.find_map(|(is_so, name)| is_so.then_some(name))
+        let mut active_faults = active_faults.into_iter();
+        active_faults.find_map(|(is_so, name)| is_so.then_some(name))
     }
 
     /// How long operations take from now on.
     pub fn set_speed(&self, speed: DiskSpeed) {
-        lock(&self.life.drive).speed = speed;
+        lock(&self.mount.drive).speed = speed;
     }
 
     /// Schedules a fault for a future operation.
     pub fn inject(&self, fault: DiskFault) {
-        lock(&self.life.drive).faults.push(fault);
+        lock(&self.mount.drive).faults.push(fault);
     }
 
     /// Clears all pending and sticky faults. Corruption stays.
     pub fn heal(&self) {
-        lock(&self.life.drive).faults.clear();
+        lock(&self.mount.drive).faults.clear();
     }
 
     /// How many bytes fit; none = no limit. Files that are larger already stay.
     pub fn set_capacity(&self, capacity: Option<u64>) {
-        let mut drive = lock(&self.life.drive);
+        let mut drive = lock(&self.mount.drive);
         if drive.capacity == capacity {
             return;
         }
@@ -268,12 +268,12 @@ impl SimDisk {
 
     /// The sum of the lengths of all files, which is what the capacity limits.
     pub fn used_bytes(&self) -> u64 {
-        self.life.memory.used_bytes()
+        self.mount.memory.used_bytes()
     }
 
     /// Whether the file exists. Does not count as an operation.
     pub fn has(&self, path: &Path) -> bool {
-        let files = self.life.memory.files();
+        let files = self.mount.memory.files();
         files.iter().any(|(file, _)| file == path)
     }
 
@@ -282,32 +282,32 @@ impl SimDisk {
         if self.is_frozen() {
             return None;
         }
-        let rng = lock(&self.life.drive).rng.clone();
-        let done = damage::attempt(&self.life.memory, &rng, damage, target)?;
-        lock(&self.life.drive).counters.damaged(damage);
+        let rng = lock(&self.mount.drive).rng.clone();
+        let done = damage::attempt(&self.mount.memory, &rng, damage, target)?;
+        lock(&self.mount.drive).counters.damaged(damage);
         self.note(format_args!("damaged: {done}"));
         Some(done)
     }
 
     /// Operation and fault counts across all boots.
     pub fn counters(&self) -> DiskCounters {
-        lock(&self.life.drive).counters
+        lock(&self.mount.drive).counters
     }
 
     fn next(&self, memory: MemFs) -> Self {
-        let life = &self.life;
-        let (trace, clock) = (life.trace.clone(), Arc::clone(&life.clock));
-        Self::over(memory, Arc::clone(&life.drive), life.node, trace, clock)
+        let mount = &self.mount;
+        let (trace, clock) = (mount.trace.clone(), Arc::clone(&mount.clock));
+        Self::over(memory, Arc::clone(&mount.drive), mount.node, trace, clock)
     }
 
     /// Freezes the disk and returns the position of the first change that has not started.
     fn freeze(&self) -> u64 {
         let now = self.now();
-        let mut view = lock(&self.life.view);
+        let mut view = lock(&self.mount.view);
         let reached = view.timeline.reached(now);
         if !view.frozen {
             view.frozen = true;
-            self.life.memory.settle(reached.settled);
+            self.mount.memory.settle(reached.settled);
         }
         let wakes = std::mem::take(&mut view.wakes);
         drop(view);
@@ -316,30 +316,30 @@ impl SimDisk {
     }
 
     fn now(&self) -> Monotonic {
-        self.life.clock.monotonic()
+        self.mount.clock.monotonic()
     }
 
     fn note(&self, what: fmt::Arguments<'_>) {
-        let node = self.life.node;
-        let told = format_args!("n{node} {what}");
-        self.life.trace.note(self.now(), "disk", told);
+        let node = self.mount.node;
+        let line = format_args!("n{node} {what}");
+        self.mount.trace.note(self.now(), "disk", line);
     }
 
     fn end_batch(&self, now: Monotonic) -> BatchEnd {
-        let memory = &self.life.memory;
+        let memory = &self.mount.memory;
         memory.hold_syncs(false);
-        let mut view = lock(&self.life.view);
+        let mut view = lock(&self.mount.view);
         view.timeline.end_batch(memory.position(), now)
     }
 
     fn finish_changes(&self, position: u64) {
-        let mut view = lock(&self.life.view);
+        let mut view = lock(&self.mount.view);
         if view.frozen {
             return;
         }
         view.timeline.finish(position);
         drop(view);
-        self.life.memory.settle(position);
+        self.mount.memory.settle(position);
     }
 
     fn alive(&self) -> io::Result<()> {
@@ -353,10 +353,10 @@ impl SimDisk {
     fn operate(&self, operation: Operation, path: &Path) -> io::Result<()> {
         self.alive()?;
         let hit = {
-            let mut drive = lock(&self.life.drive);
+            let mut drive = lock(&self.mount.drive);
             drive.count(operation);
             self.take_time(&drive, operation);
-            fault::strike(&mut drive.faults, operation, path)
+            fault::take_matching(&mut drive.faults, operation, path)
         };
         match hit {
             None => Ok(()),
@@ -365,28 +365,28 @@ impl SimDisk {
     }
 
     fn fail(&self, kind: DiskFaultKind, path: &Path) -> io::Error {
-        lock(&self.life.drive).counters.failed(kind);
+        lock(&self.mount.drive).counters.failed(kind);
         self.note(format_args!("{kind:?} fault at {}", path.display()));
         if kind == DiskFaultKind::LostSync {
             // A directory has no pages to lose: its sync just fails.
-            let _ = self.life.memory.lose_dirty(path);
+            let _ = self.mount.memory.lose_dirty(path);
         }
         io::Error::from_raw_os_error(fault::EIO)
     }
 
     /// Adds the transfer time of `bytes` to the current write.
     fn transfer(&self, bytes: usize) {
-        let per_kibibyte = lock(&self.life.drive).speed.write_kibibyte;
+        let per_kibibyte = lock(&self.mount.drive).speed.write_kibibyte;
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        lock(&self.life.view)
+        lock(&self.mount.view)
             .timeline
             .lengthen(per_kibibyte * bytes / 1_024);
     }
 
     fn take_time(&self, drive: &Drive, operation: Operation) {
-        let mut view = lock(&self.life.view);
+        let mut view = lock(&self.mount.view);
         let timeline = &mut view.timeline;
-        let (now, position) = (self.now(), self.life.memory.position());
+        let (now, position) = (self.now(), self.mount.memory.position());
         if timeline.is_in_batch() {
             match operation {
                 Operation::Read => timeline.read(drive.read_time()),
@@ -426,7 +426,7 @@ impl fmt::Debug for SimDisk {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
             .debug_struct("SimDisk")
-            .field("node", &self.life.node)
+            .field("node", &self.mount.node)
             .field("frozen", &self.is_frozen())
             .finish_non_exhaustive()
     }

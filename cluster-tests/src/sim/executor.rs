@@ -63,9 +63,9 @@ impl Executor for SimExecutor {
             }
             until_released(&disk).await;
             let io = disk.begin();
-            let tell = work();
+            let complete = work();
             io.wait().await;
-            tell();
+            complete();
         });
     }
 }
@@ -179,7 +179,7 @@ impl Runner {
     }
 
     async fn notified_or(&self, time: Monotonic) {
-        let until = tokio::time::sleep_until(self.clock.moment(time));
+        let until = tokio::time::sleep_until(self.clock.instant(time));
         tokio::select! {
             biased;
             () = self.cell.notify.notified() => {}

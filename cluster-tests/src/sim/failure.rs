@@ -54,10 +54,10 @@ pub enum Failure {
     #[error(transparent)]
     Workload(#[from] Violation),
     /// Too many keys have too many calls for the per-key check.
-    #[error("the run is void: {passed_over} keys were passed over, only {judged} were judged")]
-    KeysPassedOver {
+    #[error("the run is void: {passed_over} keys were passed over, only {checked} were judged")]
+    KeysSkipped {
         /// Keys checked.
-        judged: u64,
+        checked: u64,
         /// Keys skipped.
         passed_over: u64,
     },

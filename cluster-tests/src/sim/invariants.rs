@@ -21,7 +21,7 @@
 //! | the engine is consistent | memtables and tables in memory | after each flush |
 //!
 //! "Durable" is as reported by the engine. A mutant that skips a sync is caught at the restart
-//! after a power cut. Nodes with injected data loss are exempt ([`Invariants::excuse`]).
+//! after a power cut. Nodes with injected data loss are exempt ([`Invariants::exempt`]).
 
 mod chains;
 mod clocks;
@@ -55,14 +55,14 @@ pub use violation::{InvariantViolation, Mark, Order};
 use watched::Watched;
 
 /// The vote of a node that never voted; below every leader.
-const UNDER_NOBODY: EntryTerm = EntryTerm { term: 0, leader: 0 };
+const NO_VOTE: EntryTerm = EntryTerm { term: 0, leader: 0 };
 
 /// A node that has a process.
 pub struct Process<'a> {
     /// The node.
     pub node: NodeId,
     /// The number of this process run, counted by the simulator.
-    pub life: u64,
+    pub incarnation: u64,
     /// The boot number counted by the node itself; `None` until it serves.
     pub boot: Option<u64>,
     /// Its replica, once created. It must be checked before it receives any message.
@@ -105,8 +105,8 @@ impl Invariants {
     }
 
     /// Exempts `node` from durability checks, because data loss was injected on its disk.
-    pub fn excuse(&mut self, node: NodeId) {
-        self.nodes.entry(node).or_default().excuse();
+    pub fn exempt(&mut self, node: NodeId) {
+        self.nodes.entry(node).or_default().exempt();
     }
 
     /// Allows `node`, which restarts from scratch in its directory, to rejoin with the same id.
@@ -129,22 +129,22 @@ impl Invariants {
             let node = process.node;
             let watched = self.nodes.entry(node).or_default();
             if let Some(boot) = process.boot {
-                watched.count_boot(node, process.life, boot)?;
+                watched.count_boot(node, process.incarnation, boot)?;
             }
             let Some(replica) = process.replica else {
                 continue;
             };
             let inspection = replica.inspect();
-            if watched.is_as_seen(process.life, &inspection) {
+            if watched.is_as_seen(process.incarnation, &inspection) {
                 continue;
             }
-            if watched.look(node, process.life, &inspection, replica)? {
+            if watched.observe(node, process.incarnation, &inspection, replica)? {
                 suspect = Some(node);
             }
             self.chains.note(node, &inspection)?;
             changed.push((node, replica));
         }
-        self.bury(processes);
+        self.record_exits(processes);
         for (node, _) in &changed {
             self.note_leader(now, *node)?;
         }
@@ -209,7 +209,7 @@ impl Invariants {
         // Unreadable entries are collected later, or from another node.
         let read = replica.entries(from, count, EntrySource::Disk);
         let entries = read.ok().flatten().unwrap_or_default();
-        let shown_under = seen.vote.map_or(UNDER_NOBODY, |vote| vote.leader);
+        let shown_under = seen.vote.map_or(NO_VOTE, |vote| vote.leader);
         let is_new = !entries.is_empty();
         for entry in entries {
             let position = entry.position;
@@ -247,7 +247,7 @@ impl Invariants {
     }
 
     /// Takes note of the replicas that are gone.
-    fn bury(&mut self, processes: &[Process<'_>]) {
+    fn record_exits(&mut self, processes: &[Process<'_>]) {
         let runs = |node| {
             let mut processes = processes.iter();
             processes.any(|process| process.node == node && process.replica.is_some())

@@ -26,7 +26,7 @@ const LOG_ID_BYTES: usize = 18;
 const SUCCESS: u8 = 0;
 
 /// Wraps `mesh` if the mutant is enabled and `node` is the faulty node.
-pub(super) fn perhaps(
+pub(super) fn wrap(
     mesh: Arc<dyn PeerMesh>,
     node: NodeId,
     clock: &Arc<impl Clock>,

@@ -68,9 +68,9 @@ impl Machine {
     }
 
     /// Runs the closure in the machine's runtime context, so that it sees the machine's time.
-    pub fn inside<T>(&self, look: impl FnOnce() -> T) -> T {
+    pub fn inside<T>(&self, observe: impl FnOnce() -> T) -> T {
         let _inside = self.runtime.enter();
-        look()
+        observe()
     }
 
     /// Runs the machine while `distance` of true time passes: each of its timers at its own time.

@@ -7,9 +7,9 @@
 mod clock;
 mod disk;
 mod members;
-mod moment;
 mod network;
 mod process;
+mod trigger;
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
 
 use super::cluster::Cluster;
-use super::net::{Death, Weather};
+use super::net::{Death, NetProfile};
 use super::plan::{FaultKind, Plan};
 use super::{Host, SimRng};
-use moment::{Moment, PATIENCE};
+use trigger::{TRIGGER_TIMEOUT, Trigger};
 
 /// Probability that a restarted process is killed again.
 const AGAIN_PERMILLE: u64 = 300;
@@ -45,11 +45,11 @@ pub(crate) enum Remedy {
     /// Frozen processes resume.
     Thaw(Vec<NodeId>),
     /// Cut routes are healed.
-    Mend(Vec<(Host, Host)>),
+    Heal(Vec<(Host, Host)>),
     /// The network is as before.
-    Calm(Weather),
+    Calm(NetProfile),
     /// A delayed route returns to normal latency.
-    Hasten(Host, Host),
+    ResetDelay(Host, Host),
     /// Wall clocks are right again.
     Clocks(Vec<NodeId>),
     /// Stalled disks resume.
@@ -57,7 +57,7 @@ pub(crate) enum Remedy {
     /// Disks are as fast as before.
     Speed(Vec<NodeId>),
     /// Disk space limits are removed.
-    Room(Vec<NodeId>),
+    FreeSpace(Vec<NodeId>),
     /// Disks do not fail any more.
     Disks(Vec<NodeId>),
 }
@@ -71,9 +71,9 @@ impl Remedy {
             | Self::Clocks(nodes)
             | Self::Unstall(nodes)
             | Self::Speed(nodes)
-            | Self::Room(nodes)
+            | Self::FreeSpace(nodes)
             | Self::Disks(nodes) => Some(nodes),
-            Self::Mend(_) | Self::Calm(_) | Self::Hasten(..) => None,
+            Self::Heal(_) | Self::Calm(_) | Self::ResetDelay(..) => None,
         }
     }
 }
@@ -83,11 +83,11 @@ pub struct Nemesis {
     kind: FaultKind,
     rng: SimRng,
     pause_max: Duration,
-    usual_weather: Weather,
+    usual_profile: NetProfile,
     next: Monotonic,
     held: Option<(Monotonic, Vec<Remedy>)>,
     /// The node activity that the next fault waits for, and the deadline.
-    awaited: Option<(Moment, Monotonic)>,
+    awaited: Option<(Trigger, Monotonic)>,
     /// The targets of the next fault; random if `None`.
     target: Option<Vec<NodeId>>,
     /// The disk error count when the current fault began, to detect whether it took effect.
@@ -104,7 +104,7 @@ impl Nemesis {
             kind,
             rng,
             pause_max: plan.fault_pause,
-            usual_weather: plan.weather,
+            usual_profile: plan.profile,
             next: first,
             held: None,
             awaited: None,
@@ -133,8 +133,8 @@ impl Nemesis {
                 let remedies = self.end(cluster);
                 self.follow_up(cluster, &remedies);
             }
-        } else if self.next <= now && self.has_come(cluster) {
-            if let Some(remedies) = self.strike(cluster) {
+        } else if self.next <= now && self.is_triggered(cluster) {
+            if let Some(remedies) = self.inject(cluster) {
                 self.hold(cluster, remedies);
             } else {
                 self.next = if self.kind == FaultKind::LateReplies {
@@ -202,27 +202,29 @@ impl Nemesis {
     }
 
     /// Whether the due fault should start now. Sets its target if the awaited activity is seen.
-    fn has_come(&mut self, cluster: &Cluster) -> bool {
-        if !self.kind.waits_for_moments() || self.target.is_some() {
+    fn is_triggered(&mut self, cluster: &Cluster) -> bool {
+        if !self.kind.uses_triggers() || self.target.is_some() {
             return true;
         }
         let now = cluster.now();
         if self.awaited.is_none() {
-            self.awaited = Moment::draw(&self.rng).map(|moment| (moment, now + PATIENCE));
+            self.awaited = Trigger::draw(&self.rng).map(|trigger| (trigger, now + TRIGGER_TIMEOUT));
         }
-        let Some((moment, until)) = self.awaited else {
+        let Some((trigger, until)) = self.awaited else {
             return true;
         };
-        self.target = moment.come(cluster, &self.rng).map(|node| vec![node]);
-        let has_come = self.target.is_some() || until <= now;
-        if has_come {
+        self.target = trigger
+            .pick_target(cluster, &self.rng)
+            .map(|node| vec![node]);
+        let is_triggered = self.target.is_some() || until <= now;
+        if is_triggered {
             self.awaited = None;
         }
-        has_come
+        is_triggered
     }
 
     /// Injects the fault and returns how to heal it; `None` if it has no target now.
-    fn strike(&mut self, cluster: &mut Cluster) -> Option<Vec<Remedy>> {
+    fn inject(&mut self, cluster: &mut Cluster) -> Option<Vec<Remedy>> {
         let rng = &self.rng;
         let target = self.target.take();
         let target = target.filter(|nodes| nodes.iter().all(|node| cluster.has(*node)));
@@ -236,14 +238,14 @@ impl Nemesis {
             FaultKind::Halves => network::halve(cluster, rng)?,
             FaultKind::Partial => network::cut_some(cluster, rng)?,
             FaultKind::Flapping => network::flap(cluster, rng)?,
-            FaultKind::Storm => network::storm(cluster, rng, self.usual_weather),
+            FaultKind::Storm => network::storm(cluster, rng, self.usual_profile),
             FaultKind::Clock => clock::jump(cluster, rng)?,
             FaultKind::Stall => disk::stall(cluster, rng)?,
             FaultKind::SlowDisk => disk::slow_down(cluster, rng)?,
             FaultKind::FullDisk => disk::fill(cluster, rng)?,
             FaultKind::DiskError => disk::fail(cluster, rng)?,
             FaultKind::Damage => disk::damage(cluster, rng)?,
-            FaultKind::Transfer => process::hand_over(cluster, rng)?,
+            FaultKind::Transfer => process::transfer(cluster, rng)?,
             FaultKind::Members => members::change(cluster, rng)?,
             FaultKind::LateReplies => network::delay_replies(cluster, rng)?,
         };
@@ -284,17 +286,17 @@ fn apply(cluster: &mut Cluster, mut remedy: Remedy) {
                 cluster.freeze(node, false);
             }
         }
-        Remedy::Mend(ways) => {
-            for (from, to) in ways {
+        Remedy::Heal(routes) => {
+            for (from, to) in routes {
                 cluster.network().heal(from, to);
             }
         }
-        Remedy::Calm(weather) => cluster.network().set_weather(weather),
-        Remedy::Hasten(from, to) => cluster.network().set_weather_between(from, to, None),
+        Remedy::Calm(profile) => cluster.network().set_profile(profile),
+        Remedy::ResetDelay(from, to) => cluster.network().set_profile_between(from, to, None),
         Remedy::Clocks(nodes) => clock::set_right(cluster, &nodes),
         Remedy::Unstall(nodes) => disk::release(cluster, &nodes),
         Remedy::Speed(nodes) => disk::speed_up(cluster, &nodes),
-        Remedy::Room(nodes) => disk::make_room(cluster, &nodes),
+        Remedy::FreeSpace(nodes) => disk::free_space(cluster, &nodes),
         Remedy::Disks(nodes) => disk::repair(cluster, &nodes),
     }
 }

@@ -15,12 +15,12 @@ mod effects;
 mod link;
 mod mesh;
 mod message;
+mod profile;
+mod routes;
 mod schedule;
 mod state;
 mod stream;
 mod transport;
-mod ways;
-mod weather;
 
 #[cfg(test)]
 mod tests;
@@ -38,8 +38,8 @@ use state::State;
 use transport::HostTransport;
 
 pub use counters::NetCounters;
-pub use datagram::DatagramTrouble;
-pub use weather::{Cut, Death, Weather};
+pub use datagram::DatagramFault;
+pub use profile::{Cut, Death, NetProfile};
 
 /// The network of one simulation. Clones are the same network.
 #[derive(Clone)]
@@ -59,14 +59,14 @@ impl Network {
     ///
     /// Addresses are those of [`Host::address`], with names like "n1:4801" for them.
     pub fn transport(&self, host: Host) -> Arc<dyn Transport> {
-        let life = self.with(|state| state.plug(host));
-        HostTransport::new(self.clone(), host, life)
+        let incarnation = self.with(|state| state.plug(host));
+        HostTransport::new(self.clone(), host, incarnation)
     }
 
     /// Connects `node` and returns its peer mesh, which works until the host is unplugged.
     pub fn mesh(&self, node: NodeId) -> Arc<dyn PeerMesh> {
-        let life = self.with(|state| state.plug(Host::Node(node)));
-        Arc::new(NodeMesh::new(self.clone(), node, life))
+        let incarnation = self.with(|state| state.plug(Host::Node(node)));
+        Arc::new(NodeMesh::new(self.clone(), node, incarnation))
     }
 
     /// Moves world time to `now` and hands over all that is due, in the order of arrival.
@@ -75,20 +75,20 @@ impl Network {
     }
 
     /// Sets the default network conditions. Packets in flight keep their arrival times.
-    pub fn set_weather(&self, weather: Weather) {
+    pub fn set_profile(&self, profile: NetProfile) {
         self.with(|state| {
-            let note = format_args!("weather {weather:?}");
+            let note = format_args!("weather {profile:?}");
             state.trace.note(state.now, "net", note);
-            state.ways.set_common(weather);
+            state.routes.set_common(profile);
         });
     }
 
     /// Overrides the conditions of one route, or restores the default with `None`.
-    pub fn set_weather_between(&self, from: Host, to: Host, weather: Option<Weather>) {
+    pub fn set_profile_between(&self, from: Host, to: Host, profile: Option<NetProfile>) {
         self.with(|state| {
-            let note = format_args!("weather {from}>{to} {weather:?}");
+            let note = format_args!("weather {from}>{to} {profile:?}");
             state.trace.note(state.now, "net", note);
-            state.ways.set_own(from, to, weather);
+            state.routes.set_own(from, to, profile);
         });
     }
 
@@ -98,13 +98,13 @@ impl Network {
         self.with(|state| {
             let note = format_args!("entries {from}>{to} {bytes_per_second:?} per second");
             state.trace.note(state.now, "net", note);
-            state.ways.set_rate(from, to, bytes_per_second);
+            state.routes.set_rate(from, to, bytes_per_second);
         });
     }
 
     /// Sets a fault for all further datagrams.
-    pub fn set_datagrams(&self, trouble: DatagramTrouble) {
-        self.with(|state| state.datagrams = trouble);
+    pub fn set_datagrams(&self, fault_state: DatagramFault) {
+        self.with(|state| state.datagrams = fault_state);
     }
 
     /// Cuts the route in one direction only. A connection needs both.
@@ -120,25 +120,25 @@ impl Network {
     /// Heals all routes.
     pub fn heal_all(&self) {
         self.with(|state| {
-            for (from, to) in state.ways.cut_ways() {
+            for (from, to) in state.routes.cut_routes() {
                 state.heal(from, to);
             }
         });
     }
 
     /// The default network conditions.
-    pub fn weather(&self) -> Weather {
-        self.with(|state| state.ways.common())
+    pub fn profile(&self) -> NetProfile {
+        self.with(|state| state.routes.common())
     }
 
     /// The routes that are cut.
-    pub fn cut_ways(&self) -> Vec<(Host, Host)> {
-        self.with(|state| state.ways.cut_ways())
+    pub fn cut_routes(&self) -> Vec<(Host, Host)> {
+        self.with(|state| state.routes.cut_routes())
     }
 
     /// Whether any route is cut.
     pub fn is_cut(&self) -> bool {
-        self.with(|state| !state.ways.cut_ways().is_empty())
+        self.with(|state| !state.routes.cut_routes().is_empty())
     }
 
     /// Disconnects a machine whose process has exited. Packets that it sent may still arrive.

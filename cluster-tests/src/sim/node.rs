@@ -56,7 +56,7 @@ pub enum Phase {
     Ended(Exit),
 }
 
-struct Life {
+struct Incarnation {
     machine: Machine,
     phase: Arc<Mutex<Phase>>,
     replica: Arc<Mutex<Option<Raft>>>,
@@ -70,8 +70,8 @@ pub struct SimNode {
     setup: Arc<Setup>,
     rng: SimRng,
     disk: SimDisk,
-    life: Option<Life>,
-    lives: u64,
+    incarnation: Option<Incarnation>,
+    starts: u64,
     /// The feature versions that the installed binary supports.
     features: KnownFeatures,
     frozen: Option<Duration>,
@@ -90,8 +90,8 @@ impl SimNode {
             setup,
             rng,
             disk,
-            life: None,
-            lives: 0,
+            incarnation: None,
+            starts: 0,
             frozen: None,
             skew_millis: 0,
             machine_starts: 0,
@@ -109,13 +109,13 @@ impl SimNode {
     }
 
     /// How often its process was started.
-    pub fn lives(&self) -> u64 {
-        self.lives
+    pub fn starts(&self) -> u64 {
+        self.starts
     }
 
     /// Whether it has a process.
     pub fn is_up(&self) -> bool {
-        self.life.is_some()
+        self.incarnation.is_some()
     }
 
     /// Whether its process is frozen.
@@ -125,7 +125,9 @@ impl SimNode {
 
     /// The state of its process, if it has one.
     pub fn phase(&self) -> Option<Phase> {
-        self.life.as_ref().map(|life| lock(&life.phase).clone())
+        self.incarnation
+            .as_ref()
+            .map(|incarnation| lock(&incarnation.phase).clone())
     }
 
     /// The offset of its wall clock, which may be negative.
@@ -136,8 +138,8 @@ impl SimNode {
     /// Sets the offset of its wall clock, for this and later processes.
     pub fn skew(&mut self, millis: i64) {
         self.skew_millis = millis;
-        if let Some(life) = &self.life {
-            life.machine.clock().skew(millis);
+        if let Some(incarnation) = &self.incarnation {
+            incarnation.machine.clock().skew(millis);
         }
     }
 
@@ -145,15 +147,15 @@ impl SimNode {
     pub fn shown_clock(&self) -> Option<ShownClock> {
         Some(ShownClock {
             node: self.id,
-            life: self.lives,
-            machine: self.life.as_ref()?.machine.clock().machine_boot(),
+            incarnation: self.starts,
+            machine: self.incarnation.as_ref()?.machine.clock().machine_boot(),
             clock: self.replica()?.known_stamp(),
         })
     }
 
     /// Its internals; `None` unless it serves.
     pub fn inside(&self) -> Option<Inside> {
-        let phase = lock(&self.life.as_ref()?.phase);
+        let phase = lock(&self.incarnation.as_ref()?.phase);
         match &*phase {
             Phase::Running(inside) => Some(inside.clone()),
             _ => None,
@@ -162,7 +164,7 @@ impl SimNode {
 
     /// Its boot number; `None` until it serves and has counted this boot.
     pub fn boot(&self) -> Option<u64> {
-        let phase = lock(&self.life.as_ref()?.phase);
+        let phase = lock(&self.incarnation.as_ref()?.phase);
         match &*phase {
             Phase::Running(inside) if *inside.counted.borrow() => {
                 Some(inside.database.boot().get())
@@ -173,17 +175,17 @@ impl SimNode {
 
     /// Its replica, once created. The replica runs before the node serves.
     pub fn replica(&self) -> Option<Raft> {
-        lock(&self.life.as_ref()?.replica).clone()
+        lock(&self.incarnation.as_ref()?.replica).clone()
     }
 
     /// Inspects the node from within its runtime; `None` unless it serves.
-    pub fn look<T>(&self, look: impl FnOnce(&Inside) -> T) -> Option<T> {
-        let life = self.life.as_ref()?;
-        let phase = lock(&life.phase);
+    pub fn observe<T>(&self, observe: impl FnOnce(&Inside) -> T) -> Option<T> {
+        let incarnation = self.incarnation.as_ref()?;
+        let phase = lock(&incarnation.phase);
         let Phase::Running(inside) = &*phase else {
             return None;
         };
-        Some(life.machine.inside(|| look(inside)))
+        Some(incarnation.machine.inside(|| observe(inside)))
     }
 
     /// Spawns a task with the node's internals. Returns false if the node is not serving.
@@ -191,24 +193,24 @@ impl SimNode {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let Some(life) = &self.life else {
+        let Some(incarnation) = &self.incarnation else {
             return false;
         };
-        let Phase::Running(inside) = lock(&life.phase).clone() else {
+        let Phase::Running(inside) = lock(&incarnation.phase).clone() else {
             return false;
         };
-        life.machine.spawn(task(inside));
+        incarnation.machine.spawn(task(inside));
         true
     }
 
     /// Starts its process; nothing happens while there is one.
     pub fn start(&mut self, world: &WorldClock, network: &Network) {
-        if self.life.is_some() {
+        if self.incarnation.is_some() {
             return;
         }
-        self.lives += 1;
+        self.starts += 1;
         self.frozen = None;
-        let rng = self.rng.fork(&format!("life {}", self.lives));
+        let rng = self.rng.fork(&format!("life {}", self.starts));
         let machine = Machine::new(world, self.setup.drift_ppm(self.id));
         let clock = Arc::clone(machine.clock());
         clock.skew(self.skew_millis);
@@ -233,7 +235,7 @@ impl SimNode {
         let network = NodeNetwork {
             transport: network.transport(host),
             mesh: (!self.setup.wire)
-                .then(|| lying_peer::perhaps(network.mesh(self.id), self.id, &clock)),
+                .then(|| lying_peer::wrap(network.mesh(self.id), self.id, &clock)),
             watcher: Some(watcher),
         };
         let options = NodeOptions {
@@ -242,8 +244,14 @@ impl SimNode {
         };
         let phase = Arc::new(Mutex::new(Phase::Starting));
         let (stop, stopped) = oneshot::channel();
-        machine.spawn(live(options, seams, network, Arc::clone(&phase), stopped));
-        self.life = Some(Life {
+        machine.spawn(run_node(
+            options,
+            seams,
+            network,
+            Arc::clone(&phase),
+            stopped,
+        ));
+        self.incarnation = Some(Incarnation {
             machine,
             phase,
             replica,
@@ -253,7 +261,7 @@ impl SimNode {
 
     /// Ends its process as `death` does, at once.
     pub fn kill(&mut self, network: &Network, death: Death) {
-        let Some(life) = self.life.take() else {
+        let Some(incarnation) = self.incarnation.take() else {
             return;
         };
         let disk = match death {
@@ -264,16 +272,16 @@ impl SimNode {
             }
         };
         network.unplug(Host::Node(self.id), death);
-        *lock(&life.phase) = Phase::Starting;
-        *lock(&life.replica) = None;
-        drop(life);
+        *lock(&incarnation.phase) = Phase::Starting;
+        *lock(&incarnation.replica) = None;
+        drop(incarnation);
         self.disk = disk;
         self.frozen = None;
     }
 
     /// Takes the power from a machine without a process.
     pub fn cut_power(&mut self) {
-        if self.life.is_none() {
+        if self.incarnation.is_none() {
             self.machine_starts += 1;
             self.disk = self.disk.power_cut();
         }
@@ -286,14 +294,17 @@ impl SimNode {
 
     /// Puts another disk into a machine without a process.
     pub fn replace_disk(&mut self, disk: SimDisk) {
-        if self.life.is_none() {
+        if self.incarnation.is_none() {
             self.disk = disk;
         }
     }
 
     /// Asks its process to end gracefully within `grace`.
     pub fn stop(&mut self, grace: Duration) {
-        let stop = self.life.as_mut().and_then(|life| life.stop.take());
+        let stop = self
+            .incarnation
+            .as_mut()
+            .and_then(|incarnation| incarnation.stop.take());
         if let Some(stop) = stop {
             // A process that has ended needs no request.
             let _ = stop.send(grace);
@@ -303,17 +314,17 @@ impl SimNode {
     /// Freezes or resumes its process. Timers fire late after a freeze.
     pub fn freeze(&mut self, frozen: bool) {
         if frozen {
-            if self.life.is_some() {
+            if self.incarnation.is_some() {
                 self.frozen.get_or_insert_default();
             }
-        } else if let (Some(gap), Some(life)) = (self.frozen.take(), &mut self.life) {
-            life.machine.leap(gap);
+        } else if let (Some(gap), Some(incarnation)) = (self.frozen.take(), &mut self.incarnation) {
+            incarnation.machine.leap(gap);
         }
     }
 
     /// Runs the node for one tick.
     pub fn advance(&mut self, tick: Duration) {
-        let Some(life) = &mut self.life else {
+        let Some(incarnation) = &mut self.incarnation else {
             return;
         };
         if let Some(gap) = &mut self.frozen {
@@ -321,13 +332,13 @@ impl SimNode {
             return;
         }
         let id = self.id.get();
-        let machine = &mut life.machine;
+        let machine = &mut incarnation.machine;
         tracing::error_span!(SPAN, node = u64::from(id)).in_scope(|| machine.advance(tick));
     }
 
     /// If its process has exited, cleans it up and returns the exit status.
     pub fn take_exit(&mut self, network: &Network) -> Option<Exit> {
-        let phase = lock(&self.life.as_ref()?.phase);
+        let phase = lock(&self.incarnation.as_ref()?.phase);
         let Phase::Ended(exit) = &*phase else {
             return None;
         };
@@ -339,7 +350,7 @@ impl SimNode {
 }
 
 /// The main task of a node process.
-async fn live(
+async fn run_node(
     options: NodeOptions,
     seams: Seams,
     network: NodeNetwork,

@@ -10,8 +10,8 @@ use kelp_raft::{LogRetention, Timing};
 use kelp_storage::{DatabaseOptions, SstableFormat};
 
 use super::SimRng;
-use super::disk::{AtlasMode, DiskSpeed};
-use super::net::Weather;
+use super::disk::{DamageMode, DiskSpeed};
+use super::net::NetProfile;
 use super::setup::Knobs;
 
 /// Cluster sizes, repeated by weight. Large clusters are rare because they are slow to simulate.
@@ -118,7 +118,7 @@ impl FaultKind {
     }
 
     /// Whether it may wait for a trigger, such as a write in flight.
-    pub const fn waits_for_moments(self) -> bool {
+    pub const fn uses_triggers(self) -> bool {
         self.ends_processes() || matches!(self, Self::Isolation)
     }
 
@@ -160,11 +160,11 @@ pub struct Plan {
     /// Sizes and times of the nodes.
     pub knobs: Knobs,
     /// The network between faults.
-    pub weather: Weather,
+    pub profile: NetProfile,
     /// Which faults there are.
     pub faults: BTreeSet<FaultKind>,
     /// How much of the cluster may be damaged.
-    pub atlas: AtlasMode,
+    pub budget: DamageMode,
     /// The pause between two faults of a kind, at most.
     pub fault_pause: Duration,
     /// How long each part takes.
@@ -193,9 +193,9 @@ impl Plan {
                 client_tls: knobs.wire && rng.fork("client tls").chance(500),
                 ..knobs
             },
-            weather: weather(&rng.fork("weather")),
+            profile: profile(&rng.fork("weather")),
             faults,
-            atlas: AtlasMode::Recover,
+            budget: DamageMode::Recover,
             fault_pause: Duration::from_millis(pace.within(1_000, 12_000)),
             phases: Phases {
                 warm_up: Duration::from_secs(4),
@@ -298,11 +298,11 @@ fn entries(rng: &SimRng) -> EntryLimits {
     }
 }
 
-fn weather(rng: &SimRng) -> Weather {
+fn profile(rng: &SimRng) -> NetProfile {
     if rng.chance(500) {
-        return Weather::CALM;
+        return NetProfile::CALM;
     }
-    Weather {
+    NetProfile {
         delay_min: Duration::from_micros(rng.within(100, 1_000)),
         delay_max: Duration::from_micros(rng.within(1_000, 8_000)),
         loss_permille: *rng.pick(&[0, 0, 1, 5]),

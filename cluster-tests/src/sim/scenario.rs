@@ -22,7 +22,7 @@ mod snapshots;
 mod tests;
 mod upgrades;
 
-pub(super) use differences::write_ghost;
+pub(super) use differences::write_unlogged;
 
 use std::time::Duration;
 
@@ -188,9 +188,9 @@ fn reach(
     world: &mut World,
     deadline: Duration,
     situation: &str,
-    come: impl FnMut(&World) -> bool,
+    reached: impl FnMut(&World) -> bool,
 ) -> Result<(), Failure> {
-    if world.pass_until(deadline, come)? {
+    if world.pass_until(deadline, reached)? {
         return Ok(());
     }
     let situation = situation.to_owned();
@@ -201,10 +201,10 @@ fn reach(
 }
 
 /// Fails with `NotStaged` unless a precondition of the scenario holds now.
-fn staged(come: bool, situation: &str) -> Result<(), Failure> {
+fn staged(reached: bool, situation: &str) -> Result<(), Failure> {
     let situation = situation.to_owned();
     let deadline = Duration::ZERO;
-    come.then_some(()).ok_or(Failure::NotStaged {
+    reached.then_some(()).ok_or(Failure::NotStaged {
         situation,
         deadline,
     })

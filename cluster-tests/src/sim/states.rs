@@ -21,7 +21,7 @@ pub(super) fn compare(cluster: &Cluster) -> Result<(), String> {
         if cluster.is_damaged(node.id()) {
             continue;
         }
-        let Some(held) = node.look(|inside| records(&inside.raft.state().view())) else {
+        let Some(held) = node.observe(|inside| records(&inside.raft.state().view())) else {
             continue;
         };
         let held = held.map_err(|error| format!("node {} cannot read: {error}", node.id()))?;

@@ -1,7 +1,7 @@
 //! Client workloads for a simulated cluster, and their checks.
 //!
 //! A [`Workload`] is a set of clients and a check. The clients run on one simulated machine, each
-//! in a loop of request, reply and pause. A [`Frame`] gives them the network, nodes, randomness,
+//! in a loop of request, reply and pause. A [`Env`] gives them the network, nodes, randomness,
 //! time and the history. General checkers verify the history; the workload checks its own rules,
 //! such as that no element appears in a list twice.
 //!
@@ -12,15 +12,15 @@
 //!
 //! A run proves nothing unless enough was acknowledged: see [`Tally`].
 
+mod any_client;
 mod append;
 mod bank;
 mod batches;
 mod chains;
 mod counter;
-mod crew;
-mod door;
-mod finale;
-mod frame;
+mod env;
+mod factory;
+mod final_reads;
 mod keys;
 mod leases;
 mod lists;
@@ -44,9 +44,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-pub use crew::Crew;
-pub use door::{Door, Senseless};
-pub use frame::{Frame, FrameParts, Transports};
+pub use any_client::{AnyClient, InvalidReply};
+pub use env::{Env, EnvParts, Transports};
+pub use factory::ClientFactory;
 pub use keys::KeyRing;
 pub use process::Process;
 pub use raw::RawClient;
@@ -67,19 +67,19 @@ pub trait Workload: Send + Sync {
     fn name(&self) -> &'static str;
 
     /// The client tasks. After the stop signal, each ends when its current operation does.
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>>;
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>>;
 
     /// Records final reads through each node. Run it after faults are healed and clients stopped.
     ///
     /// # Errors
     /// A node did not serve the reads in time.
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>>;
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>>;
 
     /// Checks the workload's own rules against the history.
     ///
     /// # Errors
     /// The violation found.
-    fn check(&self, frame: &Frame) -> Result<(), Violation>;
+    fn check(&self, env: &Env) -> Result<(), Violation>;
 }
 
 /// A violation of a workload's rules.

@@ -5,11 +5,11 @@
 //!         | calm: all healed, traffic | converge: equal everywhere | last reads | checks
 //! ```
 
+mod active_faults;
 mod end;
 mod logged;
 mod majority;
 mod numbers;
-mod troubles;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,16 +21,16 @@ use tokio::sync::watch;
 use crate::history::KeysReport;
 
 use super::cluster::Cluster;
-use super::facts::{Fact, Facts, Finder, Sight};
+use super::facts::{Fact, Facts, Finder, Sample};
 use super::failure::Failure;
 use super::invariants::{CommittedLog, Invariants, Observed, Process};
 use super::nemesis::Nemesis;
 use super::node::SimNode;
 use super::plan::{FaultKind, Plan};
 use super::report::Outcome;
-use super::workload::{self, Frame, FrameParts, Workload};
+use super::workload::{self, Env, EnvParts, Workload};
 use super::{Host, SimRng, Trace, certificates, panics};
-use troubles::Troubles;
+use active_faults::ActiveFaults;
 
 /// Maximum extra time after healing to reach the minimum of acknowledged operations.
 const FLOOR_DEADLINE: Duration = Duration::from_mins(1);
@@ -45,7 +45,7 @@ const STRIKES_DEADLINE: Duration = Duration::from_mins(1);
 const STARVED_AFTER: Duration = Duration::from_secs(10);
 
 /// The length of that pause.
-const BREATH: Duration = Duration::from_secs(3);
+const FAULT_BREAK: Duration = Duration::from_secs(3);
 
 /// A running simulation.
 pub struct World {
@@ -57,11 +57,11 @@ pub struct World {
     /// The number of process exits already inspected.
     ends_seen: usize,
     nemeses: Vec<Nemesis>,
-    troubles: Troubles,
+    active_faults: ActiveFaults,
     /// How many operations were acknowledged during the time of faults, once it is over.
     under_faults: Option<u64>,
     workloads: Vec<Arc<dyn Workload>>,
-    frame: Frame,
+    env: Env,
     /// The coverage of the per-key check, once it has run.
     keys: KeysReport,
     stop: watch::Sender<bool>,
@@ -84,13 +84,13 @@ impl World {
         panics::watch();
         let rng = SimRng::new(plan.seed);
         let mut cluster = Cluster::new(plan.knobs.clone(), plan.log, &rng.fork("cluster"), trace);
-        cluster.allow_damage(plan.atlas);
-        cluster.network().set_weather(plan.weather);
+        cluster.allow_damage(plan.budget);
+        cluster.network().set_profile(plan.profile);
         let (stop, stopped) = watch::channel(false);
         let network = cluster.network().clone();
         let clock = Arc::new(cluster.clock().clone()) as Arc<dyn Clock>;
         let is_tls = plan.knobs.client_tls;
-        let frame = Frame::new(FrameParts {
+        let env = Env::new(EnvParts {
             transports: Arc::new(move |host| network.transport(host)),
             nodes: cluster.ids(),
             clients: plan.clients,
@@ -112,10 +112,10 @@ impl World {
             invariants: Invariants::new(cluster.trace().clone()),
             cluster,
             nemeses: Vec::new(),
-            troubles: Troubles::default(),
+            active_faults: ActiveFaults::default(),
             under_faults: None,
             workloads,
-            frame,
+            env,
             keys: KeysReport::default(),
             stop,
             rng: rng.fork("world"),
@@ -144,19 +144,19 @@ impl World {
 
     /// How many operations of this kind were acknowledged so far.
     pub fn acknowledged_of(&self, kind: &str) -> u64 {
-        let counts = self.frame.tally().counts();
+        let counts = self.env.tally().counts();
         counts.by_kind.get(kind).copied().unwrap_or(0)
     }
 
     /// How many operations of clients that know only this node were acknowledged so far.
     pub fn acknowledged_at(&self, node: NodeId) -> u64 {
-        let counts = self.frame.tally().counts();
+        let counts = self.env.tally().counts();
         counts.by_node.get(&node).copied().unwrap_or(0)
     }
 
     /// How many operations were refused, or have an unknown outcome, so far.
     pub fn unacknowledged(&self) -> u64 {
-        let counts = self.frame.tally().counts();
+        let counts = self.env.tally().counts();
         counts.failed + counts.unknown
     }
 
@@ -167,19 +167,19 @@ impl World {
 
     /// The machines of all clients so far.
     pub fn client_hosts(&self) -> Vec<Host> {
-        self.frame.hosts()
+        self.env.hosts()
     }
 
     /// How many operations were acknowledged so far.
     pub fn acknowledged(&self) -> u64 {
-        self.frame.tally().acknowledged()
+        self.env.tally().acknowledged()
     }
 
     /// Starts all nodes and all clients.
     pub fn start(&mut self) {
         self.cluster.start_all();
         for workload in &self.workloads {
-            for client in workload.clients(&self.frame.fork(workload.name())) {
+            for client in workload.clients(&self.env.fork(workload.name())) {
                 self.cluster.clients().spawn(client);
             }
         }
@@ -193,7 +193,7 @@ impl World {
         let now = self.cluster.now();
         let kinds = self.plan.faults.iter();
         if self.plan.faults.contains(&FaultKind::Members) {
-            self.cluster.recruit();
+            self.cluster.enable_joins();
         }
         self.nemeses = kinds
             .map(|kind| Nemesis::new(*kind, &self.plan, now))
@@ -228,7 +228,7 @@ impl World {
     /// Runs one tick and all checks.
     fn tick(&mut self) -> Result<(), Failure> {
         self.cluster.tick();
-        self.mark_troubles();
+        self.mark_faults();
         let panics = panics::take();
         if let Some(first) = panics.into_iter().next() {
             return Err(Failure::Panic(first));
@@ -239,23 +239,23 @@ impl World {
     fn check_invariants(&mut self) -> Result<(), Failure> {
         let nodes = self.cluster.nodes().filter(|node| node.is_up());
         let replicas: Vec<_> = nodes
-            .map(|node| (node.id(), node.lives(), node.boot(), node.replica()))
+            .map(|node| (node.id(), node.starts(), node.boot(), node.replica()))
             .collect();
         let processes: Vec<Process<'_>> = replicas
             .iter()
-            .map(|(node, life, boot, raft)| Process {
+            .map(|(node, incarnation, boot, raft)| Process {
                 node: *node,
-                life: *life,
+                incarnation: *incarnation,
                 boot: *boot,
                 replica: raft.as_ref().map(|raft| raft as &dyn Observed),
             })
             .collect();
         for node in self.cluster.take_damaged() {
-            self.invariants.excuse(node);
-            self.frame.give_up(node);
+            self.invariants.exempt(node);
+            self.env.give_up(node);
         }
         for node in self.cluster.departed() {
-            self.frame.give_up(*node);
+            self.env.give_up(*node);
         }
         self.invariants.check(self.cluster.now(), &processes)?;
         let nodes = self.cluster.nodes().filter(|node| !node.is_frozen());
@@ -266,20 +266,20 @@ impl World {
     }
 
     fn find_facts(&mut self, replicas: &[(NodeId, u64, Option<u64>, Option<Raft>)]) {
-        let sights = replicas.iter().filter_map(|(node, life, _, raft)| {
+        let samples = replicas.iter().filter_map(|(node, incarnation, _, raft)| {
             let disk = self.cluster.node(*node).disk();
-            Some(Sight {
+            Some(Sample {
                 node: *node,
-                life: *life,
+                incarnation: *incarnation,
                 replica: *self.invariants.last_seen(*node)?,
                 work: raft.as_ref()?.inspect_work(),
                 torn_writes: disk.counters().torn_writes,
             })
         });
-        let sights: Vec<_> = sights.collect();
+        let samples: Vec<_> = samples.collect();
         let network = self.cluster.network();
         self.finder
-            .look(self.cluster.now(), network.is_cut(), &sights);
+            .observe(self.cluster.now(), network.is_cut(), &samples);
         self.finder.follow(self.invariants.committed());
         for ended in &self.cluster.ended()[self.ends_seen..] {
             self.ends_seen += 1;
@@ -330,7 +330,7 @@ impl World {
                 self.end_faults();
                 self.nemeses
                     .iter_mut()
-                    .for_each(|nemesis| nemesis.rest(now + BREATH));
+                    .for_each(|nemesis| nemesis.rest(now + FAULT_BREAK));
             }
             for nemesis in &mut self.nemeses {
                 nemesis.step(&mut self.cluster);
@@ -372,7 +372,7 @@ impl World {
             nemesis.end(&mut self.cluster);
         }
         self.cluster.network().heal_all();
-        self.cluster.network().set_weather(self.plan.weather);
+        self.cluster.network().set_profile(self.plan.profile);
     }
 
     fn heal_all(&mut self) {

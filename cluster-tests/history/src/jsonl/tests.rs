@@ -127,10 +127,10 @@ proptest! {
             clock += 7;
             Monotonic::from_nanos(clock)
         };
-        for ((operation, seen), revision, fate) in exchanges {
-            let node = (fate == 1).then_some(NodeId::new(3));
-            let call = history.invoke(now(), ProcessId::new(clock_part(fate)), node, operation);
-            match fate {
+        for ((operation, seen), revision, outcome_kind) in exchanges {
+            let node = (outcome_kind == 1).then_some(NodeId::new(3));
+            let call = history.invoke(now(), ProcessId::new(clock_part(outcome_kind)), node, operation);
+            match outcome_kind {
                 0 | 1 => history.ok(call, now(), Reply { seen, revision }),
                 2 => history.fail(call, now(), "\"refused\"\nü"),
                 3 => history.info(call, now(), ""),
@@ -150,12 +150,12 @@ proptest! {
         let _ = History::from_jsonl(&format!("{{\"history\":1}}\n{text}"));
         // A valid history with arbitrary text inserted.
         let place = cut.index(GOLDEN.len());
-        let mut spoilt = GOLDEN.to_owned();
-        if spoilt.is_char_boundary(place) {
-            spoilt.insert_str(place, &text);
-            let _ = History::from_jsonl(&spoilt);
-            spoilt.truncate(place);
-            let _ = History::from_jsonl(&spoilt);
+        let mut corrupted = GOLDEN.to_owned();
+        if corrupted.is_char_boundary(place) {
+            corrupted.insert_str(place, &text);
+            let _ = History::from_jsonl(&corrupted);
+            corrupted.truncate(place);
+            let _ = History::from_jsonl(&corrupted);
         }
     }
 
@@ -177,8 +177,8 @@ proptest! {
     }
 }
 
-fn clock_part(fate: u8) -> u32 {
-    u32::from(fate) * 11
+fn clock_part(outcome_kind: u8) -> u32 {
+    u32::from(outcome_kind) * 11
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub(super) struct KeyCall {
 
 /// At most `keys_max` of all keys, spread evenly over their order, and how many were left out.
 pub(super) fn sample(calls: &[Call], keys_max: usize) -> (Vec<Bytes>, u64) {
-    let mortal: BTreeSet<&Bytes> = calls
+    let expiring: BTreeSet<&Bytes> = calls
         .iter()
         .map(|call| &call.operation)
         .filter(|operation| {
@@ -39,7 +39,7 @@ pub(super) fn sample(calls: &[Call], keys_max: usize) -> (Vec<Bytes>, u64) {
         _ => &[],
     });
     let keys: BTreeSet<&Bytes> = named.chain(shown.map(|record| &record.key)).collect();
-    let keys: Vec<&Bytes> = keys.difference(&mortal).copied().collect();
+    let keys: Vec<&Bytes> = keys.difference(&expiring).copied().collect();
     let count = keys.len().min(keys_max);
     let chosen = (0..count).map(|place| keys[place * keys.len() / count].clone());
     let left_out = u64::try_from(keys.len() - count).unwrap_or(u64::MAX);
@@ -61,8 +61,8 @@ pub(super) fn project(calls: &[Call], key: &Bytes) -> Vec<KeyCall> {
             })
         })
         .collect();
-    let has_tellers = on_key.iter().any(|call| call.step.tells());
-    if !has_tellers {
+    let depends_on_values = on_key.iter().any(|call| call.step.depends_on_value());
+    if !depends_on_values {
         // A write of unknown outcome matters only if its value was read.
         let read: BTreeSet<Bytes> = on_key
             .iter()

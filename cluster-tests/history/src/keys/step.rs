@@ -63,7 +63,7 @@ impl Step {
                 let number = text.and_then(|text| text.parse::<i64>().ok());
                 match number.and_then(|number| number.checked_add(*delta)) {
                     Some(after) => {
-                        let fits = sum.is_none_or(|told| told == after);
+                        let fits = sum.is_none_or(|reported| reported == after);
                         (fits, Some(after.to_string().into()))
                     }
                     // The increment is rejected, so the call cannot have a reply.
@@ -73,7 +73,8 @@ impl Step {
             Self::Append { value, length } => {
                 let before = before.map_or(&[][..], |before| &before[..]);
                 let after = [before, &value[..]].concat();
-                let fits = length.is_none_or(|told| usize::try_from(told) == Ok(after.len()));
+                let fits =
+                    length.is_none_or(|reported| usize::try_from(reported) == Ok(after.len()));
                 (fits, Some(after.into()))
             }
         };
@@ -85,7 +86,7 @@ impl Step {
     }
 
     /// Whether this is a write whose result depends on the previous value.
-    pub(super) fn tells(&self) -> bool {
+    pub(super) fn depends_on_value(&self) -> bool {
         match self {
             Self::Read(_) | Self::Put(_) => false,
             Self::Delete { existed } => existed.is_some(),

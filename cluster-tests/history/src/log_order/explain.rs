@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use kelp_raft::Revision;
 
-use super::judge::{Floor, Judge};
+use super::check::{Checker, Floor};
 use super::model::Expected;
-use super::reads::{Claim, Misfit};
+use super::reads::{Claim, Mismatch};
 use crate::call::{Call, CallId};
 use crate::operation::{Change, Operation, Reply};
 use crate::refused::{Anomaly, Refused};
@@ -29,13 +29,13 @@ struct Case<'c> {
     reason: String,
 }
 
-impl Judge<'_> {
+impl Checker<'_> {
     /// The write is not in the log at the revision given in its reply.
-    pub(super) fn not_at(&self, call: &Call, told: Revision) -> Refused {
-        let at = place(told);
+    pub(super) fn not_at(&self, call: &Call, reported: Revision) -> Refused {
+        let at = place(reported);
         let same = self.places.same_as(call.id).first();
         let same = same.map(|write| place(self.replay.logged[*write].at));
-        if let Some(skipped) = self.replay.skipped_at(told) {
+        if let Some(skipped) = self.replay.skipped_at(reported) {
             let id = skipped.id;
             let first = same.unwrap_or_else(|| "another place".to_owned());
             let reason = format!(
@@ -43,18 +43,18 @@ impl Judge<'_> {
                  again; its first and only effect is at {first}",
                 id.batch, id.node
             );
-            return self.refuse(&case(Anomaly::AppliedTwice, call, told, reason));
+            return self.refuse(&case(Anomaly::AppliedTwice, call, reported, reason));
         }
         if let Some(same) = same {
             let reason = format!("the write was told to be at {at}, but the log has it at {same}");
-            return self.refuse(&case(Anomaly::WrongReply, call, told, reason));
+            return self.refuse(&case(Anomaly::WrongReply, call, reported, reason));
         }
-        let found = self.replay.find(told);
+        let found = self.replay.find(reported);
         let found = found.map_or("nothing of a user".to_owned(), |write| {
             self.replay.logged[write].operation.to_string()
         });
         let reason = format!("it was acknowledged at {at}, where the log holds {found}");
-        self.refuse(&case(Anomaly::LostWrite, call, told, reason))
+        self.refuse(&case(Anomaly::LostWrite, call, reported, reason))
     }
 
     pub(super) fn lost(&self, call: &Call, why: &str) -> Refused {
@@ -63,9 +63,14 @@ impl Judge<'_> {
         self.refuse(&case(Anomaly::LostWrite, call, at, reason))
     }
 
-    pub(super) fn told_to_two(&self, call: &Call, other: CallId, told: Revision) -> Refused {
-        let reason = format!("call {other} was told the same place, {}", place(told));
-        let mut case = case(Anomaly::WrongReply, call, told, reason);
+    pub(super) fn duplicate_revision(
+        &self,
+        call: &Call,
+        other: CallId,
+        reported: Revision,
+    ) -> Refused {
+        let reason = format!("call {other} was told the same place, {}", place(reported));
+        let mut case = case(Anomaly::WrongReply, call, reported, reason);
         case.proof = Some(other);
         self.refuse(&case)
     }
@@ -75,7 +80,7 @@ impl Judge<'_> {
         let logged = &self.replay.logged[write];
         let right = match &logged.expected {
             Expected::Refused => "a refusal".to_owned(),
-            Expected::Told { reply, .. } => reply.to_string(),
+            Expected::Replied { reply, .. } => reply.to_string(),
         };
         let reason = format!("at {} the answer is: {right}", place(logged.at));
         self.refuse(&case(Self::wrong_anomaly(call), call, logged.at, reason))
@@ -117,10 +122,10 @@ impl Judge<'_> {
     }
 
     /// A read's reply matches no allowed log position.
-    pub(super) fn misfit(&self, call: &Call, misfit: &Misfit, floor: Floor) -> Refused {
-        let mut case = match misfit {
-            Misfit::Page(problem) => case(Anomaly::Phantom, call, floor.at, problem.clone()),
-            Misfit::Torn => {
+    pub(super) fn mismatch(&self, call: &Call, mismatch: &Mismatch, floor: Floor) -> Refused {
+        let mut case = match mismatch {
+            Mismatch::Page(problem) => case(Anomaly::Phantom, call, floor.at, problem.clone()),
+            Mismatch::Torn => {
                 let reason = format!(
                     "each part of the answer is true at some place from {} on, but there is no \
                      place for all of it",
@@ -128,21 +133,22 @@ impl Judge<'_> {
                 );
                 case(Anomaly::TornRead, call, floor.at, reason)
             }
-            Misfit::Claim(claim) => self.false_claim(call, claim, floor),
+            Mismatch::Claim(claim) => self.false_claim(call, claim, floor),
         };
         case.proof = case.proof.or(floor.by);
         self.refuse(&case)
     }
 
     fn false_claim<'c>(&self, call: &'c Call, claim: &Claim, floor: Floor) -> Case<'c> {
-        let life = self.replay.lives.get(&claim.key);
+        let key_versions = self.replay.versions_by_key.get(&claim.key);
         let was = |revision| {
-            life.is_some_and(|life| {
-                life.next(claim.value.as_ref(), revision, Revision::ABSENT)
+            key_versions.is_some_and(|key_versions| {
+                key_versions
+                    .next(claim.value.as_ref(), revision, Revision::ABSENT)
                     .is_some()
             })
         };
-        let told = format!(
+        let reported = format!(
             "{} was told to hold {}",
             show(&claim.key),
             show_value(claim.value.as_deref())
@@ -150,7 +156,7 @@ impl Judge<'_> {
         let skipped = claim.revision.and_then(|at| self.replay.skipped_at(at));
         let mut proof = None;
         let (anomaly, reason) = if was(claim.revision) {
-            let now = life.map(|life| life.at(floor.at));
+            let now = key_versions.map(|key_versions| key_versions.at(floor.at));
             let is_gone = now.is_some_and(|now| now.value.is_none());
             let anomaly = match &claim.value {
                 Some(_) if is_gone => Anomaly::Resurrected,
@@ -163,11 +169,11 @@ impl Judge<'_> {
             let from = place(floor.at);
             (
                 anomaly,
-                format!("{told}{now}, and the log had reached {from}"),
+                format!("{reported}{now}, and the log had reached {from}"),
             )
         } else if let Some((skipped, at)) = skipped.zip(claim.revision) {
             let reason = format!(
-                "{told} from {} on, where batch {} of node {} is in the log again and must have \
+                "{reported} from {} on, where batch {} of node {} is in the log again and must have \
                  no effect",
                 place(at),
                 skipped.id.batch,
@@ -176,7 +182,7 @@ impl Judge<'_> {
             (Anomaly::AppliedTwice, reason)
         } else if claim.revision.is_some() && was(None) {
             let at = claim.revision.map_or_else(String::new, place);
-            let reason = format!("{told} from {at} on, but the log wrote that elsewhere");
+            let reason = format!("{reported} from {at} on, but the log wrote that elsewhere");
             (Anomaly::WrongReply, reason)
         } else {
             let writer = self.writer_of(claim);
@@ -186,21 +192,21 @@ impl Judge<'_> {
                     let id = writer.id;
                     (
                         Anomaly::AbortedRead,
-                        format!("{told}, which only {id} wrote, and failed"),
+                        format!("{reported}, which only {id} wrote, and failed"),
                     )
                 }
                 Some(writer) => {
                     let id = writer.id;
-                    let reason = format!("{told}, which {id} wrote, but it is not in the log");
+                    let reason = format!("{reported}, which {id} wrote, but it is not in the log");
                     (Anomaly::DirtyRead, reason)
                 }
-                None if matches!(call.operation, Operation::Scan(_)) && life.is_none() => (
+                None if matches!(call.operation, Operation::Scan(_)) && key_versions.is_none() => (
                     Anomaly::Phantom,
-                    format!("{told}, a key that nothing in the log writes"),
+                    format!("{reported}, a key that nothing in the log writes"),
                 ),
                 None => (
                     Anomaly::DirtyRead,
-                    format!("{told}, which nothing in the log writes"),
+                    format!("{reported}, which nothing in the log writes"),
                 ),
             }
         };
@@ -245,7 +251,7 @@ impl Judge<'_> {
     }
 
     /// The log holds a write that no call can have made.
-    pub(super) fn stranger(&self, write: usize) -> Refused {
+    pub(super) fn unmatched_write(&self, write: usize) -> Refused {
         let logged = &self.replay.logged[write];
         let calls = self.calls.iter();
         let same: Vec<&Call> = calls
@@ -305,23 +311,23 @@ impl Judge<'_> {
 
     /// Adds the key's versions around position `at`.
     fn add_versions(&self, key: &Bytes, at: Revision, lines: &mut Vec<String>) {
-        let Some(life) = self.replay.lives.get(key) else {
+        let Some(key_versions) = self.replay.versions_by_key.get(key) else {
             lines.push(format!("log: nothing writes {}", show(key)));
             return;
         };
-        let number = life.number_at(at);
-        let versions = life.versions().iter().enumerate();
-        for (place_in_life, version) in versions
+        let number = key_versions.number_at(at);
+        let versions = key_versions.versions().iter().enumerate();
+        for (version_index, version) in versions
             .skip(number.saturating_sub(VERSIONS_SHOWN))
-            .take_while(|(place_in_life, _)| *place_in_life <= number + VERSIONS_SHOWN)
-            .filter(|(place_in_life, _)| *place_in_life > 0)
+            .take_while(|(version_index, _)| *version_index <= number + VERSIONS_SHOWN)
+            .filter(|(version_index, _)| *version_index > 0)
         {
             let owner = self
                 .replay
                 .find(version.at)
                 .and_then(|write| self.places.owner(write));
             let owner = owner.map_or_else(String::new, |owner| format!(", by {owner}"));
-            let mark = if place_in_life == number {
+            let mark = if version_index == number {
                 "log here"
             } else {
                 "log"

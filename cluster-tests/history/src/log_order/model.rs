@@ -12,7 +12,7 @@ use kelp_raft::{
     SessionId, SubBatchId, VALUE_BYTES_MAX,
 };
 
-use super::life::Life;
+use super::key_versions::KeyVersions;
 use super::plain::plain;
 use crate::operation::{Change, Condition, Operation, Reply, Seen, Step};
 
@@ -34,7 +34,7 @@ pub(super) enum Expected {
     /// The command is rejected.
     Refused,
     /// The command is executed.
-    Told {
+    Replied {
         reply: Reply,
         /// How many keys it deleted.
         deleted: u64,
@@ -44,8 +44,8 @@ pub(super) enum Expected {
 }
 
 impl Expected {
-    fn told(seen: Seen, revision: Option<Revision>, changes: bool) -> Self {
-        Self::Told {
+    fn reported(seen: Seen, revision: Option<Revision>, changes: bool) -> Self {
+        Self::Replied {
             reply: Reply { seen, revision },
             deleted: 0,
             changes,
@@ -53,31 +53,31 @@ impl Expected {
     }
 
     /// Whether the reply that the client received matches.
-    pub(super) fn fits(&self, told: &Reply) -> bool {
-        let Self::Told { reply, deleted, .. } = self else {
+    pub(super) fn fits(&self, reported: &Reply) -> bool {
+        let Self::Replied { reply, deleted, .. } = self else {
             return false;
         };
-        let seen_fits = match (&reply.seen, &told.seen) {
+        let seen_fits = match (&reply.seen, &reported.seen) {
             (Seen::Done, Seen::Deleted(count)) => count == deleted,
             (expected, seen) => expected == seen,
         };
-        let revision_fits = told.revision.is_none() || told.revision == reply.revision;
+        let revision_fits = reported.revision.is_none() || reported.revision == reply.revision;
         seen_fits && revision_fits
     }
 
     pub(super) fn is_executed(&self) -> bool {
-        matches!(self, Self::Told { .. })
+        matches!(self, Self::Replied { .. })
     }
 
     pub(super) fn changes(&self) -> bool {
-        matches!(self, Self::Told { changes: true, .. })
+        matches!(self, Self::Replied { changes: true, .. })
     }
 }
 
 /// The state built by replaying the log.
 #[derive(Debug, Default)]
 pub(super) struct Model {
-    pub(super) lives: BTreeMap<Bytes, Life>,
+    pub(super) versions_by_key: BTreeMap<Bytes, KeyVersions>,
     /// The largest stamp so far.
     clock: u64,
     /// Deadlines by key; `due` holds the same in time order.
@@ -185,30 +185,30 @@ impl Model {
         match operation {
             Operation::Write { key, value } => {
                 self.set(key, at, Some(value.clone()));
-                Expected::told(Seen::Done, Some(at), true)
+                Expected::reported(Seen::Done, Some(at), true)
             }
             Operation::Lease { key, value, millis } => {
                 self.set(key, at, Some(value.clone()));
                 self.expire(key, Some(*millis));
-                Expected::told(Seen::Done, Some(at), true)
+                Expected::reported(Seen::Done, Some(at), true)
             }
             Operation::Expire { key, millis } => {
                 let Some((written, value)) = self.get(key) else {
-                    return Expected::told(Seen::Applied(false), None, false);
+                    return Expected::reported(Seen::Applied(false), None, false);
                 };
                 // An unchanged deadline does not rewrite the key.
                 let deadline = millis.map(|millis| self.clock + millis);
                 if deadline.as_ref() == self.deadlines.get(key) {
-                    return Expected::told(Seen::Applied(true), Some(written), false);
+                    return Expected::reported(Seen::Applied(true), Some(written), false);
                 }
                 self.set(key, at, Some(value));
                 self.expire(key, *millis);
-                Expected::told(Seen::Applied(true), Some(at), true)
+                Expected::reported(Seen::Applied(true), Some(at), true)
             }
             Operation::Delete { key } => {
                 let existed = self.delete(key, at);
                 let seen = Seen::Deleted(u64::from(existed));
-                Expected::told(seen, existed.then_some(at), existed)
+                Expected::reported(seen, existed.then_some(at), existed)
             }
             Operation::CompareAndSwap {
                 key,
@@ -224,7 +224,7 @@ impl Model {
                     return Expected::Refused;
                 };
                 self.change(key, at, sum.to_string().into());
-                Expected::told(Seen::Number(sum), Some(at), true)
+                Expected::reported(Seen::Number(sum), Some(at), true)
             }
             Operation::Append { key, value } => {
                 let before = self.get(key).map(|(_, value)| value).unwrap_or_default();
@@ -236,7 +236,7 @@ impl Model {
                     return Expected::Refused;
                 };
                 self.change(key, at, whole.into());
-                Expected::told(Seen::Number(bytes), Some(at), true)
+                Expected::reported(Seen::Number(bytes), Some(at), true)
             }
             Operation::Batch(changes) => self.batch(changes, at),
             Operation::Transact { conditions, steps } => self.transact(conditions, steps, at),
@@ -256,7 +256,7 @@ impl Model {
     ) -> Expected {
         if !self.meets(key, condition) {
             let revision = self.get(key).map(|(revision, _)| revision);
-            return Expected::told(Seen::Applied(false), revision, false);
+            return Expected::reported(Seen::Applied(false), revision, false);
         }
         let changes = match value {
             Some(value) => {
@@ -265,7 +265,7 @@ impl Model {
             }
             None => self.delete(key, at),
         };
-        Expected::told(Seen::Applied(true), changes.then_some(at), changes)
+        Expected::reported(Seen::Applied(true), changes.then_some(at), changes)
     }
 
     fn meets(&self, key: &Bytes, condition: &Condition) -> bool {
@@ -287,7 +287,7 @@ impl Model {
     ) -> Expected {
         let mut conditions = conditions.iter();
         if !conditions.all(|(key, condition)| self.meets(key, condition)) {
-            return Expected::told(Seen::Transacted(None), Some(at), false);
+            return Expected::reported(Seen::Transacted(None), Some(at), false);
         }
         let mut values = Vec::new();
         let mut changes = false;
@@ -301,7 +301,7 @@ impl Model {
                 Step::Change(Change::Delete { key }) => changes |= self.delete(key, at),
             }
         }
-        Expected::told(Seen::Transacted(Some(values)), Some(at), changes)
+        Expected::reported(Seen::Transacted(Some(values)), Some(at), changes)
     }
 
     fn batch(&mut self, changes: &[Change], at: Revision) -> Expected {
@@ -316,7 +316,7 @@ impl Model {
                 Change::Delete { key } => deleted += u64::from(self.delete(key, at)),
             }
         }
-        Expected::Told {
+        Expected::Replied {
             reply: Reply::new(Seen::Done).at(at),
             deleted,
             changes: deleted + puts > 0,
@@ -336,14 +336,14 @@ impl Model {
         }
         let mut bytes = 0;
         let removed: Vec<Bytes> = self
-            .lives
+            .versions_by_key
             .range::<[u8], _>((Bound::Included(first), upper))
-            .filter(|(_, life)| life.last().value.is_some())
+            .filter(|(_, key_versions)| key_versions.last().value.is_some())
             .take(count_max)
             .take_while(|(key, _)| {
-                let goes_on = bytes < RANGE_BYTES_MAX;
+                let continues = bytes < RANGE_BYTES_MAX;
                 bytes += key.len() + KEY_PREFIX_BYTES;
-                goes_on
+                continues
             })
             .map(|(key, _)| key.clone())
             .collect();
@@ -353,15 +353,18 @@ impl Model {
     }
 
     fn get(&self, key: &Bytes) -> Option<(Revision, Bytes)> {
-        let version = self.lives.get(key)?.last();
+        let version = self.versions_by_key.get(key)?.last();
         let value = version.value.clone()?;
         Some((version.at, value))
     }
 
     /// Changes a key's value and keeps its deadline.
     fn change(&mut self, key: &Bytes, at: Revision, value: Bytes) {
-        let life = self.lives.entry(key.clone()).or_insert_with(Life::new);
-        life.set(at, Some(value));
+        let key_versions = self
+            .versions_by_key
+            .entry(key.clone())
+            .or_insert_with(KeyVersions::new);
+        key_versions.set(at, Some(value));
     }
 
     /// Sets the deadline of a key that has none.
@@ -378,8 +381,11 @@ impl Model {
         if let Some((key, deadline)) = self.deadlines.remove_entry(key) {
             self.due.remove(&(deadline, key));
         }
-        let life = self.lives.entry(key.clone()).or_insert_with(Life::new);
-        life.set(at, value);
+        let key_versions = self
+            .versions_by_key
+            .entry(key.clone())
+            .or_insert_with(KeyVersions::new);
+        key_versions.set(at, value);
     }
 
     /// Deletes a key and returns whether it existed.

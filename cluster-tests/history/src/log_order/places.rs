@@ -91,7 +91,7 @@ impl<'a> Places<'a> {
 }
 
 /// The revision of the call's own write, if its reply has it.
-pub(super) fn told_place(call: &Call) -> Option<Revision> {
+pub(super) fn reported_place(call: &Call) -> Option<Revision> {
     let reply = call.reply().filter(|_| call.operation.is_write())?;
     let is_own = match (&call.operation, &reply.seen) {
         // These replies may carry the revision of an existing record.

@@ -21,7 +21,7 @@ pub(super) struct Claim {
 
 /// Why no log position matches a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Misfit {
+pub(super) enum Mismatch {
     /// This claim is false at every position from the given one on.
     Claim(Claim),
     /// Each claim holds at some position, but not all at the same one.
@@ -36,7 +36,7 @@ pub(super) fn earliest(
     operation: &Operation,
     reply: &Reply,
     from: Revision,
-) -> Result<Revision, Misfit> {
+) -> Result<Revision, Mismatch> {
     let claims = claims(log, operation, reply)?;
     let mut at = from;
     loop {
@@ -47,7 +47,7 @@ pub(super) fn earliest(
                 return Err(claims
                     .iter()
                     .find(is_false)
-                    .map_or(Misfit::Torn, |claim| Misfit::Claim(claim.clone())));
+                    .map_or(Mismatch::Torn, |claim| Mismatch::Claim(claim.clone())));
             };
             at = place;
         }
@@ -59,13 +59,13 @@ pub(super) fn earliest(
 
 /// The first position at or after `from` where the claim holds.
 fn next(log: &Replay, claim: &Claim, from: Revision) -> Option<Revision> {
-    match log.lives.get(&claim.key) {
-        Some(life) => life.next(claim.value.as_ref(), claim.revision, from),
+    match log.versions_by_key.get(&claim.key) {
+        Some(key_versions) => key_versions.next(claim.value.as_ref(), claim.revision, from),
         None => claim.value.is_none().then_some(from),
     }
 }
 
-fn claims(log: &Replay, operation: &Operation, reply: &Reply) -> Result<Vec<Claim>, Misfit> {
+fn claims(log: &Replay, operation: &Operation, reply: &Reply) -> Result<Vec<Claim>, Mismatch> {
     Ok(match (operation, &reply.seen) {
         (Operation::Read { key } | Operation::StaleRead { key, .. }, Seen::Value(value)) => {
             vec![Claim {
@@ -84,7 +84,7 @@ fn claims(log: &Replay, operation: &Operation, reply: &Reply) -> Result<Vec<Clai
             })
             .collect(),
         (Operation::Scan(page), Seen::Records { records, more }) => {
-            check_page(page, records).map_err(Misfit::Page)?;
+            check_page(page, records).map_err(Mismatch::Page)?;
             page_claims(log, page, records, *more)
         }
         _ => Vec::new(),
@@ -144,7 +144,7 @@ fn page_claims(log: &Replay, page: &Page, records: &[Record], more: bool) -> Vec
         return claims;
     }
     let shown: BTreeSet<&Bytes> = records.iter().map(|record| &record.key).collect();
-    let others = log.lives.range::<Bytes, _>((low, high));
+    let others = log.versions_by_key.range::<Bytes, _>((low, high));
     claims.extend(
         others
             .filter(|(key, _)| !shown.contains(key))

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kelp_raft::{Entry, Revision, SubBatch, SubBatchId, Term};
 
 use super::LoggedEntry;
-use super::life::Life;
+use super::key_versions::KeyVersions;
 use super::model::{Expected, Model};
 use crate::operation::Operation;
 use crate::refused::{Anomaly, Refused};
@@ -37,7 +37,7 @@ pub(super) struct Skipped {
 pub(super) struct Replay {
     /// The writes of users, in order.
     pub(super) logged: Vec<Logged>,
-    pub(super) lives: BTreeMap<Bytes, Life>,
+    pub(super) versions_by_key: BTreeMap<Bytes, KeyVersions>,
     pub(super) skipped: Vec<Skipped>,
     pub(super) entries: u64,
 }
@@ -63,8 +63,11 @@ impl Replay {
                 replay.run_entry(&mut model, index, &decoded);
             }
         }
-        replay.lives = model.lives;
-        replay.lives.values_mut().for_each(Life::complete);
+        replay.versions_by_key = model.versions_by_key;
+        replay
+            .versions_by_key
+            .values_mut()
+            .for_each(KeyVersions::complete);
         Ok(replay)
     }
 

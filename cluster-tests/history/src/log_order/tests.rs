@@ -3,6 +3,6 @@ mod cluster;
 mod draws;
 mod expiry;
 mod scans;
+mod scenario;
 mod stale;
-mod story;
 mod valid;

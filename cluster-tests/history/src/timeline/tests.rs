@@ -28,7 +28,7 @@ fn page() -> String {
 }
 
 #[test]
-fn a_page_is_whole_and_needs_no_network() {
+fn a_page_is_self_contained() {
     let page = page();
     assert!(page.starts_with("<!doctype html>") && page.trim_end().ends_with("</html>"));
     assert!(!page.contains("{{") && !page.contains("http"));
@@ -37,7 +37,7 @@ fn a_page_is_whole_and_needs_no_network() {
 }
 
 #[test]
-fn what_is_in_a_history_stays_data() {
+fn history_text_is_escaped() {
     let page = page();
     assert_eq!(
         page.matches("</script>").count(),

@@ -5,9 +5,9 @@ use std::time::Duration;
 use kelp_raft::{LogRetention, NodeId};
 
 use super::{Cause, Watched};
-use crate::sim::net::{Cut, DatagramTrouble, Death, Weather};
+use crate::sim::net::{Cut, DatagramFault, Death, NetProfile};
 use crate::sim::plan::Plan;
-use crate::sim::scenario::write_ghost;
+use crate::sim::scenario::write_unlogged;
 use crate::sim::{DiskFault, DiskFaultKind, Failure, Host};
 
 pub(super) const CAUSES: &[Cause] = &[
@@ -73,17 +73,17 @@ pub(super) const CAUSES: &[Cause] = &[
         }
         watched.world.cluster_mut().lose(follower);
         let node = watched.world.cluster().node(follower);
-        node.look(|inside| {
+        node.observe(|inside| {
             inside
                 .database
                 .unlogged_keyspace("state.0")
-                .map(|state| write_ghost(&state))
+                .map(|state| write_unlogged(&state))
         });
         watched.pass(Duration::from_mins(1))
     })
     .prepared(scrubbed),
     Cause::new("KelpHeartbeatsBlocked", |watched| {
-        watched.datagrams(DatagramTrouble::Blocked);
+        watched.datagrams(DatagramFault::Blocked);
         watched.pass(Duration::from_secs(100))
     })
     .prepared(connected),
@@ -91,20 +91,20 @@ pub(super) const CAUSES: &[Cause] = &[
         let network = watched.world.cluster().network();
         let hosts = watched.world.cluster().ids().into_iter().map(Host::Node);
         let hosts: Vec<Host> = hosts.collect();
-        let bad = Weather {
+        let bad = NetProfile {
             loss_permille: 400,
-            ..Weather::CALM
+            ..NetProfile::CALM
         };
         for from in &hosts {
             for to in &hosts {
-                network.set_weather_between(*from, *to, Some(bad));
+                network.set_profile_between(*from, *to, Some(bad));
             }
         }
         watched.pass(Duration::from_mins(3))
     })
     .prepared(connected),
     Cause::new("KelpHeartbeatsForged", |watched| {
-        watched.datagrams(DatagramTrouble::Spoiled);
+        watched.datagrams(DatagramFault::Spoiled);
         watched.pass(Duration::from_secs(30))
     })
     .prepared(connected),
@@ -193,7 +193,7 @@ impl Watched {
         }
     }
 
-    fn datagrams(&self, trouble: DatagramTrouble) {
-        self.world.cluster().network().set_datagrams(trouble);
+    fn datagrams(&self, fault_state: DatagramFault) {
+        self.world.cluster().network().set_datagrams(fault_state);
     }
 }

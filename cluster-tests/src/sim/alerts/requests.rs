@@ -13,7 +13,7 @@ use crate::sim::setup::{CLIENT_PORT, address};
 use crate::sim::{DiskSpeed, Failure, Host};
 
 /// More than a node's limit of unauthenticated connections.
-const STRANGERS: usize = 300;
+const IDLE_CONNECTIONS: usize = 300;
 
 pub(super) const CAUSES: &[Cause] = &[
     Cause::new("KelpErrors", |watched| {
@@ -23,14 +23,14 @@ pub(super) const CAUSES: &[Cause] = &[
         }
         watched.pass(Duration::from_mins(5))
     }),
-    Cause::new("KelpSlowRequests", slow_syncs).prepared(patient),
+    Cause::new("KelpSlowRequests", slow_syncs).prepared(long_timeouts),
     Cause::new("KelpSlowRedis", slow_syncs).prepared(|plan| {
-        patient(plan);
+        long_timeouts(plan);
         plan.workloads = vec!["counter".to_owned()];
     }),
     Cause::new("KelpClientsTurnedAway", |watched| {
         for _ in 0..24 {
-            watched.crowd(NodeId::new(1));
+            watched.open_idle(NodeId::new(1));
             watched.pass(Duration::from_secs(10))?;
         }
         Ok(())
@@ -50,7 +50,7 @@ fn slow_syncs(watched: &mut Watched) -> Result<(), Failure> {
 }
 
 /// Raises the Raft timeouts, so that slow nodes cause no election.
-fn patient(plan: &mut Plan) {
+fn long_timeouts(plan: &mut Plan) {
     plan.knobs.timing = Timing {
         heartbeat: Duration::from_secs(2),
         election_min: Duration::from_secs(10),
@@ -60,9 +60,9 @@ fn patient(plan: &mut Plan) {
 
 impl Watched {
     /// Opens idle connections beyond the limit of unauthenticated connections.
-    fn crowd(&self, node: NodeId) {
+    fn open_idle(&self, node: NodeId) {
         let transport = self.world.cluster().network().transport(Host::Client(251));
-        for _ in 0..STRANGERS {
+        for _ in 0..IDLE_CONNECTIONS {
             let transport: Arc<dyn Transport> = Arc::clone(&transport);
             self.world.cluster().clients().spawn(async move {
                 let address = address(node, CLIENT_PORT).to_string();

@@ -107,19 +107,19 @@ impl Scraper {
     pub(super) fn scrape(&mut self, world: &mut World) -> Result<(), Failure> {
         let due = world.cluster().now() + INTERVAL;
         self.sampled.begin();
-        let (tell, told) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         for node in &self.nodes {
-            let (node, tell, transport) = (*node, tell.clone(), Arc::clone(&self.transport));
+            let (node, sender, transport) = (*node, sender.clone(), Arc::clone(&self.transport));
             world.cluster().clients().spawn(async move {
                 let asked = ask(&*transport, address(node, HTTP_PORT));
                 let answer = tokio::time::timeout(ANSWER_TIME_MAX, asked).await;
-                drop(tell.send((node, answer.ok().flatten())));
+                drop(sender.send((node, answer.ok().flatten())));
             });
         }
-        drop(tell);
+        drop(sender);
         let mut answers = Vec::new();
         world.pass_until(ANSWER_TIME_MAX * 2, |_| {
-            answers.extend(told.try_iter());
+            answers.extend(receiver.try_iter());
             answers.len() == self.nodes.len()
         })?;
         for (node, answer) in answers {

@@ -267,7 +267,7 @@ impl<'a> Victim<'a> {
     fn misdirect_within(&self) -> Option<Place> {
         let sectors: Vec<_> = self.full_sectors().collect();
         let mut pairs = sectors.iter().zip(sectors.iter().skip(1));
-        pairs.find_map(|((from, _), (to, over))| self.swallow(self, *from, *to, over))
+        pairs.find_map(|((from, _), (to, over))| self.move_sector(self, *from, *to, over))
     }
 
     /// Uses the same offset in another file of the same class, so only file identity reveals it.
@@ -280,12 +280,18 @@ impl<'a> Victim<'a> {
         others.into_iter().find_map(|path| {
             let other = Self::open(self.memory, self.rng, self.sector_bytes, path)?;
             let mut sectors = self.full_sectors();
-            sectors.find_map(|(place, over)| self.swallow(&other, place, place, over))
+            sectors.find_map(|(place, over)| self.move_sector(&other, place, place, over))
         })
     }
 
     /// Copies the sector at `from` in `source` to `to`, which holds `over`, and reverts the source.
-    fn swallow(&self, source: &Victim<'_>, from: usize, to: usize, over: &[u8]) -> Option<Place> {
+    fn move_sector(
+        &self,
+        source: &Victim<'_>,
+        from: usize,
+        to: usize,
+        over: &[u8],
+    ) -> Option<Place> {
         let sector = source.bytes.get(from..from + over.len())?;
         let is_empty = sector.iter().all(|byte| *byte == 0);
         if is_empty || sector == over || !self.put(to, sector) {

@@ -70,7 +70,7 @@ pub(super) enum Operation {
 }
 
 /// Takes the fault that hits `operation` on `path`, if there is one.
-pub(super) fn strike(
+pub(super) fn take_matching(
     faults: &mut Vec<DiskFault>,
     operation: Operation,
     path: &Path,

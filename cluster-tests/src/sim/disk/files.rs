@@ -12,56 +12,56 @@ use super::{SimDisk, lock};
 impl Vfs for SimDisk {
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         self.operate(Operation::Write, path)?;
-        self.life.memory.create_dir_all(path)
+        self.mount.memory.create_dir_all(path)
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         self.operate(Operation::Write, path)?;
         // A directory entry needs disk space too.
-        self.check_room(1, path)?;
-        Ok(self.file(path, self.life.memory.create(path)?))
+        self.check_space(1, path)?;
+        Ok(self.file(path, self.mount.memory.create(path)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         self.alive()?;
-        Ok(self.file(path, self.life.memory.open(path)?))
+        Ok(self.file(path, self.mount.memory.open(path)?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.operate(Operation::Write, to)?;
-        self.life.memory.rename(from, to)
+        self.mount.memory.rename(from, to)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.operate(Operation::Write, path)?;
-        self.life.memory.remove(path)
+        self.mount.memory.remove(path)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         self.alive()?;
-        self.life.memory.exists(path)
+        self.mount.memory.exists(path)
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<String>> {
         self.alive()?;
-        self.life.memory.list(path)
+        self.mount.memory.list(path)
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.operate(Operation::Sync, path)?;
-        self.life.memory.sync_dir(path)
+        self.mount.memory.sync_dir(path)
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
         self.operate(Operation::Write, path)?;
-        self.life.memory.lock(path)
+        self.mount.memory.lock(path)
     }
 
     fn free_space(&self, path: &Path) -> io::Result<u64> {
         self.alive()?;
-        match self.room() {
-            Some(room) => Ok(room),
-            None => self.life.memory.free_space(path),
+        match self.free_bytes() {
+            Some(free_bytes) => Ok(free_bytes),
+            None => self.mount.memory.free_space(path),
         }
     }
 }
@@ -76,21 +76,21 @@ impl SimDisk {
     }
 
     /// How many bytes may still be added, if that is limited.
-    fn room(&self) -> Option<u64> {
-        let capacity = lock(&self.life.drive).capacity?;
-        Some(capacity.saturating_sub(self.life.memory.used_bytes()))
+    fn free_bytes(&self) -> Option<u64> {
+        let capacity = lock(&self.mount.drive).capacity?;
+        Some(capacity.saturating_sub(self.mount.memory.used_bytes()))
     }
 
     /// Fails unless `bytes` are free.
-    fn check_room(&self, bytes: u64, path: &Path) -> io::Result<()> {
-        match self.room() {
-            Some(room) if room < bytes => Err(self.no_space(path)),
+    fn check_space(&self, bytes: u64, path: &Path) -> io::Result<()> {
+        match self.free_bytes() {
+            Some(free_bytes) if free_bytes < bytes => Err(self.no_space(path)),
             _ => Ok(()),
         }
     }
 
     fn no_space(&self, path: &Path) -> io::Error {
-        lock(&self.life.drive).counters.no_space_errors += 1;
+        lock(&self.mount.drive).counters.no_space_errors += 1;
         self.note(format_args!("no space for {}", path.display()));
         io::Error::from_raw_os_error(ENOSPC)
     }
@@ -113,7 +113,7 @@ impl VfsFile for SimFile {
         let written = self.fitting(data, offset)?;
         self.disk.transfer(written.len());
         self.inner.write_at(written, offset)?;
-        let mut drive = lock(&self.disk.life.drive);
+        let mut drive = lock(&self.disk.mount.drive);
         drive.counters.written_bytes += long(written.len());
         drop(drive);
         if written.len() < data.len() {
@@ -153,10 +153,10 @@ impl VfsFile for SimFile {
 impl SimFile {
     /// The prefix of `data` that fits on the disk.
     fn fitting<'a>(&self, data: &'a [u8], offset: u64) -> io::Result<&'a [u8]> {
-        let Some(room) = self.disk.room() else {
+        let Some(free_bytes) = self.disk.free_bytes() else {
             return Ok(data);
         };
-        let end_max = self.inner.len()?.saturating_add(room);
+        let end_max = self.inner.len()?.saturating_add(free_bytes);
         let fits = usize::try_from(end_max.saturating_sub(offset)).unwrap_or(usize::MAX);
         Ok(&data[..fits.min(data.len())])
     }
@@ -166,7 +166,7 @@ impl SimFile {
         if growth == 0 {
             return Ok(());
         }
-        self.disk.check_room(growth, &self.path)
+        self.disk.check_space(growth, &self.path)
     }
 }
 

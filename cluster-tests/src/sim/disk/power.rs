@@ -14,7 +14,7 @@ use crate::sim::SimRng;
 pub(super) const SECTOR_BYTES: [u64; 2] = [512, 4_096];
 
 /// Maximum number of lost names listed in the trace.
-const NAMES_TOLD: usize = 4;
+const NAMES_LISTED: usize = 4;
 
 /// The random parameters of one power cut, and its losses.
 pub(super) struct PowerCut {
@@ -69,7 +69,7 @@ impl PowerCut {
         match part {
             CrashPart::Name(path) => {
                 self.lost.name_count += lost;
-                if !survives && self.lost.names.len() < NAMES_TOLD {
+                if !survives && self.lost.names.len() < NAMES_LISTED {
                     self.lost.names.push(path.to_owned());
                 }
             }

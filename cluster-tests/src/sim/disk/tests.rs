@@ -12,13 +12,13 @@ mod time;
 
 const DIRECTORY: &str = "/data";
 
-struct Stage {
+struct Fixture {
     clock: Arc<ManualClock>,
     trace: Trace,
     disk: SimDisk,
 }
 
-impl Stage {
+impl Fixture {
     fn new(seed: u64) -> Self {
         let clock = Arc::new(ManualClock::new());
         let trace = Trace::hashed();
@@ -47,7 +47,7 @@ impl Stage {
 }
 
 fn content(disk: &SimDisk, name: &str) -> Option<Vec<u8>> {
-    let file = disk.open(&Stage::at(name)).ok()?;
+    let file = disk.open(&Fixture::at(name)).ok()?;
     let mut bytes = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
     let count = file.read_at(&mut bytes, 0).unwrap();
     assert_eq!(count, bytes.len());
@@ -61,10 +61,10 @@ fn errno<T>(result: io::Result<T>) -> Option<i32> {
 #[test]
 fn what_was_synced_survives_any_power_cut() {
     for seed in 0..200 {
-        let stage = Stage::new(seed);
-        let file = stage.durable("one", &[1; 3_000]);
+        let fixture = Fixture::new(seed);
+        let file = fixture.durable("one", &[1; 3_000]);
         file.write_at(&[2; 3_000], 3_000).unwrap();
-        let next = stage.disk.power_cut();
+        let next = fixture.disk.power_cut();
         let found = content(&next, "one").unwrap();
         assert_eq!(&found[..3_000], &[1; 3_000]);
         assert!(found.len() <= 6_000);
@@ -78,16 +78,16 @@ fn un_synced_sectors_names_and_lengths_vanish_in_every_combination() {
     let mut seen = BTreeSet::new();
     let mut counters = DiskCounters::default();
     for seed in 0..1_500 {
-        let stage = Stage::new(seed);
-        let file = stage.durable("old", &[b'a'; 8_192]);
-        stage.disk.create(&Stage::at("made")).unwrap();
-        stage
+        let fixture = Fixture::new(seed);
+        let file = fixture.durable("old", &[b'a'; 8_192]);
+        fixture.disk.create(&Fixture::at("made")).unwrap();
+        fixture
             .disk
-            .rename(&Stage::at("old"), &Stage::at("new"))
+            .rename(&Fixture::at("old"), &Fixture::at("new"))
             .unwrap();
         file.write_at(&[b'b'; 8_192], 0).unwrap();
         file.write_at(b"cc", 8_192).unwrap();
-        let next = stage.disk.power_cut();
+        let next = fixture.disk.power_cut();
         let (old, new) = (content(&next, "old"), content(&next, "new"));
         assert_ne!(old.is_some(), new.is_some(), "a rename is atomic");
         let renamed = new.is_some();
@@ -114,13 +114,13 @@ fn un_synced_sectors_names_and_lengths_vanish_in_every_combination() {
 fn a_power_cut_may_leave_zeros_rubbish_or_old_blocks_where_a_file_grew() {
     let mut seen = BTreeSet::new();
     for seed in 0..1_500 {
-        let stage = Stage::new(seed);
-        stage.durable("gone", &[b'g'; 4_096]);
-        stage.disk.remove(&Stage::at("gone")).unwrap();
-        stage.disk.sync_dir(Path::new(DIRECTORY)).unwrap();
-        let file = stage.durable("one", b"");
+        let fixture = Fixture::new(seed);
+        fixture.durable("gone", &[b'g'; 4_096]);
+        fixture.disk.remove(&Fixture::at("gone")).unwrap();
+        fixture.disk.sync_dir(Path::new(DIRECTORY)).unwrap();
+        let file = fixture.durable("one", b"");
         file.write_at(&[b'w'; 512], 0).unwrap();
-        let found = content(&stage.disk.power_cut(), "one").unwrap();
+        let found = content(&fixture.disk.power_cut(), "one").unwrap();
         let uniform = found.iter().all(|byte| *byte == found[0]);
         seen.insert(match found.first() {
             None => "nothing",
@@ -135,10 +135,10 @@ fn a_power_cut_may_leave_zeros_rubbish_or_old_blocks_where_a_file_grew() {
 
 #[test]
 fn a_killed_process_leaves_what_is_visible_as_little_durable_as_it_was() {
-    let stage = Stage::new(1);
-    let file = stage.durable("one", b"durable");
+    let fixture = Fixture::new(1);
+    let file = fixture.durable("one", b"durable");
     file.write_at(b"visible", 0).unwrap();
-    let next = stage.disk.killed();
+    let next = fixture.disk.killed();
     assert_eq!(content(&next, "one").unwrap(), b"visible");
     let cuts = (0..50).map(|_| content(&next.power_cut(), "one").unwrap());
     assert_eq!(cuts.collect::<BTreeSet<_>>().len(), 2);
@@ -146,15 +146,15 @@ fn a_killed_process_leaves_what_is_visible_as_little_durable_as_it_was() {
 
 #[test]
 fn a_frozen_disk_changes_nothing_and_answers_nothing() {
-    let stage = Stage::new(1);
-    let file = stage.durable("one", b"before");
-    let disk = &stage.disk;
+    let fixture = Fixture::new(1);
+    let file = fixture.durable("one", b"before");
+    let disk = &fixture.disk;
     let io = disk.begin();
     file.write_at(b"during", 0).unwrap();
     file.sync_data().unwrap();
     let next = disk.killed();
     io.finish();
-    let (one, two) = (Stage::at("one"), Stage::at("two"));
+    let (one, two) = (Fixture::at("one"), Fixture::at("two"));
     assert_eq!(errno(file.write_at(b"after!", 0)), Some(5));
     assert_eq!(errno(file.sync_data()), Some(5));
     assert_eq!(errno(file.sync_all()), Some(5));
@@ -183,25 +183,25 @@ fn a_frozen_disk_changes_nothing_and_answers_nothing() {
 #[test]
 fn equal_seeds_give_equal_disks_and_traces() {
     let run = |seed| {
-        let stage = Stage::new(seed);
-        stage.disk.set_speed(DiskSpeed::FAST);
-        stage.durable("0001.sst", &[7; 16_000]);
-        let file = stage.durable("0002.wal", &[8; 16_000]);
-        stage
+        let fixture = Fixture::new(seed);
+        fixture.disk.set_speed(DiskSpeed::FAST);
+        fixture.durable("0001.sst", &[7; 16_000]);
+        let file = fixture.durable("0002.wal", &[8; 16_000]);
+        fixture
             .disk
             .inject(DiskFault::once(DiskFaultKind::LostSync, "*.wal"));
         file.write_at(&[9; 2_000], 100).unwrap();
         file.sync_data().unwrap_err();
-        let io = stage.disk.begin();
+        let io = fixture.disk.begin();
         file.write_at(&[6; 9_000], 15_000).unwrap();
         file.sync_data().unwrap();
-        stage.advance(1);
+        fixture.advance(1);
         drop(io);
-        let next = stage.disk.power_cut();
+        let next = fixture.disk.power_cut();
         next.damage(Damage::BitFlip, DamageTarget::Any);
         next.damage(Damage::Misdirected, DamageTarget::Any);
         let files = ["0001.sst", "0002.wal"].map(|name| content(&next, name));
-        (files, stage.trace.digest(), next.counters())
+        (files, fixture.trace.digest(), next.counters())
     };
     assert_eq!(run(3), run(3));
     assert_ne!(run(3).1, run(4).1);

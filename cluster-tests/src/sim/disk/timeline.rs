@@ -124,7 +124,7 @@ impl Timeline {
     }
 
     /// Starts all postponed changes.
-    pub(super) fn go_on(&mut self, now: Monotonic) {
+    pub(super) fn resume(&mut self, now: Monotonic) {
         for (_, start) in &mut self.unfinished {
             *start = now.min(*start);
         }
@@ -141,7 +141,7 @@ impl Timeline {
     }
 }
 
-/// Whether something that is done at `moment` waits for the end of a stall.
-pub(super) fn is_never(moment: Monotonic) -> bool {
-    moment == NEVER
+/// Whether something that is done at `instant` waits for the end of a stall.
+pub(super) fn is_never(instant: Monotonic) -> bool {
+    instant == NEVER
 }

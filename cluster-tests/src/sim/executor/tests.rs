@@ -13,7 +13,7 @@ use crate::sim::{Machine, Trace};
 const SYNC: Duration = Duration::from_millis(30);
 
 #[test]
-fn blocking_work_is_told_only_when_no_power_cut_undoes_what_it_synced() {
+fn blocking_work_completes_only_once_its_syncs_are_durable() {
     let world = WorldClock::new();
     let disk = SimDisk::new(
         NodeId::new(1),

@@ -16,11 +16,11 @@ const TRANSFER_PAUSE_NANOS: u64 = 500_000_000;
 
 /// One observation of a node.
 #[derive(Clone, Copy, Debug)]
-pub struct Sight {
+pub struct Sample {
     /// The node.
     pub node: NodeId,
     /// Its process run.
-    pub life: u64,
+    pub incarnation: u64,
     /// Its replica.
     pub replica: Inspection,
     /// The replica's background work.
@@ -29,7 +29,7 @@ pub struct Sight {
     pub torn_writes: u64,
 }
 
-impl Sight {
+impl Sample {
     fn leads(&self) -> bool {
         self.replica.reported && self.replica.role == Role::Leader
     }
@@ -55,7 +55,7 @@ impl Sight {
 
 #[derive(Debug)]
 struct Known {
-    sight: Sight,
+    sample: Sample,
     runs: bool,
     /// When it last received bytes of a snapshot that it has not installed yet.
     receiving: Option<u64>,
@@ -97,14 +97,14 @@ impl Finder {
     }
 
     /// Inspects all running replicas. `is_cut` is true if any network link is cut.
-    pub fn look(&mut self, now: Monotonic, is_cut: bool, sights: &[Sight]) {
-        self.note_deaths(now, sights);
-        for sight in sights {
-            self.note_leader(now, sight);
-            self.note_node(now, is_cut, sight);
+    pub fn observe(&mut self, now: Monotonic, is_cut: bool, samples: &[Sample]) {
+        self.note_deaths(now, samples);
+        for sample in samples {
+            self.note_leader(now, sample);
+            self.note_node(now, is_cut, sample);
         }
-        self.note_meetings(sights);
-        let all_down = sights.is_empty() && !self.nodes.is_empty();
+        self.note_rivals(samples);
+        let all_down = samples.is_empty() && !self.nodes.is_empty();
         if all_down && !self.all_down {
             self.facts.record(Fact::AllNodesDown);
             self.from_blackout = self.nodes.keys().copied().collect();
@@ -149,24 +149,24 @@ impl Finder {
         }
     }
 
-    fn note_deaths(&mut self, now: Monotonic, sights: &[Sight]) {
+    fn note_deaths(&mut self, now: Monotonic, samples: &[Sample]) {
         let is_receiving = self.is_receiving(now);
         for (node, known) in &mut self.nodes {
-            if !known.runs || sights.iter().any(|sight| sight.node == *node) {
+            if !known.runs || samples.iter().any(|sample| sample.node == *node) {
                 continue;
             }
             known.runs = false;
             if known.receiving.take().is_some() {
                 self.facts.record(Fact::ReceiverDied);
             }
-            if !known.sight.leads() {
+            if !known.sample.leads() {
                 continue;
             }
             self.facts.record(Fact::LeaderDied);
-            if known.sight.has_tail() {
+            if known.sample.has_tail() {
                 self.facts.record(Fact::LeaderDiedWithTail);
             }
-            if known.sight.work.frozen_memtables > 0 {
+            if known.sample.work.frozen_memtables > 0 {
                 self.facts.record(Fact::LeaderDiedFlushing);
             }
             if is_receiving {
@@ -181,13 +181,13 @@ impl Finder {
         newest.is_some_and(|at| is_fresh(now, at))
     }
 
-    fn note_leader(&mut self, now: Monotonic, sight: &Sight) {
-        if !sight.leads() {
+    fn note_leader(&mut self, now: Monotonic, sample: &Sample) {
+        if !sample.leads() {
             return;
         }
         let leader = EntryTerm {
-            term: sight.replica.term.get(),
-            leader: u64::from(sight.node.get()),
+            term: sample.replica.term.get(),
+            leader: u64::from(sample.node.get()),
         };
         if self.led >= Some(leader) {
             return;
@@ -200,83 +200,83 @@ impl Finder {
         }
     }
 
-    fn note_node(&mut self, now: Monotonic, is_cut: bool, sight: &Sight) {
-        let Some(known) = self.nodes.get(&sight.node) else {
-            self.remember(now, sight, None);
+    fn note_node(&mut self, now: Monotonic, is_cut: bool, sample: &Sample) {
+        let Some(known) = self.nodes.get(&sample.node) else {
+            self.remember(now, sample, None);
             return;
         };
-        let before = known.sight;
-        if before.life == sight.life && known.runs {
-            self.note_change(is_cut, &before, sight);
-            self.remember(now, sight, Some(&before));
+        let before = known.sample;
+        if before.incarnation == sample.incarnation && known.runs {
+            self.note_change(is_cut, &before, sample);
+            self.remember(now, sample, Some(&before));
         } else {
-            self.note_start(&before, sight);
-            self.remember(now, sight, None);
+            self.note_start(&before, sample);
+            self.remember(now, sample, None);
         }
     }
 
-    fn remember(&mut self, now: Monotonic, sight: &Sight, before: Option<&Sight>) {
-        let known = self.nodes.get(&sight.node);
+    fn remember(&mut self, now: Monotonic, sample: &Sample, before: Option<&Sample>) {
+        let known = self.nodes.get(&sample.node);
         let mut receiving = known.and_then(|known| known.receiving);
         let received = before.map_or(0, |before| before.work.snapshot_bytes_received);
-        if sight.work.snapshot_bytes_received > received {
+        if sample.work.snapshot_bytes_received > received {
             receiving = Some(now.as_nanos());
         }
         let received_over_tail =
-            before.is_some_and(|before| self.received_over_tail(before, sight));
-        if before.is_some_and(|before| sight.installed_since(before)) {
+            before.is_some_and(|before| self.received_over_tail(before, sample));
+        if before.is_some_and(|before| sample.installed_since(before)) {
             receiving = None;
         }
         let known = Known {
-            sight: *sight,
+            sample: *sample,
             runs: true,
             receiving: receiving.filter(|at| is_fresh(now, *at)),
             received_over_tail,
         };
-        self.nodes.insert(sight.node, known);
+        self.nodes.insert(sample.node, known);
     }
 
     /// Whether the node had uncommitted entries when it last received snapshot bytes.
-    fn received_over_tail(&self, before: &Sight, sight: &Sight) -> bool {
-        if sight.work.snapshot_bytes_received > before.work.snapshot_bytes_received {
+    fn received_over_tail(&self, before: &Sample, sample: &Sample) -> bool {
+        if sample.work.snapshot_bytes_received > before.work.snapshot_bytes_received {
             return before.has_tail();
         }
-        let known = self.nodes.get(&sight.node);
+        let known = self.nodes.get(&sample.node);
         known.is_some_and(|known| known.received_over_tail)
     }
 
     /// Detects facts in the first observation of a new process.
-    fn note_start(&mut self, before: &Sight, sight: &Sight) {
-        let from_blackout = self.from_blackout.remove(&sight.node);
-        if sight.last() < before.last() {
+    fn note_start(&mut self, before: &Sample, sample: &Sample) {
+        let from_blackout = self.from_blackout.remove(&sample.node);
+        if sample.last() < before.last() {
             self.facts.record(Fact::UnsyncedTailLost);
             if from_blackout {
                 self.facts.record(Fact::BlackoutLostUnsynced);
             }
         }
-        if sight.torn_writes > before.torn_writes {
+        if sample.torn_writes > before.torn_writes {
             self.facts.record(Fact::TornWriteRecovered);
         }
-        if sight.replica.written > sight.replica.flushed {
+        if sample.replica.written > sample.replica.flushed {
             self.facts.record(Fact::StateReapplied);
         }
     }
 
     /// Detects facts between two observations of the same process.
-    fn note_change(&self, is_cut: bool, before: &Sight, sight: &Sight) {
+    fn note_change(&self, is_cut: bool, before: &Sample, sample: &Sample) {
         let mut found = Vec::new();
-        let (was, is) = (&before.replica, &sight.replica);
-        if before.leads() && !sight.leads() && is.role != Role::Stopped {
+        let (was, is) = (&before.replica, &sample.replica);
+        if before.leads() && !sample.leads() && is.role != Role::Stopped {
             found.push(Fact::LeaderSteppedDown);
         }
-        let installed = sight.installed_since(before);
+        let installed = sample.installed_since(before);
         if installed {
             found.push(Fact::SnapshotInstalled);
-            if self.received_over_tail(before, sight) {
+            if self.received_over_tail(before, sample) {
                 found.push(Fact::SnapshotReplacedEntries);
             }
             let pending = |known: &Known| {
-                known.runs && known.sight.replica.membership > known.sight.committed()
+                known.runs && known.sample.replica.membership > known.sample.committed()
             };
             if self.nodes.values().any(pending) {
                 found.push(Fact::SnapshotDuringMembershipChange);
@@ -290,15 +290,15 @@ impl Finder {
         if is.flushed > was.flushed && !installed && is_cut {
             found.push(Fact::FlushedDuringPartition);
         }
-        if sight.work.log_files > before.work.log_files {
+        if sample.work.log_files > before.work.log_files {
             found.push(Fact::LogFileRolled);
             if is_cut {
                 found.push(Fact::LogFileRolledDuringPartition);
             }
         }
-        if sight.work.reads_waited > before.work.reads_waited {
+        if sample.work.reads_waited > before.work.reads_waited {
             found.push(Fact::ReadWaited);
-            if !sight.leads() {
+            if !sample.leads() {
                 found.push(Fact::FollowerReadWaited);
             }
         }
@@ -307,16 +307,16 @@ impl Finder {
         }
     }
 
-    fn note_meetings(&mut self, sights: &[Sight]) {
-        let two_lead = sights.iter().filter(|sight| sight.leads()).count() > 1;
+    fn note_rivals(&mut self, samples: &[Sample]) {
+        let two_lead = samples.iter().filter(|sample| sample.leads()).count() > 1;
         if two_lead && !self.two_lead {
             self.facts.record(Fact::TwoLeaders);
         }
         self.two_lead = two_lead;
-        let asking = sights.iter().enumerate();
-        let mut asking = asking.filter(|(_, sight)| sight.replica.role == Role::Candidate);
+        let asking = samples.iter().enumerate();
+        let mut asking = asking.filter(|(_, sample)| sample.replica.role == Role::Candidate);
         let two_ask = asking.any(|(place, one)| {
-            let mut others = sights[place + 1..].iter();
+            let mut others = samples[place + 1..].iter();
             others.any(|other| {
                 other.replica.role == Role::Candidate && other.replica.term == one.replica.term
             })

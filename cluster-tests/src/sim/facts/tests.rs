@@ -14,7 +14,7 @@ fn at(index: u64, term: u64) -> LogPosition {
 }
 
 /// A node in its first boot that has committed up to entry 5 of term 1.
-fn sight(node: u16, role: Role) -> Sight {
+fn sample(node: u16, role: Role) -> Sample {
     let replica = Inspection {
         node: NodeId::new(node),
         reported: true,
@@ -36,21 +36,21 @@ fn sight(node: u16, role: Role) -> Sight {
         snapshot: None,
         membership: Some(LogIndex::new(0)),
     };
-    Sight {
+    Sample {
         node: NodeId::new(node),
-        life: 1,
+        incarnation: 1,
         replica,
         work: InspectedWork::default(),
         torn_writes: 0,
     }
 }
 
-/// The facts detected in `looks`, which are 10 ms apart.
-fn facts_of(is_cut: bool, looks: &[&[Sight]]) -> Vec<Fact> {
+/// The facts detected in `samples`, which are 10 ms apart.
+fn facts_of(is_cut: bool, samples: &[&[Sample]]) -> Vec<Fact> {
     let facts = Facts::default();
     let mut finder = Finder::new(facts.clone());
-    for (sights, time) in looks.iter().zip(1..) {
-        finder.look(Monotonic::from_nanos(time * 10_000_000), is_cut, sights);
+    for (sights, time) in samples.iter().zip(1..) {
+        finder.observe(Monotonic::from_nanos(time * 10_000_000), is_cut, sights);
     }
     Fact::all().filter(|fact| facts.count(*fact) > 0).collect()
 }
@@ -71,32 +71,32 @@ fn each_fact_has_one_name_and_a_sentence() {
 }
 
 #[test]
-fn a_quiet_group_comes_to_nothing() {
-    let group = [sight(1, Role::Leader), sight(2, Role::Follower)];
+fn an_idle_group_has_no_facts() {
+    let group = [sample(1, Role::Leader), sample(2, Role::Follower)];
     assert_eq!(facts_of(true, &[&group, &group]), []);
 }
 
 #[test]
-fn a_leader_that_dies_in_the_middle_of_things_is_told_in_detail() {
-    let mut leader = sight(1, Role::Leader);
+fn the_death_of_a_busy_leader_gives_detailed_facts() {
+    let mut leader = sample(1, Role::Leader);
     leader.replica.last = Some(at(7, 1));
     leader.work.frozen_memtables = 1;
-    let before = sight(2, Role::Follower);
+    let before = sample(2, Role::Follower);
     let mut receiver = before;
     receiver.work.snapshot_bytes_received = 100;
-    let looks: [&[Sight]; 3] = [&[leader, before], &[leader, receiver], &[receiver]];
+    let samples: [&[Sample]; 3] = [&[leader, before], &[leader, receiver], &[receiver]];
     let expected = [
         Fact::LeaderDied,
         Fact::LeaderDiedWithTail,
         Fact::LeaderDiedFlushing,
         Fact::LeaderDiedDuringTransfer,
     ];
-    assert_eq!(facts_of(false, &looks), expected);
+    assert_eq!(facts_of(false, &samples), expected);
 }
 
 #[test]
 fn a_leader_is_elected_during_a_transfer_only_until_it_ends() {
-    let first = [sight(1, Role::Leader), sight(3, Role::Follower)];
+    let first = [sample(1, Role::Leader), sample(3, Role::Follower)];
     let mut receiving = first;
     receiving[1].work.snapshot_bytes_received = 100;
     let mut elected = receiving;
@@ -108,16 +108,16 @@ fn a_leader_is_elected_during_a_transfer_only_until_it_ends() {
     let mut elected = installed;
     elected[0].replica.term = Term::new(2);
     let expected = [Fact::LeaderChanged, Fact::SnapshotInstalled];
-    let looks: [&[Sight]; 4] = [&first, &receiving, &installed, &elected];
-    assert_eq!(facts_of(false, &looks), expected);
+    let samples: [&[Sample]; 4] = [&first, &receiving, &installed, &elected];
+    assert_eq!(facts_of(false, &samples), expected);
 }
 
 #[test]
 fn what_a_blackout_took_is_seen_at_the_next_start() {
-    let mut before = sight(1, Role::Follower);
+    let mut before = sample(1, Role::Follower);
     before.replica.last = Some(at(9, 1));
-    let mut after = sight(1, Role::Follower);
-    after.life = 2;
+    let mut after = sample(1, Role::Follower);
+    after.incarnation = 2;
     after.torn_writes = 1;
     after.replica.flushed = Some(LogIndex::new(3));
     let expected = [
@@ -132,7 +132,7 @@ fn what_a_blackout_took_is_seen_at_the_next_start() {
 
 #[test]
 fn replaced_entries_are_no_snapshot_and_the_other_way_round() {
-    let mut before = sight(2, Role::Follower);
+    let mut before = sample(2, Role::Follower);
     before.replica.last = Some(at(7, 1));
     let mut after = before;
     after.replica.last = Some(at(6, 2));
@@ -151,7 +151,7 @@ fn replaced_entries_are_no_snapshot_and_the_other_way_round() {
 
 #[test]
 fn entries_that_a_snapshot_makes_committed_before_it_is_installed_are_replaced_by_it() {
-    let mut before = sight(2, Role::Follower);
+    let mut before = sample(2, Role::Follower);
     before.replica.last = Some(at(7, 1));
     let mut received = before;
     received.work.snapshot_bytes_received = 9;
@@ -161,13 +161,13 @@ fn entries_that_a_snapshot_makes_committed_before_it_is_installed_are_replaced_b
     after.replica.purged = Some(at(20, 2));
     after.work.snapshots_installed = 1;
     let expected = [Fact::SnapshotInstalled, Fact::SnapshotReplacedEntries];
-    let looks: [&[Sight]; 3] = [&[before], &[received], &[after]];
-    assert_eq!(facts_of(false, &looks), expected);
+    let samples: [&[Sample]; 3] = [&[before], &[received], &[after]];
+    assert_eq!(facts_of(false, &samples), expected);
 }
 
 #[test]
 fn what_happens_under_a_cut_counts_for_itself() {
-    let before = sight(2, Role::Follower);
+    let before = sample(2, Role::Follower);
     let mut after = before;
     after.work.log_files = 2;
     after.replica.flushed = Some(LogIndex::new(6));
@@ -186,10 +186,10 @@ fn what_happens_under_a_cut_counts_for_itself() {
 fn two_that_lead_or_ask_at_once_are_one_fact_as_long_as_it_lasts() {
     let facts = Facts::default();
     let mut finder = Finder::new(facts.clone());
-    let leaders = [sight(1, Role::Leader), sight(2, Role::Leader)];
-    let asking = [sight(1, Role::Candidate), sight(2, Role::Candidate)];
+    let leaders = [sample(1, Role::Leader), sample(2, Role::Leader)];
+    let asking = [sample(1, Role::Candidate), sample(2, Role::Candidate)];
     for (sights, time) in [leaders, leaders, asking, asking].iter().zip(1..) {
-        finder.look(Monotonic::from_nanos(time), false, sights);
+        finder.observe(Monotonic::from_nanos(time), false, sights);
     }
     assert_eq!(facts.count(Fact::TwoLeaders), 1);
     assert_eq!(facts.count(Fact::TwoCandidates), 1);

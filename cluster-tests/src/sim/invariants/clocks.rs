@@ -30,7 +30,7 @@ pub struct ShownClock {
     /// The node.
     pub node: NodeId,
     /// The number of its process run.
-    pub life: u64,
+    pub incarnation: u64,
     /// The boot id of its machine.
     pub machine: Option<MachineBoot>,
     /// The time; `None` while the node does not know it.
@@ -79,7 +79,8 @@ impl Clocks {
     ) -> Result<(), InvariantViolation> {
         self.read_notes(committed);
         for shown in shown.iter().filter(|shown| shown.clock.is_some()) {
-            let has_learned = self.knew.insert(shown.node, shown.life) != Some(shown.life);
+            let has_learned =
+                self.knew.insert(shown.node, shown.incarnation) != Some(shown.incarnation);
             if has_learned && self.noted.get(&shown.node) != shown.machine.as_ref() {
                 self.unsure_at = Some(now);
             }
@@ -144,7 +145,7 @@ mod tests {
             let clock = (5_000_000 + second * 1_000).saturating_add_signed(ahead(second));
             let shown = ShownClock {
                 node: NodeId::new(1),
-                life: 1,
+                incarnation: 1,
                 machine: Some(MachineBoot::new([0; 16])),
                 clock: Some(StampMillis::new(clock)),
             };

@@ -14,7 +14,7 @@ use super::{CommittedLog, InvariantViolation};
 #[derive(Clone, Copy, Debug)]
 struct Leader {
     node: NodeId,
-    life: u64,
+    incarnation: u64,
     /// The index after its last entry when it was first seen.
     end: u64,
 }
@@ -45,16 +45,16 @@ impl Leaders {
         else {
             return Ok(None);
         };
-        let life = watched.life();
+        let incarnation = watched.incarnation();
         if let Some(known) = self.0.get(&leader) {
-            if known.life == life {
+            if known.incarnation == incarnation {
                 return Ok(None);
             }
             return Err(InvariantViolation::LedTwice {
                 node,
                 leader,
-                expected: known.life,
-                found: life,
+                expected: known.incarnation,
+                found: incarnation,
             });
         }
         if now.vote.is_none_or(|vote| vote.leader < leader) {
@@ -66,7 +66,14 @@ impl Leaders {
         }
         check_complete(leader, watched.runs(), committed)?;
         let end = watched.end().unwrap_or(0);
-        self.0.insert(leader, Leader { node, life, end });
+        self.0.insert(
+            leader,
+            Leader {
+                node,
+                incarnation,
+                end,
+            },
+        );
         Ok(Some(leader))
     }
 
@@ -84,7 +91,8 @@ impl Leaders {
             let lacked = leader.end <= expected.index.get();
             let has_another = watched(leader.node).is_some_and(|watched| {
                 let here = watched.runs().term_at(expected.index);
-                watched.life() == leader.life && here.is_some_and(|term| term != expected.term)
+                watched.incarnation() == leader.incarnation
+                    && here.is_some_and(|term| term != expected.term)
             });
             if lacked || has_another {
                 return Err(InvariantViolation::StaleCommit {

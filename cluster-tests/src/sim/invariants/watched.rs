@@ -32,7 +32,7 @@ struct Durable {
 
 #[derive(Debug, Default)]
 pub(super) struct Watched {
-    life: u64,
+    incarnation: u64,
     process: Process,
     seen: Option<Inspection>,
     runs: TermRuns,
@@ -42,7 +42,7 @@ pub(super) struct Watched {
     compared_end: u64,
     /// The highest boot number, and the process run that had it.
     boot: Option<(u64, u64)>,
-    excused: bool,
+    is_exempt: bool,
 }
 
 impl Watched {
@@ -50,8 +50,8 @@ impl Watched {
         self.seen.as_ref()
     }
 
-    pub(super) fn life(&self) -> u64 {
-        self.life
+    pub(super) fn incarnation(&self) -> u64 {
+        self.incarnation
     }
 
     pub(super) fn runs(&self) -> &TermRuns {
@@ -67,8 +67,10 @@ impl Watched {
     }
 
     /// Whether nothing changed since the last inspection.
-    pub(super) fn is_as_seen(&self, life: u64, now: &Inspection) -> bool {
-        self.life == life && self.process == Process::Seen && self.seen.as_ref() == Some(now)
+    pub(super) fn is_as_seen(&self, incarnation: u64, now: &Inspection) -> bool {
+        self.incarnation == incarnation
+            && self.process == Process::Seen
+            && self.seen.as_ref() == Some(now)
     }
 
     /// Its replica is gone. `end` is the end of all logs that were seen.
@@ -78,8 +80,8 @@ impl Watched {
     }
 
     /// Exempts the node from durability checks.
-    pub(super) fn excuse(&mut self) {
-        self.excused = true;
+    pub(super) fn exempt(&mut self) {
+        self.is_exempt = true;
         self.durable = Durable::default();
     }
 
@@ -87,12 +89,12 @@ impl Watched {
     pub(super) fn count_boot(
         &mut self,
         node: NodeId,
-        life: u64,
+        incarnation: u64,
         found: u64,
     ) -> Result<(), InvariantViolation> {
         match self.boot {
-            Some((_, of)) if of == life => return Ok(()),
-            Some((expected, _)) if found <= expected && !self.excused => {
+            Some((_, of)) if of == incarnation => return Ok(()),
+            Some((expected, _)) if found <= expected && !self.is_exempt => {
                 return Err(InvariantViolation::BootReused {
                     node,
                     expected,
@@ -101,7 +103,7 @@ impl Watched {
             }
             _ => {}
         }
-        self.boot = Some((found, life));
+        self.boot = Some((found, incarnation));
         Ok(())
     }
 
@@ -113,18 +115,18 @@ impl Watched {
     }
 
     /// Records and checks an inspection. Returns whether its durable log may have shrunk.
-    pub(super) fn look(
+    pub(super) fn observe(
         &mut self,
         node: NodeId,
-        life: u64,
+        incarnation: u64,
         now: &Inspection,
         replica: &dyn Observed,
     ) -> Result<bool, InvariantViolation> {
-        let is_new = self.life != life || self.seen.is_none();
+        let is_new = self.incarnation != incarnation || self.seen.is_none();
         self.process = Process::Seen;
         orders::check_order(node, now)?;
         if is_new {
-            self.life = life;
+            self.incarnation = incarnation;
             self.compared_end = 0;
             self.runs.clear();
         }
@@ -145,7 +147,7 @@ impl Watched {
             checked.map_err(|found| InvariantViolation::Engine { node, found })?;
         }
         let lost = before.is_none_or(|before| durable_index(now) < durable_index(&before));
-        if !self.excused {
+        if !self.is_exempt {
             self.durable.vote = self
                 .durable
                 .vote
@@ -270,7 +272,7 @@ impl Watched {
     pub(super) fn durable_end(&self, committed: &CommittedLog) -> u64 {
         let committed_end = committed.end().get();
         let unseen_end = match self.process {
-            _ if self.excused => return committed_end,
+            _ if self.is_exempt => return committed_end,
             Process::Seen => 0,
             Process::None { unseen_end } => unseen_end,
         };

@@ -60,7 +60,7 @@ fn list_and_plants_agree() {
 }
 
 #[test]
-fn list_names_what_can_be_woken() {
+fn list_names_mutants_that_can_be_enabled() {
     let listed: Vec<&str> = MUTANTS.iter().map(|mutant| mutant.name).collect();
     assert_eq!(listed, kelp_seams::MUTANT_NAMES);
 }

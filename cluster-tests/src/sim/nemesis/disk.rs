@@ -12,7 +12,7 @@ use crate::sim::net::Death;
 use crate::sim::plan::FaultKind;
 
 /// Upper bounds for the free space left on a full disk.
-const ROOMS_BYTES_MAX: [u64; 3] = [1, 4 << 10, 32 << 10];
+const FREE_BYTES_MAX: [u64; 3] = [1, 4 << 10, 32 << 10];
 
 /// Write time per KiB on a slow disk: 250 KiB/s to 4 MiB/s. With 0, only latency is high.
 const KIBIBYTES_MICROS: [u64; 4] = [0, 0, 250, 4_000];
@@ -59,13 +59,13 @@ pub(super) fn fill(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let nodes = hit(cluster, some(cluster, rng))?;
     for node in &nodes {
         let disk = cluster.node(*node).disk();
-        let room = rng.below(*rng.pick(&ROOMS_BYTES_MAX));
-        disk.set_capacity(Some(disk.used_bytes() + room));
+        let free_bytes = rng.below(*rng.pick(&FREE_BYTES_MAX));
+        disk.set_capacity(Some(disk.used_bytes() + free_bytes));
     }
-    Some(vec![Remedy::Room(nodes)])
+    Some(vec![Remedy::FreeSpace(nodes)])
 }
 
-pub(super) fn make_room(cluster: &Cluster, nodes: &[NodeId]) {
+pub(super) fn free_space(cluster: &Cluster, nodes: &[NodeId]) {
     for node in nodes {
         cluster.node(*node).disk().set_capacity(None);
     }

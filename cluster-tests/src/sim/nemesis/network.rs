@@ -7,7 +7,7 @@ use kelp_storage::LogPosition;
 
 use super::{Remedy, one};
 use crate::sim::cluster::Cluster;
-use crate::sim::net::{Cut, Weather};
+use crate::sim::net::{Cut, NetProfile};
 use crate::sim::{Host, SimRng};
 
 pub(super) fn isolate(
@@ -18,17 +18,17 @@ pub(super) fn isolate(
     let node = target.map_or_else(|| one(cluster, rng), |nodes| nodes[0]);
     let others = cluster.ids().into_iter().filter(|other| *other != node);
     let directions = rng.below(4);
-    let mut ways = Vec::new();
+    let mut routes = Vec::new();
     for other in others {
         // Both directions in half of the cases, else only inbound or only outbound.
         if directions != 0 {
-            ways.push((node, other));
+            routes.push((node, other));
         }
         if directions != 1 {
-            ways.push((other, node));
+            routes.push((other, node));
         }
     }
-    cut(cluster, rng, &ways)
+    cut(cluster, rng, &routes)
 }
 
 pub(super) fn halve(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
@@ -39,22 +39,22 @@ pub(super) fn halve(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> 
         let pairs = right.iter().map(|right| (*left, *right));
         pairs.flat_map(|(left, right)| [(left, right), (right, left)])
     });
-    let ways: Vec<(NodeId, NodeId)> = across.collect();
-    cut(cluster, rng, &ways)
+    let routes: Vec<(NodeId, NodeId)> = across.collect();
+    cut(cluster, rng, &routes)
 }
 
 pub(super) fn cut_some(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let nodes = cluster.ids();
     let share = rng.within(100, 600);
-    let mut ways = Vec::new();
+    let mut routes = Vec::new();
     for from in &nodes {
         for to in &nodes {
             if from != to && rng.chance(share) {
-                ways.push((*from, *to));
+                routes.push((*from, *to));
             }
         }
     }
-    cut(cluster, rng, &ways)
+    cut(cluster, rng, &routes)
 }
 
 pub(super) fn flap(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
@@ -68,8 +68,8 @@ pub(super) fn flap(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     cut(cluster, rng, &[(node, other), (other, node)])
 }
 
-pub(super) fn storm(cluster: &mut Cluster, rng: &SimRng, usual: Weather) -> Vec<Remedy> {
-    cluster.network().set_weather(Weather {
+pub(super) fn storm(cluster: &mut Cluster, rng: &SimRng, usual: NetProfile) -> Vec<Remedy> {
+    cluster.network().set_profile(NetProfile {
         delay_min: Duration::from_micros(rng.within(100, 5_000)),
         delay_max: Duration::from_millis(rng.within(5, 300)),
         loss_permille: rng.within(0, 200),
@@ -102,35 +102,38 @@ pub(super) fn delay_replies(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remed
     }
     let (witness, leader) = (Host::Node(*rng.pick(&others)), Host::Node(leader));
     let timing = cluster.setup().timing();
-    let late = Weather {
+    let late = NetProfile {
         delay_min: timing.election_max + timing.election_min,
         delay_max: 2 * timing.election_max,
-        ..Weather::CALM
+        ..NetProfile::CALM
     };
     let network = cluster.network();
-    network.set_weather_between(witness, leader, Some(late));
+    network.set_profile_between(witness, leader, Some(late));
     let others = others.into_iter().map(Host::Node);
-    let ways = others.flat_map(|other| [(leader, other), (other, leader)]);
-    let ways: Vec<(Host, Host)> = ways.filter(|way| *way != (witness, leader)).collect();
-    for (from, to) in &ways {
+    let routes = others.flat_map(|other| [(leader, other), (other, leader)]);
+    let routes: Vec<(Host, Host)> = routes.filter(|route| *route != (witness, leader)).collect();
+    for (from, to) in &routes {
         network.cut(*from, *to, Cut::Silent);
     }
-    Some(vec![Remedy::Mend(ways), Remedy::Hasten(witness, leader)])
+    Some(vec![
+        Remedy::Heal(routes),
+        Remedy::ResetDelay(witness, leader),
+    ])
 }
 
 /// Cuts the routes, if any of them connects running nodes.
-fn cut(cluster: &Cluster, rng: &SimRng, ways: &[(NodeId, NodeId)]) -> Option<Vec<Remedy>> {
+fn cut(cluster: &Cluster, rng: &SimRng, routes: &[(NodeId, NodeId)]) -> Option<Vec<Remedy>> {
     let is_up = |node: &NodeId| cluster.node(*node).is_up();
-    if !ways.iter().any(|(from, to)| is_up(from) && is_up(to)) {
+    if !routes.iter().any(|(from, to)| is_up(from) && is_up(to)) {
         return None;
     }
     let kind = *rng.pick(&[Cut::Silent, Cut::Silent, Cut::Reset, Cut::Late]);
-    let ways = ways.iter();
-    let ways: Vec<(Host, Host)> = ways
+    let routes = routes.iter();
+    let routes: Vec<(Host, Host)> = routes
         .map(|(from, to)| (Host::Node(*from), Host::Node(*to)))
         .collect();
-    for (from, to) in &ways {
+    for (from, to) in &routes {
         cluster.network().cut(*from, *to, kind);
     }
-    Some(vec![Remedy::Mend(ways)])
+    Some(vec![Remedy::Heal(routes)])
 }

@@ -64,7 +64,7 @@ pub(super) fn restart(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>
 }
 
 /// Transfers leadership to a random other node.
-pub(super) fn hand_over(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
+pub(super) fn transfer(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let leader = cluster.leader()?;
     let others = cluster.ids().into_iter().filter(|other| *other != leader);
     let others: Vec<NodeId> = others.collect();

@@ -21,9 +21,9 @@ use kelp_seams::Monotonic;
 use tokio::io::ReadBuf;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::routes::Passage;
 use super::schedule::Event;
 use super::state::State;
-use super::ways::Passage;
 use crate::sim::Host;
 
 /// Window sizes: the initial one of Linux, a typical one, and one that fills at once.
@@ -36,7 +36,7 @@ pub(super) const RETRY_MIN: Duration = Duration::from_millis(200);
 pub(super) const RETRY_MAX: Duration = Duration::from_secs(2);
 
 /// An end gives up when nothing that it sent has arrived for this long.
-const SENDING_PATIENCE: Duration = Duration::from_mins(1);
+const SEND_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Writes, of a thousand, that arrive in two pieces for no reason.
 const SPLIT_PERMILLE: u64 = 30;
@@ -82,7 +82,7 @@ struct End {
     /// Owned by a stream, or waiting to be accepted.
     open: bool,
     /// Its machine lost power, so it does not retransmit.
-    dark: bool,
+    unpowered: bool,
     /// The error that reads and writes return.
     error: Option<io::ErrorKind>,
     reader: Option<Waker>,
@@ -94,7 +94,7 @@ struct End {
 /// Invariant: `used` is the sum of the bytes in flight, in `arrived` and in `freed`.
 #[derive(Default)]
 struct Flow {
-    on_way: VecDeque<Segment>,
+    in_flight: VecDeque<Segment>,
     arrived: VecDeque<Bytes>,
     used: usize,
     /// Read, but the writer does not know yet.
@@ -134,7 +134,7 @@ impl State {
             host,
             address,
             open: true,
-            dark: false,
+            unpowered: false,
             error: None,
             reader: None,
             writer: None,
@@ -175,12 +175,12 @@ impl State {
         if bytes.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        let room = connection.window - flow.used;
-        if room == 0 {
+        let free_bytes = connection.window - flow.used;
+        if free_bytes == 0 {
             self.effects.wait(&mut end.writer, waker);
             return Poll::Pending;
         }
-        let taken = room.min(bytes.len());
+        let taken = free_bytes.min(bytes.len());
         flow.used += taken;
         let bytes = Bytes::copy_from_slice(&bytes[..taken]);
         self.send(id, side, bytes);
@@ -224,7 +224,7 @@ impl State {
         // Send a window update only once half of the window has been read.
         if flow.freed >= connection.window / 2 && !flow.freed_announced {
             flow.freed_announced = true;
-            let due = self.now + self.ways.delay(&self.rng, from, to);
+            let due = self.now + self.routes.delay(&self.rng, from, to);
             self.schedule.at(due, Event::Window(id, side.other()));
         }
         Poll::Ready(Ok(()))
@@ -236,15 +236,15 @@ impl State {
             return;
         };
         let (from, to) = connection.hosts(side);
-        let weather = self.ways.weather(from, to);
+        let profile = self.routes.profile(from, to);
         self.counters.sent += 1;
-        let lost = self.rng.chance(weather.loss_permille);
+        let lost = self.rng.chance(profile.loss_permille);
         if bytes.len() > 1 && (lost || self.rng.chance(SPLIT_PERMILLE)) {
             let first = bytes.split_to(1 + self.rng.index(bytes.len() - 1));
-            let delay = weather.delay(&self.rng);
+            let delay = profile.delay(&self.rng);
             self.push(id, side, delay, Some(first));
         }
-        let mut delay = weather.delay(&self.rng);
+        let mut delay = profile.delay(&self.rng);
         if lost {
             self.counters.retransmitted += 1;
             delay += self.rng.duration(RETRY_MIN, 2 * RETRY_MIN);
@@ -259,10 +259,10 @@ impl State {
         let flow = &mut connection.flows[side.index()];
         let due = flow.last_due.max(self.now + delay);
         flow.last_due = due;
-        if flow.on_way.is_empty() {
+        if flow.in_flight.is_empty() {
             self.schedule.at(due, Event::Flow(id, side));
         }
-        flow.on_way.push_back(Segment { due, bytes });
+        flow.in_flight.push_back(Segment { due, bytes });
     }
 
     /// Delivers the due segments of a flow.
@@ -271,7 +271,7 @@ impl State {
             return;
         };
         let (from, to) = connection.hosts(side);
-        match self.ways.passage(from, to) {
+        match self.routes.passage(from, to) {
             Passage::Open => {}
             Passage::Blocked | Passage::Late => return self.stall(id, side),
             Passage::Reset => return self.break_connection(id),
@@ -281,7 +281,7 @@ impl State {
         let flow = &mut connection.flows[side.index()];
         flow.stalled_since = None;
         let mut unwanted = false;
-        while let Some(segment) = flow.on_way.pop_front_if(|segment| segment.due <= now) {
+        while let Some(segment) = flow.in_flight.pop_front_if(|segment| segment.due <= now) {
             let Some(bytes) = segment.bytes else {
                 flow.ended = true;
                 continue;
@@ -296,11 +296,11 @@ impl State {
         }
         self.effects.wake(&mut end.reader);
         if unwanted {
-            flow.on_way.clear();
-            let due = now + self.ways.delay(&self.rng, to, from);
+            flow.in_flight.clear();
+            let due = now + self.routes.delay(&self.rng, to, from);
             self.schedule.at(due, Event::Reset(id, side));
         }
-        if let Some(front) = flow.on_way.front() {
+        if let Some(front) = flow.in_flight.front() {
             self.schedule.at(front.due, Event::Flow(id, side));
         }
     }
@@ -312,14 +312,14 @@ impl State {
         };
         let end = &mut connection.ends[side.index()];
         let flow = &mut connection.flows[side.index()];
-        if end.dark {
-            flow.on_way.clear();
+        if end.unpowered {
+            flow.in_flight.clear();
             return;
         }
         let first = flow.stalled_since.is_none();
         let since = *flow.stalled_since.get_or_insert(self.now);
-        if self.now.saturating_duration_since(since) > SENDING_PATIENCE {
-            flow.on_way.clear();
+        if self.now.saturating_duration_since(since) > SEND_TIMEOUT {
+            flow.in_flight.clear();
             return self.fail(id, side, io::ErrorKind::TimedOut);
         }
         self.counters.retransmitted += 1;
@@ -338,7 +338,7 @@ impl State {
             return;
         };
         let (writer, reader) = connection.hosts(side);
-        if self.ways.passage(reader, writer) != Passage::Open {
+        if self.routes.passage(reader, writer) != Passage::Open {
             let due = self.now + RETRY_MIN;
             self.schedule.at(due, Event::Window(id, side));
             return;

@@ -9,9 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::routes::Passage;
 use super::schedule::Event;
 use super::state::State;
-use super::ways::Passage;
 use crate::sim::Host;
 
 /// Datagrams that wait at a socket; more are lost.
@@ -25,7 +25,7 @@ pub(super) const OVERTAKEN: Duration = Duration::from_millis(200);
 
 /// A fault that affects all datagrams and no other traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DatagramTrouble {
+pub enum DatagramFault {
     /// Only the normal network conditions apply.
     #[default]
     None,
@@ -66,25 +66,25 @@ impl State {
             return Err(io::Error::other("datagram is too large"));
         }
         self.counters.sent += 1;
-        let weather = self.ways.weather(from.0, to.0);
-        if self.rng.chance(weather.loss_permille) {
+        let profile = self.routes.profile(from.0, to.0);
+        if self.rng.chance(profile.loss_permille) {
             self.counters.lost += 1;
             return Ok(bytes.len());
         }
         let mut payload = bytes.to_vec();
         match (self.datagrams, payload.last_mut()) {
-            (DatagramTrouble::Blocked, _) => {
+            (DatagramFault::Blocked, _) => {
                 self.counters.lost += 1;
                 return Ok(bytes.len());
             }
-            (DatagramTrouble::Spoiled, Some(last)) => *last ^= 1,
+            (DatagramFault::Spoiled, Some(last)) => *last ^= 1,
             _ => {}
         }
         let payload = Bytes::from(payload);
-        let copies = 1 + u32::from(self.rng.chance(weather.duplicate_permille));
+        let copies = 1 + u32::from(self.rng.chance(profile.duplicate_permille));
         for copy in 0..copies {
-            let mut delay = weather.delay(&self.rng);
-            let late = self.rng.chance(weather.reorder_permille);
+            let mut delay = profile.delay(&self.rng);
+            let late = self.rng.chance(profile.reorder_permille);
             if late {
                 self.counters.reordered += 1;
             }
@@ -105,7 +105,7 @@ impl State {
 
     pub(super) fn datagram_due(&mut self, datagram: Box<Datagram>) {
         let (from, to) = (datagram.from.0, datagram.to.0);
-        match self.ways.passage(from, to) {
+        match self.routes.passage(from, to) {
             Passage::Open => {}
             Passage::Late => return self.hold(from, to, Event::Datagram(datagram)),
             Passage::Blocked | Passage::Reset => {

@@ -15,9 +15,9 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::connection::{ConnectionId, Side};
+use super::routes::Passage;
 use super::schedule::Event;
 use super::state::State;
-use super::ways::Passage;
 use crate::sim::Host;
 
 /// Streams that may wait to be accepted at one port, as usual for servers.
@@ -130,10 +130,10 @@ impl State {
             waker: None,
         };
         self.dials.insert(id, dial);
-        let weather = self.ways.weather(from, to.0);
-        let mut delay = weather.delay(&self.rng);
+        let profile = self.routes.profile(from, to.0);
+        let mut delay = profile.delay(&self.rng);
         self.counters.sent += 1;
-        if self.rng.chance(weather.loss_permille) {
+        if self.rng.chance(profile.loss_permille) {
             self.counters.retransmitted += 1;
             delay += RETRY;
         }
@@ -187,8 +187,8 @@ impl State {
         };
         let (from, to) = (dial.from.0, dial.to.0);
         let passage = match step {
-            DialStep::Arrives => self.ways.passage(from, to),
-            DialStep::Answered | DialStep::Refused => self.ways.passage(to, from),
+            DialStep::Arrives => self.routes.passage(from, to),
+            DialStep::Answered | DialStep::Refused => self.routes.passage(to, from),
         };
         match (passage, step) {
             (Passage::Blocked | Passage::Late, _) => self.dial_again(id, step),
@@ -235,7 +235,7 @@ impl State {
         let (from, to) = (from.0, to.0);
         let note = format_args!("{from}>{to} stream {number} opens");
         self.trace.note(self.now, "net", note);
-        let due = self.now + self.ways.delay(&self.rng, to, from);
+        let due = self.now + self.routes.delay(&self.rng, to, from);
         self.schedule.at(due, Event::Dial(id, DialStep::Answered));
     }
 
@@ -243,7 +243,7 @@ impl State {
         let Some(dial) = self.dials.get(&id) else {
             return;
         };
-        let due = self.now + self.ways.delay(&self.rng, dial.to.0, dial.from.0);
+        let due = self.now + self.routes.delay(&self.rng, dial.to.0, dial.from.0);
         self.schedule.at(due, Event::Dial(id, DialStep::Refused));
     }
 

@@ -72,10 +72,10 @@ pub(super) enum Phase {
 /// Invariant: requests are in flight only while it is open, and queued only while it dials.
 pub(super) struct Link {
     /// A unique number of the current dial and its connection.
-    life: u64,
+    incarnation: u64,
     phase: Phase,
     queue: VecDeque<Queued>,
-    on_way: VecDeque<OnWay>,
+    in_flight: VecDeque<InFlight>,
     /// Bytes of queued and in-flight requests.
     waiting_bytes: usize,
     last_due: Monotonic,
@@ -88,7 +88,7 @@ pub(super) struct Link {
     failures: u32,
     opened: Monotonic,
     /// The incarnation of the host that accepted the connection.
-    peer_life: u64,
+    peer_incarnation: u64,
     /// The highest feature version that the peer supports.
     peer_features: u32,
 }
@@ -100,7 +100,7 @@ struct Queued {
     sender: oneshot::Sender<Answer>,
 }
 
-struct OnWay {
+struct InFlight {
     due: Monotonic,
     id: u64,
     request: Bytes,
@@ -113,10 +113,10 @@ impl Link {
 
     fn new() -> Self {
         Self {
-            life: 0,
+            incarnation: 0,
             phase: Phase::Idle,
             queue: VecDeque::new(),
-            on_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             waiting_bytes: 0,
             last_due: Monotonic::default(),
             stalled_until: None,
@@ -125,14 +125,14 @@ impl Link {
             calls: BTreeMap::new(),
             failures: 0,
             opened: Monotonic::default(),
-            peer_life: 0,
+            peer_incarnation: 0,
             peer_features: 0,
         }
     }
 
     /// Whether the given connection is still the current one, and open.
-    pub(super) fn carries(&self, life: u64) -> bool {
-        self.life == life && matches!(self.phase, Phase::Open)
+    pub(super) fn carries(&self, incarnation: u64) -> bool {
+        self.incarnation == incarnation && matches!(self.phase, Phase::Open)
     }
 
     /// Records that a reply arrived.
@@ -141,8 +141,8 @@ impl Link {
     }
 
     /// Records a blocked reply and returns whether the timeout has expired.
-    pub(super) fn is_silent_for_too_long(&mut self, now: Monotonic, patience: Duration) -> bool {
-        now >= *self.silent_until.get_or_insert(now + patience)
+    pub(super) fn is_silent_for_too_long(&mut self, now: Monotonic, time_limit: Duration) -> bool {
+        now >= *self.silent_until.get_or_insert(now + time_limit)
     }
 
     pub(super) fn enter(&mut self, phase: Phase) {
@@ -175,10 +175,10 @@ impl Link {
     fn forget_abandoned(&mut self) {
         let mut before = None;
         let mut free_at = Monotonic::default();
-        for sent in std::mem::take(&mut self.on_way) {
+        for sent in std::mem::take(&mut self.in_flight) {
             let Some(due_before) = before.replace(sent.due) else {
                 free_at = sent.due;
-                self.on_way.push_back(sent);
+                self.in_flight.push_back(sent);
                 continue;
             };
             let call = self.calls.get(&sent.id);
@@ -187,7 +187,7 @@ impl Link {
                 continue;
             }
             free_at = free_at + sent.due.saturating_duration_since(due_before);
-            self.on_way.push_back(OnWay {
+            self.in_flight.push_back(InFlight {
                 due: free_at,
                 ..sent
             });
@@ -195,10 +195,10 @@ impl Link {
         self.last_due = free_at;
     }
 
-    fn take_on_way(&mut self) -> VecDeque<OnWay> {
-        let on_way = std::mem::take(&mut self.on_way);
-        self.waiting_bytes -= bytes_of(on_way.iter().map(|sent| &sent.request));
-        on_way
+    fn take_in_flight(&mut self) -> VecDeque<InFlight> {
+        let in_flight = std::mem::take(&mut self.in_flight);
+        self.waiting_bytes -= bytes_of(in_flight.iter().map(|sent| &sent.request));
+        in_flight
     }
 }
 

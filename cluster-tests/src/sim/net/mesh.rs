@@ -24,15 +24,15 @@ use crate::sim::Host;
 pub(super) struct NodeMesh {
     network: Network,
     node: NodeId,
-    life: u64,
+    incarnation: u64,
 }
 
 impl NodeMesh {
-    pub(super) fn new(network: Network, node: NodeId, life: u64) -> Self {
+    pub(super) fn new(network: Network, node: NodeId, incarnation: u64) -> Self {
         Self {
             network,
             node,
-            life,
+            incarnation,
         }
     }
 }
@@ -43,9 +43,9 @@ impl PeerMesh for NodeMesh {
     }
 
     fn serve(&self, handler: Arc<dyn PeerHandler>) {
-        let (node, life) = (self.node, self.life);
+        let (node, incarnation) = (self.node, self.incarnation);
         let serial = self.network.with(|state| {
-            let alive = state.lives(Host::Node(node), life);
+            let alive = state.is_current(Host::Node(node), incarnation);
             alive.then(|| state.serve(node, handler.features()))
         });
         if let Some(serial) = serial {
@@ -55,7 +55,7 @@ impl PeerMesh for NodeMesh {
                 serial,
                 handler,
                 sessions: BTreeMap::new(),
-                ghosts: Session::default(),
+                strays: Session::default(),
             };
             tokio::spawn(pump.run());
         }
@@ -82,7 +82,7 @@ impl PeerBus for NodeMesh {
         permit: SendPermit,
     ) -> BoxFuture<'static, Result<Bytes, BusError>> {
         let deadline = Instant::now() + deadline;
-        let (node, life) = (self.node, self.life);
+        let (node, incarnation) = (self.node, self.incarnation);
         let key = LinkKey {
             from: node,
             to: peer,
@@ -90,7 +90,7 @@ impl PeerBus for NodeMesh {
         };
         let refusal = |reason: &str| Err(BusError::Unreachable(reason.to_owned()));
         let called = self.network.with(|state| {
-            if !state.lives(Host::Node(node), life) {
+            if !state.is_current(Host::Node(node), incarnation) {
                 return refusal("this node is off the network");
             }
             if peer == node {
@@ -119,7 +119,7 @@ type Reply = (InboundCall, Result<Bytes, HandleError>);
 /// The requests of one connection that are being answered.
 #[derive(Default)]
 struct Session {
-    life: u64,
+    incarnation: u64,
     running: FuturesUnordered<BoxFuture<'static, Reply>>,
 }
 
@@ -131,7 +131,7 @@ struct Pump {
     handler: Arc<dyn PeerHandler>,
     sessions: BTreeMap<LinkKey, Session>,
     /// Stray requests, whose replies are discarded.
-    ghosts: Session,
+    strays: Session,
 }
 
 impl Pump {
@@ -145,7 +145,7 @@ impl Pump {
             let mut idle = true;
             let mut running = 0;
             let sessions = self.sessions.values_mut();
-            for session in sessions.chain([&mut self.ghosts]) {
+            for session in sessions.chain([&mut self.strays]) {
                 while let Poll::Ready(Some(reply)) = session.running.poll_next_unpin(context) {
                     idle = false;
                     answer(&self.network, reply);
@@ -172,14 +172,14 @@ impl Pump {
     fn handle(&mut self, request: Inbound, context: &mut Context<'_>) {
         let Inbound { key, bytes, call } = request;
         let session = match call.place {
-            None => &mut self.ghosts,
-            Some((life, _)) => {
+            None => &mut self.strays,
+            Some((incarnation, _)) => {
                 let session = self.sessions.entry(key).or_default();
-                if session.life != life {
+                if session.incarnation != incarnation {
                     // As in production: what an older connection asked for is dropped before the
                     // first request of its successor is handled.
                     *session = Session {
-                        life,
+                        incarnation,
                         ..Session::default()
                     };
                 }

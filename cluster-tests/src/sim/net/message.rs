@@ -11,9 +11,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::connection::RETRY_MIN;
 use super::datagram::OVERTAKEN;
 use super::link::{LinkKey, Phase};
-use super::schedule::{Event, LinkStep, ReplyOnWay};
+use super::routes::Passage;
+use super::schedule::{Event, LinkStep, ReplyInFlight};
 use super::state::State;
-use super::ways::Passage;
 use crate::sim::Host;
 
 /// Requests that wait at a node or run there; more must wait at their senders.
@@ -26,7 +26,7 @@ const WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub(super) const BREAKS_PERMILLE: u64 = 100;
 
 /// A stray request, delivered outside its connection.
-pub(super) struct Ghost {
+pub(super) struct Stray {
     pub(super) key: LinkKey,
     pub(super) bytes: Bytes,
     /// True for a duplicate, false for a request whose connection broke.
@@ -146,12 +146,12 @@ impl State {
     }
 
     /// Delivers a stray request.
-    pub(super) fn ghost_due(&mut self, ghost: Box<Ghost>) {
-        let LinkKey { from, to, .. } = ghost.key;
-        match self.ways.passage(Host::Node(from), Host::Node(to)) {
+    pub(super) fn stray_due(&mut self, stray: Box<Stray>) {
+        let LinkKey { from, to, .. } = stray.key;
+        match self.routes.passage(Host::Node(from), Host::Node(to)) {
             Passage::Open => {}
             Passage::Late => {
-                return self.hold(Host::Node(from), Host::Node(to), Event::Ghost(ghost));
+                return self.hold(Host::Node(from), Host::Node(to), Event::Stray(stray));
             }
             Passage::Blocked | Passage::Reset => {
                 self.counters.lost += 1;
@@ -163,13 +163,13 @@ impl State {
             self.counters.lost += 1;
             return;
         }
-        let what = if ghost.copy { "copy" } else { "late" };
-        if ghost.copy {
+        let what = if stray.copy { "copy" } else { "late" };
+        if stray.copy {
             self.counters.duplicated += 1;
         } else {
             self.counters.late += 1;
         }
-        let Ghost { key, bytes, .. } = *ghost;
+        let Stray { key, bytes, .. } = *stray;
         let call = InboundCall { key, place: None };
         self.arrive(Inbound { key, bytes, call }, what);
     }
@@ -177,35 +177,35 @@ impl State {
     /// Sends a reply. Replies are not ordered.
     pub(super) fn reply(&mut self, call: InboundCall, reply: Option<Bytes>) {
         let InboundCall { key, place } = call;
-        let Some((life, call)) = place else {
+        let Some((incarnation, call)) = place else {
             return;
         };
         let (to, from) = (Host::Node(key.from), Host::Node(key.to));
-        let weather = self.ways.weather(from, to);
-        let mut delay = weather.delay(&self.rng);
+        let profile = self.routes.profile(from, to);
+        let mut delay = profile.delay(&self.rng);
         let Some(bytes) = reply else {
             // It was refused, which closes the connection.
             let step = LinkStep::Broken;
             self.schedule
-                .at(self.now + delay, Event::Link(key, life, step));
+                .at(self.now + delay, Event::Link(key, incarnation, step));
             return;
         };
         self.counters.sent += 1;
-        if self.rng.chance(weather.reorder_permille) {
+        if self.rng.chance(profile.reorder_permille) {
             self.counters.reordered += 1;
             delay += self.rng.duration(Duration::ZERO, OVERTAKEN);
         }
-        if self.rng.chance(weather.loss_permille) {
+        if self.rng.chance(profile.loss_permille) {
             if self.rng.chance(BREAKS_PERMILLE) {
                 self.counters.lost += 1;
-                return self.lose_connection(key, life);
+                return self.lose_connection(key, incarnation);
             }
             self.counters.retransmitted += 1;
             delay += self.rng.duration(RETRY_MIN, 2 * RETRY_MIN);
         }
-        let reply = ReplyOnWay {
+        let reply = ReplyInFlight {
             key,
-            life,
+            incarnation,
             call,
             bytes,
         };
@@ -214,11 +214,11 @@ impl State {
     }
 
     /// A reply reaches the node that waits for it.
-    pub(super) fn reply_due(&mut self, reply: Box<ReplyOnWay>) {
+    pub(super) fn reply_due(&mut self, reply: Box<ReplyInFlight>) {
         let LinkKey { from, to, class } = reply.key;
-        let passage = self.ways.passage(Host::Node(to), Host::Node(from));
+        let passage = self.routes.passage(Host::Node(to), Host::Node(from));
         let link = self.links.get_mut(&reply.key);
-        let Some(link) = link.filter(|link| link.carries(reply.life)) else {
+        let Some(link) = link.filter(|link| link.carries(reply.incarnation)) else {
             self.counters.lost += 1;
             return;
         };
@@ -241,13 +241,13 @@ impl State {
     }
 
     /// A reply did not get through: it is sent again, until the silence is too long.
-    fn reply_again(&mut self, reply: Box<ReplyOnWay>, passage: Passage) {
+    fn reply_again(&mut self, reply: Box<ReplyInFlight>, passage: Passage) {
         let key = reply.key;
-        let patience = self.patience(passage);
+        let time_limit = self.time_limit(passage);
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
-        if link.is_silent_for_too_long(self.now, patience) {
+        if link.is_silent_for_too_long(self.now, time_limit) {
             return self.notice(key, "peer was silent for too long");
         }
         self.counters.retransmitted += 1;

@@ -9,7 +9,7 @@ use super::connection::{ConnectionId, Side};
 use super::datagram::Datagram;
 use super::dial::{DialId, DialStep};
 use super::link::LinkKey;
-use super::message::Ghost;
+use super::message::Stray;
 
 pub(super) enum Event {
     /// The front of what this side has sent arrives.
@@ -27,17 +27,17 @@ pub(super) enum Event {
     /// The front of the requests of a link arrives.
     Requests(LinkKey, u64),
     /// A reply arrives.
-    Reply(Box<ReplyOnWay>),
+    Reply(Box<ReplyInFlight>),
     /// The next step of a link's connection with this number.
     Link(LinkKey, u64, LinkStep),
     /// A stray request arrives.
-    Ghost(Box<Ghost>),
+    Stray(Box<Stray>),
 }
 
 /// A reply in flight.
-pub(super) struct ReplyOnWay {
+pub(super) struct ReplyInFlight {
     pub(super) key: LinkKey,
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) call: u64,
     pub(super) bytes: bytes::Bytes,
 }

@@ -8,13 +8,13 @@ use kelp_seams::Monotonic;
 
 use super::connection::{Connection, ConnectionId};
 use super::counters::NetCounters;
-use super::datagram::{DatagramTrouble, Socket};
+use super::datagram::{DatagramFault, Socket};
 use super::dial::{Dial, DialId, Port, Ports};
 use super::effects::Effects;
 use super::link::{Link, LinkKey};
 use super::message::Served;
+use super::routes::Routes;
 use super::schedule::{Event, Schedule};
-use super::ways::Ways;
 use super::{Cut, Death};
 use crate::sim::{Host, SimRng, Trace};
 
@@ -29,8 +29,8 @@ pub(super) struct State {
     pub(super) rng: SimRng,
     pub(super) trace: Trace,
     pub(super) counters: NetCounters,
-    pub(super) ways: Ways,
-    pub(super) datagrams: DatagramTrouble,
+    pub(super) routes: Routes,
+    pub(super) datagrams: DatagramFault,
     pub(super) schedule: Schedule,
     pub(super) effects: Effects,
     pub(super) hosts: BTreeMap<Host, HostState>,
@@ -44,7 +44,7 @@ pub(super) struct State {
 #[derive(Default)]
 pub(super) struct HostState {
     /// Incremented at each unplug, which invalidates older handles.
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) listeners: Ports<Port>,
     pub(super) sockets: Ports<Socket>,
     /// Takes the messages of peers.
@@ -58,8 +58,8 @@ impl State {
             rng,
             trace,
             counters: NetCounters::default(),
-            ways: Ways::default(),
-            datagrams: DatagramTrouble::None,
+            routes: Routes::default(),
+            datagrams: DatagramFault::None,
             schedule: Schedule::default(),
             effects: Effects::default(),
             hosts: BTreeMap::new(),
@@ -76,8 +76,10 @@ impl State {
     }
 
     /// Whether the given incarnation of `host` is still current.
-    pub(super) fn lives(&self, host: Host, life: u64) -> bool {
-        self.hosts.get(&host).is_some_and(|host| host.life == life)
+    pub(super) fn is_current(&self, host: Host, incarnation: u64) -> bool {
+        self.hosts
+            .get(&host)
+            .is_some_and(|host| host.incarnation == incarnation)
     }
 
     /// A number that was not given before.
@@ -88,20 +90,20 @@ impl State {
 
     /// Connects a machine and returns its incarnation.
     pub(super) fn plug(&mut self, host: Host) -> u64 {
-        self.ways.lighten(host);
-        self.host(host).life
+        self.routes.power_on(host);
+        self.host(host).incarnation
     }
 
     /// Runs all events up to `now`.
     pub(super) fn advance(&mut self, now: Monotonic) {
         while let Some((due, event)) = self.schedule.next(now) {
             self.now = self.now.max(due);
-            self.happen(event);
+            self.run_event(event);
         }
         self.now = self.now.max(now);
     }
 
-    fn happen(&mut self, event: Event) {
+    fn run_event(&mut self, event: Event) {
         match event {
             Event::Flow(id, side) => self.flow_due(id, side),
             Event::Window(id, side) => self.window_due(id, side),
@@ -109,10 +111,10 @@ impl State {
             Event::Keepalive(id, side) => self.keepalive_due(id, side),
             Event::Dial(id, step) => self.dial_due(id, step),
             Event::Datagram(datagram) => self.datagram_due(datagram),
-            Event::Requests(key, life) => self.requests_due(key, life),
+            Event::Requests(key, incarnation) => self.requests_due(key, incarnation),
             Event::Reply(reply) => self.reply_due(reply),
-            Event::Link(key, life, step) => self.link_due(key, life, step),
-            Event::Ghost(ghost) => self.ghost_due(ghost),
+            Event::Link(key, incarnation, step) => self.link_due(key, incarnation, step),
+            Event::Stray(stray) => self.stray_due(stray),
         }
     }
 
@@ -131,7 +133,7 @@ impl State {
         self.counters.cuts += 1;
         let note = format_args!("cut {from}>{to} {cut:?}");
         self.trace.note(self.now, "net", note);
-        self.ways.cut(from, to, cut);
+        self.routes.cut(from, to, cut);
         if cut == Cut::Reset {
             self.break_between(from, to);
             self.break_links_between(from, to);
@@ -139,14 +141,14 @@ impl State {
     }
 
     pub(super) fn heal(&mut self, from: Host, to: Host) {
-        if self.ways.heal(from, to) {
+        if self.routes.heal(from, to) {
             let note = format_args!("heal {from}>{to}");
             self.trace.note(self.now, "net", note);
         }
         let mut held = self.held.remove(&(from, to)).unwrap_or_default();
         self.rng.shuffle(&mut held);
         for event in held {
-            let delay = self.ways.delay(&self.rng, from, to);
+            let delay = self.routes.delay(&self.rng, from, to);
             let spread = self.rng.duration(Duration::ZERO, HELD_SPREAD);
             self.schedule.at(self.now + delay + spread, event);
         }
@@ -155,11 +157,11 @@ impl State {
     pub(super) fn unplug(&mut self, host: Host, death: Death) {
         let note = format_args!("unplug {host} {death:?}");
         self.trace.note(self.now, "net", note);
-        let dark = death == Death::Power;
-        if dark {
-            self.ways.darken(host);
+        let unpowered = death == Death::Power;
+        if unpowered {
+            self.routes.power_off(host);
         }
-        self.host(host).life += 1;
+        self.host(host).incarnation += 1;
         self.forget_dials(host);
         let ports: Vec<_> = self.host(host).listeners.clear().collect();
         for port in ports {
@@ -170,12 +172,12 @@ impl State {
         for socket in sockets {
             self.effects.retire(socket.into_wakers());
         }
-        self.close_all(host, dark);
+        self.close_all(host, unpowered);
         if let Some(served) = self.host(host).served.take() {
             self.effects.retire(served.into_waker());
         }
         if let Host::Node(node) = host {
-            self.end_links_of(node, dark);
+            self.end_links_of(node, unpowered);
         }
     }
 

@@ -19,7 +19,7 @@ use kelp_seams::Monotonic;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
-use super::{Death, Network, Weather};
+use super::{Death, NetProfile, Network};
 use crate::sim::{Host, SimRng, Trace};
 
 const TICK: Duration = Duration::from_millis(1);
@@ -42,8 +42,8 @@ pub(super) fn address(host: Host, port: u16) -> SocketAddr {
 }
 
 /// Network conditions with every kind of packet fault.
-pub(super) fn storm(permille: u64) -> Weather {
-    Weather {
+pub(super) fn storm(permille: u64) -> NetProfile {
+    NetProfile {
         delay_min: Duration::from_micros(100),
         delay_max: Duration::from_millis(20),
         loss_permille: permille,

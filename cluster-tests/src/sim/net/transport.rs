@@ -23,22 +23,22 @@ use crate::sim::Host;
 pub(super) struct HostTransport {
     network: Network,
     host: Host,
-    life: u64,
+    incarnation: u64,
 }
 
 impl HostTransport {
-    pub(super) fn new(network: Network, host: Host, life: u64) -> Arc<Self> {
+    pub(super) fn new(network: Network, host: Host, incarnation: u64) -> Arc<Self> {
         Arc::new(Self {
             network,
             host,
-            life,
+            incarnation,
         })
     }
 
     /// Runs `act`, or fails if this process has been unplugged.
     fn alive<T>(&self, act: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
         self.network.with(|state| {
-            if !state.lives(self.host, self.life) {
+            if !state.is_current(self.host, self.incarnation) {
                 return Err(io::ErrorKind::NetworkDown.into());
             }
             act(state)
@@ -126,7 +126,7 @@ impl Transport for HostTransport {
         });
         let listener = port.map(|port| {
             let listener = SimListener {
-                door: self.clone(),
+                transport: self.clone(),
                 address: SocketAddr::new(address.ip(), port),
             };
             Box::new(listener) as Box<dyn Listener>
@@ -144,7 +144,7 @@ impl Transport for HostTransport {
             .and_then(|()| self.alive(|state| state.host(self.host).sockets.open(address.port())));
         let socket = port.map(|port| {
             let socket = SimDatagrams {
-                door: self.clone(),
+                transport: self.clone(),
                 address: SocketAddr::new(address.ip(), port),
             };
             Box::new(socket) as Box<dyn Datagrams>
@@ -158,7 +158,7 @@ impl Transport for HostTransport {
 }
 
 struct SimListener {
-    door: HostTransport,
+    transport: HostTransport,
     address: SocketAddr,
 }
 
@@ -167,12 +167,12 @@ impl Listener for SimListener {
         let HostTransport {
             network,
             host,
-            life,
-        } = &self.door;
+            incarnation,
+        } = &self.transport;
         let port = self.address.port();
         poll_fn(move |context| {
             let accepted = network.with(|state| {
-                if !state.lives(*host, *life) {
+                if !state.is_current(*host, *incarnation) {
                     // The process is dead, so no wakeup is needed.
                     return Poll::Pending;
                 }
@@ -193,10 +193,12 @@ impl Listener for SimListener {
 
 impl Drop for SimListener {
     fn drop(&mut self) {
-        let HostTransport { host, life, .. } = self.door;
+        let HostTransport {
+            host, incarnation, ..
+        } = self.transport;
         let port = self.address.port();
-        self.door.network.with(|state| {
-            if state.lives(host, life) {
+        self.transport.network.with(|state| {
+            if state.is_current(host, incarnation) {
                 state.stop_listening(host, port);
             }
         });
@@ -204,16 +206,16 @@ impl Drop for SimListener {
 }
 
 struct SimDatagrams {
-    door: HostTransport,
+    transport: HostTransport,
     address: SocketAddr,
 }
 
 impl Datagrams for SimDatagrams {
     fn try_send_to(&self, datagram: &[u8], target: SocketAddr) -> io::Result<usize> {
-        let host = self.door.host;
-        let to = (self.door.machine(target)?, target);
+        let host = self.transport.host;
+        let to = (self.transport.machine(target)?, target);
         let from = (host, SocketAddr::new(host.address(), self.address.port()));
-        self.door
+        self.transport
             .alive(|state| state.send_datagram(from, to, datagram))
     }
 
@@ -224,12 +226,12 @@ impl Datagrams for SimDatagrams {
         let HostTransport {
             network,
             host,
-            life,
-        } = &self.door;
+            incarnation,
+        } = &self.transport;
         let port = self.address.port();
         poll_fn(move |context| {
             network.with(|state| {
-                if !state.lives(*host, *life) {
+                if !state.is_current(*host, *incarnation) {
                     return Poll::Pending;
                 }
                 state.receive_datagram(*host, port, buffer, context.waker())
@@ -245,10 +247,12 @@ impl Datagrams for SimDatagrams {
 
 impl Drop for SimDatagrams {
     fn drop(&mut self) {
-        let HostTransport { host, life, .. } = self.door;
+        let HostTransport {
+            host, incarnation, ..
+        } = self.transport;
         let port = self.address.port();
-        self.door.network.with(|state| {
-            if state.lives(host, life) {
+        self.transport.network.with(|state| {
+            if state.is_current(host, incarnation) {
                 state.close_socket(host, port);
             }
         });

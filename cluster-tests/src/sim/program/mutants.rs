@@ -51,7 +51,7 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     let work = || -> anyhow::Result<()> {
         while let Some(mutant) = wanted.get(next.fetch_add(1, Ordering::Relaxed)) {
             let hunt = hunt(mutant, options)?;
-            tell(mutant, &hunt);
+            print_result(mutant, &hunt);
             let mut hunts = hunts
                 .lock()
                 .map_err(|_| anyhow::anyhow!("another worker panicked"))?;
@@ -76,11 +76,11 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
         std::fs::write(path, &table).with_context(|| path.display().to_string())?;
     }
     let mut broken = hunts.values().flat_map(|hunt| &hunt.broken).peekable();
-    let is_whole = broken.peek().is_none();
+    let is_healthy = broken.peek().is_none();
     for seed in broken {
         println!("seed {seed} FAILS WITHOUT A PLANTED BUG");
     }
-    Ok(is_whole && hunts.values().all(|hunt| hunt.found.is_some()))
+    Ok(is_healthy && hunts.values().all(|hunt| hunt.found.is_some()))
 }
 
 /// Selects mutants by name, "all", or "sample:COUNT:TURN", a subset that rotates with TURN.
@@ -160,7 +160,7 @@ fn failure_of(arguments: &[String], mutant: Option<&str>) -> Option<String> {
     }
 }
 
-fn tell(mutant: &Mutant, hunt: &Hunt) {
+fn print_result(mutant: &Mutant, hunt: &Hunt) {
     match &hunt.found {
         Some(found) => println!(
             "{}: seed {} after {} runs: {}",

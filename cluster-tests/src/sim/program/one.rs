@@ -39,7 +39,7 @@ pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
         return Ok(true);
     };
     if !options.json {
-        tell(seed, options, &failure);
+        print_result(seed, options, &failure);
     }
     if !options.no_folder {
         folder::leave(seed, options, &failure)?;
@@ -47,7 +47,7 @@ pub(super) fn run(seed: u64, options: &Options) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-fn tell(seed: u64, options: &Options, failure: &str) {
+fn print_result(seed: u64, options: &Options, failure: &str) {
     println!("seed {seed} FAILED: {failure}");
     println!("commit {}", child::commit());
     println!("repeat with: {}", child::repeat_line(seed, options));

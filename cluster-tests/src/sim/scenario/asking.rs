@@ -35,20 +35,20 @@ where
     F: Future<Output = T> + Send + 'static,
 {
     let answer = Arc::new(Mutex::new(None));
-    let told = Arc::clone(&answer);
+    let slot = Arc::clone(&answer);
     world
         .cluster()
         .node(node)
         .spawn_inside(|inside| async move {
             let result = task(inside).await;
-            told.lock()
+            slot.lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .replace(result);
         });
     Answer(answer)
 }
 
-struct Question {
+struct PendingRead {
     node: NodeId,
     /// The end of the committed log when the read started.
     committed: LogIndex,
@@ -58,7 +58,7 @@ struct Question {
 /// Reads in flight. Each must see everything that was committed before it started.
 #[derive(Default)]
 pub(super) struct Reads {
-    open: Vec<Question>,
+    open: Vec<PendingRead>,
     /// Reads that got a read index.
     pub(super) served: u64,
     /// How many were refused.
@@ -71,7 +71,7 @@ impl Reads {
         let answer = ask(world, node, |inside| async move {
             inside.raft.read_index(READ_TIME_MAX).await
         });
-        self.open.push(Question {
+        self.open.push(PendingRead {
             node,
             committed: world.committed().end(),
             answer,
@@ -79,7 +79,7 @@ impl Reads {
     }
 
     /// Checks all completed reads.
-    pub(super) fn judge(&mut self) -> Result<(), Failure> {
+    pub(super) fn verify(&mut self) -> Result<(), Failure> {
         let mut stale = Ok(());
         self.open.retain(|question| {
             let Some(answer) = question.answer.take() else {
@@ -89,7 +89,7 @@ impl Reads {
                 Ok(point) => {
                     self.served += 1;
                     if point.index.next() < question.committed && stale.is_ok() {
-                        stale = demand(false, || question.accuse(point));
+                        stale = demand(false, || question.describe(point));
                     }
                 }
                 Err(_) => self.refused += 1,
@@ -105,8 +105,8 @@ impl Reads {
     }
 }
 
-impl Question {
-    fn accuse(&self, point: ReadPoint) -> String {
+impl PendingRead {
+    fn describe(&self, point: ReadPoint) -> String {
         let Self {
             node, committed, ..
         } = self;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Scenario, demand, leader, others, reach, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
-use crate::sim::{Fact, Failure, Weather};
+use crate::sim::{Fact, Failure, NetProfile};
 
 /// Kills successive leaders during increments and appends, so that writes in flight are resent to
 /// the next leader. jetcd 0.8.2 retried such writes and applied them twice.
@@ -14,7 +14,7 @@ pub(super) const RETRIED: Scenario = Scenario {
     about: "a write that is handed to one leader after the other must happen once (jetcd 0.8.2)",
     prepare: |plan| {
         plan.knobs.nodes = plan.knobs.nodes.clamp(3, 5);
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.clients = 8;
         plan.workloads = ["counter", "append", "retries"].map(str::to_owned).into();
     },
@@ -30,7 +30,7 @@ pub(super) const WIPED: Scenario = Scenario {
         plan.knobs.nodes = plan.knobs.nodes.clamp(3, 5);
         // The peer handshake carries the id of the data directory.
         plan.knobs.wire = true;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: wiped,
 };

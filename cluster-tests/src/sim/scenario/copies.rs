@@ -16,7 +16,7 @@ use crate::sim::net::Death;
 use crate::sim::states::{difference, records};
 use crate::sim::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use crate::sim::world::World;
-use crate::sim::{Cut, Failure, Weather};
+use crate::sim::{Cut, Failure, NetProfile};
 
 /// Backups are taken from all nodes, also from one that is cut off and does not know what was acknowledged
 /// since. The last one is restored into a new cluster.
@@ -25,7 +25,7 @@ pub(super) const BACKUP: Scenario = Scenario {
     about: "a backup has all that was acknowledged before, or is refused, and holds what the node held",
     prepare: |plan| {
         plan.knobs.nodes = 3;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: backup,
 };
@@ -36,7 +36,7 @@ pub(super) const SURVIVOR: Scenario = Scenario {
     about: "what the survivor of a lost majority has in its log is not lost with the others",
     prepare: |plan| {
         plan.knobs.nodes = 3;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         // No expiring keys, which would make states at different times differ.
         plan.workloads = ["register", "append"].map(str::to_owned).into();
         // Much of the log must lie beyond what is flushed.
@@ -159,7 +159,7 @@ fn survivor(world: &mut World) -> Result<(), Failure> {
     let view = world
         .cluster()
         .node(node)
-        .look(|inside| inside.raft.state().view());
+        .observe(|inside| inside.raft.state().view());
     let held = view.ok_or_else(|| Failure::Demand(format!("node {node} does not serve")))?;
     world.cluster_mut().kill(node, Death::Power);
     let recovered = recover(world, node, &held);

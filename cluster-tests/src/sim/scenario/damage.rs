@@ -11,7 +11,8 @@ use crate::sim::plan::Plan;
 use crate::sim::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use crate::sim::world::World;
 use crate::sim::{
-    AtlasMode, Damage, DamageTarget, DiskFault, DiskFaultKind, Failure, FileClass, SimRng, Weather,
+    Damage, DamageMode, DamageTarget, DiskFault, DiskFaultKind, Failure, FileClass, NetProfile,
+    SimRng,
 };
 
 /// Flips bits in several files on every node and restarts all of them. The cluster may halt.
@@ -23,7 +24,7 @@ pub(super) const EVERYWHERE: Scenario = Scenario {
             (TigerBeetle 0.16.11)",
     prepare: |plan| {
         flushes(plan);
-        plan.atlas = AtlasMode::HaltNotLie;
+        plan.budget = DamageMode::HaltNotLie;
     },
     script: everywhere,
 };
@@ -48,7 +49,7 @@ pub(super) const BAD_END: Scenario = Scenario {
     about: "a node must tell damage to its newest log file from a write that never ended",
     prepare: |plan| {
         plan.knobs.nodes = 3;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.knobs.database.wal_file_bytes = 4 << 20;
     },
     script: bad_end,
@@ -97,7 +98,7 @@ const UNNOTICED_MAX: Duration = Duration::from_secs(40);
 /// Tables are written all the time.
 fn flushes(plan: &mut Plan) {
     plan.knobs.nodes = plan.knobs.nodes.clamp(3, 5);
-    plan.weather = Weather::CALM;
+    plan.profile = NetProfile::CALM;
     plan.knobs.database.memtable_bytes = 8 << 10;
     plan.knobs.database.flush_interval = Duration::from_secs(1);
     plan.knobs.retention.flush_bytes = 8 << 10;
@@ -148,7 +149,7 @@ fn bad_log(world: &mut World) -> Result<(), Failure> {
     several_log_files(world, node)?;
     world.cluster_mut().kill(node, Death::Process);
     // A single bit may lie between two records, where it means nothing.
-    spoil(world, node, Damage::ZeroSector, DamageTarget::ClosedLog)?;
+    corrupt(world, node, Damage::ZeroSector, DamageTarget::ClosedLog)?;
     world.cluster_mut().start(node);
     let until = world.cluster().now() + 2 * ROUND;
     while world.cluster().now() < until {
@@ -178,7 +179,7 @@ fn bad_end(world: &mut World) -> Result<(), Failure> {
     let node = others(world, first)[0];
     world.cluster_mut().kill(node, Death::Process);
     let target = DamageTarget::Class(FileClass::Wal);
-    spoil(world, node, Damage::ZeroSector, target)?;
+    corrupt(world, node, Damage::ZeroSector, target)?;
     world.cluster_mut().start(node);
     notices(world, node)?;
     // Check the reason, because rollback detection by peers would also stop the node.
@@ -207,7 +208,7 @@ fn cold_start(world: &mut World) -> Result<(), Failure> {
             world.cluster_mut().kill(node, Death::Process);
         }
         let target = DamageTarget::Class(FileClass::Table);
-        let table = spoil(world, node, Damage::BitFlip, target)?;
+        let table = corrupt(world, node, Damage::BitFlip, target)?;
         world.cluster_mut().start_all();
         world.demand_progress(&rest, OUTAGE_MAX)?;
         // The table may be obsolete after a compaction, or become so.
@@ -252,7 +253,7 @@ fn notices(world: &mut World, node: NodeId) -> Result<(), Failure> {
 }
 
 /// Corrupts a file of a stopped node and returns its path.
-fn spoil(
+fn corrupt(
     world: &mut World,
     node: NodeId,
     damage: Damage,

@@ -10,7 +10,7 @@ use kelp_storage::{Boot, DatabaseId, Keyspace, Renewal, Seams, WriteBatch};
 use super::{Scenario, demand, is_out, leader, others, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
-use crate::sim::{Failure, Weather};
+use crate::sim::{Failure, NetProfile};
 
 /// Adds a record on one node only, as a bug or a memory bit flip might, and rebuilds that node
 /// after detection. In etcd 3.5.0 to 3.5.2 replicas diverged for months, as comparison was opt-in.
@@ -20,7 +20,7 @@ pub(super) const UNNOTICED: Scenario = Scenario {
             (etcd 3.5.0)",
     prepare: |plan| {
         plan.knobs.nodes = 3;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.knobs.database.scrub_interval = Some(Duration::from_secs(2));
         plan.knobs.database.scrub_bytes_per_second = 32 << 20;
     },
@@ -49,8 +49,8 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
     };
     let rest = others(world, node);
     let running = world.cluster().node(node);
-    let directory = running.look(|inside| {
-        write_ghost(&inside.database.unlogged_keyspace("state.0").ok()?);
+    let directory = running.observe(|inside| {
+        write_unlogged(&inside.database.unlogged_keyspace("state.0").ok()?);
         Some((inside.database.id(), inside.database.boot()))
     });
     let directory = directory.flatten();
@@ -75,19 +75,19 @@ fn unnoticed(world: &mut World) -> Result<(), Failure> {
     world.cluster_mut().kill(gone, Death::Power);
     let core = others(world, gone);
     world.demand_progress(&core, OUTAGE_MAX)?;
-    let has_ghost = world.cluster().node(node).look(|inside| {
+    let has_record = world.cluster().node(node).observe(|inside| {
         let view = inside.raft.state().view();
         view.get(UNUSED_DATABASE, b"ghost")
             .is_ok_and(|found| found.is_some())
     });
     world.cluster_mut().start(gone);
-    demand(has_ghost == Some(false), || {
+    demand(has_record == Some(false), || {
         format!("node {node} still holds what nobody else does")
     })
 }
 
 /// Writes a record directly into the state, bypassing the log.
-pub(in crate::sim) fn write_ghost(state: &Keyspace) {
+pub(in crate::sim) fn write_unlogged(state: &Keyspace) {
     let key = StateKey::Record {
         database: UNUSED_DATABASE,
         key: "ghost".into(),

@@ -9,14 +9,14 @@ use super::{Scenario, demand, leader, leads, members, others, reach, successor};
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
 use crate::sim::world::World;
-use crate::sim::{DiskFault, DiskFaultKind, Failure, Weather};
+use crate::sim::{DiskFault, DiskFaultKind, Failure, NetProfile};
 
 /// A sync fails once: on the leader, on a follower, for a vote, and for the manifest. Retrying such
 /// a sync would report success although the data is lost.
 pub(super) const FAILED_SYNC: Scenario = Scenario {
     name: "failed-sync",
     about: "nothing counts as durable after a sync that failed (fsyncgate; PostgreSQL 2018)",
-    prepare: whole_majority,
+    prepare: small_cluster,
     script: failed_sync,
 };
 
@@ -49,7 +49,7 @@ pub(super) const KEPT_ROOM: Scenario = Scenario {
 pub(super) const STALLED_LEADER: Scenario = Scenario {
     name: "stalled-leader",
     about: "a leader whose disk stands still must not keep the cluster from going on",
-    prepare: whole_majority,
+    prepare: small_cluster,
     script: stalled_leader,
 };
 
@@ -76,23 +76,23 @@ const READ_TIME_MAX: Duration = Duration::from_millis(100);
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 /// Time limit for replacing a stalled leader: a few election timeouts plus a disk check.
-const HAND_OVER_MAX: Duration = Duration::from_secs(5);
+const FAILOVER_MAX: Duration = Duration::from_secs(5);
 
 /// How long a fault may wait for the operation that it hits.
 const STRIKE_MAX: Duration = Duration::from_secs(40);
 
 /// Long enough for followers to write a dead leader's last entries, but too short for an election.
-const LAST_WORDS: Duration = Duration::from_millis(20);
+const DRAIN_TIME: Duration = Duration::from_millis(20);
 
 /// The files of the log.
 const LOG: &str = "*.wal";
 
 /// How long disks stay full or stalled.
-const TROUBLE: Duration = Duration::from_secs(15);
+const FAULT_TIME: Duration = Duration::from_secs(15);
 
-fn whole_majority(plan: &mut Plan) {
+fn small_cluster(plan: &mut Plan) {
     plan.knobs.nodes = plan.knobs.nodes.clamp(3, 5);
-    plan.weather = Weather::CALM;
+    plan.profile = NetProfile::CALM;
     // Manifests are written, and so is the log that follows them.
     plan.knobs.database.memtable_bytes = 4 << 10;
     plan.knobs.database.flush_interval = Duration::from_secs(1);
@@ -101,7 +101,7 @@ fn whole_majority(plan: &mut Plan) {
 
 /// Clients read as much as they write.
 fn register(plan: &mut Plan) {
-    whole_majority(plan);
+    small_cluster(plan);
     plan.workloads = vec!["register".to_owned()];
     plan.clients = 8;
 }
@@ -161,7 +161,7 @@ fn fail_vote(world: &mut World, kind: DiskFaultKind) -> Result<(), Failure> {
     let old = leader(world)?;
     let voter = others(world, old)[0];
     world.cluster_mut().kill(old, Death::Process);
-    world.pass(LAST_WORDS)?;
+    world.pass(DRAIN_TIME)?;
     let term = |world: &World| {
         let status = world.cluster().statuses().remove(&voter);
         status.map(|status| status.term)
@@ -185,7 +185,7 @@ fn fail_vote(world: &mut World, kind: DiskFaultKind) -> Result<(), Failure> {
 
 /// Asserts that the cluster makes progress and the node serves again.
 fn back(world: &mut World, node: NodeId) -> Result<(), Failure> {
-    world.pass(LAST_WORDS)?;
+    world.pass(DRAIN_TIME)?;
     let all = world.cluster().ids();
     world.demand_progress(&all, OUTAGE_MAX)?;
     let serves = world.pass_until(OUTAGE_MAX, |world| {
@@ -208,7 +208,7 @@ fn full_disks(world: &mut World) -> Result<(), Failure> {
     let majority = all.len() / 2 + 1;
     fill(world, &all[..1]);
     full(world, all[0])?;
-    let until = world.cluster().now() + TROUBLE;
+    let until = world.cluster().now() + FAULT_TIME;
     while world.cluster().now() < until {
         world.demand_progress(&all[1..], OUTAGE_MAX)?;
     }
@@ -219,7 +219,7 @@ fn full_disks(world: &mut World) -> Result<(), Failure> {
     // Reads may stop too: openraft answers a heartbeat only after earlier writes, which wait for
     // disk space, and votes need space as well. Nodes with a reserve continue; see below.
     let unacknowledged = world.unacknowledged();
-    world.pass(TROUBLE)?;
+    world.pass(FAULT_TIME)?;
     demand(world.unacknowledged() > unacknowledged, || {
         "everything was acknowledged while the disks of a majority were full".to_owned()
     })?;
@@ -243,7 +243,7 @@ fn kept_room(world: &mut World) -> Result<(), Failure> {
         format!("node {} does not start without a free byte", all[0])
     })?;
     world.demand_progress(&all[1..], OUTAGE_MAX)?;
-    world.cluster_mut().recruit();
+    world.cluster_mut().enable_joins();
     fill(world, &all);
     let refused = |world: &World| world.unacknowledged();
     let before = refused(world);
@@ -251,14 +251,14 @@ fn kept_room(world: &mut World) -> Result<(), Failure> {
         refused(world) > before
     })?;
     let reads = world.acknowledged_of("read");
-    world.pass(TROUBLE)?;
+    world.pass(FAULT_TIME)?;
     demand(world.acknowledged_of("read") > reads, || {
-        format!("nobody has read anything while all disks were full, {TROUBLE:?}")
+        format!("nobody has read anything while all disks were full, {FAULT_TIME:?}")
     })?;
     // The operator's fix must work: add a node with another disk, then remove it.
     let new = members::grow(world)?;
     let has_left = match new {
-        Some(new) => members::dismiss(world, new)?,
+        Some(new) => members::remove_node(world, new)?,
         None => false,
     };
     demand(has_left, || {
@@ -291,15 +291,15 @@ fn stalled_leader(world: &mut World) -> Result<(), Failure> {
     let ends = ends_of(world, old);
     let disk = world.cluster().node(old).disk();
     disk.set_stalled(true);
-    successor(world, old, HAND_OVER_MAX)?;
-    let until = world.cluster().now() + 2 * TROUBLE;
+    successor(world, old, FAILOVER_MAX)?;
+    let until = world.cluster().now() + 2 * FAULT_TIME;
     while world.cluster().now() < until {
         world.demand_progress(&rest, OUTAGE_MAX)?;
     }
     demand(ends_of(world, old) > ends, || {
         format!(
             "node {old} goes on though its disk has not answered for {:?}",
-            2 * TROUBLE
+            2 * FAULT_TIME
         )
     })?;
     world.cluster().node(old).disk().set_stalled(false);
@@ -327,7 +327,7 @@ fn stalled_followers(world: &mut World) -> Result<(), Failure> {
                 reads.ask(world, first);
                 while reads.served == served {
                     world.pass(Duration::from_millis(1))?;
-                    reads.judge()?;
+                    reads.verify()?;
                     demand(world.cluster().now() < asked + READ_TIME_MAX, || {
                         format!("no read in {READ_TIME_MAX:?}, disks stand still: {is_stalled}")
                     })?;

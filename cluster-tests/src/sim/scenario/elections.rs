@@ -7,7 +7,7 @@ use kelp_raft::{LogIndex, NodeId, Timing};
 use super::{Scenario, demand, isolate, leader, leads, others, reconnect, seen, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
-use crate::sim::{Cut, DiskSpeed, Failure, Host, Weather};
+use crate::sim::{Cut, DiskSpeed, Failure, Host, NetProfile};
 
 /// Two of five voters are ahead and the others lag by different amounts. openraft before 0.9.25
 /// mistook this for a majority and committed entries that could be lost (openraft#1802).
@@ -19,7 +19,7 @@ pub(super) const FALSE_MAJORITY: Scenario = Scenario {
         plan.knobs.nodes = 5;
         plan.knobs.timing = Timing::default();
         plan.knobs.disk_speed = DiskSpeed::FAST;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: false_majority,
 };
@@ -43,10 +43,10 @@ const ORDER: Duration = Duration::from_secs(4);
 const ROUNDS: usize = 3;
 
 /// Minimum number of 1 ms ticks in which two voters must be ahead of all others.
-const MOMENTS_MIN: u64 = 100;
+const TICKS_MIN: u64 = 100;
 
 fn false_majority(world: &mut World) -> Result<(), Failure> {
-    let mut moments = 0;
+    let mut ticks = 0;
     for _ in 0..ROUNDS {
         let first = leader(world)?;
         let rest = others(world, first);
@@ -58,7 +58,7 @@ fn false_majority(world: &mut World) -> Result<(), Failure> {
         let until = world.cluster().now() + ORDER;
         while world.cluster().now() < until && leads(world, first) {
             world.pass(Duration::from_millis(1))?;
-            moments += u64::from(two_are_ahead(world, [first, near], slow));
+            ticks += u64::from(two_are_ahead(world, [first, near], slow));
         }
         // Only entries that no other node has may be lost.
         let two = [first, near];
@@ -77,7 +77,7 @@ fn false_majority(world: &mut World) -> Result<(), Failure> {
         world.pass(Duration::from_secs(2))?;
     }
     staged(
-        moments >= MOMENTS_MIN,
+        ticks >= TICKS_MIN,
         "two of five voters that are ahead of all others",
     )
 }
@@ -99,20 +99,20 @@ fn two_are_ahead(world: &World, two: [NodeId; 2], slow: [NodeId; 2]) -> bool {
 
 /// Sets the latency between two nodes in milliseconds, or restores the default.
 fn delay_between(world: &World, one: NodeId, other: NodeId, delay: Option<u64>) {
-    let weather = delay.map(|delay| Weather {
+    let profile = delay.map(|delay| NetProfile {
         delay_min: Duration::from_millis(delay),
         delay_max: Duration::from_millis(delay + 10),
-        ..Weather::CALM
+        ..NetProfile::CALM
     });
     let network = world.cluster().network();
     let (one, other) = (Host::Node(one), Host::Node(other));
-    network.set_weather_between(one, other, weather);
-    network.set_weather_between(other, one, weather);
+    network.set_profile_between(one, other, profile);
+    network.set_profile_between(other, one, profile);
 }
 
 /// The duration of the restart storm, and the interval between restarts.
 const STORM: Duration = Duration::from_mins(1);
-const GUST_PAUSE: Duration = Duration::from_secs(3);
+const RESTART_PAUSE: Duration = Duration::from_secs(3);
 
 /// How long the cluster may take after the storm until it serves, and until all nodes have applied
 /// what was committed then: a start with much to apply on a slow disk, and an election.
@@ -120,18 +120,18 @@ const BACK_MAX: Duration = Duration::from_secs(10);
 
 fn restart_storm(world: &mut World) -> Result<(), Failure> {
     let until = world.cluster().now() + STORM;
-    let mut gusts = 0;
+    let mut restarts = 0;
     while world.cluster().now() < until {
         for node in world.cluster().ids() {
             world.cluster_mut().kill(node, Death::Process);
             world.cluster_mut().start(node);
         }
-        gusts += 1;
-        world.pass(GUST_PAUSE)?;
+        restarts += 1;
+        world.pass(RESTART_PAUSE)?;
     }
     let all = world.cluster().ids();
-    let lives = all.iter().map(|node| world.cluster().node(*node).lives());
-    staged(lives.min() > Some(gusts), "starts after each gust")?;
+    let starts = all.iter().map(|node| world.cluster().node(*node).starts());
+    staged(starts.min() > Some(restarts), "starts after each gust")?;
     world.demand_progress(&all, BACK_MAX)?;
     let end = world.committed().end();
     let is_behind = |world: &World, node: NodeId| {

@@ -7,7 +7,7 @@ use kelp_raft::{Deadline, StampMillis, Timing};
 use super::{Scenario, demand, leader, staged};
 use crate::sim::net::Death;
 use crate::sim::world::World;
-use crate::sim::{DiskSpeed, Failure, Weather};
+use crate::sim::{DiskSpeed, Failure, NetProfile};
 
 /// Three wall clocks start ten minutes apart and then jump by up to two days. The leader is killed
 /// every second, and all nodes once. Expiry by wall clock would be immediate or hours late. etcd
@@ -19,7 +19,7 @@ pub(super) const CLOCKS_APART: Scenario = Scenario {
         plan.knobs.nodes = 3;
         plan.knobs.timing = Timing::default();
         plan.knobs.disk_speed = DiskSpeed::FAST;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.clients = 9;
         plan.workloads = vec!["leases".to_owned()];
     },
@@ -45,7 +45,7 @@ const SET: [i64; 8] = [
 ];
 
 /// Time for the nodes to record their machine clocks in the log.
-const PRELUDE: Duration = Duration::from_secs(3);
+const WARM_UP: Duration = Duration::from_secs(3);
 
 /// How long leaders go on dying: one each second.
 const STORM: Duration = Duration::from_secs(40);
@@ -55,7 +55,7 @@ const DOWN: Duration = Duration::from_secs(2);
 
 /// The downtime of a killed leader, and the pause before the next kill.
 const AWAY: Duration = Duration::from_millis(200);
-const PEACE: Duration = Duration::from_millis(800);
+const KILL_PAUSE: Duration = Duration::from_millis(800);
 
 /// Time limit for all keys to expire when idle: the longest TTL, an election, a sweep and a write.
 const IDLE_MAX: Duration = Duration::from_secs(8);
@@ -65,7 +65,7 @@ fn clocks_apart(world: &mut World) -> Result<(), Failure> {
     for (node, skew) in nodes.iter().zip([-APART_MILLIS, 0, APART_MILLIS]) {
         world.cluster_mut().node_mut(*node).skew(skew);
     }
-    world.pass(PRELUDE)?;
+    world.pass(WARM_UP)?;
     let until = world.cluster().now() + STORM;
     let mut deaths = 0;
     while world.cluster().now() < until {
@@ -73,7 +73,7 @@ fn clocks_apart(world: &mut World) -> Result<(), Failure> {
         world.cluster_mut().kill(first, Death::Process);
         world.pass(AWAY)?;
         world.cluster_mut().start(first);
-        world.pass(PEACE)?;
+        world.pass(KILL_PAUSE)?;
         let millis = SET[deaths % SET.len()];
         // By turns all clocks are set, and a single one.
         let set = if deaths % 2 == 0 {
@@ -94,7 +94,7 @@ fn clocks_apart(world: &mut World) -> Result<(), Failure> {
     world.end_clients();
     let all_dead = |world: &World| {
         world.cluster().nodes().all(|node| {
-            let first = node.look(|inside| {
+            let first = node.observe(|inside| {
                 let view = inside.raft.state().view();
                 view.first_deadline(Deadline::Clock(StampMillis::default()))
             });

@@ -8,7 +8,7 @@ use super::{Scenario, demand, leader, others, staged};
 use crate::sim::net::Death;
 use crate::sim::setup;
 use crate::sim::world::World;
-use crate::sim::{Failure, Weather};
+use crate::sim::{Failure, NetProfile};
 
 /// The leader loses power during joint consensus, where both the old and the new voters need a
 /// majority. etcd, TiKV and openraft leave such a change to the operator.
@@ -34,7 +34,7 @@ pub(super) const MOVED: Scenario = Scenario {
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.knobs.wire = true;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: moved,
 };
@@ -46,7 +46,7 @@ const CHANGE_TIME_MAX: Duration = Duration::from_secs(10);
 const ROUNDS: usize = 2;
 
 fn half_changed(world: &mut World) -> Result<(), Failure> {
-    world.cluster_mut().recruit();
+    world.cluster_mut().enable_joins();
     for _ in 0..ROUNDS {
         let first = leader(world)?;
         add(world, first);
@@ -82,14 +82,14 @@ fn half_way(world: &World) -> Option<NodeId> {
 }
 
 fn replaced(world: &mut World) -> Result<(), Failure> {
-    world.cluster_mut().recruit();
+    world.cluster_mut().enable_joins();
     // Clients know the first nodes only, so two of them stay.
     for gone in [3, 4].map(NodeId::new) {
         let new = grow(world)?;
         staged(new.is_some(), "a new node")?;
         world.settle()?;
         staged(
-            dismiss(world, gone)?,
+            remove_node(world, gone)?,
             "an old node that was removed and has ended",
         )?;
         world.settle()?;
@@ -109,7 +109,7 @@ pub(super) fn grow(world: &mut World) -> Result<Option<NodeId>, Failure> {
 }
 
 /// Removes a node. Returns whether it exited in time.
-pub(super) fn dismiss(world: &mut World, gone: NodeId) -> Result<bool, Failure> {
+pub(super) fn remove_node(world: &mut World, gone: NodeId) -> Result<bool, Failure> {
     world.pass_until(CHANGE_TIME_MAX * 3, |world| {
         let cluster = world.cluster();
         // A leader first transfers leadership, and its successor removes it.
@@ -166,8 +166,8 @@ fn moved(world: &mut World) -> Result<(), Failure> {
             known.map(|(node, member)| (cluster.setup().peer_address(*node), &member.peer));
         !statuses.is_empty() && peers.all(|(now, known)| now.to_string() == *known)
     };
-    let told = world.pass_until(CHANGE_TIME_MAX * 3, are_known)?;
-    demand(told, || {
+    let updated = world.pass_until(CHANGE_TIME_MAX * 3, are_known)?;
+    demand(updated, || {
         "the log does not say where the nodes are now".to_owned()
     })
 }

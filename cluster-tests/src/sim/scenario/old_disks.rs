@@ -9,7 +9,7 @@ use crate::sim::disk::VolumeSnapshot;
 use crate::sim::net::Death;
 use crate::sim::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use crate::sim::world::World;
-use crate::sim::{AtlasMode, Damage, DamageTarget, Failure, SimRng, Weather};
+use crate::sim::{Damage, DamageMode, DamageTarget, Failure, NetProfile, SimRng};
 
 /// A volume is put back to a snapshot while its node is off. Only one node has what was acknowledged since, and that one is
 /// down when the other two start.
@@ -19,7 +19,7 @@ pub(super) const ROLLED_BACK: Scenario = Scenario {
             acknowledged since",
     prepare: |plan| {
         plan.knobs.nodes = 3;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: rolled_back,
 };
@@ -32,9 +32,9 @@ pub(super) const LAST_ENTRY: Scenario = Scenario {
     prepare: |plan| {
         let is_alone = plan.seed.is_multiple_of(2);
         plan.knobs.nodes = if is_alone { 1 } else { 3 };
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         if is_alone {
-            plan.atlas = AtlasMode::HaltNotLie;
+            plan.budget = DamageMode::HaltNotLie;
         }
     },
     script: last_entry,
@@ -47,7 +47,7 @@ const LOAD_MAX: Duration = Duration::from_mins(1);
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 /// Enough time for a node to report its disk position to its peers.
-const TOLD: Duration = Duration::from_secs(2);
+const REPORT_TIME: Duration = Duration::from_secs(2);
 
 /// How long the rolled-back node and the lagging node run without the third.
 const ALONE: Duration = Duration::from_secs(5);
@@ -62,18 +62,18 @@ fn rolled_back(world: &mut World) -> Result<(), Failure> {
     })?;
     let mut nodes = world.cluster().ids();
     rng.shuffle(&mut nodes);
-    let (old, behind, keeper) = (nodes[0], nodes[1], nodes[2]);
+    let (old, behind, intact) = (nodes[0], nodes[1], nodes[2]);
     let snapshot = take_snapshot(world, old, &rng)?;
     // One node misses what comes now.
     let death = *rng.pick(&[Death::Process, Death::Power]);
     world.cluster_mut().kill(behind, death);
     let committed = world.committed().end();
-    world.demand_progress(&[old, keeper], OUTAGE_MAX)?;
+    world.demand_progress(&[old, intact], OUTAGE_MAX)?;
     staged(
         world.committed().end() > committed,
         "entries that two nodes hold",
     )?;
-    let mut ends = [old, keeper];
+    let mut ends = [old, intact];
     rng.shuffle(&mut ends);
     for node in ends {
         world.cluster_mut().kill(node, Death::Process);
@@ -88,8 +88,8 @@ fn rolled_back(world: &mut World) -> Result<(), Failure> {
     }
     world.pass(ALONE)?;
     notices(world, old)?;
-    world.cluster_mut().start(keeper);
-    world.demand_progress(&[behind, keeper], OUTAGE_MAX)
+    world.cluster_mut().start(intact);
+    world.demand_progress(&[behind, intact], OUTAGE_MAX)
 }
 
 /// A snapshot of the running node, or of the stopped one before its next start.
@@ -98,7 +98,7 @@ fn take_snapshot(world: &mut World, node: NodeId, rng: &SimRng) -> Result<Volume
         let snapshot = world.cluster().node(node).disk().snapshot();
         let all = world.cluster().ids();
         world.demand_progress(&all, OUTAGE_MAX)?;
-        world.pass(TOLD)?;
+        world.pass(REPORT_TIME)?;
         return Ok(snapshot);
     }
     world.cluster_mut().kill(node, Death::Process);
@@ -121,7 +121,7 @@ fn last_entry(world: &mut World) -> Result<(), Failure> {
     if follower.is_some() {
         // The last entries are acknowledged, and nothing comes behind them.
         world.end_clients();
-        world.pass(TOLD)?;
+        world.pass(REPORT_TIME)?;
     }
     let damaged = world.pass_until(LOAD_MAX, |world| {
         let disk = world.cluster().node(node).disk();

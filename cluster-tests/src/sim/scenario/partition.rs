@@ -9,7 +9,7 @@ use super::{
 };
 use crate::sim::net::Death;
 use crate::sim::world::World;
-use crate::sim::{Cut, DiskSpeed, Failure, Host, Weather};
+use crate::sim::{Cut, DiskSpeed, Failure, Host, NetProfile};
 
 /// How long a connected majority may take to elect a leader that can serve.
 const OUTAGE_MAX: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ pub(super) const PARTIAL: Scenario = Scenario {
     about: "a leader that reaches one node of a connected majority must not keep it from electing",
     prepare: |plan| {
         plan.knobs.nodes = 5;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: partial,
 };
@@ -49,7 +49,7 @@ pub(super) const FLAPPING: Scenario = Scenario {
     about: "a link at the leader that flaps each 100 ms must not make terms run away",
     prepare: |plan| {
         plan.knobs.nodes = plan.knobs.nodes.clamp(3, 5);
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.workloads.truncate(1);
     },
     script: flapping,
@@ -66,7 +66,7 @@ pub(super) const SLOW_FOLLOWER: Scenario = Scenario {
         plan.knobs.disk_speed = DiskSpeed::FAST;
         plan.knobs.retention = KEPT;
         plan.knobs.database.wal_file_bytes = LOG_FILE_BYTES;
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.workloads.truncate(1);
         plan.clients = 12;
     },
@@ -110,17 +110,17 @@ fn power_cut(world: &mut World) -> Result<(), Failure> {
     for _ in 0..ROUNDS {
         let first = leader(world)?;
         let rest = others(world, first);
-        let (dark, stale) = (rest[0], rest[1]);
+        let (unpowered, stale) = (rest[0], rest[1]);
         isolate(world, stale, Cut::Silent);
         for _ in 0..POWER_CUTS {
-            world.demand_progress(&[first, dark], START_MAX)?;
+            world.demand_progress(&[first, unpowered], START_MAX)?;
             reach(world, START_MAX, "entries under way", |world| {
-                let seen = seen(world, dark);
+                let seen = seen(world, unpowered);
                 seen.is_some_and(|seen| seen.last > seen.durable.max(seen.committed))
             })?;
-            world.cluster_mut().kill(dark, Death::Power);
+            world.cluster_mut().kill(unpowered, Death::Power);
             world.pass(Duration::from_millis(300))?;
-            world.cluster_mut().start(dark);
+            world.cluster_mut().start(unpowered);
         }
         reach(
             world,
@@ -131,11 +131,11 @@ fn power_cut(world: &mut World) -> Result<(), Failure> {
                 last.is_none_or(|last| last.index.next() < world.committed().end())
             },
         )?;
-        world.cluster_mut().kill(dark, Death::Power);
+        world.cluster_mut().kill(unpowered, Death::Power);
         isolate(world, first, Cut::Silent);
-        world.cluster_mut().start(dark);
-        join(world, dark, stale);
-        world.demand_progress(&[dark, stale], START_MAX)?;
+        world.cluster_mut().start(unpowered);
+        join(world, unpowered, stale);
+        world.demand_progress(&[unpowered, stale], START_MAX)?;
         reconnect(world, first);
         world.pass(Duration::from_secs(2))?;
     }
@@ -198,11 +198,11 @@ const LOG_BYTES_MAX: u64 =
     KEPT.kept_bytes + KEPT.held_bytes_max + KEPT.flush_bytes + 3 * LOG_FILE_BYTES;
 
 /// The check interval, and the number of checks that covers such a flush and timeout.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-const DISCARD_LOOKS: usize = 50;
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+const DISCARD_CHECKS: usize = 50;
 
 /// Minimum bytes to write during the test, which runs longer under light load.
-const MUCH: u64 = 2 * LOG_BYTES_MAX;
+const WRITTEN_MIN: u64 = 2 * LOG_BYTES_MAX;
 const SLOW_MAX: Duration = Duration::from_mins(8);
 
 /// Limit on bytes in flight to the follower: one append, one abandoned append, and other messages.
@@ -239,7 +239,7 @@ fn slow_link(world: &mut World) -> Result<(), Failure> {
     limit(world, slow, None);
     // Reset the link, because requests in flight would still be slow.
     isolate(world, slow, Cut::Reset);
-    world.pass(LOOK_EVERY)?;
+    world.pass(CHECK_EVERY)?;
     reconnect(world, slow);
     catch_up(world, slow)
 }
@@ -253,26 +253,29 @@ fn limit(world: &World, node: NodeId, bytes_per_second: Option<u64>) {
     }
 }
 
-/// Checks log retention for a slow node, for at least two minutes and `MUCH` bytes.
+/// Checks log retention for a slow node, for at least two minutes and `WRITTEN_MIN` bytes.
 fn watch_kept(world: &mut World, slow: NodeId) -> Result<(), Failure> {
     let written = written_bytes(world);
     let begun = world.cluster().now();
     let mut lag_max = 0;
-    let mut looks = vec![written];
+    let mut samples = vec![written];
     loop {
-        let (now, much) = (world.cluster().now(), written_bytes(world) - written > MUCH);
+        let (now, much) = (
+            world.cluster().now(),
+            written_bytes(world) - written > WRITTEN_MIN,
+        );
         if now >= begun + SLOW_MAX || (much && now >= begun + SLOW) {
             break;
         }
-        world.pass(LOOK_EVERY)?;
+        world.pass(CHECK_EVERY)?;
         lag_max = lag_max.max(lag_of(world, slow));
-        looks.push(written_bytes(world));
-        let before = looks[looks.len().saturating_sub(DISCARD_LOOKS)];
+        samples.push(written_bytes(world));
+        let before = samples[samples.len().saturating_sub(DISCARD_CHECKS)];
         check_kept(world, slow, written_bytes(world) - before)?;
     }
     staged(lag_max > 0, "a follower that lags")?;
     staged(
-        written_bytes(world) - written > MUCH,
+        written_bytes(world) - written > WRITTEN_MIN,
         "much more traffic than may be kept",
     )
 }
@@ -311,7 +314,7 @@ fn check_kept(world: &World, slow: NodeId, written: u64) -> Result<(), Failure> 
         return Ok(());
     };
     let node = world.cluster().node(leader);
-    let bytes = node.look(|inside| inside.raft.status().snapshots.log_bytes);
+    let bytes = node.observe(|inside| inside.raft.status().snapshots.log_bytes);
     let bytes_max = LOG_BYTES_MAX + written;
     demand(bytes.unwrap_or(0) <= bytes_max, || {
         format!("leader {leader} has {bytes:?} bytes of log, of at most {bytes_max}")

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::sim::net::Death;
 use crate::sim::world::World;
-use crate::sim::{Cut, Failure, Host, Weather};
+use crate::sim::{Cut, Failure, Host, NetProfile};
 
 /// How long an election may take that nothing disturbs.
 const ELECTION_MAX: Duration = Duration::from_secs(8);
@@ -23,7 +23,7 @@ const ELECTION_MAX: Duration = Duration::from_secs(8);
 const FROZEN: Duration = Duration::from_secs(10);
 
 /// Time for messages to arrive and to be written down.
-const ON_THEIR_WAY: Duration = Duration::from_millis(10);
+const DELIVERY_TIME: Duration = Duration::from_millis(10);
 
 /// Repetitions per run.
 const ROUNDS: usize = 3;
@@ -38,7 +38,7 @@ pub(super) const FROZEN_LEADER: Scenario = Scenario {
 };
 
 /// Network conditions of [`LATE_ANSWERS`]: 30 % duplicates and some reordering.
-const TWICE: Weather = Weather {
+const TWICE: NetProfile = NetProfile {
     delay_min: Duration::from_micros(200),
     delay_max: Duration::from_millis(4),
     loss_permille: 10,
@@ -54,7 +54,7 @@ pub(super) const LATE_ANSWERS: Scenario = Scenario {
     prepare: |plan| {
         plan.knobs.nodes = plan.knobs.nodes.max(3);
         plan.knobs.wire = false;
-        plan.weather = TWICE;
+        plan.profile = TWICE;
     },
     script: late_answers,
 };
@@ -73,7 +73,7 @@ pub(super) const LATE_REPLIES: Scenario = Scenario {
             election_min: Duration::from_millis(60),
             election_max: Duration::from_millis(500),
         };
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: late_replies,
 };
@@ -85,7 +85,7 @@ pub(super) const BEFORE_FIRST_ENTRY: Scenario = Scenario {
     about: "a new leader must not serve reads before its first entry is committed (Raft §8)",
     prepare: |plan| {
         plan.knobs.nodes = plan.knobs.nodes.max(3);
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: before_first_entry,
 };
@@ -122,7 +122,7 @@ fn frozen_leader(world: &mut World) -> Result<(), Failure> {
     for _ in 0..2_000 {
         reads.ask(world, old);
         world.pass(Duration::from_millis(1))?;
-        reads.judge()?;
+        reads.verify()?;
     }
     demand(reads.served > 0, || {
         format!("node {old} serves no read within 2 s after it was frozen")
@@ -150,7 +150,7 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
             reads.ask(world, old);
             reads.ask(world, next);
             world.pass(Duration::from_millis(2))?;
-            reads.judge()?;
+            reads.verify()?;
         }
         demand(reads.served > 0, || "no read is served".to_owned())?;
         // Drop unanswered reads before the next round.
@@ -167,10 +167,10 @@ fn late_answers(world: &mut World) -> Result<(), Failure> {
 fn late_replies(world: &mut World) -> Result<(), Failure> {
     let timing = world.cluster().setup().timing();
     // Others have elected a leader by then, and the old one still waits for replies.
-    let late = Weather {
+    let late = NetProfile {
         delay_min: timing.election_max * 3 / 2,
         delay_max: timing.election_max * 19 / 10,
-        ..Weather::CALM
+        ..NetProfile::CALM
     };
     let mut replaced_in_time = 0;
     for _ in 0..2 * ROUNDS {
@@ -206,9 +206,9 @@ fn late_replies(world: &mut World) -> Result<(), Failure> {
         let mut reads = Reads::default();
         read_for(world, &mut reads, old, timing.election_max * 2)?;
         for follower in &followers {
-            let way = (Host::Node(*follower), Host::Node(old));
+            let route = (Host::Node(*follower), Host::Node(old));
             let network = world.cluster().network();
-            network.set_weather_between(way.0, way.1, None);
+            network.set_profile_between(route.0, route.1, None);
         }
         reconnect(world, old);
         heal_clients(world, &[old]);
@@ -222,18 +222,18 @@ fn hold_replies(
     world: &mut World,
     leader: NodeId,
     followers: &[NodeId],
-    late: Weather,
+    late: NetProfile,
 ) -> Result<(), Failure> {
     let network = world.cluster().network();
     let deaf = Host::Node(leader);
-    network.set_weather_between(Host::Node(followers[0]), deaf, Some(late));
+    network.set_profile_between(Host::Node(followers[0]), deaf, Some(late));
     network.cut(Host::Node(followers[1]), deaf, Cut::Silent);
     for _ in 0..2 {
         let _queued = ask(world, leader, |inside| async move {
             let entry = EntryBuilder::new().finish(inside.raft.now_stamp());
             inside.raft.propose(entry).await.is_ok()
         });
-        world.pass(ON_THEIR_WAY)?;
+        world.pass(DELIVERY_TIME)?;
     }
     let index = |at: Option<LogPosition>| at.map_or(0, |at| at.index.get());
     let committed = seen(world, leader).map(|seen| index(seen.core_committed));
@@ -270,7 +270,7 @@ fn read_for(
     while world.cluster().now() < until {
         reads.ask(world, node);
         world.pass(Duration::from_millis(1))?;
-        reads.judge()?;
+        reads.verify()?;
     }
     Ok(())
 }

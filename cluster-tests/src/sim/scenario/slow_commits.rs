@@ -6,7 +6,7 @@ use kelp_raft::Timing;
 
 use super::{Scenario, leader, staged};
 use crate::sim::world::World;
-use crate::sim::{DiskSpeed, Failure, Weather};
+use crate::sim::{DiskSpeed, Failure, NetProfile};
 
 /// Clients write large values through all nodes, faster than the disks allow. The leader's backlog
 /// must stay bounded, or every reply times out and retries block progress even after load drops.
@@ -32,7 +32,7 @@ pub(super) const SLOW_COMMITS: Scenario = Scenario {
         database.level_base_bytes = 16 << 20;
         database.flush_interval = Duration::from_mins(1);
         plan.knobs.retention = kelp_raft::LogRetention::default();
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
         plan.workloads = vec!["uploads".to_owned()];
         plan.clients = 200;
     },

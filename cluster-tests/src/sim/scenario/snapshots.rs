@@ -14,7 +14,7 @@ use super::{
 use crate::sim::net::Death;
 use crate::sim::plan::Plan;
 use crate::sim::world::World;
-use crate::sim::{Cut, DiskSpeed, Fact, Failure, Host, Weather};
+use crate::sim::{Cut, DiskSpeed, Fact, Failure, Host, NetProfile};
 
 /// How long an election may take that nothing disturbs.
 const ELECTION_MAX: Duration = Duration::from_secs(8);
@@ -32,11 +32,11 @@ const SNAPSHOTS: u64 = 3;
 const TAIL_ENTRIES: usize = 5;
 
 /// The number of power cuts during transfers, each 1 ms later in its transfer.
-const MOMENTS: u64 = 12;
+const CUT_POINTS: u64 = 12;
 
 /// The point in a snapshot transfer at which power is cut.
 #[derive(Clone, Copy)]
-enum Moment {
+enum CutPoint {
     /// This many milliseconds after the first bytes.
     Receiving(u64),
     /// Fully received, but not installed.
@@ -52,10 +52,10 @@ const START_MAX: Duration = Duration::from_secs(5);
 const CATCH_UP_MAX: Duration = Duration::from_secs(15);
 
 /// Latency that stretches a snapshot transfer, but lets heartbeats arrive in time.
-const SLOW_WAY: Weather = Weather {
+const SLOW_ROUTE: NetProfile = NetProfile {
     delay_min: Duration::from_millis(25),
     delay_max: Duration::from_millis(30),
-    ..Weather::CALM
+    ..NetProfile::CALM
 };
 
 /// An isolated leader has unreplicated entries, and the others purge their logs past its end. The
@@ -124,7 +124,7 @@ pub(super) const INTERRUPTED: Scenario = Scenario {
 /// Everything that is applied is flushed within a second, and nothing that is flushed is kept.
 fn short_logs(plan: &mut Plan) {
     plan.knobs.nodes = plan.knobs.nodes.max(3);
-    plan.weather = Weather::CALM;
+    plan.profile = NetProfile::CALM;
     plan.knobs.retention = LogRetention {
         kept_bytes: 0,
         held_bytes_max: 4 << 10,
@@ -148,7 +148,7 @@ fn installed(world: &World, node: NodeId) -> u64 {
 }
 
 /// Runs until another node leads and has purged the next entry that `node` needs.
-fn outgrow(world: &mut World, node: NodeId) -> Result<(), Failure> {
+fn await_purge(world: &mut World, node: NodeId) -> Result<(), Failure> {
     let rest = others(world, node);
     reach(
         world,
@@ -208,7 +208,7 @@ fn divergent_tail(world: &mut World) -> Result<(), Failure> {
         },
     )?;
     successor(world, old, ELECTION_MAX)?;
-    outgrow(world, old)?;
+    await_purge(world, old)?;
     let tail = seen(world, old).and_then(|seen| seen.last);
     reconnect(world, old);
     wait_installed(world, old, 1)?;
@@ -234,7 +234,7 @@ fn in_a_row(world: &mut World) -> Result<(), Failure> {
     for count in 1..=SNAPSHOTS {
         // From one to the next the node gets nothing but a snapshot.
         isolate(world, node, Cut::Reset);
-        outgrow(world, node)?;
+        await_purge(world, node)?;
         reconnect(world, node);
         wait_installed(world, node, count)?;
     }
@@ -246,11 +246,11 @@ fn in_a_row(world: &mut World) -> Result<(), Failure> {
 }
 
 /// Sets the conditions of all routes to a node.
-fn slow_down(world: &World, node: NodeId, weather: Option<Weather>) {
+fn slow_down(world: &World, node: NodeId, profile: Option<NetProfile>) {
     for other in others(world, node) {
         let (from, to) = (Host::Node(other), Host::Node(node));
         let network = world.cluster().network();
-        network.set_weather_between(from, to, weather);
+        network.set_profile_between(from, to, profile);
     }
 }
 
@@ -258,7 +258,7 @@ fn empty_log(world: &mut World) -> Result<(), Failure> {
     let old = leader(world)?;
     let node = others(world, old)[0];
     isolate(world, node, Cut::Reset);
-    outgrow(world, node)?;
+    await_purge(world, node)?;
     silence(world, true);
     let rest = others(world, node);
     reach(world, DISCARD_MAX, "a leader with an empty log", |world| {
@@ -294,7 +294,7 @@ fn carries(world: &mut World) -> Result<(), Failure> {
     let node = others(world, old)[0];
     let members = members_of(world, node);
     isolate(world, node, Cut::Reset);
-    outgrow(world, node)?;
+    await_purge(world, node)?;
     reconnect(world, node);
     wait_installed(world, node, 1)?;
     let through = seen(world, node).and_then(|seen| seen.applied);
@@ -309,7 +309,7 @@ fn carries(world: &mut World) -> Result<(), Failure> {
         format!("node {node} has other members after its start: {members:?}")
     })?;
     make_leader(world, node)?;
-    judge_again(world, node, &entry)
+    check_duplicate(world, node, &entry)
 }
 
 fn members_of(world: &World, node: NodeId) -> InspectedMembership {
@@ -348,7 +348,7 @@ fn make_leader(world: &mut World, node: NodeId) -> Result<(), Failure> {
 }
 
 /// Proposes an old entry again and asserts that none of it is executed twice.
-fn judge_again(world: &mut World, node: NodeId, entry: &Bytes) -> Result<(), Failure> {
+fn check_duplicate(world: &mut World, node: NodeId, entry: &Bytes) -> Result<(), Failure> {
     let until = world.cluster().now() + ELECTION_MAX;
     while world.cluster().now() < until {
         let entry = entry.clone();
@@ -376,8 +376,8 @@ fn new_leader(world: &mut World) -> Result<(), Failure> {
         let first = leader(world)?;
         let node = others(world, first)[0];
         isolate(world, node, Cut::Reset);
-        outgrow(world, node)?;
-        slow_down(world, node, Some(SLOW_WAY));
+        await_purge(world, node)?;
+        slow_down(world, node, Some(SLOW_ROUTE));
         let old = leader(world)?;
         let mut targets = others(world, old).into_iter();
         let Some(to) = targets.find(|other| *other != node) else {
@@ -409,14 +409,14 @@ fn received(world: &World, node: NodeId) -> u64 {
 fn interrupted(world: &mut World) -> Result<(), Failure> {
     let first = leader(world)?;
     let node = others(world, first)[0];
-    let receiving = (0..MOMENTS).map(Moment::Receiving);
-    for moment in receiving.chain([Moment::Complete, Moment::Installed]) {
+    let receiving = (0..CUT_POINTS).map(CutPoint::Receiving);
+    for point in receiving.chain([CutPoint::Complete, CutPoint::Installed]) {
         isolate(world, node, Cut::Reset);
-        outgrow(world, node)?;
+        await_purge(world, node)?;
         // Slow down half of the transfers, so that a power cut can fall between two files.
-        let slow = matches!(moment, Moment::Receiving(millis) if millis.is_multiple_of(2));
-        slow_down(world, node, slow.then_some(SLOW_WAY));
-        await_moment(world, node, moment)?;
+        let slow = matches!(point, CutPoint::Receiving(millis) if millis.is_multiple_of(2));
+        slow_down(world, node, slow.then_some(SLOW_ROUTE));
+        await_point(world, node, point)?;
         world.cluster_mut().kill(node, Death::Power);
         world.pass(Duration::from_millis(10))?;
         world.cluster_mut().start(node);
@@ -434,23 +434,23 @@ fn interrupted(world: &mut World) -> Result<(), Failure> {
 }
 
 /// Reconnects the node and runs until its snapshot transfer reaches the given point.
-fn await_moment(world: &mut World, node: NodeId, moment: Moment) -> Result<(), Failure> {
+fn await_point(world: &mut World, node: NodeId, point: CutPoint) -> Result<(), Failure> {
     let (bytes, count) = (received(world, node), installed(world, node));
     let end = end_of_log(world, node);
-    if matches!(moment, Moment::Complete) {
+    if matches!(point, CutPoint::Complete) {
         // Make the install span several ticks.
         let disk = world.cluster().node(node).disk();
         disk.set_speed(DiskSpeed::SLOW);
     }
     reconnect(world, node);
-    match moment {
-        Moment::Receiving(millis) => {
+    match point {
+        CutPoint::Receiving(millis) => {
             reach(world, CATCH_UP_MAX, "a snapshot on its way", |world| {
                 received(world, node) > bytes
             })?;
             world.pass(Duration::from_millis(millis))
         }
-        Moment::Complete => {
+        CutPoint::Complete => {
             // Only the snapshot can advance the commit index this far.
             reach(world, CATCH_UP_MAX, "a snapshot that is there", |world| {
                 let committed = seen(world, node).and_then(|seen| seen.core_committed);
@@ -460,6 +460,6 @@ fn await_moment(world: &mut World, node: NodeId, moment: Moment) -> Result<(), F
             world.cluster().node(node).disk().set_speed(usual);
             Ok(())
         }
-        Moment::Installed => wait_installed(world, node, count + 1),
+        CutPoint::Installed => wait_installed(world, node, count + 1),
     }
 }

@@ -9,7 +9,7 @@ use super::asking::Reads;
 use super::{Scenario, demand, others};
 use crate::sim::net::Death;
 use crate::sim::world::World;
-use crate::sim::{Failure, Weather};
+use crate::sim::{Failure, NetProfile};
 
 /// A rolling upgrade, then a downgrade of one node. Using a feature before all nodes support it
 /// makes replicas diverge, as a new command does in Redis Cluster or a new record in etcd.
@@ -20,7 +20,7 @@ pub(super) const ROLLING: Scenario = Scenario {
         plan.knobs.nodes = 3;
         plan.knobs.features = OLD;
         // Without network faults, only a node can break a connection.
-        plan.weather = Weather::CALM;
+        plan.profile = NetProfile::CALM;
     },
     script: rolling,
 };
@@ -74,7 +74,7 @@ fn read_from_all(world: &mut World) -> Result<(), Failure> {
         for _ in 0..100 {
             reads.ask(world, node);
             world.pass(Duration::from_millis(5))?;
-            reads.judge()?;
+            reads.verify()?;
         }
         demand(reads.served > 0, || format!("node {node} serves no read"))?;
     }
@@ -95,7 +95,7 @@ fn install(world: &mut World, node: NodeId, known: KnownFeatures) {
 fn used(world: &World) -> Vec<u32> {
     let nodes = world.cluster().nodes();
     let used = nodes.filter_map(|node| {
-        node.look(|inside| inside.raft.state().view().features().ok())
+        node.observe(|inside| inside.raft.state().view().features().ok())
             .flatten()
     });
     used.collect()

@@ -4,11 +4,11 @@
 
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload, finale, lists};
+use super::{Violation, Workload, final_reads, lists};
 use crate::history::Operation;
 
 const NAME: &str = "append";
@@ -34,19 +34,19 @@ impl Workload for Append {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        Crew::new(&frame).all(Crew::kelp, Crew::redis, |process| {
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        ClientFactory::new(&env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
             run(process, self.keys.clone())
         })
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        finale::read_all(NAME, frame, self.keys.all())
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        final_reads::read_all(NAME, env, self.keys.all())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, |calls| lists::judge(calls, PREFIX))
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, |calls| lists::verify(calls, PREFIX))
     }
 }
 

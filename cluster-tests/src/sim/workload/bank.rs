@@ -6,9 +6,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
@@ -40,24 +40,24 @@ impl Workload for Bank {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        (0..frame.clients())
-            .map(|_| client(crew.kelp(), self.banks.clone()).boxed())
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        (0..env.clients())
+            .map(|_| client(factory.kelp(), self.banks.clone()).boxed())
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
         let banks = self.banks.all().into_iter();
-        let look = |bank: Bytes| Operation::ReadMany {
+        let observe = |bank: Bytes| Operation::ReadMany {
             keys: accounts(&bank),
         };
-        finale::ask_all_nodes(NAME, frame, banks.map(look).collect())
+        final_reads::ask_all_nodes(NAME, env, banks.map(observe).collect())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, judge)
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, verify)
     }
 }
 
@@ -72,8 +72,8 @@ async fn client(mut process: Process, banks: KeyRing) {
     while process.pause().await {
         let bank = banks.pick(process.rng());
         let keys = accounts(&bank);
-        let look = Operation::ReadMany { keys: keys.clone() };
-        let seen = process.ask(look).await;
+        let observe = Operation::ReadMany { keys: keys.clone() };
+        let seen = process.ask(observe).await;
         let outcome = match balances(&seen) {
             Some(balances) => {
                 let transfer = transfer(&process, &keys, &balances);
@@ -131,7 +131,7 @@ fn amount_of(value: &Bytes) -> i64 {
         .unwrap_or(i64::MAX / 8)
 }
 
-fn judge(calls: &[Call]) -> Result<(), String> {
+fn verify(calls: &[Call]) -> Result<(), String> {
     for call in calls {
         let is_ours = |key: &&Bytes| key.starts_with(PREFIX.as_bytes());
         let (Operation::ReadMany { keys }, Some(reply)) = (&call.operation, call.reply()) else {

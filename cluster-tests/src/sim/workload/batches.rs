@@ -6,9 +6,9 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload, range};
@@ -40,20 +40,20 @@ impl Workload for Batches {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        Crew::new(&frame).all(Crew::kelp, Crew::redis, |process| {
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        ClientFactory::new(&env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
             run(process, self.groups.clone())
         })
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
         let groups = self.groups.all().into_iter();
-        finale::ask_all_nodes(NAME, frame, groups.map(|group| whole(&group)).collect())
+        final_reads::ask_all_nodes(NAME, env, groups.map(|group| whole(&group)).collect())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, judge)
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, verify)
     }
 }
 
@@ -98,7 +98,7 @@ async fn run(mut process: Process, groups: KeyRing) {
     }
 }
 
-fn judge(calls: &[Call]) -> Result<(), String> {
+fn verify(calls: &[Call]) -> Result<(), String> {
     for call in calls {
         let Some(reply) = call.reply() else {
             continue;

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
@@ -39,20 +39,20 @@ impl Workload for Chains {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        (0..frame.clients())
-            .map(|_| client(crew.kelp(), self.keys.clone()).boxed())
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        (0..env.clients())
+            .map(|_| client(factory.kelp(), self.keys.clone()).boxed())
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        finale::read_all(NAME, frame, self.keys.all())
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        final_reads::read_all(NAME, env, self.keys.all())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, |_| Ok(()))
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, |_| Ok(()))
     }
 }
 

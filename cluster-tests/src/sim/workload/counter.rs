@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
@@ -39,19 +39,19 @@ impl Workload for Counter {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        Crew::new(&frame).all(Crew::kelp, Crew::redis, |process| {
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        ClientFactory::new(&env).all(ClientFactory::kelp, ClientFactory::redis, |process| {
             run(process, self.keys.clone())
         })
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        finale::read_all(NAME, frame, self.keys.all())
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        final_reads::read_all(NAME, env, self.keys.all())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, judge)
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, verify)
     }
 }
 
@@ -80,7 +80,7 @@ struct Counted<'a> {
     numbers: Vec<(&'a Call, i64)>,
 }
 
-fn judge(calls: &[Call]) -> Result<(), String> {
+fn verify(calls: &[Call]) -> Result<(), String> {
     let mut counters: BTreeMap<&Bytes, Counted<'_>> = BTreeMap::new();
     for call in calls {
         let seen = call.reply().map(|reply| &reply.seen);
@@ -108,10 +108,10 @@ fn judge(calls: &[Call]) -> Result<(), String> {
             _ => {}
         }
     }
-    counters.values().try_for_each(judge_counter)
+    counters.values().try_for_each(verify_counter)
 }
 
-fn judge_counter(counter: &Counted<'_>) -> Result<(), String> {
+fn verify_counter(counter: &Counted<'_>) -> Result<(), String> {
     let mut left = BTreeSet::new();
     for (call, number) in &counter.numbers {
         if matches!(call.operation, Operation::Increment { .. }) && !left.insert(*number) {

@@ -38,7 +38,7 @@ struct Used {
     key: Bytes,
     operations: u32,
     unknowns: u32,
-    under_way: u32,
+    in_flight: u32,
 }
 
 impl KeyRing {
@@ -72,13 +72,13 @@ impl KeyRing {
         let mut inner = self.lock();
         let place = rng.index(inner.used.len());
         let used = &inner.used[place];
-        let open = used.unknowns + used.under_way;
+        let open = used.unknowns + used.in_flight;
         if used.operations >= OPERATIONS_MAX || open >= inner.open_max {
             inner.used[place] = inner.fresh();
         }
         let used = &mut inner.used[place];
         used.operations += 1;
-        used.under_way += 1;
+        used.in_flight += 1;
         used.key.clone()
     }
 
@@ -94,7 +94,7 @@ impl KeyRing {
             return;
         };
         let used = &mut inner.used[place];
-        used.under_way -= 1;
+        used.in_flight -= 1;
         used.unknowns += u32::from(matches!(outcome, Outcome::Info(_)));
         if used.unknowns >= UNKNOWNS_MAX {
             inner.used[place] = inner.fresh();
@@ -120,7 +120,7 @@ impl Inner {
             key,
             operations: 0,
             unknowns: 0,
-            under_way: 0,
+            in_flight: 0,
         }
     }
 
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_retired_before_it_is_expensive_to_judge() {
+    fn a_key_is_retired_before_it_is_expensive_to_check() {
         let rng = SimRng::new(1);
         let keys = KeyRing::new("k/", 1);
         let known = Outcome::Fail(String::new());

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
@@ -41,24 +41,29 @@ impl Workload for Leases {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        (0..frame.clients())
-            .map(|_| crew.kelp().ask_about(self.keys.clone(), question).boxed())
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        (0..env.clients())
+            .map(|_| {
+                factory
+                    .kelp()
+                    .ask_about(self.keys.clone(), generator)
+                    .boxed()
+            })
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        finale::read_all(NAME, frame, self.keys.all())
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        final_reads::read_all(NAME, env, self.keys.all())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, |_| Ok(()))
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, |_| Ok(()))
     }
 }
 
-fn question(process: &mut Process, key: Bytes) -> Operation {
+fn generator(process: &mut Process, key: Bytes) -> Operation {
     let [shortest, longest] = LIFETIME;
     let lifetime = process.rng().duration(shortest, longest);
     let millis = u64::try_from(lifetime.as_millis()).unwrap_or(1);

@@ -27,7 +27,7 @@ struct List<'a> {
 ///
 /// # Errors
 /// A description of the violation.
-pub(super) fn judge(calls: &[Call], prefix: &str) -> Result<(), String> {
+pub(super) fn verify(calls: &[Call], prefix: &str) -> Result<(), String> {
     let mut lists: BTreeMap<&Bytes, List<'_>> = BTreeMap::new();
     for call in calls {
         let seen = call.reply().map(|reply| &reply.seen);
@@ -44,10 +44,10 @@ pub(super) fn judge(calls: &[Call], prefix: &str) -> Result<(), String> {
             _ => {}
         }
     }
-    lists.values().try_for_each(judge_list)
+    lists.values().try_for_each(verify_list)
 }
 
-fn judge_list(list: &List<'_>) -> Result<(), String> {
+fn verify_list(list: &List<'_>) -> Result<(), String> {
     let longest = list.reads.iter().map(|(_, value)| *value);
     let longest = longest.max_by_key(|value| value.len()).unwrap_or_default();
     for (call, value) in &list.reads {

@@ -15,8 +15,8 @@ use kelp_client::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::crew::Crew;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
@@ -69,21 +69,21 @@ impl Workload for Mirror {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        let watcher = listen(crew.bare(), Arc::clone(&self.copy), frame.clone()).boxed();
-        let writers = (1..frame.clients().max(2)).map(|_| write(crew.any(), self.keys.clone()));
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        let watcher = listen(factory.bare(), Arc::clone(&self.copy), env.clone()).boxed();
+        let writers = (1..env.clients().max(2)).map(|_| write(factory.any(), self.keys.clone()));
         std::iter::once(watcher)
             .chain(writers.map(FutureExt::boxed))
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        let frame = frame.fork(NAME).fork("finale");
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        let env = env.fork(NAME).fork("finale");
         let copy = Arc::clone(&self.copy);
         async move {
-            let client = Crew::new(&frame).bare();
+            let client = ClientFactory::new(&env).bare();
             let deadline = Instant::now() + CATCH_UP_MAX;
             while let Err(error) = compare(&client, &copy).await {
                 if Instant::now() >= deadline {
@@ -100,14 +100,14 @@ impl Workload for Mirror {
         .boxed()
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
+    fn check(&self, env: &Env) -> Result<(), Violation> {
         if let Some(text) = self.lock().problem.take() {
             return Err(Violation {
                 workload: NAME,
                 text,
             });
         }
-        frame.judge(NAME, |_| Ok(()))
+        env.verify(NAME, |_| Ok(()))
     }
 }
 
@@ -152,8 +152,8 @@ async fn write(mut process: Process, keys: KeyRing) {
 }
 
 /// Keeps the copy up to date until the clients are to end.
-async fn listen(client: Client, copy: Arc<Mutex<Copy>>, frame: Frame) {
-    let mut stop = frame.stopped();
+async fn listen(client: Client, copy: Arc<Mutex<Copy>>, env: Env) {
+    let mut stop = env.stopped();
     let end = stop.wait_for(|stop| *stop);
     tokio::pin!(end);
     loop {

@@ -12,9 +12,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::process::Process;
 use super::{Violation, Workload};
 use crate::history::{Call, Operation, Outcome, Seen};
@@ -47,27 +47,27 @@ impl Workload for Monotonic {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        let writer = writer(crew.any(), Arc::clone(&self.chain)).boxed();
-        let readers = (1..frame.clients()).map(|_| {
-            let eyes = frame.nodes().iter().map(|node| crew.at(*node)).collect();
-            reader(eyes, Arc::clone(&self.chain)).boxed()
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        let writer = writer(factory.any(), Arc::clone(&self.chain)).boxed();
+        let readers = (1..env.clients()).map(|_| {
+            let per_node = env.nodes().iter().map(|node| factory.at(*node)).collect();
+            reader(per_node, Arc::clone(&self.chain)).boxed()
         });
         std::iter::once(writer)
             .chain(readers.collect::<Vec<_>>())
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
         let chain = self.chain.load(Ordering::Relaxed);
         let keys = (0..LINKS).rev().map(|link| key(chain, link));
-        finale::read_all(NAME, frame, keys.collect())
+        final_reads::read_all(NAME, env, keys.collect())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, judge)
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, verify)
     }
 }
 
@@ -104,28 +104,28 @@ async fn writer(mut process: Process, chain: Arc<AtomicU32>) {
     }
 }
 
-/// Reads through random nodes. `eyes` has one client per node.
-async fn reader(mut eyes: Vec<Process>, chain: Arc<AtomicU32>) {
-    let Some(first) = eyes.first() else {
+/// Reads through random nodes. `per_node` has one client per node.
+async fn reader(mut per_node: Vec<Process>, chain: Arc<AtomicU32>) {
+    let Some(first) = per_node.first() else {
         return;
     };
     let rng = first.rng().clone();
     loop {
         let current = chain.load(Ordering::Relaxed);
         for link in (0..LINKS).rev() {
-            let place = rng.index(eyes.len());
-            let eye = &mut eyes[place];
-            if !eye.pause().await {
+            let place = rng.index(per_node.len());
+            let client = &mut per_node[place];
+            if !client.pause().await {
                 return;
             }
             let key = key(current, link);
-            eye.ask(Operation::Read { key }).await;
+            client.ask(Operation::Read { key }).await;
         }
     }
 }
 
 /// Checks each read against all that had been read or written before it began.
-fn judge(calls: &[Call]) -> Result<(), String> {
+fn verify(calls: &[Call]) -> Result<(), String> {
     let mut numbers: Vec<(&Call, &[u8], u64)> = Vec::new();
     for call in calls {
         let seen = call.reply().map(|reply| &reply.seen);

@@ -17,11 +17,11 @@ use kelp_client::{
 use kelp_raft::{NodeId, Revision};
 use tokio::time::Instant;
 
-use super::crew::Crew;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload, finale};
+use super::{Violation, Workload, final_reads};
 use crate::history::{CallId, Operation, Outcome, ProcessId, Reply as Answer, Seen};
 
 const NAME: &str = "pipeline";
@@ -30,7 +30,7 @@ const NAME: &str = "pipeline";
 const DEPTH_MAX: u64 = 6;
 
 /// The client-side timeout.
-const PATIENCE: Duration = Duration::from_millis(700);
+const TIMEOUT: Duration = Duration::from_millis(700);
 
 /// The deadline sent to the node; shorter, so that its reply arrives before the timeout.
 const DEADLINE: Duration = Duration::from_millis(630);
@@ -55,38 +55,38 @@ impl Workload for Pipeline {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
         // Each of them does as much as two that wait for their answers.
-        (0..frame.clients().div_ceil(2))
+        (0..env.clients().div_ceil(2))
             .map(|client| {
-                let nodes = frame.nodes();
+                let nodes = env.nodes();
                 let node = nodes[usize::from(client) % nodes.len()];
-                let part = frame.fork(&format!("pipe {client}"));
+                let part = env.fork(&format!("pipe {client}"));
                 let pipe = Pipe {
                     transport: part.transport(part.next_host()),
-                    frame: part,
+                    env: part,
                     node,
                 };
-                run(pipe, crew.at(node), self.keys.clone()).boxed()
+                run(pipe, factory.at(node), self.keys.clone()).boxed()
             })
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        finale::read_all(NAME, frame, self.keys.all())
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        final_reads::read_all(NAME, env, self.keys.all())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
+    fn check(&self, env: &Env) -> Result<(), Violation> {
         // The clients record violations as they see them.
-        frame.judge(NAME, |_| Ok(()))
+        env.verify(NAME, |_| Ok(()))
     }
 }
 
 /// Opens connections to one node.
 struct Pipe {
-    frame: Frame,
+    env: Env,
     node: NodeId,
     transport: Arc<dyn Transport>,
 }
@@ -102,11 +102,11 @@ struct Sent {
 async fn run(pipe: Pipe, mut process: Process, keys: KeyRing) {
     while process.pause().await {
         let options = ConnectionOptions {
-            tls: pipe.frame.tls().cloned(),
+            tls: pipe.env.tls().cloned(),
             ..ConnectionOptions::default()
         };
-        let endpoint = pipe.frame.client_endpoint(pipe.node);
-        let deadline = Instant::now() + PATIENCE;
+        let endpoint = pipe.env.client_endpoint(pipe.node);
+        let deadline = Instant::now() + TIMEOUT;
         let opened = Connection::open(pipe.transport.as_ref(), &endpoint, &options, deadline).await;
         let Ok(connection) = opened else {
             continue;
@@ -114,8 +114,8 @@ async fn run(pipe: Pipe, mut process: Process, keys: KeyRing) {
         let mut own = [OwnKey::new(keys.fresh()), OwnKey::new(keys.fresh())];
         for _ in 0..BURSTS_MAX {
             let sent = pipe.burst(&connection, &own, &mut process);
-            let is_whole = !sent.is_empty() && pipe.settle(sent, &mut own).await;
-            if !is_whole || !process.pause().await {
+            let is_healthy = !sent.is_empty() && pipe.settle(sent, &mut own).await;
+            if !is_healthy || !process.pause().await {
                 break;
             }
         }
@@ -125,12 +125,12 @@ async fn run(pipe: Pipe, mut process: Process, keys: KeyRing) {
 impl Pipe {
     /// Sends several requests at once, as far as the connection takes them.
     fn burst(&self, connection: &Connection, own: &[OwnKey], process: &mut Process) -> Vec<Sent> {
-        let count = self.frame.rng().within(2, DEPTH_MAX);
-        let deadline = Instant::now() + PATIENCE;
+        let count = self.env.rng().within(2, DEPTH_MAX);
+        let deadline = Instant::now() + TIMEOUT;
         let mut sent = Vec::new();
         for _ in 0..count {
-            let key = &self.frame.rng().pick(own).key;
-            let operation = if self.frame.rng().chance(500) {
+            let key = &self.env.rng().pick(own).key;
+            let operation = if self.env.rng().chance(500) {
                 Operation::Read { key: key.clone() }
             } else {
                 Operation::Write {
@@ -138,7 +138,7 @@ impl Pipe {
                     value: process.value(),
                 }
             };
-            let number = self.frame.next_process();
+            let number = self.env.next_process();
             match self.send(connection, number, operation, deadline) {
                 Some(sending) => sent.push(sending),
                 None => break,
@@ -169,7 +169,7 @@ impl Pipe {
             },
         };
         let request = request.with_deadline(DEADLINE);
-        let call = self.frame.invoke(process, Some(self.node), &operation);
+        let call = self.env.invoke(process, Some(self.node), &operation);
         if let Ok(Some(reply)) = connection.try_start(&request, deadline) {
             return Some(Sent {
                 call,
@@ -178,14 +178,14 @@ impl Pipe {
             });
         }
         let outcome = Outcome::Fail("was not sent".to_owned());
-        self.frame
+        self.env
             .returned(call, Some(self.node), &operation, &outcome);
         None
     }
 
     /// Awaits and checks all replies in order. Returns false if a call failed on the connection.
     async fn settle(&self, sent: Vec<Sent>, own: &mut [OwnKey]) -> bool {
-        let mut is_whole = true;
+        let mut is_healthy = true;
         for Sent {
             call,
             operation,
@@ -193,18 +193,18 @@ impl Pipe {
         } in sent
         {
             let result = reply.await;
-            is_whole &= result.is_ok();
+            is_healthy &= result.is_ok();
             let outcome = outcome(&operation, result);
-            self.frame
+            self.env
                 .returned(call, Some(self.node), &operation, &outcome);
             let keys = operation.keys();
             for key in own.iter_mut().filter(|own| keys.contains(&&own.key)) {
                 if let Err(text) = key.take(&operation, &outcome) {
-                    self.frame.accuse(text);
+                    self.env.record_invalid(text);
                 }
             }
         }
-        is_whole
+        is_healthy
     }
 }
 

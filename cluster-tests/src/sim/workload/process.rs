@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::NodeId;
 
-use super::door::Door;
-use super::frame::Frame;
+use super::any_client::AnyClient;
+use super::env::Env;
 use super::keys::KeyRing;
 use super::{lists, range};
 use crate::history::{Operation, Outcome, Page, ProcessId, Record, Seen};
@@ -25,7 +25,7 @@ const REST: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)]
 const LATE_MAX: Duration = Duration::from_millis(30);
 
 /// Shortest and longest time that a process waits for an answer.
-const PATIENCE: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+const TIMEOUT: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 
 /// One value in so many is long, so that blocks, frames and batches have more than one.
 const LONG_VALUE_PERMILLE: u64 = 60;
@@ -35,12 +35,12 @@ const LONG_VALUE_BYTES_MAX: u64 = 900;
 
 /// A sequential client. It takes a new id after an unknown outcome, as that call may still run.
 pub struct Process {
-    frame: Frame,
+    env: Env,
     number: ProcessId,
     /// The only node that it knows, if it knows one only.
     node: Option<NodeId>,
-    door: Door,
-    patience: Duration,
+    any_client: AnyClient,
+    time_limit: Duration,
     /// Bursts begin at multiples of this, so that many clients begin together.
     beat: Option<Duration>,
     burst_left: u64,
@@ -48,17 +48,17 @@ pub struct Process {
 }
 
 impl Process {
-    /// Creates a process with a random timeout. `node` is the only node that `door` uses, if set.
-    pub fn new(frame: &Frame, node: Option<NodeId>, door: Door) -> Self {
-        let rng = frame.rng();
-        let [low, high] = PATIENCE;
-        let patience = rng.duration(low, high);
+    /// Creates a process with a random timeout. `node` is the only node that `any_client` uses, if set.
+    pub fn new(env: &Env, node: Option<NodeId>, any_client: AnyClient) -> Self {
+        let rng = env.rng();
+        let [low, high] = TIMEOUT;
+        let time_limit = rng.duration(low, high);
         Self {
-            number: frame.next_process(),
-            frame: frame.clone(),
+            number: env.next_process(),
+            env: env.clone(),
             node,
-            door,
-            patience,
+            any_client,
+            time_limit,
             beat: None,
             burst_left: 0,
             values: 0,
@@ -67,8 +67,8 @@ impl Process {
 
     /// Sets the request timeout.
     #[must_use]
-    pub fn patient(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub fn with_timeout(mut self, time_limit: Duration) -> Self {
+        self.time_limit = time_limit;
         self
     }
 
@@ -81,12 +81,12 @@ impl Process {
 
     /// Its randomness.
     pub fn rng(&self) -> &SimRng {
-        self.frame.rng()
+        self.env.rng()
     }
 
     /// Whether its client supports `operation`.
     pub fn can(&self, operation: &Operation) -> bool {
-        self.door.can(operation)
+        self.any_client.can(operation)
     }
 
     /// Waits between two operations. Returns false once it must stop.
@@ -98,7 +98,7 @@ impl Process {
             self.burst_left = self.rng().below(BURST_MAX);
             self.rest()
         };
-        let mut stop = self.frame.stopped();
+        let mut stop = self.env.stopped();
         tokio::select! {
             biased;
             _ = stop.wait_for(|stop| *stop) => false,
@@ -113,7 +113,7 @@ impl Process {
             return self.rng().duration(low, high);
         };
         let beat = u64::try_from(beat.as_nanos()).unwrap_or(u64::MAX).max(1);
-        let until = beat - self.frame.now().as_nanos() % beat;
+        let until = beat - self.env.now().as_nanos() % beat;
         Duration::from_nanos(until) + self.rng().duration(Duration::ZERO, LATE_MAX)
     }
 
@@ -140,32 +140,32 @@ impl Process {
 
     /// An increment that is unique in the run.
     pub fn delta(&self) -> i64 {
-        self.frame.next_delta()
+        self.env.next_delta()
     }
 
     /// Executes `operation` and records it in the history.
     pub async fn ask(&mut self, operation: Operation) -> Outcome {
-        let call = self.frame.invoke(self.number, self.node, &operation);
-        let answer = self.door.ask(&operation, self.patience).await;
-        let outcome = answer.unwrap_or_else(|senseless| {
-            self.frame.accuse(senseless.0.clone());
-            Outcome::Info(senseless.0)
+        let call = self.env.invoke(self.number, self.node, &operation);
+        let answer = self.any_client.ask(&operation, self.time_limit).await;
+        let outcome = answer.unwrap_or_else(|invalid_reply| {
+            self.env.record_invalid(invalid_reply.0.clone());
+            Outcome::Info(invalid_reply.0)
         });
-        self.frame.returned(call, self.node, &operation, &outcome);
+        self.env.returned(call, self.node, &operation, &outcome);
         match outcome {
             Outcome::Ok(_) => {}
             // End the burst, because an immediate retry would be refused too.
             Outcome::Fail(_) => self.burst_left = 0,
-            Outcome::Info(_) => self.number = self.frame.next_process(),
+            Outcome::Info(_) => self.number = self.env.next_process(),
         }
         outcome
     }
 
     /// Runs generated operations on `keys` until the run ends.
-    pub async fn ask_about(mut self, keys: KeyRing, question: fn(&mut Self, Bytes) -> Operation) {
+    pub async fn ask_about(mut self, keys: KeyRing, generator: fn(&mut Self, Bytes) -> Operation) {
         while self.pause().await {
             let key = keys.pick(self.rng());
-            let operation = question(&mut self, key.clone());
+            let operation = generator(&mut self, key.clone());
             let outcome = self.ask(operation).await;
             keys.ended(&key, &outcome);
         }

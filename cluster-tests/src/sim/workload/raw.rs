@@ -53,9 +53,9 @@ impl RawClient {
     }
 
     /// Sends a write, either truncated or with retries.
-    pub async fn put(&mut self, key: &Bytes, value: &Bytes, patience: Duration) -> Outcome {
+    pub async fn put(&mut self, key: &Bytes, value: &Bytes, time_limit: Duration) -> Outcome {
         if self.rng.chance(TORN_PERMILLE) {
-            let deadline = Instant::now() + patience;
+            let deadline = Instant::now() + time_limit;
             let torn = timeout_at(deadline, self.send_torn(key, value)).await;
             return Outcome::Fail(match torn {
                 Ok(Ok(())) => "broken off in the middle".to_owned(),
@@ -82,7 +82,7 @@ impl RawClient {
                 ..WriteOptions::default()
             },
         };
-        self.send_often(&request, patience).await
+        self.send_often(&request, time_limit).await
     }
 
     /// The session, which is opened if there is none.
@@ -117,11 +117,11 @@ impl RawClient {
     }
 
     /// Sends one request to one node after the other until one answers it.
-    async fn send_often(&mut self, request: &Request<'_>, patience: Duration) -> Outcome {
+    async fn send_often(&mut self, request: &Request<'_>, time_limit: Duration) -> Outcome {
         let mut open = false;
         let mut reason = String::new();
         for _ in 0..ATTEMPTS_MAX {
-            let deadline = Instant::now() + patience / ATTEMPTS_MAX;
+            let deadline = Instant::now() + time_limit / ATTEMPTS_MAX;
             match self.attempt(request, deadline).await {
                 Ok(reply) if reply.status == Status::Ok => {
                     return Outcome::Ok(Answer {

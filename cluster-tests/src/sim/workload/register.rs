@@ -7,9 +7,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
@@ -40,30 +40,40 @@ impl Workload for Register {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        let mut clients: Vec<_> = (0..frame.clients())
-            .map(|_| crew.any().ask_about(self.keys.clone(), question).boxed())
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        let mut clients: Vec<_> = (0..env.clients())
+            .map(|_| {
+                factory
+                    .any()
+                    .ask_about(self.keys.clone(), generator)
+                    .boxed()
+            })
             .collect();
-        let node = *frame.rng().pick(frame.nodes());
-        clients.push(crew.at(node).ask_about(self.keys.clone(), glance).boxed());
+        let node = *env.rng().pick(env.nodes());
+        clients.push(
+            factory
+                .at(node)
+                .ask_about(self.keys.clone(), stale_read)
+                .boxed(),
+        );
         clients
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        finale::read_all(NAME, frame, self.keys.all())
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        final_reads::read_all(NAME, env, self.keys.all())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, |_| Ok(()))
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, |_| Ok(()))
     }
 }
 
-fn question(process: &mut Process, key: Bytes) -> Operation {
+fn generator(process: &mut Process, key: Bytes) -> Operation {
     match process.rng().below(100) {
         0..30 => return Operation::Read { key },
-        30..40 => return glance(process, key),
+        30..40 => return stale_read(process, key),
         40..55 => return Operation::Delete { key },
         55..75 => {
             let exists = process.rng().chance(500);
@@ -89,7 +99,7 @@ fn question(process: &mut Process, key: Bytes) -> Operation {
 }
 
 /// A stale read if the client supports it, else a normal read.
-fn glance(process: &mut Process, key: Bytes) -> Operation {
+fn stale_read(process: &mut Process, key: Bytes) -> Operation {
     let stale = Operation::StaleRead {
         key: key.clone(),
         age_millis: *process.rng().pick(&STALE_MILLIS),

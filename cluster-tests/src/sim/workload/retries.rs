@@ -9,11 +9,11 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
 use super::keys::KeyRing;
 use super::process::Process;
-use super::{Violation, Workload, finale, lists};
+use super::{Violation, Workload, final_reads, lists};
 use crate::history::{Operation, Outcome};
 
 const NAME: &str = "retries";
@@ -23,7 +23,7 @@ const LISTS: &str = "retries/list/";
 const KEYS: usize = 2;
 
 /// Range of timeouts: about the latency of a write in a healthy cluster.
-const PATIENCE: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(200)];
+const TIMEOUT: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(200)];
 
 /// How often something is tried, each time at another node.
 const ATTEMPTS_MAX: u32 = 3;
@@ -50,29 +50,29 @@ impl Workload for Retries {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        let [low, high] = PATIENCE;
-        (0..frame.clients())
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        let [low, high] = TIMEOUT;
+        (0..env.clients())
             .map(|client| {
                 let process = match client % 4 {
-                    0 => crew.kelp().patient(frame.rng().duration(low, high)),
-                    1 | 2 => crew.redis().patient(frame.rng().duration(low, high)),
-                    _ => crew.raw(),
+                    0 => factory.kelp().with_timeout(env.rng().duration(low, high)),
+                    1 | 2 => factory.redis().with_timeout(env.rng().duration(low, high)),
+                    _ => factory.raw(),
                 };
                 run(process, self.keys.clone(), self.lists.clone()).boxed()
             })
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
         let keys = self.keys.all().into_iter().chain(self.lists.all());
-        finale::read_all(NAME, frame, keys.collect())
+        final_reads::read_all(NAME, env, keys.collect())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, |calls| lists::judge(calls, LISTS))
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, |calls| lists::verify(calls, LISTS))
     }
 }
 
@@ -80,9 +80,9 @@ async fn run(mut process: Process, keys: KeyRing, lists: KeyRing) {
     while process.pause().await {
         let probe = append(&mut process, &Bytes::new());
         if process.can(&probe) && process.rng().chance(700) {
-            insist(&mut process, &lists, append).await;
+            retry(&mut process, &lists, append).await;
         } else {
-            insist(&mut process, &keys, write).await;
+            retry(&mut process, &keys, write).await;
         }
         let ring = if process.rng().chance(500) {
             &keys
@@ -112,14 +112,14 @@ fn write(process: &mut Process, key: &Bytes) -> Operation {
 }
 
 /// Tries operations until one succeeds, at most `ATTEMPTS_MAX` times.
-async fn insist(
+async fn retry(
     process: &mut Process,
     keys: &KeyRing,
-    question: fn(&mut Process, &Bytes) -> Operation,
+    generator: fn(&mut Process, &Bytes) -> Operation,
 ) {
     for _ in 0..ATTEMPTS_MAX {
         let key = keys.pick(process.rng());
-        let operation = question(process, &key);
+        let operation = generator(process, &key);
         let outcome = process.ask(operation).await;
         keys.ended(&key, &outcome);
         match outcome {

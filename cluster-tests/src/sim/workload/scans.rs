@@ -5,9 +5,9 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload, range};
@@ -17,20 +17,20 @@ const NAME: &str = "scans";
 const PREFIX: &str = "scans/";
 
 /// Keys per group: enough that most scans see concurrent puts and deletes.
-const SHELF_KEYS: u64 = 12;
+const GROUP_KEYS: u64 = 12;
 
 /// A page size larger than a group.
-const SHELF_RECORDS_MAX: u32 = 16;
+const GROUP_RECORDS_MAX: u32 = 16;
 
 pub(super) struct Scans {
     /// Key group prefixes. One is in use at a time, and its keys are retired together.
-    shelves: KeyRing,
+    groups: KeyRing,
 }
 
 impl Scans {
     pub(super) fn new() -> Self {
         Self {
-            shelves: KeyRing::new(PREFIX, 1),
+            groups: KeyRing::new(PREFIX, 1),
         }
     }
 }
@@ -40,73 +40,73 @@ impl Workload for Scans {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        Crew::new(&frame).all(Crew::any, Crew::kelp, |process| {
-            run(process, self.shelves.clone())
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        ClientFactory::new(&env).all(ClientFactory::any, ClientFactory::kelp, |process| {
+            run(process, self.groups.clone())
         })
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        let pages = self.shelves.all().into_iter().map(|shelf| Page {
-            limit: Some(SHELF_RECORDS_MAX),
-            ..whole(&shelf)
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        let pages = self.groups.all().into_iter().map(|group| Page {
+            limit: Some(GROUP_RECORDS_MAX),
+            ..whole(&group)
         });
-        finale::ask_all_nodes(NAME, frame, pages.map(Operation::Scan).collect())
+        final_reads::ask_all_nodes(NAME, env, pages.map(Operation::Scan).collect())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, judge)
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, verify)
     }
 }
 
-fn whole(shelf: &[u8]) -> Page {
-    range::prefixed(&format!("{}/", String::from_utf8_lossy(shelf)))
+fn whole(group: &[u8]) -> Page {
+    range::prefixed(&format!("{}/", String::from_utf8_lossy(group)))
 }
 
-async fn run(mut process: Process, shelves: KeyRing) {
+async fn run(mut process: Process, groups: KeyRing) {
     while process.pause().await {
-        let shelf = shelves.pick(process.rng());
-        let number = process.rng().below(SHELF_KEYS);
+        let group = groups.pick(process.rng());
+        let number = process.rng().below(GROUP_KEYS);
         let kind = process.rng().below(100);
-        let scan = Operation::Scan(page(&process, &shelf, number));
+        let scan = Operation::Scan(page(&process, &group, number));
         let operation = match scan {
             Operation::Scan(page) if kind >= 55 && process.can(&Operation::Scan(page.clone())) => {
                 let outcome = process.scan(page).await;
-                shelves.ended(&shelf, &outcome);
+                groups.ended(&group, &outcome);
                 continue;
             }
             _ if kind % 55 < 35 => Operation::Write {
-                key: key(&shelf, number),
+                key: key(&group, number),
                 value: process.value(),
             },
             _ => Operation::Delete {
-                key: key(&shelf, number),
+                key: key(&group, number),
             },
         };
         let outcome = process.ask(operation).await;
-        shelves.ended(&shelf, &outcome);
+        groups.ended(&group, &outcome);
     }
 }
 
-fn key(shelf: &[u8], number: u64) -> Bytes {
-    format!("{}/{number:02}", String::from_utf8_lossy(shelf)).into()
+fn key(group: &[u8], number: u64) -> Bytes {
+    format!("{}/{number:02}", String::from_utf8_lossy(group)).into()
 }
 
 /// A scan of all or part of a group, with a random page size.
-fn page(process: &Process, shelf: &[u8], first: u64) -> Page {
+fn page(process: &Process, group: &[u8], first: u64) -> Page {
     let rng = process.rng();
-    let mut page = whole(shelf);
+    let mut page = whole(group);
     if rng.chance(500) {
-        page.start = key(shelf, first);
-        page.end = Some(key(shelf, rng.within(first, SHELF_KEYS)));
+        page.start = key(group, first);
+        page.end = Some(key(group, rng.within(first, GROUP_KEYS)));
     }
-    page.limit = u32::try_from(rng.within(1, u64::from(SHELF_RECORDS_MAX))).ok();
+    page.limit = u32::try_from(rng.within(1, u64::from(GROUP_RECORDS_MAX))).ok();
     page.reverse = rng.chance(500);
     page
 }
 
-fn judge(calls: &[Call]) -> Result<(), String> {
+fn verify(calls: &[Call]) -> Result<(), String> {
     for call in calls {
         let seen = call.reply().map(|reply| &reply.seen);
         let (Operation::Scan(page), Some(Seen::Records { records, .. })) = (&call.operation, seen)

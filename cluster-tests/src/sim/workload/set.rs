@@ -11,9 +11,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::process::Process;
 use super::range;
 use super::{Violation, Workload};
@@ -44,33 +44,33 @@ impl Workload for Set {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        (0..frame.clients())
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        (0..env.clients())
             .map(|client| {
                 let added = Arc::clone(&self.added);
                 if client % 3 == 0 {
-                    reader(crew.kelp(), added).boxed()
+                    reader(factory.kelp(), added).boxed()
                 } else {
-                    adder(crew.any(), added).boxed()
+                    adder(factory.any(), added).boxed()
                 }
             })
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
         let sets = 0..=self.added.load(Ordering::Relaxed) / ELEMENTS;
         let whole = |set| Page {
             limit: Some(ELEMENTS + 1),
             ..range::prefixed(&prefix(set))
         };
         let pages = sets.map(whole).map(Operation::Scan);
-        finale::ask_all_nodes(NAME, frame, pages.collect())
+        final_reads::ask_all_nodes(NAME, env, pages.collect())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, judge)
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, verify)
     }
 }
 
@@ -109,7 +109,7 @@ struct Element {
     possible: Option<u64>,
 }
 
-fn judge(calls: &[Call]) -> Result<(), String> {
+fn verify(calls: &[Call]) -> Result<(), String> {
     let mut elements: BTreeMap<&Bytes, Element> = BTreeMap::new();
     for call in calls {
         if let Operation::Write { key, .. } = &call.operation

@@ -10,17 +10,17 @@ use kelp_raft::NodeId;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{Frame, FrameParts, Workload, all, named};
+use super::{Env, EnvParts, Workload, all, named};
 use crate::sim::SimRng;
 use local::{LocalNetwork, VirtualClock};
 
 /// Runs one workload for `time`, then its final reads and its check.
-async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Frame {
+async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Env {
     let clock = Arc::new(VirtualClock::new());
     let network = LocalNetwork::default();
     let node = local::start_node(&network, &clock).await;
     let (stop, stopped) = watch::channel(false);
-    let frame = Frame::new(FrameParts {
+    let env = Env::new(EnvParts {
         transports: Arc::new(move |_| Arc::new(network.clone())),
         nodes: vec![NodeId::new(1)],
         clients: 5,
@@ -32,7 +32,7 @@ async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Frame {
         stop: stopped,
     });
     let clients: Vec<_> = workload
-        .clients(&frame)
+        .clients(&env)
         .into_iter()
         .map(tokio::spawn)
         .collect();
@@ -44,17 +44,17 @@ async fn run(workload: Arc<dyn Workload>, seed: u64, time: Duration) -> Frame {
             .expect("clients end soon")
             .expect("clients do not panic");
     }
-    workload.last_reads(&frame).await.expect("the node serves");
+    workload.last_reads(&env).await.expect("the node serves");
     node.stop().await;
-    frame
+    env
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_workload_does_enough_and_finds_nothing_wrong_with_a_node_that_nothing_happens_to() {
     for workload in all() {
-        let frame = run(Arc::clone(&workload), 1, Duration::from_secs(6)).await;
-        let counts = frame.tally().counts();
-        workload.check(&frame).expect("nothing is wrong");
+        let env = run(Arc::clone(&workload), 1, Duration::from_secs(6)).await;
+        let counts = env.tally().counts();
+        workload.check(&env).expect("nothing is wrong");
         let enough = super::ACKNOWLEDGED_PER_MINUTE_MIN / 10;
         assert!(
             counts.acknowledged >= enough,
@@ -68,8 +68,8 @@ async fn every_workload_does_enough_and_finds_nothing_wrong_with_a_node_that_not
 async fn a_seed_decides_what_is_asked() {
     let asked = async |seed| {
         let register = named("register").expect("it is one of them");
-        let frame = run(register, seed, Duration::from_secs(2)).await;
-        frame.history().calls()
+        let env = run(register, seed, Duration::from_secs(2)).await;
+        env.history().calls()
     };
     let first = asked(7).await;
     assert_eq!(asked(7).await, first);

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::crew::Crew;
-use super::finale;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
+use super::final_reads;
 use super::keys::KeyRing;
 use super::process::Process;
 use super::{Violation, Workload};
@@ -26,7 +26,7 @@ const KEYS: usize = 64;
 const VALUE_BYTES: [u64; 2] = [4 << 10, 16 << 10];
 
 /// How long clients wait: less than real ones, and longer than a slow cluster takes.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Uploads {
     keys: KeyRing,
@@ -45,31 +45,32 @@ impl Workload for Uploads {
         NAME
     }
 
-    fn clients(&self, frame: &Frame) -> Vec<BoxFuture<'static, ()>> {
-        let frame = frame.fork(NAME);
-        let mut crew = Crew::new(&frame);
-        let nodes = frame.nodes().iter().cycle();
+    fn clients(&self, env: &Env) -> Vec<BoxFuture<'static, ()>> {
+        let env = env.fork(NAME);
+        let mut factory = ClientFactory::new(&env);
+        let nodes = env.nodes().iter().cycle();
         nodes
-            .take(frame.clients().into())
+            .take(env.clients().into())
             .map(|node| {
-                crew.at(*node)
-                    .patient(PATIENCE)
-                    .ask_about(self.keys.clone(), question)
+                factory
+                    .at(*node)
+                    .with_timeout(TIMEOUT)
+                    .ask_about(self.keys.clone(), generator)
                     .boxed()
             })
             .collect()
     }
 
-    fn last_reads(&self, frame: &Frame) -> BoxFuture<'static, Result<(), Violation>> {
-        finale::read_all(NAME, frame, self.keys.all())
+    fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {
+        final_reads::read_all(NAME, env, self.keys.all())
     }
 
-    fn check(&self, frame: &Frame) -> Result<(), Violation> {
-        frame.judge(NAME, |_| Ok(()))
+    fn check(&self, env: &Env) -> Result<(), Violation> {
+        env.verify(NAME, |_| Ok(()))
     }
 }
 
-fn question(process: &mut Process, key: Bytes) -> Operation {
+fn generator(process: &mut Process, key: Bytes) -> Operation {
     let [low, high] = VALUE_BYTES;
     let length = usize::try_from(process.rng().within(low, high)).expect("values are short");
     let mut value = process.value().to_vec();

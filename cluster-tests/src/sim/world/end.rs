@@ -14,7 +14,7 @@ const SETTLE_DEADLINE: Duration = Duration::from_mins(1);
 
 /// One key may be skipped for having too many calls per this many checked keys. Usually none is; a
 /// workload that exceeds this needs more keys.
-const JUDGED_PER_PASSED_OVER: u64 = 10;
+const CHECKED_PER_SKIPPED: u64 = 10;
 
 /// How long a last read may take: there are as many as a run has keys.
 const READ_DEADLINE: Duration = Duration::from_mins(1);
@@ -61,7 +61,7 @@ impl World {
             .nodes()
             .filter(|node| !self.cluster.is_damaged(node.id()))
             .map(|node| {
-                node.look(|inside| {
+                node.observe(|inside| {
                     let status = inside.raft.status();
                     let chain = inside.raft.state().view().chain_hash();
                     (status.last_log == status.applied)
@@ -78,8 +78,8 @@ impl World {
     pub(super) fn last_reads(&mut self) -> Result<(), Failure> {
         self.note("last reads");
         for workload in self.workloads.clone() {
-            let (done, told) = std::sync::mpsc::channel();
-            let reads = workload.last_reads(&self.frame.fork(workload.name()));
+            let (done, receiver) = std::sync::mpsc::channel();
+            let reads = workload.last_reads(&self.env.fork(workload.name()));
             self.cluster.clients().spawn(async move {
                 drop(done.send(reads.await));
             });
@@ -89,7 +89,7 @@ impl World {
             while outcome.is_none() && answered != Some(self.acknowledged()) {
                 answered = Some(self.acknowledged());
                 self.pass_until(READ_DEADLINE, |_| {
-                    outcome = told.try_recv().ok();
+                    outcome = receiver.try_recv().ok();
                     outcome.is_some()
                 })?;
             }
@@ -106,20 +106,20 @@ impl World {
 
     pub(super) fn check(&mut self) -> Result<(), Failure> {
         for workload in &self.workloads {
-            workload.check(&self.frame.fork(workload.name()))?;
+            workload.check(&self.env.fork(workload.name()))?;
         }
-        let history = self.frame.history();
+        let history = self.env.history();
         let committed = self.invariants.committed().iter();
         check_log_order(history, committed.map(logged::entry))?;
         self.keys = check_keys(history, KeyLimits::default())?;
-        let (judged, passed_over) = (self.keys.keys, self.keys.passed_over);
-        if passed_over > judged / JUDGED_PER_PASSED_OVER {
-            return Err(Failure::KeysPassedOver {
-                judged,
+        let (checked, passed_over) = (self.keys.keys, self.keys.passed_over);
+        if passed_over > checked / CHECKED_PER_SKIPPED {
+            return Err(Failure::KeysSkipped {
+                checked,
                 passed_over,
             });
         }
-        let acknowledged = self.frame.tally().acknowledged();
+        let acknowledged = self.env.tally().acknowledged();
         if acknowledged < workload::ACKNOWLEDGED_PER_MINUTE_MIN {
             return Err(Failure::Void { acknowledged });
         }

@@ -10,7 +10,7 @@ impl World {
     /// The statistics of the run so far.
     pub fn report(&self) -> Report {
         let trace = self.cluster.trace();
-        let counts = self.frame.tally().counts();
+        let counts = self.env.tally().counts();
         let faults = self.nemeses.iter();
         let named = self.cluster.network().counters().named();
         let mut counters: BTreeMap<String, u64> = named
@@ -22,8 +22,8 @@ impl World {
                 *counters.entry(format!("disk {name}")).or_default() += count;
             }
         }
-        let lives = self.cluster.nodes().map(SimNode::lives).sum();
-        counters.insert("processes started".to_owned(), lives);
+        let starts = self.cluster.nodes().map(SimNode::starts).sum();
+        counters.insert("processes started".to_owned(), starts);
         let knobs = &self.plan.knobs;
         counters.insert("runs with peers over tls".to_owned(), knobs.wire.into());
         let over_tls = knobs.client_tls.into();
@@ -54,7 +54,7 @@ impl World {
                 .iter()
                 .map(|workload| (workload.name().to_owned(), 1))
                 .collect(),
-            history: self.frame.history().to_jsonl(),
+            history: self.env.history().to_jsonl(),
         }
     }
 }

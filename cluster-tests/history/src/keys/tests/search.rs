@@ -26,7 +26,7 @@ fn value(text: &str) -> Seen {
 }
 
 /// Records a call and its reply; `None` is an unknown outcome.
-fn told(history: &History, operation: Operation, seen: Option<Seen>) -> CallId {
+fn reported(history: &History, operation: Operation, seen: Option<Seen>) -> CallId {
     let now = Monotonic::from_nanos(0);
     let call = history.invoke(now, ProcessId::new(0), None, operation);
     if let Some(seen) = seen {
@@ -38,7 +38,7 @@ fn told(history: &History, operation: Operation, seen: Option<Seen>) -> CallId {
 fn check(steps: &[(Operation, Option<Seen>)], refused: Option<usize>) {
     let history = History::new();
     for (operation, seen) in steps {
-        told(&history, operation.clone(), seen.clone());
+        reported(&history, operation.clone(), seen.clone());
     }
     let found = check_keys(&history, KeyLimits::default());
     match refused {
@@ -145,7 +145,7 @@ fn a_search_that_is_given_up_refuses_the_run() {
         };
         history.invoke(now, ProcessId::new(0), None, operation);
     }
-    told(&history, read(), Some(value("1")));
+    reported(&history, read(), Some(value("1")));
     let limits = KeyLimits {
         steps_max: 100,
         ..KeyLimits::default()
@@ -170,7 +170,7 @@ fn keys_are_sampled_evenly() {
             key: own(&format!("k{number}")),
             value: own("1"),
         };
-        told(&history, operation, Some(Seen::Done));
+        reported(&history, operation, Some(Seen::Done));
     }
     let limits = KeyLimits {
         keys_max: 5,

@@ -15,19 +15,19 @@ use kelp_storage::{
 };
 
 use super::draws::Draws;
-use super::story::{Story, append, delete, own, put, read, write};
+use super::scenario::{Scenario, append, delete, own, put, read, write};
 use crate::{CallId, Change, Condition, Operation, Page, Record, Reply, Seen};
 
 /// Calls of a history.
 const CALLS: usize = 120;
 
 /// A random valid history and its log.
-pub(super) fn right(seed: u64) -> Story {
+pub(super) fn right(seed: u64) -> Scenario {
     let mut run = Run::new(seed);
-    while run.story.history.calls().len() < CALLS || !run.under_way.is_empty() {
+    while run.scenario.history.calls().len() < CALLS || !run.in_flight.is_empty() {
         run.step();
     }
-    run.story
+    run.scenario
 }
 
 struct Replica {
@@ -57,8 +57,8 @@ impl Replica {
     }
 
     /// Applies the last entry of the log.
-    fn apply(&mut self, story: &Story) -> Vec<SubBatchOutcome> {
-        let entry = story.log.entries.last().unwrap();
+    fn apply(&mut self, scenario: &Scenario) -> Vec<SubBatchOutcome> {
+        let entry = scenario.log.entries.last().unwrap();
         let position = LogPosition {
             index: entry.index,
             term: EntryTerm { term: 1, leader: 1 },
@@ -112,7 +112,7 @@ impl Replica {
 }
 
 /// Converts a state machine reply to the client's reply.
-fn told(operation: &Operation, reply: &CommandReply, with_revision: bool) -> Reply {
+fn reported(operation: &Operation, reply: &CommandReply, with_revision: bool) -> Reply {
     let is_done = reply.status == ReplyStatus::Ok;
     let seen = match operation {
         Operation::Delete { .. } => Seen::Deleted(u64::from(is_done)),
@@ -126,15 +126,15 @@ fn told(operation: &Operation, reply: &CommandReply, with_revision: bool) -> Rep
         Operation::Write { .. } | Operation::Batch(_) => Seen::Done,
         _ => Seen::Number(std::str::from_utf8(&reply.value).unwrap().parse().unwrap()),
     };
-    let told = Reply::new(seen);
+    let reported = Reply::new(seen);
     if with_revision && reply.revision.get() != 0 {
-        told.at(reply.revision)
+        reported.at(reply.revision)
     } else {
-        told
+        reported
     }
 }
 
-struct UnderWay {
+struct InFlight {
     call: CallId,
     operation: Operation,
     /// The answer once it is executed.
@@ -143,9 +143,9 @@ struct UnderWay {
 
 struct Run {
     rng: Draws,
-    story: Story,
+    scenario: Scenario,
     replica: Replica,
-    under_way: Vec<UnderWay>,
+    in_flight: Vec<InFlight>,
     /// Writes that will still be executed after their clients gave up.
     late: Vec<Operation>,
     sent: Vec<SubBatch>,
@@ -155,13 +155,13 @@ struct Run {
 impl Run {
     fn new(seed: u64) -> Self {
         let mut replica = Replica::new();
-        let story = Story::new();
-        replica.apply(&story);
+        let scenario = Scenario::new();
+        replica.apply(&scenario);
         Self {
             rng: Draws::new(seed),
-            story,
+            scenario,
             replica,
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             late: Vec::new(),
             sent: Vec::new(),
             values: 0,
@@ -209,10 +209,10 @@ impl Run {
 
     fn step(&mut self) {
         match self.rng.below(3) {
-            0 if self.under_way.len() < 6 && self.story.history.calls().len() < CALLS => {
+            0 if self.in_flight.len() < 6 && self.scenario.history.calls().len() < CALLS => {
                 let operation = self.operation();
-                let call = self.story.ask(operation.clone());
-                self.under_way.push(UnderWay {
+                let call = self.scenario.ask(operation.clone());
+                self.in_flight.push(InFlight {
                     call,
                     operation,
                     reply: None,
@@ -227,23 +227,23 @@ impl Run {
     fn execute(&mut self) {
         let mut sub_batches = Vec::new();
         let mut owners = Vec::new();
-        for place in 0..self.under_way.len() {
-            let under_way = &mut self.under_way[place];
-            if under_way.reply.is_some() || self.rng.chance(500) {
+        for place in 0..self.in_flight.len() {
+            let in_flight = &mut self.in_flight[place];
+            if in_flight.reply.is_some() || self.rng.chance(500) {
                 continue;
             }
-            if under_way.operation.is_write() {
+            if in_flight.operation.is_write() {
                 let node = 1 + u16::try_from(self.rng.below(2)).unwrap();
-                let operation = std::slice::from_ref(&under_way.operation);
-                sub_batches.push(self.story.log.sub_batch(node, operation));
+                let operation = std::slice::from_ref(&in_flight.operation);
+                sub_batches.push(self.scenario.log.sub_batch(node, operation));
                 owners.push(Some(place));
             } else {
-                under_way.reply = Some(self.replica.answer(&under_way.operation));
+                in_flight.reply = Some(self.replica.answer(&in_flight.operation));
             }
         }
         if self.rng.chance(300) && !self.late.is_empty() {
             let operation = self.late.swap_remove(self.rng.index(self.late.len()));
-            sub_batches.push(self.story.log.sub_batch(3, &[operation]));
+            sub_batches.push(self.scenario.log.sub_batch(3, &[operation]));
             owners.push(None);
         }
         if self.rng.chance(200) && !self.sent.is_empty() {
@@ -254,8 +254,8 @@ impl Run {
             return;
         }
         self.sent.extend(sub_batches.iter().cloned());
-        self.story.log.entry(sub_batches);
-        let outcomes = self.replica.apply(&self.story);
+        self.scenario.log.entry(sub_batches);
+        let outcomes = self.replica.apply(&self.scenario);
         for (owner, outcome) in owners.into_iter().zip(outcomes) {
             let Some(place) = owner else {
                 continue;
@@ -264,21 +264,21 @@ impl Run {
                 panic!("a new sub-batch is executed");
             };
             let with_revision = self.rng.chance(500);
-            let under_way = &mut self.under_way[place];
-            under_way.reply = Some(told(&under_way.operation, &replies[0], with_revision));
+            let in_flight = &mut self.in_flight[place];
+            in_flight.reply = Some(reported(&in_flight.operation, &replies[0], with_revision));
         }
     }
 
     fn end_one(&mut self) {
-        if self.under_way.is_empty() {
+        if self.in_flight.is_empty() {
             return;
         }
-        let place = self.rng.index(self.under_way.len());
-        let ended = self.under_way.swap_remove(place);
-        let now = self.story.now();
-        let history = &self.story.history;
-        let fate = self.rng.below(10);
-        match (ended.reply, fate) {
+        let place = self.rng.index(self.in_flight.len());
+        let ended = self.in_flight.swap_remove(place);
+        let now = self.scenario.now();
+        let history = &self.scenario.history;
+        let outcome_kind = self.rng.below(10);
+        match (ended.reply, outcome_kind) {
             (Some(reply), 1..) => history.ok(ended.call, now, reply),
             (Some(_), 0) => history.info(ended.call, now, "no reply"),
             (None, 0) => history.fail(ended.call, now, "no leader"),
@@ -289,7 +289,7 @@ impl Run {
                 }
             }
             (None, 2) => history.info(ended.call, now, "lost on the way"),
-            (None, _) => self.under_way.push(UnderWay {
+            (None, _) => self.in_flight.push(InFlight {
                 reply: None,
                 ..ended
             }),

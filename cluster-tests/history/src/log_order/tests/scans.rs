@@ -1,4 +1,4 @@
-use super::story::{Story, own};
+use super::scenario::{Scenario, own};
 use crate::{Anomaly, Operation, Page, Record, Reply, Seen};
 
 fn scan(start: &str, end: &str) -> Operation {
@@ -22,29 +22,29 @@ fn records(pairs: &[(&str, &str)]) -> Reply {
     })
 }
 
-fn begin() -> Story {
-    let mut story = Story::new();
-    story.write("k/a", "1");
-    story.write("k/b", "2");
-    story.write("z", "3");
-    story
+fn begin() -> Scenario {
+    let mut scenario = Scenario::new();
+    scenario.write("k/a", "1");
+    scenario.write("k/b", "2");
+    scenario.write("z", "3");
+    scenario
 }
 
 #[test]
 fn a_scan_shows_all_of_its_range() {
-    let mut story = begin();
-    story.exchange(scan("k/", "k0"), records(&[("k/a", "1"), ("k/b", "2")]));
-    story.exchange(scan("x", "y"), records(&[]));
-    story.exchange(scan("z", "a"), records(&[]));
-    assert_eq!(story.holds().reads, 3);
+    let mut scenario = begin();
+    scenario.exchange(scan("k/", "k0"), records(&[("k/a", "1"), ("k/b", "2")]));
+    scenario.exchange(scan("x", "y"), records(&[]));
+    scenario.exchange(scan("z", "a"), records(&[]));
+    assert_eq!(scenario.holds().reads, 3);
 }
 
 #[test]
 fn a_scan_shows_nothing_else() {
     let check = |pairs: &[(&str, &str)], anomaly, words| {
-        let mut story = begin();
-        let call = story.exchange(scan("k/", "k0"), records(pairs));
-        story.refused(anomaly, Some(call), words);
+        let mut scenario = begin();
+        let call = scenario.exchange(scan("k/", "k0"), records(pairs));
+        scenario.refused(anomaly, Some(call), words);
     };
     let phantom = Anomaly::Phantom;
     check(
@@ -65,22 +65,22 @@ fn a_scan_shows_nothing_else() {
 }
 
 #[test]
-fn a_scan_is_of_one_place() {
+fn a_scan_is_atomic() {
     for (a, b, holds) in [
         ("1", "2", true),
         ("3", "2", true),
         ("3", "4", true),
         ("1", "4", false),
     ] {
-        let mut story = begin();
-        let call = story.ask(scan("k/", "k0"));
-        story.write("k/a", "3");
-        story.write("k/b", "4");
-        story.told(call, records(&[("k/a", a), ("k/b", b)]));
+        let mut scenario = begin();
+        let call = scenario.ask(scan("k/", "k0"));
+        scenario.write("k/a", "3");
+        scenario.write("k/b", "4");
+        scenario.reported(call, records(&[("k/a", a), ("k/b", b)]));
         if holds {
-            story.holds();
+            scenario.holds();
         } else {
-            story.refused(Anomaly::TornRead, Some(call), "no place for all");
+            scenario.refused(Anomaly::TornRead, Some(call), "no place for all");
         }
     }
 }
@@ -89,10 +89,10 @@ fn a_scan_is_of_one_place() {
 fn a_full_page_says_nothing_of_what_follows() {
     for (reverse, shown, hidden) in [(false, "k/a", "k/b"), (true, "k/b", "k/a")] {
         let begin = || {
-            let mut story = Story::new();
-            story.write("k/a", "1");
-            story.write("k/b", "1");
-            story
+            let mut scenario = Scenario::new();
+            scenario.write("k/a", "1");
+            scenario.write("k/b", "1");
+            scenario
         };
         let page = |limit| {
             Operation::Scan(Page {
@@ -102,16 +102,16 @@ fn a_full_page_says_nothing_of_what_follows() {
                 reverse,
             })
         };
-        let mut story = begin();
-        story.exchange(page(Some(1)), records(&[(shown, "1")]));
-        story.holds();
-        let call = story.exchange(page(Some(1)), records(&[(hidden, "1")]));
-        story.refused(Anomaly::StaleRead, Some(call), shown);
-        let mut story = begin();
-        let call = story.exchange(page(None), records(&[(shown, "1")]));
-        story.refused(Anomaly::StaleRead, Some(call), hidden);
-        let mut story = begin();
-        let call = story.exchange(page(Some(0)), records(&[(shown, "1")]));
-        story.refused(Anomaly::Phantom, Some(call), "too many");
+        let mut scenario = begin();
+        scenario.exchange(page(Some(1)), records(&[(shown, "1")]));
+        scenario.holds();
+        let call = scenario.exchange(page(Some(1)), records(&[(hidden, "1")]));
+        scenario.refused(Anomaly::StaleRead, Some(call), shown);
+        let mut scenario = begin();
+        let call = scenario.exchange(page(None), records(&[(shown, "1")]));
+        scenario.refused(Anomaly::StaleRead, Some(call), hidden);
+        let mut scenario = begin();
+        let call = scenario.exchange(page(Some(0)), records(&[(shown, "1")]));
+        scenario.refused(Anomaly::Phantom, Some(call), "too many");
     }
 }

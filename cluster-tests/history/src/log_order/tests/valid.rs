@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::story::{Story, read};
+use super::scenario::{Scenario, read};
 use crate::log_order::check_log_order;
 use crate::log_order::tests::cluster::right;
 use crate::{Anomaly, History, KeyLimits, check_keys};
 
 #[test]
-fn histories_of_a_right_cluster_are_explained() {
+fn histories_of_a_correct_cluster_pass() {
     let mut total = [0; 4];
     for seed in 0..100 {
-        let story = right(seed);
-        let report = story.holds();
+        let scenario = right(seed);
+        let report = scenario.holds();
         for (total, part) in total.iter_mut().zip([
             report.reads,
             report.open_applied,
@@ -23,7 +23,7 @@ fn histories_of_a_right_cluster_are_explained() {
         ]) {
             *total += part;
         }
-        check_keys(&story.history, KeyLimits::default())
+        check_keys(&scenario.history, KeyLimits::default())
             .unwrap_or_else(|refused| panic!("seed {seed}: {refused}"));
     }
     assert!(total.iter().all(|part| *part > 50), "{total:?}");
@@ -33,11 +33,11 @@ fn histories_of_a_right_cluster_are_explained() {
 fn a_log_that_has_lost_an_entry_is_refused() {
     let mut found = 0;
     for seed in 0..40 {
-        let mut story = right(seed);
+        let mut scenario = right(seed);
         // Blank the entry, so that later entries keep their indexes.
-        let place = 1 + story.log.entries.len() * 2 / 3;
-        story.log.entries[place].payload = Bytes::from_static(&[0x40]);
-        found += u32::from(story.check().is_err());
+        let place = 1 + scenario.log.entries.len() * 2 / 3;
+        scenario.log.entries[place].payload = Bytes::from_static(&[0x40]);
+        found += u32::from(scenario.check().is_err());
     }
     assert!(found >= 25, "{found}");
 }
@@ -46,9 +46,9 @@ fn a_log_that_has_lost_an_entry_is_refused() {
 fn an_answer_of_another_time_is_refused() {
     let mut anomalies = BTreeSet::new();
     for seed in 0..80 {
-        let story = right(seed);
-        if let Some(history) = with_first_answer_again(&story)
-            && let Err(refused) = check_log_order(&history, story.log.entries.clone())
+        let scenario = right(seed);
+        if let Some(history) = with_first_answer_again(&scenario)
+            && let Err(refused) = check_log_order(&history, scenario.log.entries.clone())
         {
             anomalies.insert(refused.anomaly);
         }
@@ -59,10 +59,10 @@ fn an_answer_of_another_time_is_refused() {
 }
 
 /// Mutates the history so that the last read of a key repeats the first read's reply.
-fn with_first_answer_again(story: &Story) -> Option<History> {
-    let text = story.history.to_jsonl();
+fn with_first_answer_again(scenario: &Scenario) -> Option<History> {
+    let text = scenario.history.to_jsonl();
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-    let calls = story.history.calls();
+    let calls = scenario.history.calls();
     let mut answers = calls
         .iter()
         .filter(|call| call.operation == read("k0") && call.reply().is_some())

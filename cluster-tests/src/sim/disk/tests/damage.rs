@@ -11,8 +11,8 @@ fn differences(before: &[u8], after: &[u8]) -> Vec<usize> {
 const FILES: [&str; 5] = ["1.wal", "1.sst", "MANIFEST-1", "HARDSTATE", "IDENTITY"];
 
 /// Files whose sectors all differ, with one earlier content for each.
-fn filled(seed: u64) -> Stage {
-    let stage = Stage::new(seed);
+fn filled(seed: u64) -> Fixture {
+    let fixture = Fixture::new(seed);
     for (number, name) in FILES.iter().enumerate() {
         let content = |salt: usize| -> Vec<u8> {
             let byte = |place: usize| 1 + (place / 512 + 7 * number + 50 * salt) % 200;
@@ -20,30 +20,30 @@ fn filled(seed: u64) -> Stage {
                 .map(|place| u8::try_from(byte(place)).unwrap())
                 .collect()
         };
-        let file = stage.durable(name, &content(0));
+        let file = fixture.durable(name, &content(0));
         file.write_at(&content(1), 0).unwrap();
         file.sync_all().unwrap();
     }
-    stage
+    fixture
 }
 
 /// Does damage under many seeds and hands what was done and the file before and after to `check`.
 fn check(damage: Damage, check: impl Fn(&DamageDone, &[u8], &[u8])) {
     for seed in 0..20 {
-        let stage = filled(seed);
-        let before = FILES.map(|name| content(&stage.disk, name).unwrap());
-        let done = stage.disk.damage(damage, DamageTarget::Any).unwrap();
+        let fixture = filled(seed);
+        let before = FILES.map(|name| content(&fixture.disk, name).unwrap());
+        let done = fixture.disk.damage(damage, DamageTarget::Any).unwrap();
         assert_eq!(done.class, FileClass::of(&done.path));
         for (name, before) in FILES.iter().zip(&before) {
-            let after = content(&stage.disk, name).unwrap();
-            if done.path == Stage::at(name) {
+            let after = content(&fixture.disk, name).unwrap();
+            if done.path == Fixture::at(name) {
                 check(&done, before, &after);
             } else {
                 assert_eq!(*before, after);
             }
         }
-        let visible = FILES.map(|name| content(&stage.disk, name));
-        let next = stage.disk.power_cut();
+        let visible = FILES.map(|name| content(&fixture.disk, name));
+        let next = fixture.disk.power_cut();
         assert_eq!(
             FILES.map(|name| content(&next, name)),
             visible,
@@ -118,13 +118,13 @@ fn a_misdirected_sector_may_come_from_the_same_place_of_another_file() {
     let names = ["1.wal", "2.wal"];
     let mut elsewhere = 0;
     for seed in 0..20 {
-        let stage = Stage::new(seed);
+        let fixture = Fixture::new(seed);
         for (name, byte) in names.iter().zip([1, 2]) {
-            stage.durable(name, &[byte; 12_000]);
+            fixture.durable(name, &[byte; 12_000]);
         }
         // All sectors of a file are equal, so that only the other one has anything to misdirect.
         let target = DamageTarget::Class(FileClass::Wal);
-        let Some(done) = stage.disk.damage(Damage::Misdirected, target) else {
+        let Some(done) = fixture.disk.damage(Damage::Misdirected, target) else {
             continue;
         };
         elsewhere += 1;
@@ -132,8 +132,8 @@ fn a_misdirected_sector_may_come_from_the_same_place_of_another_file() {
         assert_ne!(home, done.path);
         assert_eq!(offset, done.offset);
         let sector = range(offset, done.bytes);
-        let [first, second] = names.map(|name| content(&stage.disk, name).unwrap());
-        let (hit, source, byte) = if done.path == Stage::at(names[0]) {
+        let [first, second] = names.map(|name| content(&fixture.disk, name).unwrap());
+        let (hit, source, byte) = if done.path == Fixture::at(names[0]) {
             (first, second, 2)
         } else {
             (second, first, 1)
@@ -147,13 +147,13 @@ fn a_misdirected_sector_may_come_from_the_same_place_of_another_file() {
 #[test]
 fn the_two_newest_files_of_the_log_are_not_closed() {
     for seed in 0..10 {
-        let stage = filled(seed);
+        let fixture = filled(seed);
         let target = DamageTarget::ClosedLog;
-        stage.durable("2.wal", &[1; 1_000]);
-        assert_eq!(stage.disk.damage(Damage::BitFlip, target), None);
-        stage.durable("3.wal", &[1; 1_000]);
-        let done = stage.disk.damage(Damage::BitFlip, target).unwrap();
-        assert_eq!(done.path, Stage::at("1.wal"));
+        fixture.durable("2.wal", &[1; 1_000]);
+        assert_eq!(fixture.disk.damage(Damage::BitFlip, target), None);
+        fixture.durable("3.wal", &[1; 1_000]);
+        let done = fixture.disk.damage(Damage::BitFlip, target).unwrap();
+        assert_eq!(done.path, Fixture::at("1.wal"));
     }
 }
 
@@ -167,15 +167,15 @@ fn damage_is_done_to_the_class_that_was_asked_for_and_only_to_durable_bytes() {
         FileClass::Other,
     ];
     for (class, name) in classes.into_iter().zip(FILES) {
-        let stage = filled(1);
+        let fixture = filled(1);
         let target = DamageTarget::Class(class);
-        let done = stage.disk.damage(Damage::BitFlip, target).unwrap();
-        assert_eq!(done.path, Stage::at(name));
+        let done = fixture.disk.damage(Damage::BitFlip, target).unwrap();
+        assert_eq!(done.path, Fixture::at(name));
     }
-    let stage = Stage::new(1);
-    let disk = &stage.disk;
+    let fixture = Fixture::new(1);
+    let disk = &fixture.disk;
     assert_eq!(disk.damage(Damage::BitFlip, DamageTarget::Any), None);
-    let file = disk.create(&Stage::at("1.wal")).unwrap();
+    let file = disk.create(&Fixture::at("1.wal")).unwrap();
     file.write_at(&[1; 512], 0).unwrap();
     assert_eq!(disk.damage(Damage::BitFlip, DamageTarget::Any), None);
     file.sync_all().unwrap();
@@ -199,7 +199,7 @@ fn done(name: &str) -> DamageDone {
     DamageDone {
         damage: Damage::BitFlip,
         class: FileClass::of(Path::new(name)),
-        path: Stage::at(name),
+        path: Fixture::at(name),
         offset: 0,
         bytes: 1,
         missing_at: None,
@@ -207,26 +207,26 @@ fn done(name: &str) -> DamageDone {
 }
 
 #[test]
-fn the_atlas_keeps_a_majority_of_voters_whole_and_up_under_any_order_of_requests() {
+fn the_budget_keeps_a_majority_intact_under_any_order_of_requests() {
     for voters in 1..=7_u16 {
         let nodes: Vec<NodeId> = (1..=voters).map(NodeId::new).collect();
         let majority = nodes.len() / 2 + 1;
         for seed in 0..50 {
             let rng = SimRng::new(seed);
-            let mut atlas = FaultAtlas::new(AtlasMode::Recover, nodes.iter().copied());
+            let mut budget = DamageBudget::new(DamageMode::Recover, nodes.iter().copied());
             let mut refused = false;
             for _ in 0..40 {
                 let node = *rng.pick(&nodes);
                 let name = *rng.pick(&FILES);
                 match rng.below(4) {
-                    0 => atlas.replaced(node),
-                    1 => atlas.file_gone(node, &Stage::at(name)),
-                    _ if atlas.allows(node, FileClass::Wal) => atlas.record(node, &done(name)),
+                    0 => budget.replaced(node),
+                    1 => budget.file_gone(node, &Fixture::at(name)),
+                    _ if budget.allows(node, FileClass::Wal) => budget.record(node, &done(name)),
                     _ => refused = true,
                 }
-                let whole = nodes.iter().filter(|node| !atlas.is_damaged(**node));
+                let whole = nodes.iter().filter(|node| !budget.is_damaged(**node));
                 assert!(whole.count() >= majority);
-                assert_eq!(atlas.expect(), Expectation::MustRecover);
+                assert_eq!(budget.expect(), Expectation::MustRecover);
             }
             assert!(refused || voters > 5);
         }
@@ -234,38 +234,38 @@ fn the_atlas_keeps_a_majority_of_voters_whole_and_up_under_any_order_of_requests
 }
 
 #[test]
-fn the_atlas_counts_nodes_not_files() {
+fn the_budget_counts_nodes_not_files() {
     let nodes = [1, 2, 3, 4, 5].map(NodeId::new);
-    let mut atlas = FaultAtlas::new(AtlasMode::Recover, nodes);
+    let mut budget = DamageBudget::new(DamageMode::Recover, nodes);
     let wal = FileClass::Wal;
-    atlas.record(nodes[0], &done("1.wal"));
-    atlas.record(nodes[0], &done("1.sst"));
-    assert!(atlas.allows(nodes[1], wal) && atlas.allows(nodes[0], wal));
-    atlas.record(nodes[1], &done("1.wal"));
-    assert!(!atlas.allows(nodes[2], wal));
-    atlas.file_gone(nodes[1], &Stage::at("1.wal"));
-    assert!(atlas.allows(nodes[2], wal));
-    atlas.change_voters(nodes[..3].iter().copied());
-    assert!(!atlas.allows(nodes[2], wal), "node 1 of three is damaged");
+    budget.record(nodes[0], &done("1.wal"));
+    budget.record(nodes[0], &done("1.sst"));
+    assert!(budget.allows(nodes[1], wal) && budget.allows(nodes[0], wal));
+    budget.record(nodes[1], &done("1.wal"));
+    assert!(!budget.allows(nodes[2], wal));
+    budget.file_gone(nodes[1], &Fixture::at("1.wal"));
+    assert!(budget.allows(nodes[2], wal));
+    budget.change_voters(nodes[..3].iter().copied());
+    assert!(!budget.allows(nodes[2], wal), "node 1 of three is damaged");
     assert!(
-        atlas.allows(nodes[4], wal),
+        budget.allows(nodes[4], wal),
         "who does not vote, does not count"
     );
-    atlas.replaced(nodes[0]);
-    assert!(atlas.allows(nodes[2], wal));
-    assert_eq!(atlas.damaged_files(nodes[0]).count(), 0);
+    budget.replaced(nodes[0]);
+    assert!(budget.allows(nodes[2], wal));
+    assert_eq!(budget.damaged_files(nodes[0]).count(), 0);
 }
 
 #[test]
-fn an_atlas_that_lets_clusters_halt_allows_everything_and_says_what_is_demanded() {
+fn a_budget_that_allows_halting_allows_all_damage() {
     let nodes = [1, 2, 3].map(NodeId::new);
-    let mut atlas = FaultAtlas::new(AtlasMode::HaltNotLie, nodes);
-    assert_eq!(atlas.expect(), Expectation::MustRecover);
-    atlas.record(nodes[0], &done("1.wal"));
-    assert_eq!(atlas.expect(), Expectation::MustRecover);
-    atlas.record(nodes[1], &done("1.wal"));
-    assert_eq!(atlas.expect(), Expectation::MayHalt);
-    assert!(atlas.allows(nodes[2], FileClass::Wal));
-    atlas.replaced(nodes[1]);
-    assert_eq!(atlas.expect(), Expectation::MustRecover);
+    let mut budget = DamageBudget::new(DamageMode::HaltNotLie, nodes);
+    assert_eq!(budget.expect(), Expectation::MustRecover);
+    budget.record(nodes[0], &done("1.wal"));
+    assert_eq!(budget.expect(), Expectation::MustRecover);
+    budget.record(nodes[1], &done("1.wal"));
+    assert_eq!(budget.expect(), Expectation::MayHalt);
+    assert!(budget.allows(nodes[2], FileClass::Wal));
+    budget.replaced(nodes[1]);
+    assert_eq!(budget.expect(), Expectation::MustRecover);
 }

@@ -2,13 +2,16 @@ use super::*;
 
 #[test]
 fn faults_hit_the_files_and_operations_that_they_name_once_or_until_healed() {
-    let stage = Stage::new(1);
-    let (wal, table) = (stage.durable("1.wal", b"x"), stage.durable("1.sst", b"x"));
-    let before = stage.trace.count();
+    let fixture = Fixture::new(1);
+    let (wal, table) = (
+        fixture.durable("1.wal", b"x"),
+        fixture.durable("1.sst", b"x"),
+    );
+    let before = fixture.trace.count();
     let mut fault = DiskFault::once(DiskFaultKind::Write, "*.wal");
     fault.skip = 1;
-    stage.disk.inject(fault);
-    stage
+    fixture.disk.inject(fault);
+    fixture
         .disk
         .inject(DiskFault::sticky(DiskFaultKind::Read, "*.sst"));
     wal.write_at(b"y", 0).unwrap();
@@ -19,9 +22,9 @@ fn faults_hit_the_files_and_operations_that_they_name_once_or_until_healed() {
     for _ in 0..2 {
         assert_eq!(errno(table.read_at(&mut [0], 0)), Some(5));
     }
-    assert_eq!(stage.trace.count(), before + 3, "hits are noted");
-    let next = stage.disk.killed();
-    let table = next.open(&Stage::at("1.sst")).unwrap();
+    assert_eq!(fixture.trace.count(), before + 3, "hits are noted");
+    let next = fixture.disk.killed();
+    let table = next.open(&Fixture::at("1.sst")).unwrap();
     assert_eq!(
         errno(table.read_at(&mut [0], 0)),
         Some(5),
@@ -40,14 +43,14 @@ fn a_failed_sync_leaves_its_writes_to_be_synced_and_a_lost_one_never_brings_them
         (DiskFaultKind::LostSync, &b"old"[..]),
     ] {
         for seed in 0..20 {
-            let stage = Stage::new(seed);
-            let file = stage.durable("one", b"old");
-            stage.disk.inject(DiskFault::once(kind, "*"));
+            let fixture = Fixture::new(seed);
+            let file = fixture.durable("one", b"old");
+            fixture.disk.inject(DiskFault::once(kind, "*"));
             file.write_at(b"new", 0).unwrap();
             assert_eq!(errno(file.sync_data()), Some(5));
-            assert_eq!(content(&stage.disk, "one").unwrap(), b"new");
+            assert_eq!(content(&fixture.disk, "one").unwrap(), b"new");
             file.sync_data().unwrap();
-            let killed = stage.disk.killed();
+            let killed = fixture.disk.killed();
             assert_eq!(content(&killed, "one").unwrap(), b"new");
             let next = killed.power_cut();
             assert_eq!(content(&next, "one").unwrap(), durable);
@@ -58,27 +61,27 @@ fn a_failed_sync_leaves_its_writes_to_be_synced_and_a_lost_one_never_brings_them
 #[test]
 fn a_lost_sync_takes_nothing_that_an_earlier_sync_in_flight_had() {
     for seed in 0..20 {
-        let stage = Stage::new(seed);
-        let file = stage.durable("one", b"old");
-        let io = stage.disk.begin();
+        let fixture = Fixture::new(seed);
+        let file = fixture.durable("one", b"old");
+        let io = fixture.disk.begin();
         file.write_at(b"new", 0).unwrap();
         file.sync_data().unwrap();
         file.write_at(b"NEW", 0).unwrap();
-        stage
+        fixture
             .disk
             .inject(DiskFault::once(DiskFaultKind::LostSync, "*"));
         assert_eq!(errno(file.sync_data()), Some(5));
         io.finish();
-        let next = stage.disk.power_cut();
+        let next = fixture.disk.power_cut();
         assert_eq!(content(&next, "one").unwrap(), b"new");
     }
 }
 
 #[test]
 fn a_full_disk_and_its_free_space_agree() {
-    let stage = Stage::new(1);
-    let disk = &stage.disk;
-    let file = stage.durable("one", &[1; 600]);
+    let fixture = Fixture::new(1);
+    let disk = &fixture.disk;
+    let file = fixture.durable("one", &[1; 600]);
     let free = || disk.free_space(Path::new(DIRECTORY)).unwrap();
     assert_eq!(disk.used_bytes(), 600);
     disk.set_capacity(Some(1_000));
@@ -92,11 +95,11 @@ fn a_full_disk_and_its_free_space_agree() {
     assert_eq!(free(), 100);
     assert_eq!(errno(file.write_at(&[3; 200], 900)), Some(28));
     assert_eq!(free(), 0, "a part was written");
-    assert_eq!(errno(disk.create(&Stage::at("two"))), Some(28));
+    assert_eq!(errno(disk.create(&Fixture::at("two"))), Some(28));
     file.set_len(500).unwrap();
     assert_eq!(free(), 500);
-    disk.create(&Stage::at("two")).unwrap();
-    disk.remove(&Stage::at("one")).unwrap();
+    disk.create(&Fixture::at("two")).unwrap();
+    disk.remove(&Fixture::at("one")).unwrap();
     assert_eq!(free(), 1_000);
     disk.set_capacity(None);
     assert_eq!(free(), u64::MAX);

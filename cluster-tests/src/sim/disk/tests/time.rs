@@ -12,20 +12,20 @@ fn took(millis: u64) -> IoTime {
 
 #[test]
 fn a_batch_takes_the_sum_of_its_operations_and_queues_behind_those_before() {
-    let stage = Stage::new(1);
-    stage.disk.set_speed(SPEED);
-    let file = stage.durable("one", b"");
-    let mut first = stage.disk.begin();
+    let fixture = Fixture::new(1);
+    fixture.disk.set_speed(SPEED);
+    let file = fixture.durable("one", b"");
+    let mut first = fixture.disk.begin();
     file.write_at(b"a", 0).unwrap();
     file.sync_data().unwrap();
     assert_eq!(first.time(), took(5));
-    stage.advance(2);
-    let mut second = stage.disk.begin();
+    fixture.advance(2);
+    let mut second = fixture.disk.begin();
     file.sync_data().unwrap();
     assert_eq!(second.time(), took(7));
-    let mut idle = stage.disk.begin();
+    let mut idle = fixture.disk.begin();
     assert_eq!(idle.time(), took(0));
-    stage.advance(3);
+    fixture.advance(3);
     assert_eq!(first.time(), took(0));
     assert_eq!(second.time(), took(4));
 }
@@ -43,17 +43,17 @@ fn what_is_in_flight_survives_up_to_the_change_that_the_power_cut_found_at_work(
     for (millis, old_bytes, new_bytes, renamed, kept_name) in cases {
         let mut seen = BTreeSet::new();
         for seed in 0..100 {
-            let stage = Stage::new(seed);
-            stage.disk.set_speed(SPEED);
-            let file = stage.durable("one", b"old");
-            let _io = stage.disk.begin();
+            let fixture = Fixture::new(seed);
+            fixture.disk.set_speed(SPEED);
+            let file = fixture.durable("one", b"old");
+            let _io = fixture.disk.begin();
             file.write_at(b"new", 0).unwrap();
             file.sync_data().unwrap();
-            let (one, two) = (Stage::at("one"), Stage::at("two"));
-            stage.disk.rename(&one, &two).unwrap();
-            stage.disk.sync_dir(Path::new(DIRECTORY)).unwrap();
-            stage.advance(millis);
-            let next = stage.disk.power_cut();
+            let (one, two) = (Fixture::at("one"), Fixture::at("two"));
+            fixture.disk.rename(&one, &two).unwrap();
+            fixture.disk.sync_dir(Path::new(DIRECTORY)).unwrap();
+            fixture.advance(millis);
+            let next = fixture.disk.power_cut();
             let (first, second) = (content(&next, "one"), content(&next, "two"));
             seen.insert((second.is_some(), first.or(second).unwrap()));
         }
@@ -72,84 +72,84 @@ fn what_is_in_flight_survives_up_to_the_change_that_the_power_cut_found_at_work(
 #[test]
 fn a_finished_batch_is_durable_whatever_the_clock_says() {
     for seed in 0..50 {
-        let stage = Stage::new(seed);
-        stage.disk.set_speed(SPEED);
-        let file = stage.durable("one", b"old");
-        let io = stage.disk.begin();
+        let fixture = Fixture::new(seed);
+        fixture.disk.set_speed(SPEED);
+        let file = fixture.durable("one", b"old");
+        let io = fixture.disk.begin();
         file.write_at(b"new", 0).unwrap();
         file.sync_data().unwrap();
         io.finish();
-        let next = stage.disk.power_cut();
+        let next = fixture.disk.power_cut();
         assert_eq!(content(&next, "one").unwrap(), b"new");
     }
 }
 
 #[test]
-fn a_killed_process_never_did_what_its_time_had_not_come_for() {
-    let stage = Stage::new(1);
-    stage.disk.set_speed(SPEED);
-    let file = stage.durable("one", b"old");
-    let _io = stage.disk.begin();
+fn a_kill_discards_changes_that_had_not_started() {
+    let fixture = Fixture::new(1);
+    fixture.disk.set_speed(SPEED);
+    let file = fixture.durable("one", b"old");
+    let _io = fixture.disk.begin();
     file.write_at(b"new", 0).unwrap();
     file.sync_data().unwrap();
     file.write_at(b"newest", 0).unwrap();
-    stage.disk.create(&Stage::at("two")).unwrap();
-    stage.advance(2);
-    let next = stage.disk.killed();
+    fixture.disk.create(&Fixture::at("two")).unwrap();
+    fixture.advance(2);
+    let next = fixture.disk.killed();
     assert_eq!(content(&next, "one").unwrap(), b"new");
     assert_eq!(content(&next, "two"), None);
 }
 
 #[test]
 fn a_stalled_disk_lets_nothing_through_until_it_is_released() {
-    let stage = Stage::new(1);
-    stage.disk.set_speed(SPEED);
-    let file = stage.durable("one", b"old");
-    let mut before = stage.disk.begin();
+    let fixture = Fixture::new(1);
+    fixture.disk.set_speed(SPEED);
+    let file = fixture.durable("one", b"old");
+    let mut before = fixture.disk.begin();
     file.write_at(b"new", 0).unwrap();
     file.sync_data().unwrap();
     assert_eq!(before.time(), took(5));
-    stage.disk.set_stalled(true);
+    fixture.disk.set_stalled(true);
     let woken = Arc::new(AtomicUsize::new(0));
     let inside = Arc::clone(&woken);
-    stage.disk.on_unstall(Box::new(move || {
+    fixture.disk.on_unstall(Box::new(move || {
         inside.fetch_add(1, Ordering::SeqCst);
     }));
-    stage.advance(1_000);
+    fixture.advance(1_000);
     assert_eq!(before.time(), IoTime::Stalled);
-    let mut during = stage.disk.begin();
+    let mut during = fixture.disk.begin();
     file.read_at(&mut [0], 0).unwrap();
     assert_eq!(during.time(), IoTime::Stalled);
     assert_eq!(woken.load(Ordering::SeqCst), 0);
-    stage.disk.set_stalled(false);
+    fixture.disk.set_stalled(false);
     assert_eq!(woken.load(Ordering::SeqCst), 1);
     assert_eq!(before.time(), took(0));
     assert_eq!(during.time(), took(0));
     let inside = Arc::clone(&woken);
-    stage.disk.on_unstall(Box::new(move || {
+    fixture.disk.on_unstall(Box::new(move || {
         inside.fetch_add(1, Ordering::SeqCst);
     }));
     assert_eq!(woken.load(Ordering::SeqCst), 2, "at once when not stalled");
-    assert_eq!(stage.disk.counters().stalls, 1);
+    assert_eq!(fixture.disk.counters().stalls, 1);
 }
 
 #[test]
 fn a_power_cut_during_a_stall_finds_one_change_at_work_and_none_after_it() {
     let mut seen = BTreeSet::new();
     for seed in 0..100 {
-        let stage = Stage::new(seed);
-        let file = stage.durable("one", b"old");
-        stage.disk.set_stalled(true);
-        let _io = stage.disk.begin();
+        let fixture = Fixture::new(seed);
+        let file = fixture.durable("one", b"old");
+        fixture.disk.set_stalled(true);
+        let _io = fixture.disk.begin();
         file.write_at(b"new", 0).unwrap();
         file.sync_data().unwrap();
-        stage.advance(60_000);
+        fixture.advance(60_000);
         // The stall also affects the next process.
-        let killed = stage.disk.killed();
-        let (one, two) = (Stage::at("one"), Stage::at("two"));
+        let killed = fixture.disk.killed();
+        let (one, two) = (Fixture::at("one"), Fixture::at("two"));
         let _io = killed.begin();
         killed.rename(&one, &two).unwrap();
-        stage.advance(60_000);
+        fixture.advance(60_000);
         let next = killed.power_cut();
         assert_eq!(content(&next, "two"), None);
         seen.insert(content(&next, "one").unwrap());
@@ -165,22 +165,22 @@ fn waiting_sleeps_and_outlasts_a_stall() {
         .build()
         .unwrap();
     runtime.block_on(async {
-        let stage = Stage::new(1);
-        stage.disk.set_speed(SPEED);
-        let file = stage.durable("one", b"old");
-        let io = stage.disk.begin();
+        let fixture = Fixture::new(1);
+        fixture.disk.set_speed(SPEED);
+        let file = fixture.durable("one", b"old");
+        let io = fixture.disk.begin();
         file.write_at(b"new", 0).unwrap();
         file.sync_data().unwrap();
-        stage.disk.set_stalled(true);
+        fixture.disk.set_stalled(true);
         let start = tokio::time::Instant::now();
-        let disk = stage.disk.clone();
+        let disk = fixture.disk.clone();
         let release = async {
             tokio::time::sleep(Duration::from_millis(30)).await;
             disk.set_stalled(false);
         };
         tokio::join!(io.wait(), release);
         assert_eq!(start.elapsed(), Duration::from_millis(30));
-        let io = stage.disk.begin();
+        let io = fixture.disk.begin();
         file.sync_data().unwrap();
         io.wait().await;
         assert_eq!(start.elapsed(), Duration::from_millis(34));

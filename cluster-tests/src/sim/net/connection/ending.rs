@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
+use super::super::routes::Passage;
 use super::super::schedule::Event;
 use super::super::state::State;
-use super::super::ways::Passage;
 use super::{Connection, ConnectionId, RETRY_MAX, Side};
 use crate::sim::Host;
 
@@ -25,7 +25,7 @@ impl State {
         if !*finished && connection.ends[side.index()].error.is_none() {
             *finished = true;
             let (from, to) = connection.hosts(side);
-            let delay = self.ways.delay(&self.rng, from, to);
+            let delay = self.routes.delay(&self.rng, from, to);
             self.push(id, side, delay, None);
         }
     }
@@ -54,15 +54,15 @@ impl State {
         if !connection.ends[side.index()].open {
             return;
         }
-        connection.flows[side.index()].on_way.clear();
+        connection.flows[side.index()].in_flight.clear();
         let (from, to) = connection.hosts(side);
-        let due = self.now + self.ways.delay(&self.rng, from, to);
+        let due = self.now + self.routes.delay(&self.rng, from, to);
         self.schedule.at(due, Event::Reset(id, side.other()));
         self.let_go(id, side);
     }
 
     /// Closes all connections of `host`, whose process has exited.
-    pub(in crate::sim::net) fn close_all(&mut self, host: Host, dark: bool) {
+    pub(in crate::sim::net) fn close_all(&mut self, host: Host, unpowered: bool) {
         let of_host = |(id, connection): (&ConnectionId, &Connection)| {
             let sides = [Side::Dialler, Side::Acceptor];
             let found = sides.map(|side| {
@@ -73,7 +73,7 @@ impl State {
         };
         let ends: Vec<_> = self.connections.iter().flat_map(of_host).collect();
         for (id, side) in ends {
-            if !dark {
+            if !unpowered {
                 if self.rng.chance(DEATH_RESETS_PERMILLE) {
                     self.abort(id, side);
                 } else {
@@ -82,7 +82,7 @@ impl State {
                 continue;
             }
             if let Some(connection) = self.connections.get_mut(&id) {
-                connection.ends[side.index()].dark = true;
+                connection.ends[side.index()].unpowered = true;
                 let due = self.now + KEEPALIVE;
                 self.schedule.at(due, Event::Keepalive(id, side.other()));
                 self.let_go(id, side);
@@ -113,7 +113,7 @@ impl State {
         let (to, from) = connection.hosts(side);
         // The reset cannot cross a cut route, so retry later.
         if matches!(
-            self.ways.passage(from, to),
+            self.routes.passage(from, to),
             Passage::Blocked | Passage::Late
         ) {
             let due = self.now + RETRY_MAX;
@@ -148,7 +148,7 @@ impl State {
     pub(super) fn break_connection(&mut self, id: ConnectionId) {
         for side in [Side::Dialler, Side::Acceptor] {
             if let Some(connection) = self.connections.get_mut(&id) {
-                connection.flows[side.index()].on_way.clear();
+                connection.flows[side.index()].in_flight.clear();
                 self.fail(id, side, io::ErrorKind::ConnectionReset);
             }
         }
@@ -159,7 +159,7 @@ impl State {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        connection.flows[side.index()].on_way.clear();
+        connection.flows[side.index()].in_flight.clear();
         let (host, peer) = connection.hosts(side);
         let end = &mut connection.ends[side.index()];
         if end.error.is_some() {

@@ -7,11 +7,11 @@ use kelp_raft::PeerClass;
 
 use super::super::connection::{RETRY_MAX, RETRY_MIN};
 use super::super::datagram::OVERTAKEN;
-use super::super::message::{BREAKS_PERMILLE, Ghost, Inbound, InboundCall, Served};
+use super::super::message::{BREAKS_PERMILLE, Inbound, InboundCall, Served, Stray};
+use super::super::routes::Passage;
 use super::super::schedule::{Event, LinkStep};
 use super::super::state::State;
-use super::super::ways::Passage;
-use super::{LinkKey, OnWay, SILENCE};
+use super::{InFlight, LinkKey, SILENCE};
 
 /// Silence timeout under a late cut; short, so that a new connection overtakes held messages.
 const SILENCE_LATE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
@@ -21,7 +21,7 @@ const OUT_OF_ORDER: Duration = Duration::from_millis(20);
 
 /// Whether requests of a class must tolerate duplicates. Sub-batches need not: only the sender
 /// resends them, so it reuses the number of a refused one.
-fn bears_copies(class: PeerClass) -> bool {
+fn allows_duplicates(class: PeerClass) -> bool {
     class != PeerClass::Forward
 }
 
@@ -30,33 +30,33 @@ impl State {
     pub(super) fn send_request(&mut self, key: LinkKey, id: u64, request: Bytes) {
         self.counters.sent += 1;
         let (from, to) = key.hosts();
-        let weather = self.ways.weather(from, to);
+        let profile = self.routes.profile(from, to);
         let busy = match key.class {
-            PeerClass::Append => self.ways.busy(from, to, request.len()),
+            PeerClass::Append => self.routes.busy(from, to, request.len()),
             _ => Duration::ZERO,
         };
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
-        let life = link.life;
-        if !link.carries(life) {
+        let incarnation = link.incarnation;
+        if !link.carries(incarnation) {
             self.counters.lost += 1;
             return;
         }
-        let mut delay = weather.delay(&self.rng);
-        if self.rng.chance(weather.duplicate_permille) && bears_copies(key.class) {
+        let mut delay = profile.delay(&self.rng);
+        if self.rng.chance(profile.duplicate_permille) && allows_duplicates(key.class) {
             let bytes = request.clone();
             let copy = true;
             let due = self.now + delay + self.rng.duration(Duration::ZERO, OVERTAKEN);
-            let ghost = Ghost { key, bytes, copy };
-            self.schedule.at(due, Event::Ghost(Box::new(ghost)));
+            let stray = Stray { key, bytes, copy };
+            self.schedule.at(due, Event::Stray(Box::new(stray)));
         }
-        let lost = self.rng.chance(weather.loss_permille);
+        let lost = self.rng.chance(profile.loss_permille);
         if lost {
             self.counters.retransmitted += 1;
             delay += self.rng.duration(RETRY_MIN, 2 * RETRY_MIN);
         }
-        let reordered = self.rng.chance(weather.reorder_permille);
+        let reordered = self.rng.chance(profile.reorder_permille);
         if reordered {
             self.counters.reordered += 1;
             delay += self.rng.duration(Duration::ZERO, OUT_OF_ORDER);
@@ -66,7 +66,7 @@ impl State {
             link.forget_abandoned();
         }
         // Requests of an earlier connection do not delay this one.
-        let free_at = if link.on_way.is_empty() {
+        let free_at = if link.in_flight.is_empty() {
             self.now
         } else {
             link.last_due
@@ -74,37 +74,41 @@ impl State {
         let due = free_at.max(self.now + delay) + busy;
         link.last_due = due;
         link.waiting_bytes += request.len();
-        if link.on_way.is_empty() {
-            self.schedule.at(due, Event::Requests(key, life));
+        if link.in_flight.is_empty() {
+            self.schedule.at(due, Event::Requests(key, incarnation));
         }
-        link.on_way.push_back(OnWay { due, id, request });
+        link.in_flight.push_back(InFlight { due, id, request });
         if broken {
             if reordered {
                 self.overtake(key);
             }
-            self.lose_connection(key, life);
+            self.lose_connection(key, incarnation);
         }
     }
 
     /// Delivers the due requests of a link.
-    pub(in crate::sim::net) fn requests_due(&mut self, key: LinkKey, life: u64) {
+    pub(in crate::sim::net) fn requests_due(&mut self, key: LinkKey, incarnation: u64) {
         let (from, to) = key.hosts();
-        let Some(link) = self.links.get_mut(&key).filter(|link| link.carries(life)) else {
+        let Some(link) = self
+            .links
+            .get_mut(&key)
+            .filter(|link| link.carries(incarnation))
+        else {
             return;
         };
-        let peer_life = link.peer_life;
-        let passage = self.ways.passage(from, to);
+        let peer_incarnation = link.peer_incarnation;
+        let passage = self.routes.passage(from, to);
         let host = self.hosts.entry(to).or_default();
-        let gone = host.life != peer_life || host.served.is_none();
+        let gone = host.incarnation != peer_incarnation || host.served.is_none();
         let full = host.served.as_ref().is_some_and(Served::is_full);
         match passage {
-            Passage::Blocked | Passage::Late => return self.stall_link(key, life, passage),
-            Passage::Open if !gone && full => return self.stall_link(key, life, passage),
+            Passage::Blocked | Passage::Late => return self.stall_link(key, incarnation, passage),
+            Passage::Open if !gone && full => return self.stall_link(key, incarnation, passage),
             Passage::Open if !gone => {}
             Passage::Open | Passage::Reset => {
-                let due = self.now + self.ways.delay(&self.rng, to, from);
+                let due = self.now + self.routes.delay(&self.rng, to, from);
                 let step = LinkStep::Broken;
-                self.schedule.at(due, Event::Link(key, life, step));
+                self.schedule.at(due, Event::Link(key, incarnation, step));
                 return;
             }
         }
@@ -113,52 +117,53 @@ impl State {
         loop {
             let link = self.links.get_mut(&key);
             let sent = link.and_then(|link| {
-                let sent = link.on_way.pop_front_if(|sent| sent.due <= now)?;
+                let sent = link.in_flight.pop_front_if(|sent| sent.due <= now)?;
                 link.waiting_bytes -= sent.request.len();
                 Some(sent)
             });
-            let Some(OnWay { id, request, .. }) = sent else {
+            let Some(InFlight { id, request, .. }) = sent else {
                 break;
             };
-            let place = Some((life, id));
+            let place = Some((incarnation, id));
             let call = InboundCall { key, place };
             let bytes = request;
             self.arrive(Inbound { key, bytes, call }, "request");
         }
-        let next = self.links.get(&key).and_then(|link| link.on_way.front());
+        let next = self.links.get(&key).and_then(|link| link.in_flight.front());
         if let Some(next) = next {
-            self.schedule.at(next.due, Event::Requests(key, life));
+            self.schedule
+                .at(next.due, Event::Requests(key, incarnation));
         }
     }
 
     /// The front of a link did not get through: it is sent again, until the silence is too long.
-    fn stall_link(&mut self, key: LinkKey, life: u64, passage: Passage) {
-        let patience = self.patience(passage);
+    fn stall_link(&mut self, key: LinkKey, incarnation: u64, passage: Passage) {
+        let time_limit = self.time_limit(passage);
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
         let late = passage == Passage::Late;
         let Some(until) = link.stalled_until else {
-            link.stalled_until = Some(self.now + patience);
+            link.stalled_until = Some(self.now + time_limit);
             link.retry = RETRY_MIN;
             self.counters.retransmitted += 1;
             let due = self.now + self.rng.duration(RETRY_MIN / 2, RETRY_MIN);
-            self.schedule.at(due, Event::Requests(key, life));
+            self.schedule.at(due, Event::Requests(key, incarnation));
             return;
         };
         if self.now >= until {
-            self.scatter(key, if late { 1000 } else { 0 });
+            self.drop_in_flight(key, if late { 1000 } else { 0 });
             return self.notice(key, "peer was silent for too long");
         }
         link.retry = RETRY_MAX.min(2 * link.retry);
         let pause = self.rng.duration(link.retry / 2, link.retry);
         self.counters.retransmitted += 1;
         self.schedule
-            .at(self.now + pause, Event::Requests(key, life));
+            .at(self.now + pause, Event::Requests(key, incarnation));
     }
 
     /// A random timeout for a blocked connection.
-    pub(in crate::sim::net) fn patience(&self, passage: Passage) -> Duration {
+    pub(in crate::sim::net) fn time_limit(&self, passage: Passage) -> Duration {
         let (shortest, longest) = match passage {
             Passage::Late => SILENCE_LATE,
             _ => SILENCE,

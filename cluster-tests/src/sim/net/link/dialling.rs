@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::super::message::Served;
+use super::super::routes::Passage;
 use super::super::schedule::{Event, LinkStep};
 use super::super::state::State;
-use super::super::ways::Passage;
 use super::{LinkKey, Phase, bytes_of};
 
 /// A dial fails after this time, as in production.
@@ -19,31 +19,35 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from
 
 impl State {
     pub(super) fn dial_link(&mut self, key: LinkKey) {
-        let life = self.next_number();
+        let incarnation = self.next_number();
         let (from, to) = key.hosts();
-        let delay = self.ways.delay(&self.rng, from, to);
+        let delay = self.routes.delay(&self.rng, from, to);
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
-        link.life = life;
+        link.incarnation = incarnation;
         link.phase = Phase::Dialling;
-        let dialled = Event::Link(key, life, LinkStep::Dialled);
+        let dialled = Event::Link(key, incarnation, LinkStep::Dialled);
         self.schedule.at(self.now + delay, dialled);
-        let timeout = Event::Link(key, life, LinkStep::DialTimeout);
+        let timeout = Event::Link(key, incarnation, LinkStep::DialTimeout);
         self.schedule.at(self.now + DIAL, timeout);
     }
 
     /// Handles a link event, unless it is stale.
-    pub(in crate::sim::net) fn link_due(&mut self, key: LinkKey, life: u64, step: LinkStep) {
-        let Some(link) = self.links.get(&key).filter(|link| link.life == life) else {
+    pub(in crate::sim::net) fn link_due(&mut self, key: LinkKey, incarnation: u64, step: LinkStep) {
+        let Some(link) = self
+            .links
+            .get(&key)
+            .filter(|link| link.incarnation == incarnation)
+        else {
             return;
         };
         let dialling = matches!(link.phase, Phase::Dialling);
         let connected = matches!(link.phase, Phase::Open | Phase::Broken);
         match step {
             LinkStep::Broken if connected => self.notice(key, "connection reset"),
-            LinkStep::Dialled if dialling => self.link_dialled(key, life),
-            LinkStep::Opened if dialling => self.link_opened(key, life),
+            LinkStep::Dialled if dialling => self.link_dialled(key, incarnation),
+            LinkStep::Opened if dialling => self.link_opened(key, incarnation),
             LinkStep::Refused if dialling => {
                 self.counters.refused += 1;
                 self.dial_failed(key, "connection refused");
@@ -56,10 +60,10 @@ impl State {
         }
     }
 
-    pub(super) fn link_dialled(&mut self, key: LinkKey, life: u64) {
+    pub(super) fn link_dialled(&mut self, key: LinkKey, incarnation: u64) {
         let (from, to) = key.hosts();
-        let back = self.ways.delay(&self.rng, to, from);
-        let (after, step) = match self.ways.passage(from, to) {
+        let back = self.routes.delay(&self.rng, to, from);
+        let (after, step) = match self.routes.passage(from, to) {
             Passage::Blocked | Passage::Late => (DIAL_RETRY, LinkStep::Dialled),
             Passage::Reset => (back, LinkStep::Refused),
             Passage::Open if !self.is_served(key.to) => (back, LinkStep::Refused),
@@ -67,32 +71,32 @@ impl State {
             Passage::Open => (3 * back, LinkStep::Opened),
         };
         let due = self.now + after;
-        self.schedule.at(due, Event::Link(key, life, step));
+        self.schedule.at(due, Event::Link(key, incarnation, step));
     }
 
-    pub(super) fn link_opened(&mut self, key: LinkKey, life: u64) {
+    pub(super) fn link_opened(&mut self, key: LinkKey, incarnation: u64) {
         let (from, to) = key.hosts();
-        match self.ways.passage(to, from) {
+        match self.routes.passage(to, from) {
             Passage::Open => {}
             Passage::Reset => return self.dial_failed(key, "connection reset"),
             Passage::Blocked | Passage::Late => {
                 let due = self.now + DIAL_RETRY;
                 self.schedule
-                    .at(due, Event::Link(key, life, LinkStep::Opened));
+                    .at(due, Event::Link(key, incarnation, LinkStep::Opened));
                 return;
             }
         }
-        let peer_life = self.host(to).life;
+        let peer_incarnation = self.host(to).incarnation;
         let peer_features = self.host(to).served.as_ref().map_or(0, Served::features);
         let class = key.class;
-        let note = format_args!("{from}>{to} {class:?} opens {life}");
+        let note = format_args!("{from}>{to} {class:?} opens {incarnation}");
         self.trace.note(self.now, "net", note);
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
         link.phase = Phase::Open;
         link.opened = self.now;
-        link.peer_life = peer_life;
+        link.peer_incarnation = peer_incarnation;
         link.peer_features = peer_features;
         link.stalled_until = None;
         link.silent_until = None;

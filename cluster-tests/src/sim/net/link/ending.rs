@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kelp_raft::NodeId;
 
 use super::super::datagram::OVERTAKEN;
-use super::super::message::Ghost;
+use super::super::message::Stray;
 use super::super::schedule::{Event, LinkStep};
 use super::super::state::State;
 use super::{Link, LinkKey, Phase, SILENCE};
@@ -19,10 +19,10 @@ const LIFE_MIN: Duration = Duration::from_secs(1);
 const UNNOTICED_MAX: Duration = Duration::from_secs(1);
 
 /// How much later a request may come whose connection is gone.
-const GHOST_MAX: Duration = Duration::from_secs(3);
+const STRAY_DELAY_MAX: Duration = Duration::from_secs(3);
 
 /// Probability that a request in flight is still delivered after its connection broke.
-const GHOSTS_PERMILLE: u64 = 500;
+const STRAYS_PERMILLE: u64 = 500;
 
 /// Breaks, of a thousand, that the end that sends notices after a round trip.
 const SOON_PERMILLE: u64 = 500;
@@ -33,27 +33,27 @@ impl State {
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
-        let Some(sent) = link.on_way.pop_back() else {
+        let Some(sent) = link.in_flight.pop_back() else {
             return;
         };
         link.waiting_bytes -= sent.request.len();
-        self.haunt(key, sent.request, OVERTAKEN);
+        self.send_stray(key, sent.request, OVERTAKEN);
     }
 
     /// Schedules a stray request with a random extra delay of up to `within`.
-    pub(super) fn haunt(&mut self, key: LinkKey, bytes: Bytes, within: Duration) {
+    pub(super) fn send_stray(&mut self, key: LinkKey, bytes: Bytes, within: Duration) {
         let (from, to) = key.hosts();
-        let delay = self.ways.delay(&self.rng, from, to);
+        let delay = self.routes.delay(&self.rng, from, to);
         let due = self.now + delay + self.rng.duration(Duration::ZERO, within);
         let copy = false;
-        let ghost = Ghost { key, bytes, copy };
-        self.schedule.at(due, Event::Ghost(Box::new(ghost)));
+        let stray = Stray { key, bytes, copy };
+        self.schedule.at(due, Event::Stray(Box::new(stray)));
     }
 
     /// Breaks a connection. The dialling side notices later.
-    pub(in crate::sim::net) fn lose_connection(&mut self, key: LinkKey, life: u64) {
+    pub(in crate::sim::net) fn lose_connection(&mut self, key: LinkKey, incarnation: u64) {
         let (from, to) = key.hosts();
-        let soon = 2 * self.ways.delay(&self.rng, from, to);
+        let soon = 2 * self.routes.delay(&self.rng, from, to);
         let notice = if self.rng.chance(SOON_PERMILLE) {
             soon
         } else {
@@ -62,24 +62,24 @@ impl State {
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
-        if !link.carries(life) {
+        if !link.carries(incarnation) {
             return;
         }
         link.phase = Phase::Broken;
         let step = LinkStep::Broken;
         self.schedule
-            .at(self.now + notice, Event::Link(key, life, step));
-        self.scatter(key, GHOSTS_PERMILLE);
+            .at(self.now + notice, Event::Link(key, incarnation, step));
+        self.drop_in_flight(key, STRAYS_PERMILLE);
     }
 
     /// Loses each in-flight request of a broken connection, or delivers it as a stray request.
-    pub(super) fn scatter(&mut self, key: LinkKey, ghosts_permille: u64) {
+    pub(super) fn drop_in_flight(&mut self, key: LinkKey, strays_permille: u64) {
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
-        for sent in link.take_on_way() {
-            if self.rng.chance(ghosts_permille) {
-                self.haunt(key, sent.request, GHOST_MAX);
+        for sent in link.take_in_flight() {
+            if self.rng.chance(strays_permille) {
+                self.send_stray(key, sent.request, STRAY_DELAY_MAX);
             } else {
                 self.counters.lost += 1;
             }
@@ -88,7 +88,7 @@ impl State {
 
     /// The owner of a link learns that its connection is gone.
     pub(in crate::sim::net) fn notice(&mut self, key: LinkKey, reason: &str) {
-        self.scatter(key, 0);
+        self.drop_in_flight(key, 0);
         let Some(link) = self.links.get_mut(&key) else {
             return;
         };
@@ -98,17 +98,17 @@ impl State {
         } else {
             link.failures + 1
         };
-        let life = link.life;
+        let incarnation = link.incarnation;
         self.counters.broken += 1;
         let LinkKey { from, to, class } = key;
-        let note = format_args!("n{from}>n{to} {class:?} breaks {life}");
+        let note = format_args!("n{from}>n{to} {class:?} breaks {incarnation}");
         self.trace.note(self.now, "net", note);
         let phase = self.phase_after_failure(key, reason);
         self.fail_calls(key, phase, reason);
     }
 
     /// Ends all links of a node whose process is gone. What it sent may still arrive.
-    pub(in crate::sim::net) fn end_links_of(&mut self, node: NodeId, dark: bool) {
+    pub(in crate::sim::net) fn end_links_of(&mut self, node: NodeId, unpowered: bool) {
         let of_node: Vec<_> = self
             .links
             .keys()
@@ -119,16 +119,16 @@ impl State {
             let Some(mut link) = self.links.remove(&key) else {
                 continue;
             };
-            let outlives = self.rng.chance(GHOSTS_PERMILLE);
-            for sent in link.take_on_way() {
+            let outlives = self.rng.chance(STRAYS_PERMILLE);
+            for sent in link.take_in_flight() {
                 let bytes = sent.request;
-                let ghost = Box::new(Ghost {
+                let stray = Box::new(Stray {
                     key,
                     bytes,
                     copy: false,
                 });
                 if outlives {
-                    self.schedule.at(sent.due, Event::Ghost(ghost));
+                    self.schedule.at(sent.due, Event::Stray(stray));
                 } else {
                     self.counters.lost += 1;
                 }
@@ -136,24 +136,24 @@ impl State {
             self.effects.abandon(link.take_calls());
             self.effects.abandon(link.take_queue());
         }
-        self.end_links_to(node, dark);
+        self.end_links_to(node, unpowered);
     }
 
     /// Lets the peers of a node find out that it is gone.
-    pub(in crate::sim::net) fn end_links_to(&mut self, node: NodeId, dark: bool) {
+    pub(in crate::sim::net) fn end_links_to(&mut self, node: NodeId, unpowered: bool) {
         let to_node =
-            |(key, link): (&LinkKey, &Link)| (key.to == node).then_some((*key, link.life));
+            |(key, link): (&LinkKey, &Link)| (key.to == node).then_some((*key, link.incarnation));
         let links: Vec<_> = self.links.iter().filter_map(to_node).collect();
-        for (key, life) in links {
+        for (key, incarnation) in links {
             let (from, to) = key.hosts();
-            let after = if dark {
+            let after = if unpowered {
                 self.rng.duration(SILENCE.0, SILENCE.1)
             } else {
-                self.ways.delay(&self.rng, to, from)
+                self.routes.delay(&self.rng, to, from)
             };
             let due = self.now + after;
             self.schedule
-                .at(due, Event::Link(key, life, LinkStep::Broken));
+                .at(due, Event::Link(key, incarnation, LinkStep::Broken));
         }
     }
 
@@ -162,14 +162,14 @@ impl State {
         let between = |(key, link): (&LinkKey, &Link)| {
             let hosts = key.hosts();
             let between = hosts == (first, second) || hosts == (second, first);
-            between.then_some((*key, link.life))
+            between.then_some((*key, link.incarnation))
         };
         let links: Vec<_> = self.links.iter().filter_map(between).collect();
-        for (key, life) in links {
+        for (key, incarnation) in links {
             let (from, to) = key.hosts();
-            let due = self.now + self.ways.delay(&self.rng, to, from);
+            let due = self.now + self.routes.delay(&self.rng, to, from);
             self.schedule
-                .at(due, Event::Link(key, life, LinkStep::Broken));
+                .at(due, Event::Link(key, incarnation, LinkStep::Broken));
         }
     }
 }

@@ -40,7 +40,7 @@ impl Drop for Caller {
 }
 
 #[test]
-fn whoever_is_woken_or_dropped_may_call_the_network() {
+fn wakers_may_call_the_network_on_wake_and_drop() {
     let world = World::new(1);
     let transport = world.transport(node(2));
     let listener = transport

@@ -3,7 +3,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::{World, address, node, storm};
-use crate::sim::{Cut, Weather};
+use crate::sim::{Cut, NetProfile};
 
 type Received = Arc<Mutex<Vec<u16>>>;
 
@@ -36,9 +36,9 @@ fn flood(world: &mut World, count: u16) -> Received {
 }
 
 #[test]
-fn weather_loses_repeats_and_reorders_datagrams() {
+fn datagrams_are_lost_duplicated_and_reordered() {
     let mut world = World::new(1);
-    world.network.set_weather(storm(100));
+    world.network.set_profile(storm(100));
     let received = flood(&mut world, 2_000);
     world.run(Duration::from_secs(4));
     let received = received.lock().unwrap();
@@ -68,7 +68,7 @@ fn datagrams_vanish_in_a_silent_cut() {
 #[test]
 fn datagrams_of_a_late_cut_come_after_the_heal_out_of_order() {
     let mut world = World::new(1);
-    world.network.set_weather(Weather::CALM);
+    world.network.set_profile(NetProfile::CALM);
     world.network.cut(node(1), node(2), Cut::Late);
     let received = flood(&mut world, 50);
     world.run(Duration::from_secs(1));

@@ -97,10 +97,10 @@ fn a_lost_packet_holds_up_the_link_but_no_order_is_broken_while_it_lives() {
     let mut unbroken = 0;
     for seed in 0..12 {
         let mut world = World::new(seed);
-        let mut weather = storm(0);
-        weather.loss_permille = 60;
-        weather.reorder_permille = 60;
-        world.network.set_weather(weather);
+        let mut profile = storm(0);
+        profile.loss_permille = 60;
+        profile.reorder_permille = 60;
+        world.network.set_profile(profile);
         let seen = serve(&mut world, 2);
         let calls = call_in_turn(&mut world, 40, DEADLINE);
         world.finish(calls, DEADLINE);
@@ -118,7 +118,7 @@ fn storms_bring_copies_and_late_requests_and_no_reply_to_a_wrong_call() {
     let (mut copies, mut overtaken, mut failed) = (0, 0, 0);
     for seed in 0..12 {
         let mut world = World::new(seed);
-        world.network.set_weather(storm(10));
+        world.network.set_profile(storm(10));
         let seen = serve(&mut world, 2);
         let calls = call_in_turn(&mut world, 400, DEADLINE);
         let replies = world.finish(calls, DEADLINE);
@@ -276,7 +276,7 @@ fn calls_to_a_killed_process_are_lost_then_unreachable() {
 }
 
 #[test]
-fn calls_to_a_dark_machine_hang_until_somebody_gives_up() {
+fn calls_to_an_unpowered_machine_time_out() {
     let mut world = World::new(1);
     let _seen = serve(&mut world, 2);
     let warm = call_in_turn(&mut world, 1, DEADLINE);
@@ -333,7 +333,7 @@ fn a_refused_request_closes_the_connection() {
 }
 
 #[test]
-fn a_dead_life_of_a_node_reaches_nobody() {
+fn the_bus_of_a_dead_process_reaches_no_peer() {
     let mut world = World::new(1);
     let _seen = serve(&mut world, 2);
     let old = bus(&world, 1);
@@ -349,7 +349,7 @@ fn a_dead_life_of_a_node_reaches_nobody() {
 #[test]
 fn nothing_is_kept_when_all_is_quiet() {
     let mut world = World::new(9);
-    world.network.set_weather(storm(30));
+    world.network.set_profile(storm(30));
     let _seen = serve(&mut world, 2);
     let calls = call_in_turn(&mut world, 500, Duration::from_secs(2));
     world.run(Duration::from_millis(400));

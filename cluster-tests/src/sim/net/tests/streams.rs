@@ -7,14 +7,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::{World, address, node, storm};
 use crate::sim::{Cut, Death, Host, SimRng};
 
-const PATIENCE: Duration = Duration::from_mins(10);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 fn listener(world: &mut World, host: Host) -> Box<dyn Listener> {
     let transport = world.transport(host);
     let listening = world.spawn(host, async move {
         transport.listen(address(host, 4801)).await.unwrap()
     });
-    world.finish(listening, PATIENCE)
+    world.finish(listening, TIMEOUT)
 }
 
 /// A stream from the first machine to the second, dialled by name.
@@ -24,8 +24,8 @@ fn connected(world: &mut World, from: Host, to: Host) -> (BoxStream, BoxStream) 
     let transport = world.transport(from);
     let name = format!("{to}:4801");
     let dialling = world.spawn(from, async move { transport.connect(&name).await.unwrap() });
-    let dialled = world.finish(dialling, PATIENCE);
-    (dialled, world.finish(accepting, PATIENCE))
+    let dialled = world.finish(dialling, TIMEOUT);
+    (dialled, world.finish(accepting, TIMEOUT))
 }
 
 fn pattern(length: usize) -> Vec<u8> {
@@ -55,11 +55,11 @@ async fn read_to_end(mut stream: impl AsyncReadExt + Unpin) -> Vec<u8> {
 }
 
 #[test]
-fn bytes_arrive_whole_and_in_order_in_any_weather() {
+fn bytes_arrive_intact_and_in_order_despite_packet_faults() {
     for seed in 0..24 {
         let mut world = World::coarse(seed);
         let rng = SimRng::new(seed).fork("test");
-        world.network.set_weather(storm(rng.below(200)));
+        world.network.set_profile(storm(rng.below(200)));
         let (near, far) = connected(&mut world, node(1), node(2));
         let (near_read, near_write) = tokio::io::split(near);
         let (far_read, far_write) = tokio::io::split(far);
@@ -81,8 +81,8 @@ fn bytes_arrive_whole_and_in_order_in_any_weather() {
             world.network.heal(from, to);
             world.run(rng.duration(Duration::ZERO, Duration::from_millis(500)));
         }
-        assert!(world.finish(received, PATIENCE) == sent, "seed {seed}");
-        assert!(world.finish(received_back, PATIENCE) == back, "seed {seed}");
+        assert!(world.finish(received, TIMEOUT) == sent, "seed {seed}");
+        assert!(world.finish(received_back, TIMEOUT) == back, "seed {seed}");
     }
 }
 
@@ -134,7 +134,7 @@ fn a_dial_waits_out_a_silent_cut_and_fails_in_the_end() {
     world.network.cut(node(1), node(2), Cut::Silent);
     let transport = world.transport(node(1));
     let dialling = world.spawn(node(1), async move { transport.connect("n2:4801").await });
-    let error = world.finish(dialling, PATIENCE).err().unwrap();
+    let error = world.finish(dialling, TIMEOUT).err().unwrap();
     assert_eq!(error.kind(), ErrorKind::TimedOut);
 }
 
@@ -179,7 +179,7 @@ fn a_writer_waits_when_the_reader_does_not_read() {
         world.run(Duration::from_secs(30));
         assert!(!sending.is_finished());
         let received = world.spawn(node(2), read_to_end(far));
-        assert!(world.finish(received, PATIENCE) == bytes);
+        assert!(world.finish(received, TIMEOUT) == bytes);
     }
 }
 
@@ -191,7 +191,7 @@ fn what_was_sent_before_a_close_arrives() {
         near.write_all(b"last words").await.unwrap();
     });
     let received = world.spawn(node(2), read_to_end(far));
-    assert_eq!(world.finish(received, PATIENCE), b"last words");
+    assert_eq!(world.finish(received, TIMEOUT), b"last words");
 }
 
 #[test]
@@ -202,11 +202,11 @@ fn a_close_with_unread_bytes_resets_the_other_side() {
         near.write_all(b"unread").await.unwrap();
         near
     });
-    let mut near = world.finish(writing, PATIENCE);
+    let mut near = world.finish(writing, TIMEOUT);
     world.run(Duration::from_millis(5));
     drop(far);
     let reading = world.spawn(node(1), async move { near.read_u8().await });
-    let error = world.finish(reading, PATIENCE).unwrap_err();
+    let error = world.finish(reading, TIMEOUT).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionReset);
 }
 
@@ -244,7 +244,7 @@ fn streams_of_a_killed_process_end_and_its_ports_refuse() {
 }
 
 #[test]
-fn streams_to_a_dark_machine_hang_until_it_is_back_or_somebody_gives_up() {
+fn streams_to_an_unpowered_machine_hang_until_restart_or_timeout() {
     let mut world = World::coarse(3);
     let (mut near, far) = connected(&mut world, node(1), node(2));
     let (mut idle, far_idle) = connected(&mut world, node(3), node(2));
@@ -272,7 +272,7 @@ fn streams_to_a_dark_machine_hang_until_it_is_back_or_somebody_gives_up() {
 #[test]
 fn connections_are_forgotten_when_both_ends_are_gone() {
     let mut world = World::coarse(5);
-    world.network.set_weather(storm(50));
+    world.network.set_profile(storm(50));
     for round in 0..20 {
         let (mut near, far) = connected(&mut world, node(1), node(2));
         world.spawn(node(1), async move {
@@ -292,7 +292,7 @@ fn connections_are_forgotten_when_both_ends_are_gone() {
 #[test]
 fn a_machine_reaches_itself_whatever_is_cut() {
     let mut world = World::new(1);
-    world.network.set_weather(storm(900));
+    world.network.set_profile(storm(900));
     world.network.cut(node(1), node(1), Cut::Silent);
     let (mut near, far) = connected(&mut world, node(1), node(1));
     world.spawn(

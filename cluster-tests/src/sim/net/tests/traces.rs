@@ -10,7 +10,7 @@ use crate::sim::{Cut, Death, SimRng};
 fn run(seed: u64) -> (u64, u64) {
     let mut world = World::new(seed);
     let rng = SimRng::new(seed).fork("plan");
-    world.network.set_weather(storm(rng.below(100)));
+    world.network.set_profile(storm(rng.below(100)));
     for id in 1..=3 {
         let transport = world.transport(node(id));
         world.spawn(node(id), async move {
@@ -41,8 +41,8 @@ fn run(seed: u64) -> (u64, u64) {
         });
     }
     for _ in 0..10 {
-        let ways = [1, 2, 3].map(node);
-        let (from, to) = (*rng.pick(&ways), *rng.pick(&ways));
+        let routes = [1, 2, 3].map(node);
+        let (from, to) = (*rng.pick(&routes), *rng.pick(&routes));
         let cut = *rng.pick(&[Cut::Silent, Cut::Late, Cut::Reset]);
         world.network.cut(from, to, cut);
         world.run(Duration::from_millis(200));

@@ -98,7 +98,7 @@ fn peers_shake_hands_and_call_in_simulated_time() {
 #[test]
 fn calls_come_through_a_storm_in_order() {
     let mut world = World::new(2);
-    world.network.set_weather(storm(20));
+    world.network.set_profile(storm(20));
     let dialler = start(&mut world, 1, 1, WALL);
     let server = start(&mut world, 2, 2, WALL);
     let calls: Vec<_> = (0..200)

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use kelp_seams::Monotonic;
 
-use super::judge;
+use super::verify;
 use crate::history::{History, Operation, Outcome, ProcessId, Reply, Seen};
 
 const KEY: Bytes = Bytes::from_static(b"list/1");
@@ -27,15 +27,15 @@ fn read(history: &History, value: &'static str) {
     call(history, Operation::Read { key: KEY }, outcome);
 }
 
-fn judged(story: impl FnOnce(&History)) -> Result<(), String> {
+fn checked(scenario: impl FnOnce(&History)) -> Result<(), String> {
     let history = History::new();
-    story(&history);
-    history.with_calls(|calls| judge(calls, "list/"))
+    scenario(&history);
+    history.with_calls(|calls| verify(calls, "list/"))
 }
 
 #[test]
 fn a_list_in_which_each_append_has_its_place_is_good() {
-    let good = judged(|history| {
+    let good = checked(|history| {
         append(history, "a;", Some(2));
         append(history, "b;", None);
         read(history, "a;");
@@ -47,7 +47,7 @@ fn a_list_in_which_each_append_has_its_place_is_good() {
 
 #[test]
 fn an_append_that_is_there_twice_is_found() {
-    let bad = judged(|history| {
+    let bad = checked(|history| {
         append(history, "a;", Some(2));
         read(history, "a;a;");
     });
@@ -56,12 +56,12 @@ fn an_append_that_is_there_twice_is_found() {
 
 #[test]
 fn a_lost_append_is_found_whether_it_was_ever_seen_or_not() {
-    let never_seen = judged(|history| {
+    let never_seen = checked(|history| {
         append(history, "a;", Some(2));
         read(history, "");
     });
     assert!(never_seen.is_err());
-    let seen_and_lost = judged(|history| {
+    let seen_and_lost = checked(|history| {
         append(history, "a;", Some(2));
         read(history, "a;");
         read(history, "");
@@ -71,7 +71,7 @@ fn a_lost_append_is_found_whether_it_was_ever_seen_or_not() {
 
 #[test]
 fn reads_of_two_different_lists_are_found() {
-    let bad = judged(|history| {
+    let bad = checked(|history| {
         append(history, "a;", None);
         append(history, "b;", None);
         read(history, "a;");
@@ -82,7 +82,7 @@ fn reads_of_two_different_lists_are_found() {
 
 #[test]
 fn a_read_of_what_was_appended_later_is_found() {
-    let bad = judged(|history| {
+    let bad = checked(|history| {
         read(history, "a;");
         append(history, "a;", Some(2));
     });

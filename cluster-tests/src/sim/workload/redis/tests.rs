@@ -56,7 +56,7 @@ fn what_is_no_reply_is_refused() {
 }
 
 #[test]
-fn only_a_doubt_of_the_node_leaves_a_refused_command_open() {
+fn only_indoubt_errors_have_an_unknown_outcome() {
     let refused = |text: &str| RedisError::Refused {
         endpoint: String::new(),
         text: text.to_owned(),

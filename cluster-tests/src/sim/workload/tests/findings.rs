@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use super::local::{LocalNetwork, VirtualClock};
 use crate::history::{Change, Operation, Outcome, Page, ProcessId, Record, Reply, Seen};
 use crate::sim::SimRng;
-use crate::sim::workload::{Frame, FrameParts, named, range};
+use crate::sim::workload::{Env, EnvParts, named, range};
 
-fn frame() -> Frame {
+fn env() -> Env {
     let network = LocalNetwork::default();
-    Frame::new(FrameParts {
+    Env::new(EnvParts {
         transports: Arc::new(move |_| Arc::new(network.clone())),
         nodes: vec![NodeId::new(1)],
         clients: 1,
@@ -33,18 +33,18 @@ fn text(text: &'static str) -> Bytes {
 
 /// Runs a workload's check on these sequential calls.
 fn check(workload: &str, calls: Vec<(Operation, Outcome)>) -> Result<(), String> {
-    let frame = frame();
+    let env = env();
     let now = Monotonic::default();
     for (operation, outcome) in calls {
-        let history = frame.history();
+        let history = env.history();
         let call = history.invoke(now, ProcessId::new(1), None, operation);
         history.finish(call, now, outcome);
     }
     let workload = named(workload).unwrap();
-    workload.check(&frame).map_err(|violation| violation.text)
+    workload.check(&env).map_err(|violation| violation.text)
 }
 
-fn told(seen: Seen) -> Outcome {
+fn succeeded(seen: Seen) -> Outcome {
     Outcome::Ok(Reply::new(seen))
 }
 
@@ -61,7 +61,7 @@ fn write(key: &'static str, value: &'static str) -> Operation {
 
 fn read(key: &'static str, value: &'static str) -> (Operation, Outcome) {
     let seen = Seen::Value(Some(text(value)));
-    (Operation::Read { key: text(key) }, told(seen))
+    (Operation::Read { key: text(key) }, succeeded(seen))
 }
 
 fn scan(page: Page, keys: &[&'static str]) -> (Operation, Outcome) {
@@ -75,14 +75,14 @@ fn scan(page: Page, keys: &[&'static str]) -> (Operation, Outcome) {
         records,
         more: false,
     };
-    (Operation::Scan(page), told(seen))
+    (Operation::Scan(page), succeeded(seen))
 }
 
 #[test]
-fn set_finds_lost_elements_and_elements_of_nobody() {
+fn set_finds_lost_and_phantom_elements() {
     let set = || range::prefixed("set/0000/");
     let (a, b) = ("set/0000/a", "set/0000/b");
-    let added = |key| (write(key, "v"), told(Seen::Done));
+    let added = |key| (write(key, "v"), succeeded(Seen::Done));
     assert_eq!(check("set", vec![added(a), scan(set(), &[a])]), Ok(()));
     assert!(check("set", vec![added(a), scan(set(), &[])]).is_err());
     assert!(check("set", vec![added(a), scan(set(), &[a, b])]).is_err());
@@ -100,7 +100,7 @@ fn counter_finds_sums_that_no_additions_make() {
         let key = text("counter/1");
         (Operation::Increment { key, delta }, outcome)
     };
-    let left = |number| told(Seen::Number(number));
+    let left = |number| succeeded(Seen::Number(number));
     let found = |value| read("counter/1", value);
     let good = vec![add(2, left(2)), add(3, unknown()), found("2"), found("5")];
     assert_eq!(check("counter", good), Ok(()));
@@ -130,7 +130,7 @@ fn batches_finds_half_of_a_batch() {
         let values = values.map(|value| value.map(text)).to_vec();
         (
             Operation::ReadMany { keys: keys() },
-            told(Seen::Values(values)),
+            succeeded(Seen::Values(values)),
         )
     };
     let whole = vec![many([Some("a"), Some("a")]), many([None, None])];
@@ -139,7 +139,7 @@ fn batches_finds_half_of_a_batch() {
     assert!(check("batches", vec![many([Some("a"), Some("b")])]).is_err());
     let delete = |key| Change::Delete { key };
     let deleted = Operation::Batch(keys().into_iter().map(delete).collect());
-    assert!(check("batches", vec![(deleted, told(Seen::Deleted(1)))]).is_err());
+    assert!(check("batches", vec![(deleted, succeeded(Seen::Deleted(1)))]).is_err());
 }
 
 #[test]

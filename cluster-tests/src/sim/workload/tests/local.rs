@@ -115,7 +115,7 @@ impl Transport for LocalNetwork {
         let listening = self.listening.lock().unwrap();
         let sent = listening
             .get(&address)
-            .map(|door| door.send(Box::new(there)));
+            .map(|any_client| any_client.send(Box::new(there)));
         let connected = match sent {
             Some(Ok(())) => Ok(Box::new(here) as BoxStream),
             _ => Err(io::Error::from(io::ErrorKind::ConnectionRefused)),

@@ -13,7 +13,7 @@ use super::damage::{DamageDone, FileClass};
 
 /// The limit on damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AtlasMode {
+pub enum DamageMode {
     /// A majority of voters stays intact, so the cluster must recover.
     Recover,
     /// No limit: the cluster may halt, but must not return wrong results.
@@ -31,15 +31,15 @@ pub enum Expectation {
 
 /// The voters of a cluster and their damaged files.
 #[derive(Clone, Debug)]
-pub struct FaultAtlas {
-    mode: AtlasMode,
+pub struct DamageBudget {
+    mode: DamageMode,
     voters: BTreeSet<NodeId>,
     damaged: BTreeMap<NodeId, BTreeSet<PathBuf>>,
 }
 
-impl FaultAtlas {
+impl DamageBudget {
     /// A cluster without damage.
-    pub fn new(mode: AtlasMode, voters: impl IntoIterator<Item = NodeId>) -> Self {
+    pub fn new(mode: DamageMode, voters: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             mode,
             voters: voters.into_iter().collect(),
@@ -57,8 +57,8 @@ impl FaultAtlas {
         // Where the damage is makes no difference yet: each class makes a node leave.
         let _ = class;
         match self.mode {
-            AtlasMode::HaltNotLie => true,
-            AtlasMode::Recover => self.is_minority(self.harmed().chain([node])),
+            DamageMode::HaltNotLie => true,
+            DamageMode::Recover => self.is_minority(self.harmed().chain([node])),
         }
     }
 

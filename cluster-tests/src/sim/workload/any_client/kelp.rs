@@ -9,16 +9,16 @@ use kelp_client::{
 };
 use kelp_raft::Revision;
 
-use super::{Senseless, after};
+use super::{InvalidReply, after};
 use crate::history::{Change, Condition, Operation, Outcome, Page, Record, Reply, Seen, Step};
 
 pub(super) async fn ask(
     client: &Client,
     operation: &Operation,
-    patience: Duration,
-) -> Result<Outcome, Senseless> {
+    time_limit: Duration,
+) -> Result<Outcome, InvalidReply> {
     let options = RequestOptions {
-        timeout: Some(patience),
+        timeout: Some(time_limit),
         ..RequestOptions::default()
     };
     let result = match operation {
@@ -67,10 +67,10 @@ pub(super) async fn ask(
         Ok(reply) => Ok(Outcome::Ok(reply)),
         Err(error) => {
             let (executed, text) = (error.executed(), error.to_string());
-            let is_senseless = matches!(error, ClientError::UnexpectedReply { .. });
+            let is_invalid = matches!(error, ClientError::UnexpectedReply { .. });
             // A write whose reply was forgotten is answered as executed, without a revision.
-            if is_senseless && executed != Executed::Yes {
-                return Err(Senseless(text));
+            if is_invalid && executed != Executed::Yes {
+                return Err(InvalidReply(text));
             }
             Ok(after(operation.is_write(), executed, text))
         }

@@ -6,7 +6,7 @@ use crate::sim::SimRng;
 
 /// Latency and packet fault rates. Rates are per thousand packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weather {
+pub struct NetProfile {
     /// Minimum latency.
     pub delay_min: Duration,
     /// Maximum latency of a packet without a fault.
@@ -20,7 +20,7 @@ pub struct Weather {
     pub reorder_permille: u64,
 }
 
-impl Weather {
+impl NetProfile {
     /// A good network within a data centre: nothing is lost, 0.2 to 0.5 ms.
     pub const CALM: Self = Self {
         delay_min: Duration::from_micros(200),
@@ -39,7 +39,7 @@ impl Weather {
     }
 }
 
-impl Default for Weather {
+impl Default for NetProfile {
     fn default() -> Self {
         Self::CALM
     }

@@ -16,7 +16,7 @@ use crate::history::{Operation, Outcome};
 
 /// A reply that violates the protocol, which is always a bug in the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Senseless(pub String);
+pub struct InvalidReply(pub String);
 
 /// The outcome of an operation that returned an error.
 fn after(is_write: bool, executed: Executed, reason: String) -> Outcome {
@@ -28,7 +28,7 @@ fn after(is_write: bool, executed: Executed, reason: String) -> Outcome {
 }
 
 /// A client of any of the supported kinds.
-pub enum Door {
+pub enum AnyClient {
     /// The Rust client.
     Kelp(Client),
     /// A Redis client.
@@ -37,7 +37,7 @@ pub enum Door {
     Raw(RawClient),
 }
 
-impl Door {
+impl AnyClient {
     /// Whether this client supports `operation`.
     pub fn can(&self, operation: &Operation) -> bool {
         match self {
@@ -61,13 +61,13 @@ impl Door {
     pub async fn ask(
         &mut self,
         operation: &Operation,
-        patience: Duration,
-    ) -> Result<Outcome, Senseless> {
+        time_limit: Duration,
+    ) -> Result<Outcome, InvalidReply> {
         match self {
-            Self::Kelp(client) => kelp::ask(client, operation, patience).await,
-            Self::Redis(client) => redis::ask(client, operation, patience).await,
+            Self::Kelp(client) => kelp::ask(client, operation, time_limit).await,
+            Self::Redis(client) => redis::ask(client, operation, time_limit).await,
             Self::Raw(client) => Ok(match operation {
-                Operation::Write { key, value } => client.put(key, value, patience).await,
+                Operation::Write { key, value } => client.put(key, value, time_limit).await,
                 other => Outcome::Fail(format!("nobody sends a {} badly", other.kind())),
             }),
         }

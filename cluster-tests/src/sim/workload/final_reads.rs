@@ -8,15 +8,15 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::Violation;
-use super::crew::Crew;
-use super::frame::Frame;
+use super::env::Env;
+use super::factory::ClientFactory;
 use crate::history::{Operation, Outcome};
 
 /// Time limit for all final reads. The cluster is healed, but may still be electing or catching up.
 const TIME_MAX: Duration = Duration::from_secs(30);
 
 /// How long one read waits for its answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Pause after a read without answer.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -24,25 +24,25 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Reads these keys through each node, until it has answered.
 pub(super) fn read_all(
     workload: &'static str,
-    frame: &Frame,
+    env: &Env,
     keys: Vec<Bytes>,
 ) -> BoxFuture<'static, Result<(), Violation>> {
     let read = |key| Operation::Read { key };
-    ask_all_nodes(workload, frame, keys.into_iter().map(read).collect())
+    ask_all_nodes(workload, env, keys.into_iter().map(read).collect())
 }
 
 /// Runs the read-only `operations` on each node, with retries.
 pub(super) fn ask_all_nodes(
     workload: &'static str,
-    frame: &Frame,
+    env: &Env,
     operations: Vec<Operation>,
 ) -> BoxFuture<'static, Result<(), Violation>> {
-    let frame = frame.fork(workload).fork("finale");
+    let env = env.fork(workload).fork("finale");
     async move {
         let deadline = Instant::now() + TIME_MAX;
-        let mut crew = Crew::new(&frame);
-        for node in frame.whole_nodes() {
-            let mut process = crew.at(node).patient(PATIENCE);
+        let mut factory = ClientFactory::new(&env);
+        for node in env.healthy_nodes() {
+            let mut process = factory.at(node).with_timeout(TIMEOUT);
             for operation in &operations {
                 loop {
                     let reason = match process.ask(operation.clone()).await {

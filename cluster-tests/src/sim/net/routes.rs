@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Cut, Weather};
+use super::{Cut, NetProfile};
 use crate::sim::{Host, SimRng};
 
 /// From one machine to itself nothing is ever lost, and it takes this long.
-const LOOPBACK: Weather = Weather {
+const LOOPBACK: NetProfile = NetProfile {
     delay_min: Duration::from_micros(10),
     delay_max: Duration::from_micros(10),
-    ..Weather::CALM
+    ..NetProfile::CALM
 };
 
 /// Whether a packet gets through now.
@@ -27,28 +27,28 @@ pub(super) enum Passage {
 }
 
 #[derive(Default)]
-pub(super) struct Ways {
-    common: Weather,
-    own: BTreeMap<(Host, Host), Weather>,
+pub(super) struct Routes {
+    common: NetProfile,
+    own: BTreeMap<(Host, Host), NetProfile>,
     cuts: BTreeMap<(Host, Host), Cut>,
     /// Append bandwidth limits, in bytes per second.
     rates: BTreeMap<(Host, Host), u64>,
     /// Machines without power.
-    dark: BTreeSet<Host>,
+    unpowered: BTreeSet<Host>,
 }
 
-impl Ways {
-    pub(super) fn set_common(&mut self, weather: Weather) {
-        self.common = weather;
+impl Routes {
+    pub(super) fn set_common(&mut self, profile: NetProfile) {
+        self.common = profile;
     }
 
-    pub(super) fn common(&self) -> Weather {
+    pub(super) fn common(&self) -> NetProfile {
         self.common
     }
 
-    pub(super) fn set_own(&mut self, from: Host, to: Host, weather: Option<Weather>) {
-        match weather {
-            Some(weather) => self.own.insert((from, to), weather),
+    pub(super) fn set_own(&mut self, from: Host, to: Host, profile: Option<NetProfile>) {
+        match profile {
+            Some(profile) => self.own.insert((from, to), profile),
             None => self.own.remove(&(from, to)),
         };
     }
@@ -78,23 +78,23 @@ impl Ways {
         self.cuts.remove(&(from, to)).is_some()
     }
 
-    pub(super) fn cut_ways(&self) -> Vec<(Host, Host)> {
+    pub(super) fn cut_routes(&self) -> Vec<(Host, Host)> {
         self.cuts.keys().copied().collect()
     }
 
-    pub(super) fn darken(&mut self, host: Host) {
-        self.dark.insert(host);
+    pub(super) fn power_off(&mut self, host: Host) {
+        self.unpowered.insert(host);
     }
 
-    pub(super) fn lighten(&mut self, host: Host) {
-        self.dark.remove(&host);
+    pub(super) fn power_on(&mut self, host: Host) {
+        self.unpowered.remove(&host);
     }
 
     pub(super) fn passage(&self, from: Host, to: Host) -> Passage {
         if from == to {
             return Passage::Open;
         }
-        if self.dark.contains(&to) {
+        if self.unpowered.contains(&to) {
             return Passage::Blocked;
         }
         match self.cuts.get(&(from, to)) {
@@ -105,7 +105,7 @@ impl Ways {
         }
     }
 
-    pub(super) fn weather(&self, from: Host, to: Host) -> Weather {
+    pub(super) fn profile(&self, from: Host, to: Host) -> NetProfile {
         if from == to {
             return LOOPBACK;
         }
@@ -113,6 +113,6 @@ impl Ways {
     }
 
     pub(super) fn delay(&self, rng: &SimRng, from: Host, to: Host) -> Duration {
-        self.weather(from, to).delay(rng)
+        self.profile(from, to).delay(rng)
     }
 }

@@ -19,13 +19,13 @@ pub(super) struct Version {
 /// - The first version is "absent", at the start of the log.
 /// - Positions increase.
 #[derive(Clone, Debug)]
-pub(super) struct Life {
+pub(super) struct KeyVersions {
     versions: Vec<Version>,
     /// The versions with each value, in order; filled by `complete`.
     by_value: BTreeMap<Option<Bytes>, Vec<usize>>,
 }
 
-impl Life {
+impl KeyVersions {
     pub(super) fn new() -> Self {
         Self {
             versions: vec![Version {

@@ -7,7 +7,7 @@ use kelp_raft::Revision;
 use kelp_seams::Monotonic;
 
 use super::LogOrderReport;
-use super::places::{Places, told_place};
+use super::places::{Places, reported_place};
 use super::reads;
 use super::replay::Replay;
 use crate::call::{Call, CallId, ProcessId};
@@ -24,7 +24,7 @@ pub(super) struct Floor {
 /// Clocks in tests drift by at most 1/50.
 const DRIFT_DIVISOR: u64 = 50;
 
-pub(super) struct Judge<'a> {
+pub(super) struct Checker<'a> {
     pub(super) calls: &'a [Call],
     pub(super) replay: &'a Replay,
     pub(super) places: Places<'a>,
@@ -40,7 +40,7 @@ pub(super) struct Judge<'a> {
     report: LogOrderReport,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Checker<'a> {
     pub(super) fn new(calls: &'a [Call], replay: &'a Replay) -> Self {
         Self {
             calls,
@@ -55,12 +55,12 @@ impl<'a> Judge<'a> {
         }
     }
 
-    pub(super) fn judge(mut self) -> Result<LogOrderReport, Refused> {
-        self.find_told_places()?;
+    pub(super) fn check(mut self) -> Result<LogOrderReport, Refused> {
+        self.find_reported_places()?;
         self.find_lost_writes()?;
         self.walk()?;
         self.resolve_open_calls();
-        self.check_strangers()?;
+        self.check_unmatched_writes()?;
         let executed = self.replay.logged.iter();
         Ok(LogOrderReport {
             entries: self.replay.entries,
@@ -71,19 +71,19 @@ impl<'a> Judge<'a> {
     }
 
     /// Matches the writes whose replies carry a revision.
-    fn find_told_places(&mut self) -> Result<(), Refused> {
+    fn find_reported_places(&mut self) -> Result<(), Refused> {
         for call in self.calls {
-            let Some((told, reply)) = told_place(call).zip(call.reply()) else {
+            let Some((reported, reply)) = reported_place(call).zip(call.reply()) else {
                 continue;
             };
             let content = self.places.content(call.id);
             let write = self
                 .replay
-                .find(told)
+                .find(reported)
                 .filter(|write| Some(&self.replay.logged[*write].operation) == content)
-                .ok_or_else(|| self.not_at(call, told))?;
+                .ok_or_else(|| self.not_at(call, reported))?;
             if let Some(other) = self.places.owner(write) {
-                return Err(self.told_to_two(call, other, told));
+                return Err(self.duplicate_revision(call, other, reported));
             }
             if !self.replay.logged[write].expected.fits(reply) {
                 return Err(self.wrong_reply(call, write));
@@ -184,7 +184,7 @@ impl<'a> Judge<'a> {
         };
         let floor = self.floors[call.id.get()];
         let at = reads::earliest(self.replay, &call.operation, reply, floor.at)
-            .map_err(|misfit| self.misfit(call, &misfit, floor))?;
+            .map_err(|mismatch| self.mismatch(call, &mismatch, floor))?;
         self.raise(at, call.id);
         // Other reads do not report the log position they observed.
         if let Operation::Read { .. } | Operation::StaleRead { .. } = call.operation {
@@ -239,22 +239,22 @@ impl<'a> Judge<'a> {
     }
 
     /// Every write that changed a key of the history must belong to a call.
-    fn check_strangers(&self) -> Result<(), Refused> {
+    fn check_unmatched_writes(&self) -> Result<(), Refused> {
         let written: BTreeSet<&Bytes> = self
             .calls
             .iter()
             .filter(|call| call.operation.is_write())
             .flat_map(|call| call.operation.keys())
             .collect();
-        let stranger = (0..self.replay.logged.len()).find(|write| {
+        let unmatched_write = (0..self.replay.logged.len()).find(|write| {
             let logged = &self.replay.logged[*write];
             let keys = logged.operation.keys();
             self.places.owner(*write).is_none()
                 && logged.expected.changes()
                 && keys.iter().any(|key| written.contains(key))
         });
-        match stranger {
-            Some(write) => Err(self.stranger(write)),
+        match unmatched_write {
+            Some(write) => Err(self.unmatched_write(write)),
             None => Ok(()),
         }
     }

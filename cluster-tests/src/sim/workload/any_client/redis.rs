@@ -5,21 +5,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{Senseless, after};
+use super::{InvalidReply, after};
 use crate::history::{Change, Condition, Operation, Outcome, Reply, Seen};
 use crate::sim::workload::redis::{RedisClient, RespValue};
 
 pub(super) async fn ask(
     client: &mut RedisClient,
     operation: &Operation,
-    patience: Duration,
-) -> Result<Outcome, Senseless> {
+    time_limit: Duration,
+) -> Result<Outcome, InvalidReply> {
     let Some(command) = command(operation) else {
         let reason = format!("no command of Redis is a {}", operation.kind());
         return Ok(Outcome::Fail(reason));
     };
     let arguments: Vec<&[u8]> = command.iter().map(Bytes::as_ref).collect();
-    let called = client.call(&arguments, Instant::now() + patience).await;
+    let called = client.call(&arguments, Instant::now() + time_limit).await;
     let reply = match called {
         Ok(reply) => reply,
         Err(error) => {
@@ -30,7 +30,7 @@ pub(super) async fn ask(
     let seen = seen(operation, &reply).map(Reply::new);
     seen.map(Outcome::Ok).ok_or_else(|| {
         let kind = operation.kind();
-        Senseless(format!("{kind} was answered with {reply:?}"))
+        InvalidReply(format!("{kind} was answered with {reply:?}"))
     })
 }
 

@@ -58,7 +58,7 @@ const KILL_WITHIN_MILLIS: u64 = 1_500;
 
 /// The result of a run with membership changes.
 #[derive(Debug)]
-pub struct JourneyReport {
+pub struct MembershipReport {
     /// All writes together.
     pub ledger: Ledger,
     /// Increments of the shared counter.
@@ -86,8 +86,8 @@ struct ListedMember {
 ///
 /// # Errors
 /// When a step times out. A lost write is not an error but a violation in the report.
-pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<JourneyReport> {
-    let journey = Journey {
+pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<MembershipReport> {
+    let membership = MembershipRun {
         options,
         cluster: DevCluster::start(&options.program, &options.directory)?,
         counter: Bytes::from(format!("chaos/{:016x}/counter", options.seed)),
@@ -98,29 +98,29 @@ pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<Jo
     let mut violations = Vec::new();
     for (number, step) in (1_u64..).zip(STEPS) {
         let start = Instant::now();
-        let told = journey.leg(number, step).await;
-        let told = told.with_context(|| format!("step {number}, {step:?}"))?;
-        additions = additions.and(told.additions);
-        violations.extend(told.violations);
-        let count = told.ledger.acknowledged_count();
-        ledger.merge(told.ledger);
+        let result = membership.run_step(number, step).await;
+        let result = result.with_context(|| format!("step {number}, {step:?}"))?;
+        additions = additions.and(result.additions);
+        violations.extend(result.violations);
+        let count = result.ledger.acknowledged_count();
+        ledger.merge(result.ledger);
         say(&format!(
             "step {number}: {step:?}, members {:?}, killed {:?}, {} ms, {count} writes acknowledged",
-            told.members,
-            told.killed,
+            result.members,
+            result.killed,
             start.elapsed().as_millis(),
         ));
     }
-    let nodes = Nodes::connect(&journey.cluster)?;
+    let nodes = Nodes::connect(&membership.cluster)?;
     nodes.wait_until_equal(AGREEMENT_TIMEOUT).await?;
     for mut state in nodes.read_all().await? {
-        let sum = state.remove(&journey.counter);
-        violations.extend(additions.check(&journey.counter, sum.as_ref()).err());
+        let sum = state.remove(&membership.counter);
+        violations.extend(additions.check(&membership.counter, sum.as_ref()).err());
         violations.extend(ledger.check_all(&state));
     }
     let members = nodes.ids();
-    journey.cluster.stop()?;
-    Ok(JourneyReport {
+    membership.cluster.stop()?;
+    Ok(MembershipReport {
         ledger,
         additions,
         members,
@@ -128,14 +128,14 @@ pub async fn run(options: &ChaosOptions, mut say: impl FnMut(&str)) -> Result<Jo
     })
 }
 
-struct Journey<'a> {
+struct MembershipRun<'a> {
     options: &'a ChaosOptions,
     cluster: DevCluster,
     counter: Bytes,
     random: SeededRng,
 }
 
-struct Told {
+struct StepResult {
     ledger: Ledger,
     additions: Additions,
     violations: Vec<Violation>,
@@ -143,9 +143,9 @@ struct Told {
     killed: u16,
 }
 
-impl Journey<'_> {
+impl MembershipRun<'_> {
     /// Makes one step under load.
-    async fn leg(&self, number: u64, step: Step) -> Result<Told> {
+    async fn run_step(&self, number: u64, step: Step) -> Result<StepResult> {
         let nodes = Nodes::connect(&self.cluster)?;
         let (end, ended) = watch::channel(false);
         let options = ChaosOptions {
@@ -159,13 +159,13 @@ impl Journey<'_> {
             let writer = Writer::new(&options, number, &nodes, progress, ended.clone())?;
             writers.spawn(writer.run());
         }
-        let adder = Additions::run(nodes.patient_client()?, self.counter.clone(), ended);
+        let adder = Additions::run(nodes.retrying_client()?, self.counter.clone(), ended);
         let adder = tokio::spawn(adder);
         sleep(options.calm).await;
         let (members, killed) = tokio::try_join!(self.change(step), self.kill_one())?;
         sleep(options.calm).await;
         end.send_replace(true);
-        let mut told = Told {
+        let mut result = StepResult {
             ledger: Ledger::new(),
             additions: adder.await?,
             violations: Vec::new(),
@@ -174,10 +174,10 @@ impl Journey<'_> {
         };
         while let Some(writer) = writers.join_next().await {
             let (ledger, wrong) = writer??;
-            told.ledger.merge(ledger);
-            told.violations.extend(wrong);
+            result.ledger.merge(ledger);
+            result.violations.extend(wrong);
         }
-        Ok(told)
+        Ok(result)
     }
 
     /// Runs the operator commands for `step`, with retries, and waits until all members are voters.
@@ -187,7 +187,7 @@ impl Journey<'_> {
         let mut wanted = before.len();
         if step != Step::Remove {
             let directory = self.cluster.directory().display().to_string();
-            self.insist(&["dev", "node", "add", "--dir", &directory])
+            self.retry(&["dev", "node", "add", "--dir", &directory])
                 .await?;
             wanted += 1;
             self.wait_for(wanted).await?;
@@ -256,12 +256,12 @@ impl Journey<'_> {
     }
 
     async fn list(&self) -> Result<MemberList> {
-        let output = self.insist(&["member", "list", "-o", "json"]).await?;
+        let output = self.retry(&["member", "list", "-o", "json"]).await?;
         Ok(serde_json::from_slice(&output)?)
     }
 
     /// Runs a command until it succeeds.
-    async fn insist(&self, arguments: &[&str]) -> Result<Vec<u8>> {
+    async fn retry(&self, arguments: &[&str]) -> Result<Vec<u8>> {
         let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
             let output = self.kelp(arguments).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// Long enough that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 const POLL: Duration = Duration::from_millis(20);
 
@@ -22,7 +22,7 @@ pub async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
             sleep(POLL).await;
         }
     };
-    timeout(PATIENCE, asked)
+    timeout(TIMEOUT, asked)
         .await
         .expect("it happens within a minute")
 }

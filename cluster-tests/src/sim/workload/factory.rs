@@ -8,8 +8,8 @@ use futures_util::future::BoxFuture;
 use kelp_client::Client;
 use kelp_raft::NodeId;
 
-use super::door::Door;
-use super::frame::Frame;
+use super::any_client::AnyClient;
+use super::env::Env;
 use super::process::Process;
 use super::raw::RawClient;
 use super::redis::RedisClient;
@@ -31,8 +31,8 @@ const IN_STEP_PERMILLE: u64 = 750;
 const BEAT: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(2)];
 
 /// Creates the clients of a workload.
-pub struct Crew {
-    frame: Frame,
+pub struct ClientFactory {
+    env: Env,
     host: Host,
     /// Clients so far.
     count: usize,
@@ -42,16 +42,16 @@ pub struct Crew {
     last: Option<(Option<NodeId>, Client)>,
 }
 
-impl Crew {
+impl ClientFactory {
     /// Clients on a machine of their own.
-    pub fn new(frame: &Frame) -> Self {
-        let rng = frame.rng().fork("crew");
+    pub fn new(env: &Env) -> Self {
+        let rng = env.rng().fork("crew");
         let [low, high] = BEAT;
         Self {
-            frame: frame.clone(),
-            host: frame.next_host(),
+            env: env.clone(),
+            host: env.next_host(),
             count: 0,
-            first: rng.index(frame.nodes().len()),
+            first: rng.index(env.nodes().len()),
             beat: rng.duration(low, high),
             last: None,
         }
@@ -67,7 +67,7 @@ impl Crew {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        (0..self.frame.clients())
+        (0..self.env.clients())
             .map(|client| {
                 let next = if client % 3 == 0 { third } else { usual };
                 run(next(&mut self)).boxed()
@@ -78,44 +78,38 @@ impl Crew {
     /// The next client of the binary protocol. Every other one knows a single node, each of the nodes
     /// in turn.
     pub fn kelp(&mut self) -> Process {
-        let (frame, reach) = self.next();
-        let shared = self.last.take_if(|_| frame.rng().chance(SHARED_PERMILLE));
-        let (node, client) = shared.unwrap_or_else(|| (reach, self.client(&frame, reach)));
+        let (env, reach) = self.next();
+        let shared = self.last.take_if(|_| env.rng().chance(SHARED_PERMILLE));
+        let (node, client) = shared.unwrap_or_else(|| (reach, self.client(&env, reach)));
         self.last = Some((node, client.clone()));
-        self.process(&frame, node, Door::Kelp(client))
+        self.process(&env, node, AnyClient::Kelp(client))
     }
 
     /// The next Redis client, or a native client if there is no Redis port.
     pub fn redis(&mut self) -> Process {
-        if !self.frame.has_redis() {
+        if !self.env.has_redis() {
             return self.kelp();
         }
-        let (frame, reach) = self.next();
+        let (env, reach) = self.next();
         let nodes = self.nodes(reach);
-        let endpoints: Vec<String> = nodes
-            .iter()
-            .map(|node| frame.redis_endpoint(*node))
-            .collect();
-        let first = frame.rng().index(endpoints.len());
-        let client = RedisClient::new(frame.secure_transport(self.host), endpoints, first);
-        self.process(&frame, reach, Door::Redis(client))
+        let endpoints: Vec<String> = nodes.iter().map(|node| env.redis_endpoint(*node)).collect();
+        let first = env.rng().index(endpoints.len());
+        let client = RedisClient::new(env.secure_transport(self.host), endpoints, first);
+        self.process(&env, reach, AnyClient::Redis(client))
     }
 
     /// The next misbehaving client, which knows all nodes.
     pub fn raw(&mut self) -> Process {
-        let (frame, _) = self.next();
-        let endpoints = frame
-            .nodes()
-            .iter()
-            .map(|node| frame.client_endpoint(*node));
-        let rng = frame.rng().fork("raw");
-        let client = RawClient::new(frame.secure_transport(self.host), endpoints.collect(), rng);
-        self.process(&frame, None, Door::Raw(client))
+        let (env, _) = self.next();
+        let endpoints = env.nodes().iter().map(|node| env.client_endpoint(*node));
+        let rng = env.rng().fork("raw");
+        let client = RawClient::new(env.secure_transport(self.host), endpoints.collect(), rng);
+        self.process(&env, None, AnyClient::Raw(client))
     }
 
     /// A native or a Redis client, at random.
     pub fn any(&mut self) -> Process {
-        if self.frame.rng().chance(500) {
+        if self.env.rng().chance(500) {
             self.kelp()
         } else {
             self.redis()
@@ -124,51 +118,51 @@ impl Crew {
 
     /// A client of the binary protocol that knows this node only.
     pub fn at(&mut self, node: NodeId) -> Process {
-        let (frame, _) = self.next();
-        let client = self.client(&frame, Some(node));
-        self.process(&frame, Some(node), Door::Kelp(client))
+        let (env, _) = self.next();
+        let client = self.client(&env, Some(node));
+        self.process(&env, Some(node), AnyClient::Kelp(client))
     }
 
     /// A bare client that knows all nodes.
     pub fn bare(&mut self) -> Client {
-        let (frame, _) = self.next();
-        self.client(&frame, None)
+        let (env, _) = self.next();
+        self.client(&env, None)
     }
 
-    fn next(&mut self) -> (Frame, Option<NodeId>) {
-        let frame = self.frame.fork(&format!("client {}", self.count));
-        let nodes = frame.nodes();
+    fn next(&mut self) -> (Env, Option<NodeId>) {
+        let env = self.env.fork(&format!("client {}", self.count));
+        let nodes = env.nodes();
         let node = nodes[(self.first + self.count / 2) % nodes.len()];
-        let knows_one = self.count.is_multiple_of(2) && !frame.nodes_leave();
+        let knows_one = self.count.is_multiple_of(2) && !env.nodes_leave();
         let reach = knows_one.then_some(node);
         self.count += 1;
         // Some clients get their own host, so that a partition can separate them.
-        if frame.rng().chance(500) {
-            self.host = frame.next_host();
+        if env.rng().chance(500) {
+            self.host = env.next_host();
             self.last = None;
         }
-        (frame, reach)
+        (env, reach)
     }
 
-    fn process(&self, frame: &Frame, node: Option<NodeId>, door: Door) -> Process {
-        let in_step = frame.rng().chance(IN_STEP_PERMILLE);
-        Process::new(frame, node, door).in_step(in_step.then_some(self.beat))
+    fn process(&self, env: &Env, node: Option<NodeId>, any_client: AnyClient) -> Process {
+        let in_step = env.rng().chance(IN_STEP_PERMILLE);
+        Process::new(env, node, any_client).in_step(in_step.then_some(self.beat))
     }
 
     fn nodes(&self, reach: Option<NodeId>) -> Vec<NodeId> {
-        reach.map_or_else(|| self.frame.nodes().to_vec(), |node| vec![node])
+        reach.map_or_else(|| self.env.nodes().to_vec(), |node| vec![node])
     }
 
-    fn client(&self, frame: &Frame, reach: Option<NodeId>) -> Client {
+    fn client(&self, env: &Env, reach: Option<NodeId>) -> Client {
         let nodes = self.nodes(reach);
         let builder = Client::builder()
-            .endpoints(nodes.iter().map(|node| frame.client_endpoint(*node)))
+            .endpoints(nodes.iter().map(|node| env.client_endpoint(*node)))
             .connect_timeout(CONNECT_TIME_MAX)
             .attempt_timeout(CONNECT_TIME_MAX)
-            .exactly_once(frame.rng().chance(IN_SESSION_PERMILLE))
-            .transport(frame.transport(self.host))
-            .rng(Arc::new(frame.rng().fork("client")));
-        let builder = match frame.tls() {
+            .exactly_once(env.rng().chance(IN_SESSION_PERMILLE))
+            .transport(env.transport(self.host))
+            .rng(Arc::new(env.rng().fork("client")));
+        let builder = match env.tls() {
             Some(tls) => builder.tls(tls.clone()),
             None => builder,
         };

@@ -185,13 +185,13 @@ impl Log {
     }
 }
 
-pub(super) struct Story {
+pub(super) struct Scenario {
     pub(super) history: History,
     pub(super) log: Log,
     time: u64,
 }
 
-impl Story {
+impl Scenario {
     pub(super) fn new() -> Self {
         Self {
             history: History::new(),
@@ -217,7 +217,7 @@ impl Story {
         self.log.entry(vec![sub_batch])
     }
 
-    pub(super) fn told(&mut self, call: CallId, reply: Reply) {
+    pub(super) fn reported(&mut self, call: CallId, reply: Reply) {
         let now = self.now();
         self.history.ok(call, now, reply);
     }
@@ -227,7 +227,7 @@ impl Story {
         let operation = write(key, value);
         let call = self.ask(operation.clone());
         let at = self.log(&operation);
-        self.told(call, done().at(at));
+        self.reported(call, done().at(at));
         at
     }
 
@@ -235,14 +235,14 @@ impl Story {
     pub(super) fn delete(&mut self, key: &str) -> Revision {
         let call = self.ask(delete(key));
         let at = self.log(&delete(key));
-        self.told(call, Reply::new(Seen::Deleted(1)).at(at));
+        self.reported(call, Reply::new(Seen::Deleted(1)).at(at));
         at
     }
 
     /// A request immediately followed by its reply.
     pub(super) fn exchange(&mut self, operation: Operation, reply: Reply) -> CallId {
         let call = self.ask(operation);
-        self.told(call, reply);
+        self.reported(call, reply);
         call
     }
 

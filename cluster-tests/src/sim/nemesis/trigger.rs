@@ -11,14 +11,14 @@ use crate::sim::cluster::Cluster;
 use crate::sim::node::{Phase, SimNode};
 
 /// How long a fault waits for its trigger before it starts anyway.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const TRIGGER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Probability of firing per matching tick, which spreads faults over longer activities.
-const COMES_PERMILLE: u64 = 400;
+const FIRE_PERMILLE: u64 = 400;
 
 /// A node activity that triggers a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Moment {
+pub(super) enum Trigger {
     /// Its process was started and does not serve yet.
     Starting,
     /// Its vote is not durable yet.
@@ -31,7 +31,7 @@ pub(super) enum Moment {
     Changing,
 }
 
-impl Moment {
+impl Trigger {
     /// A random trigger. `None` means that the fault starts at once.
     pub(super) fn draw(rng: &SimRng) -> Option<Self> {
         *rng.pick(&[
@@ -47,10 +47,10 @@ impl Moment {
     }
 
     /// A node with this activity, if the fault should start now.
-    pub(super) fn come(self, cluster: &Cluster, rng: &SimRng) -> Option<NodeId> {
+    pub(super) fn pick_target(self, cluster: &Cluster, rng: &SimRng) -> Option<NodeId> {
         let nodes = cluster.nodes().filter(|node| self.is_of(node));
         let nodes: Vec<NodeId> = nodes.map(SimNode::id).collect();
-        (!nodes.is_empty() && rng.chance(COMES_PERMILLE)).then(|| *rng.pick(&nodes))
+        (!nodes.is_empty() && rng.chance(FIRE_PERMILLE)).then(|| *rng.pick(&nodes))
     }
 
     fn is_of(self, node: &SimNode) -> bool {
@@ -62,7 +62,7 @@ impl Moment {
         };
         match self {
             Self::Changing => {
-                node.look(|inside| {
+                node.observe(|inside| {
                     let status = inside.raft.status();
                     status.role == Role::Leader && status.members_are_changing
                 }) == Some(true)

@@ -47,7 +47,7 @@ pub(super) fn vote(leader: EntryTerm) -> InspectedVote {
 
 /// A replica whose state the test sets.
 pub(super) struct Fake {
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) boot: u64,
     pub(super) is_down: bool,
     pub(super) now: Inspection,
@@ -83,7 +83,7 @@ impl Fake {
             membership: Some(index(0)),
         };
         Self {
-            life: 1,
+            incarnation: 1,
             boot: 1,
             is_down: false,
             now,
@@ -144,7 +144,7 @@ impl Fake {
 
     /// Ends the process and starts another one, as a follower.
     pub(super) fn restart(&mut self) {
-        self.life += 1;
+        self.incarnation += 1;
         self.boot += 1;
         self.now.role = Role::Follower;
     }
@@ -207,7 +207,7 @@ fn membership(count: u16) -> InspectedMembership {
 }
 
 /// Three fakes and their invariant checker.
-pub(super) struct Stage {
+pub(super) struct Fixture {
     pub(super) invariants: Invariants,
     pub(super) fakes: BTreeMap<u16, Fake>,
     now: u64,
@@ -216,22 +216,22 @@ pub(super) struct Stage {
 /// The initial leader.
 pub(super) const FIRST: EntryTerm = EntryTerm { term: 1, leader: 1 };
 
-impl Stage {
+impl Fixture {
     /// Node 1 leads, and all have applied the membership and its first entry: indexes 0 and 1.
     pub(super) fn new() -> Self {
-        let mut stage = Self {
+        let mut fixture = Self {
             invariants: Invariants::new(Trace::hashed()),
             fakes: (1..=3).map(|id| (id, Fake::new(node(id)))).collect(),
             now: 0,
         };
-        for fake in stage.fakes.values_mut() {
+        for fake in fixture.fakes.values_mut() {
             fake.turn_to(FIRST);
             fake.append(leader(0, 0), b"membership");
             fake.append(FIRST, b"blank");
             fake.commit(1);
         }
-        stage.check().unwrap();
-        stage
+        fixture.check().unwrap();
+        fixture
     }
 
     pub(super) fn fake(&mut self, id: u16) -> &mut Fake {
@@ -244,7 +244,7 @@ impl Stage {
         let processes: Vec<Process<'_>> = up
             .map(|(id, fake)| Process {
                 node: node(*id),
-                life: fake.life,
+                incarnation: fake.incarnation,
                 boot: Some(fake.boot),
                 replica: Some(fake),
             })

@@ -23,8 +23,8 @@ const REDIS_PORT: u16 = 6_379;
 /// The transport of a host.
 pub type Transports = Arc<dyn Fn(Host) -> Arc<dyn Transport> + Send + Sync>;
 
-/// The inputs of a `Frame`.
-pub struct FrameParts {
+/// The inputs of a `Env`.
+pub struct EnvParts {
     /// The network, as each host sees it.
     pub transports: Transports,
     /// The nodes, in order; at least one.
@@ -47,7 +47,7 @@ pub struct FrameParts {
 
 /// The environment of workload clients. Clones share it.
 #[derive(Clone)]
-pub struct Frame {
+pub struct Env {
     shared: Arc<Shared>,
     rng: SimRng,
 }
@@ -64,7 +64,7 @@ struct Shared {
     tally: Tally,
     history: History,
     /// Descriptions of invalid replies.
-    senseless: Mutex<Vec<String>>,
+    invalid_reply: Mutex<Vec<String>>,
     hosts: AtomicU8,
     /// Nodes that are gone for good.
     gone: Mutex<BTreeSet<NodeId>>,
@@ -72,9 +72,9 @@ struct Shared {
     deltas: AtomicI64,
 }
 
-impl Frame {
+impl Env {
     /// Creates an environment with an empty history.
-    pub fn new(parts: FrameParts) -> Self {
+    pub fn new(parts: EnvParts) -> Self {
         let shared = Shared {
             transports: parts.transports,
             nodes: parts.nodes,
@@ -86,7 +86,7 @@ impl Frame {
             stop: parts.stop,
             tally: Tally::default(),
             history: History::new(),
-            senseless: Mutex::default(),
+            invalid_reply: Mutex::default(),
             hosts: AtomicU8::new(0),
             gone: Mutex::default(),
             processes: AtomicU32::new(0),
@@ -118,7 +118,7 @@ impl Frame {
     }
 
     /// The nodes that must serve once everything is healed, in order.
-    pub fn whole_nodes(&self) -> Vec<NodeId> {
+    pub fn healthy_nodes(&self) -> Vec<NodeId> {
         let gone = self.shared.gone.lock();
         let gone = gone.unwrap_or_else(PoisonError::into_inner);
         let nodes = self.nodes().iter();
@@ -165,24 +165,26 @@ impl Frame {
     ///
     /// # Errors
     /// The first invalid reply, or else the violation that the check found.
-    pub(super) fn judge(
+    pub(super) fn verify(
         &self,
         workload: &'static str,
-        judge: impl FnOnce(&[Call]) -> Result<(), String>,
+        verify: impl FnOnce(&[Call]) -> Result<(), String>,
     ) -> Result<(), Violation> {
-        let senseless = self.shared.senseless.lock();
-        let senseless = senseless.unwrap_or_else(PoisonError::into_inner);
-        let judged = match senseless.first() {
+        let invalid_reply = self.shared.invalid_reply.lock();
+        let invalid_reply = invalid_reply.unwrap_or_else(PoisonError::into_inner);
+        let checked = match invalid_reply.first() {
             Some(text) => Err(format!("a reply makes no sense: {text}")),
-            None => self.shared.history.with_calls(judge),
+            None => self.shared.history.with_calls(verify),
         };
-        judged.map_err(|text| Violation { workload, text })
+        checked.map_err(|text| Violation { workload, text })
     }
 
     /// Records an invalid reply, which fails the run.
-    pub(super) fn accuse(&self, text: String) {
-        let senseless = self.shared.senseless.lock();
-        senseless.unwrap_or_else(PoisonError::into_inner).push(text);
+    pub(super) fn record_invalid(&self, text: String) {
+        let invalid_reply = self.shared.invalid_reply.lock();
+        invalid_reply
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(text);
     }
 
     /// The current simulated time.

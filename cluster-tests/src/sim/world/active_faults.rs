@@ -11,14 +11,14 @@ use super::World;
 use crate::history::Mark;
 use crate::sim::cluster::Cluster;
 use crate::sim::node::SimNode;
-use crate::sim::{Fact, Host, Weather};
+use crate::sim::{Fact, Host, NetProfile};
 
 /// A mark lists up to this many routes, and only their count beyond that.
-const NAMED_WAYS_MAX: usize = 8;
+const NAMED_ROUTES_MAX: usize = 8;
 
 /// An active fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Trouble {
+enum ActiveFault {
     /// A node has no process.
     Down(NodeId),
     /// Its process is frozen.
@@ -37,52 +37,64 @@ enum Trouble {
 
 /// The active faults at the previous tick.
 #[derive(Debug, Default)]
-pub(super) struct Troubles {
-    all: Vec<Trouble>,
+pub(super) struct ActiveFaults {
+    all: Vec<ActiveFault>,
     /// The leader that reaches no majority, if there is one.
     cut_off: Option<NodeId>,
     /// Starts of processes.
-    lives: u64,
+    starts: u64,
 }
 
 impl World {
     /// Marks the faults that began or ended since the last call.
-    pub(super) fn mark_troubles(&mut self) {
-        let history = self.frame.history();
+    pub(super) fn mark_faults(&mut self) {
+        let history = self.env.history();
         let now = self.cluster.now();
-        let all = troubles(&self.cluster, self.plan.weather);
-        let lives = self.cluster.nodes().map(SimNode::lives).sum();
-        let before = std::mem::replace(&mut self.troubles.lives, lives);
-        let was_down = |trouble: &Trouble| matches!(trouble, Trouble::Down(_));
-        if before > 0 && lives > before && !self.troubles.all.iter().any(was_down) {
+        let all = active_faults(&self.cluster, self.plan.profile);
+        let starts = self.cluster.nodes().map(SimNode::starts).sum();
+        let before = std::mem::replace(&mut self.active_faults.starts, starts);
+        let was_down = |fault_state: &ActiveFault| matches!(fault_state, ActiveFault::Down(_));
+        if before > 0 && starts > before && !self.active_faults.all.iter().any(was_down) {
             // A process was restarted within one tick.
             history.nemesis(now, "a process ends and starts", Mark::Done);
         }
-        if all == self.troubles.all {
+        if all == self.active_faults.all {
             return;
         }
-        for ended in self.troubles.all.iter().filter(|old| !all.contains(old)) {
+        for ended in self
+            .active_faults
+            .all
+            .iter()
+            .filter(|old| !all.contains(old))
+        {
             history.nemesis(now, ended.to_string(), Mark::Ended);
         }
-        for begun in all.iter().filter(|new| !self.troubles.all.contains(new)) {
+        for begun in all
+            .iter()
+            .filter(|new| !self.active_faults.all.contains(new))
+        {
             history.nemesis(now, begun.to_string(), Mark::Begun);
         }
-        self.troubles.all = all;
+        self.active_faults.all = all;
         self.find_leader_cut_off();
     }
 
     /// Records a fact if the leader has just been cut off during a flush.
     fn find_leader_cut_off(&mut self) {
-        let cut = self.troubles.all.iter().find_map(|trouble| match trouble {
-            Trouble::Cut(ways) => Some(ways),
-            _ => None,
-        });
-        let cut_off = cut.and_then(|ways| {
+        let cut = self
+            .active_faults
+            .all
+            .iter()
+            .find_map(|fault_state| match fault_state {
+                ActiveFault::Cut(routes) => Some(routes),
+                _ => None,
+            });
+        let cut_off = cut.and_then(|routes| {
             let leader = self.cluster.leader()?;
             let nodes = self.cluster.ids();
-            (reached(leader, &nodes, ways) <= nodes.len() / 2).then_some(leader)
+            (reached(leader, &nodes, routes) <= nodes.len() / 2).then_some(leader)
         });
-        let before = std::mem::replace(&mut self.troubles.cut_off, cut_off);
+        let before = std::mem::replace(&mut self.active_faults.cut_off, cut_off);
         if let Some(leader) = cut_off.filter(|_| before != cut_off) {
             let replica = self.cluster.node(leader).replica();
             if replica.is_some_and(|replica| replica.inspect_work().frozen_memtables > 0) {
@@ -101,52 +113,53 @@ fn reached(node: NodeId, nodes: &[NodeId], cut: &[(Host, Host)]) -> usize {
     nodes.iter().filter(is_open).count()
 }
 
-fn troubles(cluster: &Cluster, usual: Weather) -> Vec<Trouble> {
+fn active_faults(cluster: &Cluster, usual: NetProfile) -> Vec<ActiveFault> {
     let mut all = Vec::new();
     let usual_speed = cluster.setup().disk_speed();
     for node in cluster.nodes() {
         let id = node.id();
         if !node.is_up() {
-            all.push(Trouble::Down(id));
+            all.push(ActiveFault::Down(id));
         }
         if node.is_frozen() {
-            all.push(Trouble::Frozen(id));
+            all.push(ActiveFault::Frozen(id));
         }
         if cluster.is_damaged(id) {
-            all.push(Trouble::Damaged(id));
+            all.push(ActiveFault::Damaged(id));
         }
         if node.skew_millis() != 0 {
-            all.push(Trouble::Clock(id));
+            all.push(ActiveFault::Clock(id));
         }
-        if let Some(trouble) = node.disk().trouble(usual_speed) {
-            all.push(Trouble::Disk(id, trouble));
+        if let Some(fault_state) = node.disk().fault_state(usual_speed) {
+            all.push(ActiveFault::Disk(id, fault_state));
         }
     }
-    if cluster.network().weather() != usual {
-        all.push(Trouble::Storm);
+    if cluster.network().profile() != usual {
+        all.push(ActiveFault::Storm);
     }
-    let cut = cluster.network().cut_ways();
+    let cut = cluster.network().cut_routes();
     if !cut.is_empty() {
-        all.push(Trouble::Cut(cut));
+        all.push(ActiveFault::Cut(cut));
     }
     all
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for ActiveFault {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Down(node) => write!(formatter, "n{node} down"),
             Self::Frozen(node) => write!(formatter, "n{node} frozen"),
             Self::Damaged(node) => write!(formatter, "n{node} damaged"),
             Self::Clock(node) => write!(formatter, "n{node} clock"),
-            Self::Disk(node, trouble) => write!(formatter, "n{node} disk {trouble}"),
+            Self::Disk(node, fault_state) => write!(formatter, "n{node} disk {fault_state}"),
             Self::Storm => formatter.write_str("storm"),
-            Self::Cut(ways) if ways.len() > NAMED_WAYS_MAX => {
-                write!(formatter, "cut {} ways", ways.len())
+            Self::Cut(routes) if routes.len() > NAMED_ROUTES_MAX => {
+                write!(formatter, "cut {} ways", routes.len())
             }
-            Self::Cut(ways) => {
+            Self::Cut(routes) => {
                 formatter.write_str("cut")?;
-                ways.iter()
+                routes
+                    .iter()
                     .try_for_each(|(from, to)| write!(formatter, " {from}>{to}"))
             }
         }
