@@ -90,7 +90,7 @@ impl Alerts {
     }
 
     /// Whether the alert's expression has a range selector.
-    pub(crate) fn looks_back(&self, name: &str) -> bool {
+    pub(crate) fn uses_range(&self, name: &str) -> bool {
         let alert = self.0.iter().find(|alert| alert.name == name);
         alert.is_some_and(|alert| alert.expr.contains('['))
     }

@@ -15,7 +15,7 @@ use crate::alerts::{self, Alert};
 use crate::expressions;
 
 #[derive(Deserialize)]
-struct Seen {
+struct Recording {
     /// A substring of the expression and its replacement for a small cluster.
     shrunk: Option<(String, String)>,
     sampled: Sampled,
@@ -58,7 +58,7 @@ pub(crate) fn run(root: &Path, folder: &Path, names: &[String]) -> Result<()> {
 fn check(folder: &Path, alert: &Alert) -> Result<()> {
     let path = folder.join(format!("{}.json", alert.name));
     let content = std::fs::read(&path).with_context(|| path.display().to_string())?;
-    let seen: Seen = serde_json::from_slice(&content)?;
+    let seen: Recording = serde_json::from_slice(&content)?;
     let mut expression = alert.expr.clone();
     if let Some((from, to)) = &seen.shrunk {
         ensure!(
@@ -76,13 +76,13 @@ fn check(folder: &Path, alert: &Alert) -> Result<()> {
     std::fs::write(&rules, groups.to_string())?;
     let test = folder.join(format!("{}.test.yml", alert.name));
     std::fs::write(&test, test_of(alert, &rules, &seen.sampled)?.to_string())?;
-    let told = Command::new("promtool")
+    let output = Command::new("promtool")
         .args(["test", "rules"])
         .arg(&test)
         .output()?;
-    if !told.status.success() {
-        let said = [told.stdout, told.stderr].concat();
-        bail!("{}", String::from_utf8_lossy(&said).trim().to_owned());
+    if !output.status.success() {
+        let printed = [output.stdout, output.stderr].concat();
+        bail!("{}", String::from_utf8_lossy(&printed).trim().to_owned());
     }
     Ok(())
 }

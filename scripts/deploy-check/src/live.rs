@@ -54,7 +54,7 @@ pub(crate) fn run(root: &Path, kelp: &Path, seconds: u64, pages: &[Page]) -> Res
     let window = begin.elapsed();
     let mut faults = verdict::panels(&prometheus, window, pages)?;
     faults.extend(verdict::alerts(&prometheus, window, &rules)?);
-    verdict::remark_unseen(&prometheus, root, pages)?;
+    verdict::report_unused(&prometheus, root, pages)?;
     for fault in &faults {
         println!("fault: {fault}");
     }

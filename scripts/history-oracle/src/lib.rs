@@ -9,16 +9,16 @@
 //!                              '─▶ porcupine  ─┴─▶ the same verdict
 //! ```
 //!
-//! [`story`] generates histories of a correct store, with overlapping calls and lost replies. In
+//! [`scenario`] generates histories of a correct store, with overlapping calls and lost replies. In
 //! half of them one reply is changed. Both checkers must agree on which are linearizable.
 
 pub mod model;
-pub mod story;
+pub mod scenario;
 
 use kelp_history::{Anomaly, Call, History, KeyLimits, check_keys};
-use porcupine_rs::{Operation as Judged, check_operations};
+use porcupine_rs::{Operation as TimedCall, check_operations};
 
-use model::{Asked, Key};
+use model::{KeyCall, Key};
 
 /// No limits: every key is checked and every search runs to its end.
 const LIMITS: KeyLimits = KeyLimits {
@@ -70,12 +70,12 @@ pub enum Flaw {
 /// Whether `porcupine-rs`, with `flaw` injected, finds the history linearizable.
 pub fn porcupine_accepts(history: &History, flaw: Flaw) -> bool {
     let calls = history.calls();
-    let asked: Vec<_> = calls.iter().filter_map(|call| judged(call, flaw)).collect();
+    let asked: Vec<_> = calls.iter().filter_map(|call| timed_call(call, flaw)).collect();
     check_operations::<Key>(&asked)
 }
 
 /// Converts a call for `porcupine-rs`; `None` if the call is left out.
-fn judged(call: &Call, flaw: Flaw) -> Option<Judged<Key>> {
+fn timed_call(call: &Call, flaw: Flaw) -> Option<TimedCall<Key>> {
     let is_left_out = match flaw {
         Flaw::FailedMaybe => false,
         Flaw::UnknownNever => call.reply().is_none(),
@@ -97,11 +97,11 @@ fn judged(call: &Call, flaw: Flaw) -> Option<Judged<Key>> {
         0
     };
     let return_time = ended.map_or(i64::MAX, |ended| time(ended.event) + late);
-    Some(Judged {
+    Some(TimedCall {
         client_id: None,
         call_time: time(call.began.event),
         return_time,
-        op: Asked {
+        op: KeyCall {
             operation: call.operation.clone(),
             seen: model::overlook(seen, flaw),
         },

@@ -2,20 +2,20 @@
 
 use bytes::Bytes;
 use kelp_history::{Condition, Operation, Seen};
-use porcupine_rs::{Model, Operation as Judged};
+use porcupine_rs::{Model, Operation as TimedCall};
 
 use crate::Flaw;
 
 /// A call on one key. A missing reply matches any result.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct KeyCall {
     /// The request.
     pub operation: Operation,
     /// The reply.
     pub seen: Option<Seen>,
 }
 
-impl Asked {
+impl KeyCall {
     fn key(&self) -> Bytes {
         let keys = self.operation.keys();
         assert_eq!(keys.len(), 1, "a story's calls are about one key each");
@@ -29,25 +29,25 @@ pub struct Key;
 
 impl Model for Key {
     type State = Option<Bytes>;
-    type Op = Asked;
+    type Op = KeyCall;
     type Metadata = ();
 
     fn init() -> Self::State {
         None
     }
 
-    fn partition_operations(history: &[Judged<Self>]) -> Vec<Vec<Judged<Self>>> {
-        let mut keys: Vec<Bytes> = history.iter().map(|judged| judged.op.key()).collect();
+    fn partition_operations(history: &[TimedCall<Self>]) -> Vec<Vec<TimedCall<Self>>> {
+        let mut keys: Vec<Bytes> = history.iter().map(|timed_call| timed_call.op.key()).collect();
         keys.sort();
         keys.dedup();
         let of_key = |key: Bytes| {
-            let calls = history.iter().filter(move |judged| judged.op.key() == key);
+            let calls = history.iter().filter(move |timed_call| timed_call.op.key() == key);
             calls.cloned().collect()
         };
         keys.into_iter().map(of_key).collect()
     }
 
-    fn step(held: &Self::State, asked: &Asked) -> (bool, Self::State) {
+    fn step(held: &Self::State, asked: &KeyCall) -> (bool, Self::State) {
         let (answer, after) = execute(held.as_ref(), &asked.operation);
         let fits = match (&asked.seen, answer) {
             (None, _) => true,

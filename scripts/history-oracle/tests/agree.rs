@@ -1,6 +1,6 @@
 //! Both checkers on many histories.
 
-use history_oracle::story::Story;
+use history_oracle::scenario::Scenario;
 use history_oracle::{Flaw, kelp_accepts, porcupine_accepts};
 use kelp_history::History;
 
@@ -11,11 +11,11 @@ const HISTORIES_WITH_FLAWS: u64 = 300;
 
 /// The history of a seed; every second one has one answer changed.
 fn history(seed: u64) -> History {
-    let mut story = Story::of(seed);
-    let spoilt = seed % 2 == 1 && story.spoil();
-    let history = story.history();
+    let mut scenario = Scenario::of(seed);
+    let corrupted = seed % 2 == 1 && scenario.corrupt();
+    let history = scenario.history();
     assert!(
-        spoilt || kelp_accepts(&history),
+        corrupted || kelp_accepts(&history),
         "seed {seed}: the store is right\n{}",
         history.to_jsonl()
     );

@@ -1,6 +1,6 @@
 //! Repository tasks: `cargo xtask <task>`.
 //!
-//! Each task is a module with `run(arguments)` and an entry in [`CHORES`]. Tasks depend on the
+//! Each task is a module with `run(arguments)` and an entry in [`TASKS`]. Tasks depend on the
 //! folder layout and the README, not on Kelp's code.
 
 #![expect(
@@ -22,34 +22,34 @@ mod tidy;
 
 use std::process::ExitCode;
 
-struct Chore {
+struct Task {
     name: &'static str,
     help: &'static str,
     run: fn(&[String]) -> anyhow::Result<()>,
 }
 
-const CHORES: &[Chore] = &[
-    Chore {
+const TASKS: &[Task] = &[
+    Task {
         name: "bench-redis",
         help: bench_redis::HELP,
         run: bench_redis::run,
     },
-    Chore {
+    Task {
         name: "check",
         help: check::HELP,
         run: check::run,
     },
-    Chore {
+    Task {
         name: "debian-index",
         help: debian_index::HELP,
         run: debian_index::run,
     },
-    Chore {
+    Task {
         name: "readme",
         help: readme::HELP,
         run: readme::run,
     },
-    Chore {
+    Task {
         name: "tidy",
         help: tidy::HELP,
         run: tidy::run,
@@ -60,18 +60,18 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let chosen = arguments
         .first()
-        .and_then(|name| CHORES.iter().find(|chore| chore.name == name));
-    let Some(chore) = chosen else {
+        .and_then(|name| TASKS.iter().find(|task| task.name == name));
+    let Some(task) = chosen else {
         eprintln!("usage: cargo xtask <task> [arguments]");
-        for chore in CHORES {
-            eprintln!("  {:<14} {}", chore.name, chore.help);
+        for task in TASKS {
+            eprintln!("  {:<14} {}", task.name, task.help);
         }
         return ExitCode::from(2);
     };
-    match (chore.run)(&arguments[1..]) {
+    match (task.run)(&arguments[1..]) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("cargo xtask {}: {error:#}", chore.name);
+            eprintln!("cargo xtask {}: {error:#}", task.name);
             ExitCode::FAILURE
         }
     }

@@ -110,7 +110,7 @@ impl Prometheus {
             let alerts = answer["alerts"].as_array().context("no list of alerts")?;
             let left = alerts.iter().filter(|alert| {
                 let name = alert["labels"]["alertname"].as_str().unwrap_or_default();
-                alert["state"] == "firing" || !rules.looks_back(name)
+                alert["state"] == "firing" || !rules.uses_range(name)
             });
             let names: Vec<_> = left.map(|alert| alert["labels"].to_string()).collect();
             if names.is_empty() {
@@ -124,9 +124,9 @@ impl Prometheus {
         }
     }
 
-    fn wait(&self, what: &str, limit: Duration, is_so: impl Fn() -> Result<bool>) -> Result<()> {
+    fn wait(&self, what: &str, limit: Duration, condition: impl Fn() -> Result<bool>) -> Result<()> {
         let end = Instant::now() + limit;
-        while !is_so()? {
+        while !condition()? {
             ensure!(
                 Instant::now() < end,
                 "{} {what}: not so after {limit:?}",

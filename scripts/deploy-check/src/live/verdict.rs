@@ -81,7 +81,7 @@ pub(super) fn alerts(
 }
 
 /// Prints the node metrics that no panel or alert uses.
-pub(super) fn remark_unseen(prometheus: &Prometheus, root: &Path, pages: &[Page]) -> Result<()> {
+pub(super) fn report_unused(prometheus: &Prometheus, root: &Path, pages: &[Page]) -> Result<()> {
     let mut seen = BTreeSet::new();
     let of_pages = pages.iter().flat_map(|page| page.board.expressions());
     let mut expressions_seen: Vec<String> = of_pages.map(|(_, text)| text.to_owned()).collect();

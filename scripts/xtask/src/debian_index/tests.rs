@@ -33,7 +33,7 @@ fn the_last_version_of_a_package_stays() {
 }
 
 #[test]
-fn what_is_no_index_is_refused_with_its_place() {
+fn invalid_index_is_rejected_with_its_line() {
     check_refused(b"", "no stanza on standard input");
     check_refused(
         b"Package: a\n\nSize: 1\n",

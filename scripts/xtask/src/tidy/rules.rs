@@ -46,7 +46,7 @@ pub(super) fn findings(path: &Path, text: &str) -> Vec<Finding> {
         findings.extend(marks(&lines));
         findings.extend(wide_lines(&lines));
         if !is_test(path) {
-            findings.extend(missing_essay(text));
+            findings.extend(missing_module_doc(text));
             findings.extend(long_file(&lines));
             findings.extend(long_functions(&lines));
         }
@@ -109,7 +109,7 @@ fn marks(lines: &[Line]) -> Vec<Finding> {
     findings
 }
 
-fn missing_essay(text: &str) -> Option<Finding> {
+fn missing_module_doc(text: &str) -> Option<Finding> {
     let first = text.lines().next().unwrap_or_default();
     (!first.starts_with("//!"))
         .then(|| fault(1, "no module essay (`//!` on the first line)".into()))

@@ -64,7 +64,7 @@ fn marks_are_found_in_code_and_comments_but_not_in_strings() {
 }
 
 #[test]
-fn module_without_essay_is_a_fault_and_a_test_file_needs_none() {
+fn missing_module_doc_is_a_fault_except_in_tests() {
     check(
         "src/a.rs",
         "fn f() {}\n",

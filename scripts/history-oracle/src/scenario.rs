@@ -36,7 +36,7 @@ struct Open {
 }
 
 /// A generated sequence of events.
-pub struct Story {
+pub struct Scenario {
     rng: SeededRng,
     keys: u64,
     unknown_permille: u64,
@@ -47,11 +47,11 @@ pub struct Story {
     clients: u32,
 }
 
-impl Story {
+impl Scenario {
     /// Generates the events for `seed`.
     pub fn of(seed: u64) -> Self {
         let rng = SeededRng::new(seed);
-        let mut story = Self {
+        let mut scenario = Self {
             keys: 1 + rng.next_u64() % 2,
             unknown_permille: [0, 100, 300][pick(&rng, 3)],
             rng,
@@ -61,21 +61,21 @@ impl Story {
             calls: 0,
             clients: 0,
         };
-        let clients = 1 + story.below(CLIENTS_MAX);
-        let calls = CALLS_MIN + story.below(CALLS_MAX - CALLS_MIN + 1);
-        while story.events.len() < usize::try_from(calls * 2).expect("few calls") {
-            story.go_on(clients);
+        let clients = 1 + scenario.below(CLIENTS_MAX);
+        let calls = CALLS_MIN + scenario.below(CALLS_MAX - CALLS_MIN + 1);
+        while scenario.events.len() < usize::try_from(calls * 2).expect("few calls") {
+            scenario.step(clients);
         }
-        story
+        scenario
     }
 
     /// Corrupts one reply; false if there is none.
     #[must_use]
-    pub fn spoil(&mut self) -> bool {
-        let is_telling =
+    pub fn corrupt(&mut self) -> bool {
+        let has_result =
             |event: &Event| matches!(event, Event::Answer(_, seen) if *seen != Seen::Done);
         let places: Vec<usize> = (0..self.events.len())
-            .filter(|place| is_telling(&self.events[*place]))
+            .filter(|place| has_result(&self.events[*place]))
             .collect();
         if places.is_empty() {
             return false;
@@ -120,7 +120,7 @@ impl Story {
     }
 
     /// Takes one random step.
-    fn go_on(&mut self, clients: u64) {
+    fn step(&mut self, clients: u64) {
         let waiting = self.open.iter().filter(|open| !open.is_given_up).count() as u64;
         let place = match self.open.len() {
             0 => None,
