@@ -112,6 +112,11 @@ impl EntryBuilder {
         self.sub_batches.is_empty()
     }
 
+    /// The sub-batches so far.
+    pub fn sub_batches(&self) -> &[SubBatch] {
+        &self.sub_batches
+    }
+
     /// The number of commands so far.
     pub const fn command_count(&self) -> usize {
         self.command_count

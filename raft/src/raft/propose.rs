@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::Raft;
 use crate::error::ProposeError;
-use crate::model::{Entry, EntryOutcome};
+use crate::model::{Entry, EntryBuilder, EntryOutcome};
 use crate::payload;
 use crate::type_config::{EntryBytes, TypeConfig, node_of};
 
@@ -42,6 +42,16 @@ impl Raft {
             ));
         }
         Entry::decode(&entry).map_err(|error| ProposeError::Invalid(error.to_string()))?;
+        self.enqueue(entry).await
+    }
+
+    /// Like [`propose`](Self::propose), for sub-batches that were built or decoded on this node:
+    /// the builder keeps the limits of an entry, so its bytes are not decoded again.
+    pub async fn propose_built(&self, mut entry: EntryBuilder) -> Result<Proposal, ProposeError> {
+        self.enqueue(entry.finish(self.now_stamp())).await
+    }
+
+    async fn enqueue(&self, entry: Bytes) -> Result<Proposal, ProposeError> {
         let (responder, outcome) = ProgressResponder::complete_only();
         // Bypass tokio's cooperative budget: the first poll must fix the order in the log.
         let queued = self

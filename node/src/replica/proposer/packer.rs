@@ -11,11 +11,10 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kelp_raft::{
-    CommandReply, Entry, EntryOutcome, LogIndex, NodeId, ProposeError, Raft, ReplyStatus,
+    CommandReply, EntryBuilder, EntryOutcome, LogIndex, NodeId, ProposeError, Raft, ReplyStatus,
     SendPermit, SubBatch, SubBatchOutcome,
 };
 use kelp_seams::mutant;
@@ -132,17 +131,14 @@ async fn run(
             }
             continue;
         }
-        let Packed {
-            mut entry,
-            contents,
-        } = queue.pack();
+        let Packed { entry, contents } = queue.pack();
         if contents.sub_batches.is_empty() {
             continue;
         }
         metrics.count_packed(contents.command_count);
         in_flight_commands += contents.command_count;
         raft.clock_known().await;
-        let outcome = propose(raft.clone(), entry.finish(raft.now_stamp())).await;
+        let outcome = propose(raft.clone(), entry).await;
         in_flight.push(async move { (contents, outcome.await) });
     }
     while let Some((contents, outcome)) = in_flight.next().await {
@@ -153,10 +149,10 @@ async fn run(
 /// Proposes at once, in order; the returned future waits for the entry to be applied.
 async fn propose(
     raft: Raft,
-    entry: Bytes,
+    entry: EntryBuilder,
 ) -> impl Future<Output = Result<EntryOutcome, SubmitError>> {
     let presumed = mutant!("reply_before_apply").then(|| presumed(&raft, &entry));
-    let proposal = raft.propose(entry).await;
+    let proposal = raft.propose_built(entry).await;
     async move {
         let outcome = match (presumed, proposal) {
             (Some(presumed), Ok(_)) => Ok(presumed),
@@ -168,18 +164,17 @@ async fn propose(
 }
 
 /// The reply of a planted bug: success before the entry is applied.
-fn presumed(raft: &Raft, entry: &Bytes) -> EntryOutcome {
+fn presumed(raft: &Raft, entry: &EntryBuilder) -> EntryOutcome {
     let status = raft.status();
     let index = status.last_log.map_or(LogIndex::new(0), LogIndex::next);
-    let done = |sub_batch: SubBatch| {
+    let done = |sub_batch: &SubBatch| {
         let replies = (0..sub_batch.command_count).map(|_| CommandReply::of(ReplyStatus::Ok));
         SubBatchOutcome::Executed(replies.collect())
     };
-    let sub_batches = Entry::decode(entry).map_or_else(|_| Vec::new(), |entry| entry.sub_batches);
     EntryOutcome {
         index,
         term: status.term,
-        sub_batches: sub_batches.into_iter().map(done).collect(),
+        sub_batches: entry.sub_batches().iter().map(done).collect(),
     }
 }
 
