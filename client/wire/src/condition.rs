@@ -29,6 +29,17 @@ impl<'a> Condition<'a> {
         Self::Value(value.as_ref())
     }
 
+    /// Evaluates the condition on a key's revision and value; `None` is an absent key.
+    pub fn holds(&self, found: Option<(Revision, &[u8])>) -> bool {
+        match (self, found) {
+            (Self::Revision(expected), Some((revision, _))) => *expected == revision,
+            (Self::Revision(expected), None) => *expected == Revision::ABSENT,
+            (Self::Value(expected), Some((_, value))) => *expected == value,
+            (Self::Value(_) | Self::Exists, None) | (Self::Absent, Some(_)) => false,
+            (Self::Exists, Some(_)) | (Self::Absent, None) => true,
+        }
+    }
+
     pub(crate) fn kind(&self) -> u8 {
         match self {
             Self::Revision(_) => REVISION,

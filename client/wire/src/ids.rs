@@ -1,6 +1,7 @@
 //! Newtypes for the identifiers in frames, so that they cannot be mixed up.
 
 use std::fmt;
+use std::str::FromStr;
 
 /// Identifies a request on one connection; the reply repeats it.
 ///
@@ -27,11 +28,17 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// The place of a write in the history of its group; 0 means that the key is absent.
+/// The position of a write among all writes of its group; 0 means that the key is absent.
+///
+/// A command's revision is `base + (log index << 16 | position in the entry)`. Entry 0 is the
+/// bootstrap membership, so every revision of a user's write is at least 65,536.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Revision(u64);
 
 impl Revision {
+    /// The revision of a key that does not exist.
+    pub const ABSENT: Self = Self(0);
+
     /// Wraps a revision.
     pub const fn new(revision: u64) -> Self {
         Self(revision)
@@ -49,8 +56,8 @@ impl fmt::Display for Revision {
     }
 }
 
-/// A node of the cluster, as members are numbered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+/// A node of the cluster. The cluster assigns ids and never reuses them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct NodeId(u16);
 
 impl NodeId {
@@ -71,8 +78,8 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The sixteen random bytes that name a cluster; zeros in a hello mean "any".
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+/// A cluster: 16 random bytes that are also in every certificate. Zeros in a hello mean "any".
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ClusterId([u8; 16]);
 
 impl ClusterId {
@@ -84,6 +91,11 @@ impl ClusterId {
     /// The bytes of the id.
     pub const fn as_bytes(&self) -> &[u8; 16] {
         &self.0
+    }
+
+    /// A copy of the bytes.
+    pub const fn get(self) -> [u8; 16] {
+        self.0
     }
 }
 
@@ -99,8 +111,8 @@ impl fmt::Debug for ClusterId {
     }
 }
 
-/// Identifies a session, which deduplicates retried writes. Assigned by nodes and never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// A client session, in which a retried write executes once: the revision that opened it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SessionId(u64);
 
 impl SessionId {
@@ -122,4 +134,21 @@ pub struct SessionToken {
     pub epoch: u64,
     /// Log index of the entry seen; 0 is a real index.
     pub index: u64,
+}
+
+/// A text that is not 32 hexadecimal digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a cluster id is 32 hexadecimal digits")]
+pub struct ParseClusterIdError;
+
+impl FromStr for ClusterId {
+    type Err = ParseClusterIdError;
+
+    fn from_str(text: &str) -> Result<Self, ParseClusterIdError> {
+        if text.len() != 32 || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return Err(ParseClusterIdError);
+        }
+        let number = u128::from_str_radix(text, 16).map_err(|_| ParseClusterIdError)?;
+        Ok(Self(number.to_be_bytes()))
+    }
 }

@@ -54,7 +54,9 @@ pub use heartbeat::{
     HeartbeatKeyId, HeartbeatRole, HeartbeatStamp, SOFTWARE_VERSION_BYTES_MAX, SealedHeartbeat,
 };
 pub use hello::{HELLO_VERSION, Hello, HelloReply};
-pub use ids::{ClusterId, NodeId, RequestId, Revision, SessionId, SessionToken};
+pub use ids::{
+    ClusterId, NodeId, ParseClusterIdError, RequestId, Revision, SessionId, SessionToken,
+};
 pub use limits::{
     CURSOR_BYTES_MAX, ERROR_TEXT_BYTES_MAX, EXPIRY_MILLIS_MAX, EXTRA_BYTES_MAX, FRAME_BYTES_MAX,
     FRAME_BYTES_MAX_BEFORE_HELLO, FrameLimits, ITEM_COUNT_MAX, KEY_BYTES_MAX,

@@ -1,6 +1,7 @@
 //! The requests and replies of a history.
 
 use bytes::Bytes;
+pub use kelp_raft::Condition;
 use kelp_raft::Revision;
 
 /// A request. All requests use the default database.
@@ -108,19 +109,6 @@ impl Step {
             Self::Change(change) => change.key(),
         }
     }
-}
-
-/// A condition on a key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Condition {
-    /// It exists.
-    Exists,
-    /// It does not exist.
-    Absent,
-    /// It has this value.
-    Value(Bytes),
-    /// It was last written at this revision.
-    Revision(Revision),
 }
 
 /// A part of a batch.

@@ -44,6 +44,7 @@ impl fmt::Display for Operation {
                 value,
             } => {
                 let value = show_value(value.as_deref());
+                let condition = show_condition(condition);
                 write!(formatter, " {} if {condition} = {value}", show(key))
             }
             Self::Increment { key, delta } => write!(formatter, " {} by {delta}", show(key)),
@@ -51,7 +52,7 @@ impl fmt::Display for Operation {
             Self::Batch(changes) => list(formatter, changes.iter(), ToString::to_string),
             Self::Transact { conditions, steps } => {
                 list(formatter, conditions.iter(), |(key, condition)| {
-                    format!("{} if {condition}", show(key))
+                    format!("{} if {}", show(key), show_condition(condition))
                 })?;
                 formatter.write_str(":")?;
                 list(formatter, steps.iter(), |step| match step {
@@ -72,14 +73,12 @@ impl fmt::Display for Change {
     }
 }
 
-impl fmt::Display for Condition {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Exists => formatter.write_str("it exists"),
-            Self::Absent => formatter.write_str("absent"),
-            Self::Value(value) => write!(formatter, "it is {}", show(value)),
-            Self::Revision(revision) => write!(formatter, "at {}", place(*revision)),
-        }
+fn show_condition(condition: &Condition) -> String {
+    match condition {
+        Condition::Exists => "it exists".to_owned(),
+        Condition::Absent => "absent".to_owned(),
+        Condition::Value(value) => format!("it is {}", show(value)),
+        Condition::Revision(revision) => format!("at {}", place(*revision)),
     }
 }
 

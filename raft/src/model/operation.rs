@@ -11,7 +11,7 @@ use kelp_storage::DatabaseId;
 use super::batch::{Batch, BatchRef};
 use super::codec::shared;
 use super::command::{Command, CommandOpcode, CommandRef};
-use super::condition::{Condition, ConditionRef};
+use super::condition::{self, Condition, ConditionRef};
 use super::deadline::Deadline;
 use super::expiry::Expiry;
 use super::ids::SessionId;
@@ -250,7 +250,7 @@ impl Operation {
                 expiry,
             } => Self::CompareAndSwap {
                 key: shared(body, key),
-                condition: condition.share(body),
+                condition: condition::share(condition, body),
                 value: value.map(|value| shared(body, value)),
                 expiry,
             },

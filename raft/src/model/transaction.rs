@@ -9,7 +9,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::codec::{SliceReader, length_u32};
 use super::command::CommandOpcode;
-use super::condition::ConditionRef;
+use super::condition::{self, ConditionRef};
 use super::limits::{TRANSACTION_ANSWER_BYTES_MAX, TRANSACTION_OPERATIONS_MAX};
 use super::operation::{OperationError, OperationRef, put_key, read_key};
 use super::parts::{Parts, PartsBuilder};
@@ -42,7 +42,7 @@ impl TransactionBuilder {
         let count = self.comparison_count.checked_add(1);
         self.comparison_count = count.ok_or(AppendError::Full)?;
         put_key(key, &mut self.comparisons);
-        condition.encode_into(&mut self.comparisons);
+        condition::encode_into(*condition, &mut self.comparisons);
         Ok(())
     }
 
@@ -113,7 +113,7 @@ impl<'a> TransactionRef<'a> {
         let count = reader.u16().unwrap_or(0);
         (0..count).map_while(move |_| {
             let key = read_key(&mut reader).ok()?;
-            Some((key, ConditionRef::read(&mut reader).ok()?))
+            Some((key, condition::read(&mut reader).ok()?))
         })
     }
 
@@ -129,7 +129,7 @@ impl<'a> TransactionRef<'a> {
         let count = reader.u16()?;
         for _ in 0..count {
             read_key(&mut reader)?;
-            ConditionRef::read(&mut reader)?;
+            condition::read(&mut reader)?;
         }
         let then = Parts::read(&mut reader, is_allowed)?;
         let otherwise = Parts::read(&mut reader, is_allowed)?;

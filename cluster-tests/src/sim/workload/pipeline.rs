@@ -14,7 +14,7 @@ use kelp_client::wire::{ReadOptions, Request, WriteOptions};
 use kelp_client::{
     CallError, Connection, ConnectionOptions, Executed, PendingReply, Reply, Status, Transport,
 };
-use kelp_raft::{NodeId, Revision};
+use kelp_raft::NodeId;
 use tokio::time::Instant;
 
 use super::env::Env;
@@ -216,7 +216,7 @@ fn outcome(operation: &Operation, result: Result<Reply, CallError>) -> Outcome {
                 Operation::Write { .. } => Seen::Done,
                 _ => Seen::Value(is_found.then_some(reply.value)),
             };
-            let revision = reply.revision.map(|revision| Revision::new(revision.get()));
+            let revision = reply.revision;
             return Outcome::Ok(Answer { seen, revision });
         }
         Ok(reply) => (reply.status.executed(), reply.error_text()),

@@ -11,7 +11,6 @@ use kelp_client::wire::{
     Hello, Request, RequestId, Session, SessionAction, SessionId, WriteOptions, encode_request,
 };
 use kelp_client::{Connection, ConnectionOptions, Executed, Reply, Status, Transport};
-use kelp_raft::Revision;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout_at};
 
@@ -126,7 +125,7 @@ impl RawClient {
                 Ok(reply) if reply.status == Status::Ok => {
                     return Outcome::Ok(Answer {
                         seen: Seen::Done,
-                        revision: reply.revision.map(|revision| Revision::new(revision.get())),
+                        revision: reply.revision,
                     });
                 }
                 Ok(reply) => {

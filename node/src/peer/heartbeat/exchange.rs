@@ -70,9 +70,9 @@ impl Exchange {
             return;
         };
         let heartbeat = Heartbeat {
-            cluster: kelp_wire::ClusterId::new(identity.cluster.get()),
+            cluster: identity.cluster,
             group: identity.group.get(),
-            node: kelp_wire::NodeId::new(identity.node.get()),
+            node: identity.node,
             role: vitals.role,
             key: secret.id(),
             boot: identity.boot.get(),
@@ -117,7 +117,7 @@ impl Exchange {
         if *sealed.cluster().as_bytes() != identity.cluster.get() {
             return Err(RefusedHeartbeat::Cluster);
         }
-        let node = NodeId::new(sealed.node().get());
+        let node = sealed.node();
         let track = self.tracks.get_mut(&node);
         let track = track.ok_or(RefusedHeartbeat::UnknownNode)?;
         let secret = secret_of(node, sealed.key()).ok_or(RefusedHeartbeat::Key)?;

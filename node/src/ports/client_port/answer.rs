@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_raft::{CommandReply, LogIndex, ReplyStatus};
 use kelp_wire::{
-    HELLO_VERSION, HelloReply, LeaderHint, Response, ResponseFields, Revision, SessionToken,
-    Status, encode_error, encode_response,
+    HELLO_VERSION, HelloReply, LeaderHint, Response, ResponseFields, SessionToken, Status,
+    encode_error, encode_response,
 };
 
 use super::read::EPOCH;
@@ -24,8 +24,8 @@ pub(super) fn hello_reply(port: &PortContext) -> HelloReply {
     HelloReply {
         version: HELLO_VERSION,
         features: 0,
-        cluster: kelp_wire::ClusterId::new(port.cluster.get()),
-        node: kelp_wire::NodeId::new(port.node.get()),
+        cluster: port.cluster,
+        node: port.node,
     }
 }
 
@@ -58,7 +58,7 @@ pub(super) fn refusal(
     let fields = ResponseFields {
         retry_after: Some(RETRY_AFTER),
         leader: hints.leader.as_ref().map(|(node, address)| LeaderHint {
-            node: kelp_wire::NodeId::new(node.get()),
+            node: *node,
             address,
         }),
         ..ResponseFields::default()
@@ -115,7 +115,7 @@ fn command_reply(
     if status.is_error() {
         return refused_command(out, mark, reply.status);
     }
-    let revision = Revision::new(reply.revision.get());
+    let revision = reply.revision;
     let fields = ResponseFields {
         revision: (revision.get() > 0).then_some(revision),
         token: Some(SessionToken {

@@ -201,7 +201,7 @@ fn get(
     let fields = ResponseFields {
         time_left: view.time_left(&record)?,
         token: token(view)?,
-        ..ResponseFields::with_revision(Revision::new(record.revision.get()))
+        ..ResponseFields::with_revision(record.revision)
     };
     let found = Response {
         fields,
@@ -323,7 +323,7 @@ impl ScanJob {
             let entry = ScanEntry {
                 key: &key,
                 value: if self.keys_only { &[] } else { &record.value },
-                revision: Revision::new(record.revision.get()),
+                revision: record.revision,
             };
             let full = entry_count >= self.entry_count_max
                 || bytes + entry.encoded_bytes() > self.bytes_max;
@@ -349,7 +349,7 @@ impl ScanJob {
         {
             snapshot.scan_snapshots.release(held);
         }
-        let revision = Revision::new(view.revision()?.get());
+        let revision = view.revision()?;
         put_frame(out, mark, &frame, Some((&cursor, revision)));
         Ok(Some(Status::Ok))
     }

@@ -67,7 +67,7 @@ impl WatchJob {
                 key: Bytes::copy_from_slice(watch.key),
                 is_prefix: watch.is_prefix,
             },
-            after: watch.after.map(|after| Revision::new(after.get())),
+            after: watch.after,
             bytes_max: watch.page_bytes_max(),
             wait: watch.deadline.unwrap_or(WAIT_DEFAULT).min(deadline_max),
         }
@@ -175,7 +175,6 @@ fn put_changed(out: &mut BytesMut, mark: RequestMark, changed: &Changed) {
 
 /// Appends one frame. The last one carries the revision up to which the changes are complete.
 fn put_frame(out: &mut BytesMut, mark: RequestMark, changes: &[u8], through: Option<Revision>) {
-    let through = through.map(|through| kelp_wire::Revision::new(through.get()));
     let response = Response {
         more: through.is_none(),
         fields: ResponseFields {
@@ -194,7 +193,7 @@ fn watch_change(change: &Change) -> WatchChange<'_> {
         entry: ScanEntry {
             key: &change.key,
             value: change.value.as_deref().unwrap_or_default(),
-            revision: kelp_wire::Revision::new(change.revision.get()),
+            revision: change.revision,
         },
     }
 }

@@ -7,7 +7,7 @@ use super::{OperationError, OperationRef};
 use crate::model::batch::BatchRef;
 use crate::model::codec::{DecodeError, SliceReader};
 use crate::model::command::{CommandHead, CommandOpcode, CommandRef};
-use crate::model::condition::ConditionRef;
+use crate::model::condition;
 use crate::model::deadline::Deadline;
 use crate::model::expiry::Expiry;
 use crate::model::ids::{SessionId, StampMillis};
@@ -80,7 +80,7 @@ impl<'a> OperationRef<'a> {
                     Some(value) => 2 + key.len() + value.len(),
                     None => key.len(),
                 };
-                condition.encoded_bytes() + 1 + action_bytes
+                condition::encoded_bytes(*condition) + 1 + action_bytes
             }
             Self::Batch(batch) => batch.as_bytes().len(),
             Self::Transaction(transaction) => transaction.as_bytes().len(),
@@ -117,7 +117,7 @@ impl<'a> OperationRef<'a> {
                 value,
                 ..
             } => {
-                condition.encode_into(out);
+                condition::encode_into(*condition, out);
                 if let Some(value) = value {
                     out.put_u8(ACTION_PUT);
                     put_key(key, out);
@@ -267,7 +267,7 @@ fn read_append(body: &[u8]) -> Result<OperationRef<'_>, OperationError> {
 fn read_compare_and_swap(flags: u8, body: &[u8]) -> Result<OperationRef<'_>, OperationError> {
     let (expiry, body) = Expiry::split(flags, body)?;
     let mut reader = SliceReader::new(body, "cas");
-    let condition = ConditionRef::read(&mut reader)?;
+    let condition = condition::read(&mut reader)?;
     let (key, value) = match reader.u8()? {
         ACTION_PUT => (read_key(&mut reader)?, Some(reader.take_rest())),
         // A delete cannot have an expiry.

@@ -10,9 +10,7 @@ use kelp_raft::{
 use kelp_seams::Monotonic;
 
 use crate::log_order::{LogOrderReport, LoggedEntry, check_log_order};
-use crate::{
-    Anomaly, CallId, Change, Condition, History, Operation, ProcessId, Refused, Reply, Seen, Step,
-};
+use crate::{Anomaly, CallId, Change, History, Operation, ProcessId, Refused, Reply, Seen, Step};
 
 pub(super) fn own(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
@@ -59,15 +57,6 @@ pub(super) fn done() -> Reply {
     Reply::new(Seen::Done)
 }
 
-fn log_condition(condition: Condition) -> kelp_raft::Condition {
-    match condition {
-        Condition::Exists => kelp_raft::Condition::Exists,
-        Condition::Absent => kelp_raft::Condition::Absent,
-        Condition::Value(value) => kelp_raft::Condition::Value(value),
-        Condition::Revision(revision) => kelp_raft::Condition::Revision(revision),
-    }
-}
-
 /// The log command for an operation.
 pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
     let operation = match operation.clone() {
@@ -88,7 +77,7 @@ pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
             value,
         } => kelp_raft::Operation::CompareAndSwap {
             key,
-            condition: log_condition(condition),
+            condition,
             value,
             expiry: Expiry::Never,
         },
@@ -113,7 +102,6 @@ pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
         Operation::Transact { conditions, steps } => {
             let mut transaction = TransactionBuilder::new();
             for (key, condition) in conditions {
-                let condition = log_condition(condition);
                 transaction.compare(&key, &condition.borrow()).unwrap();
             }
             for step in steps {

@@ -7,7 +7,6 @@ use kelp_client::{
     Client, ClientError, Consistency, Executed, Expiry, RequestOptions, ScanOptions, ScanRange,
     Swapped, Transaction,
 };
-use kelp_raft::Revision;
 
 use super::{InvalidReply, after};
 use crate::history::{Change, Condition, Operation, Outcome, Page, Record, Reply, Seen, Step};
@@ -84,7 +83,7 @@ async fn read(
 ) -> Result<Reply, ClientError> {
     let record = client.get_with(key, options).await?;
     Ok(Reply {
-        revision: record.as_ref().map(|record| revision(record.revision)),
+        revision: record.as_ref().map(|record| record.revision),
         seen: Seen::Value(record.map(|record| record.value)),
     })
 }
@@ -96,7 +95,7 @@ async fn write(
     options: &RequestOptions,
 ) -> Result<Reply, ClientError> {
     let written = client.put_with(key, value, options).await?;
-    Ok(Reply::new(Seen::Done).at(revision(written.revision)))
+    Ok(Reply::new(Seen::Done).at(written.revision))
 }
 
 async fn delete(
@@ -107,7 +106,7 @@ async fn delete(
     let deleted = client.delete_with(key, options).await?;
     Ok(Reply {
         seen: Seen::Deleted(u64::from(deleted.existed)),
-        revision: deleted.revision.map(revision),
+        revision: deleted.revision,
     })
 }
 
@@ -134,7 +133,7 @@ async fn swap(
     value: Option<&Bytes>,
     options: &RequestOptions,
 ) -> Result<Reply, ClientError> {
-    let condition = asked(condition);
+    let condition = condition.borrow();
     let value = value.map(|value| &value[..]);
     let (applied, at) = match client.swap(key, condition, value, options).await? {
         Swapped::Done(written) => (true, written.revision),
@@ -142,19 +141,8 @@ async fn swap(
     };
     Ok(Reply {
         seen: Seen::Applied(applied),
-        revision: (at.get() > 0).then(|| revision(at)),
+        revision: (at.get() > 0).then_some(at),
     })
-}
-
-fn asked(condition: &Condition) -> kelp_client::Condition<'_> {
-    match condition {
-        Condition::Exists => kelp_client::Condition::Exists,
-        Condition::Absent => kelp_client::Condition::Absent,
-        Condition::Value(value) => kelp_client::Condition::Value(value),
-        Condition::Revision(revision) => {
-            kelp_client::Condition::Revision(kelp_client::Revision::new(revision.get()))
-        }
-    }
 }
 
 async fn transact(
@@ -165,7 +153,7 @@ async fn transact(
 ) -> Result<Reply, ClientError> {
     let mut transaction = Transaction::new();
     for (key, condition) in conditions {
-        transaction = transaction.when(key, asked(condition));
+        transaction = transaction.when(key, condition.borrow());
     }
     for step in steps {
         transaction = transaction.then(match step {
@@ -183,7 +171,7 @@ async fn transact(
         });
     let seen = Seen::Transacted(done.succeeded.then(|| values.collect()));
     Ok(Reply {
-        revision: done.revision.map(revision),
+        revision: done.revision,
         ..Reply::new(seen)
     })
 }
@@ -202,7 +190,7 @@ async fn increment(
     options: &RequestOptions,
 ) -> Result<Reply, ClientError> {
     let sum = client.increment_with(key, delta, options).await?;
-    Ok(Reply::new(Seen::Number(sum.value)).at(revision(sum.revision)))
+    Ok(Reply::new(Seen::Number(sum.value)).at(sum.revision))
 }
 
 async fn batch(
@@ -212,7 +200,7 @@ async fn batch(
 ) -> Result<Reply, ClientError> {
     let operations: Vec<_> = changes.iter().map(operation).collect();
     let written = client.batch_with(&operations, options).await?;
-    Ok(Reply::new(Seen::Done).at(revision(written.revision)))
+    Ok(Reply::new(Seen::Done).at(written.revision))
 }
 
 async fn scan(client: &Client, page: &Page, options: RequestOptions) -> Result<Reply, ClientError> {
@@ -233,14 +221,10 @@ async fn scan(client: &Client, page: &Page, options: RequestOptions) -> Result<R
         .map(|record| Record {
             key: record.key,
             value: record.value,
-            revision: Some(revision(record.revision)),
+            revision: Some(record.revision),
         })
         .collect();
     let count = u32::try_from(records.len()).unwrap_or(u32::MAX);
     let more = page.limit.is_some_and(|limit| count >= limit);
     Ok(Reply::new(Seen::Records { records, more }))
-}
-
-fn revision(revision: kelp_client::Revision) -> Revision {
-    Revision::new(revision.get())
 }

@@ -31,7 +31,7 @@ fn state(removed: usize) -> StateView {
     let database = Database::open(Path::new("/data"), DatabaseOptions::for_tests(), seams).unwrap();
     let keyspace = database.unlogged_keyspace("state.0").unwrap();
     let record = Record {
-        revision: kelp_raft::Revision::new(1),
+        revision: Revision::new(1),
         expire_at: None,
         value: Bytes::from_static(b"v"),
     };

@@ -139,7 +139,7 @@ impl Session {
             } => {
                 let operation = OperationRef::CompareAndSwap {
                     key,
-                    condition: translate::condition(condition),
+                    condition,
                     value,
                     expiry: translate::expiry(options.expiry),
                 };
@@ -268,9 +268,7 @@ impl Session {
     fn session(&mut self, mark: RequestMark, action: SessionAction, deadline: Option<Duration>) {
         let operation = match action {
             SessionAction::Open => OperationRef::OpenSession,
-            SessionAction::Close(session) => OperationRef::CloseSession {
-                session: translate::session(session),
-            },
+            SessionAction::Close(session) => OperationRef::CloseSession { session },
         };
         let options = WriteOptions {
             deadline,

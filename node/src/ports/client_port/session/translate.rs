@@ -3,21 +3,12 @@
 //! The lists of a request that was decoded are within the limits of the log, too.
 
 use kelp_raft::{
-    Batch, BatchBuilder, CommandIdentity, ConditionRef, Expiry, OperationRef, Revision, SessionId,
-    StampMillis, TRANSACTION_RANGE_KEYS_MAX, Transaction, TransactionBuilder,
+    Batch, BatchBuilder, CommandIdentity, Expiry, OperationRef, StampMillis,
+    TRANSACTION_RANGE_KEYS_MAX, Transaction, TransactionBuilder,
 };
-use kelp_wire::{Condition, Operation, Operations};
+use kelp_wire::{Operation, Operations};
 
 const FITS: &str = "a request has fewer items than the log can count";
-
-pub(super) fn condition(condition: Condition<'_>) -> ConditionRef<'_> {
-    match condition {
-        Condition::Revision(revision) => ConditionRef::Revision(Revision::new(revision.get())),
-        Condition::Value(value) => ConditionRef::Value(value),
-        Condition::Exists => ConditionRef::Exists,
-        Condition::Absent => ConditionRef::Absent,
-    }
-}
 
 pub(super) fn expiry(expiry: kelp_wire::Expiry) -> Expiry {
     match expiry {
@@ -32,14 +23,10 @@ pub(super) fn expiry(expiry: kelp_wire::Expiry) -> Expiry {
 
 pub(super) fn identity(session: kelp_wire::Session) -> CommandIdentity {
     CommandIdentity {
-        session: self::session(session.session),
+        session: session.session,
         sequence: session.sequence,
         floor: session.floor,
     }
-}
-
-pub(super) fn session(session: kelp_wire::SessionId) -> SessionId {
-    SessionId::new(session.get())
 }
 
 pub(super) fn batch(operations: Operations<'_>) -> Batch {
@@ -60,8 +47,9 @@ pub(super) fn batch(operations: Operations<'_>) -> Batch {
 pub(super) fn transaction(transaction: kelp_wire::Transaction<'_>) -> Transaction {
     let mut builder = TransactionBuilder::new();
     for comparison in transaction.comparisons() {
-        let condition = condition(comparison.condition);
-        builder.compare(comparison.key, &condition).expect(FITS);
+        builder
+            .compare(comparison.key, &comparison.condition)
+            .expect(FITS);
     }
     for step in transaction.then.iter() {
         builder.then(&operation(step)).expect(FITS);
