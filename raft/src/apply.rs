@@ -16,6 +16,7 @@
 mod chain;
 mod deduplicate;
 mod execute;
+pub mod reference;
 mod sessions;
 
 #[cfg(test)]

@@ -70,6 +70,8 @@ mod testing;
 #[cfg(test)]
 mod testing_state;
 
+#[doc(hidden)]
+pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange};
 pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
 pub use changes::{Change, Changed, Changes, Trimmed, Watched};

@@ -20,9 +20,9 @@
 //! as deletes of one key, are matched in order.
 
 mod check;
+mod expected;
 mod explain;
 mod key_versions;
-mod model;
 mod places;
 mod plain;
 mod reads;

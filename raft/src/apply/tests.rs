@@ -7,7 +7,6 @@ mod determinism;
 mod entries;
 mod expiry;
 mod operations;
-mod plain_model;
 mod replica;
 mod sessions;
 mod transactions;

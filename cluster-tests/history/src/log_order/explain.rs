@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kelp_raft::Revision;
 
 use super::check::{Checker, Floor};
-use super::model::Expected;
+use super::expected::Expected;
 use super::reads::{Claim, Mismatch};
 use crate::call::{Call, CallId};
 use crate::operation::{Change, Operation, Reply};

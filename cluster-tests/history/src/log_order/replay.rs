@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kelp_raft::{Entry, Revision, SubBatch, SubBatchId, Term};
+use kelp_raft::reference::{Executed, KeyChange, ReferenceModel};
+use kelp_raft::{Entry, OperationRef, Revision, SubBatchId, SubBatchOutcome, Term};
 
 use super::LoggedEntry;
+use super::expected::Expected;
 use super::key_versions::KeyVersions;
-use super::model::{Expected, Model};
+use super::plain::plain;
 use crate::operation::Operation;
 use crate::refused::{Anomaly, Refused};
 
@@ -45,7 +47,7 @@ pub(super) struct Replay {
 impl Replay {
     pub(super) fn of(log: impl IntoIterator<Item = LoggedEntry>) -> Result<Self, Refused> {
         let mut replay = Self::default();
-        let mut model = Model::default();
+        let mut model = ReferenceModel::default();
         let mut due = None;
         let mut term = Term::new(0);
         for entry in log {
@@ -63,7 +65,6 @@ impl Replay {
                 replay.run_entry(&mut model, index, &decoded);
             }
         }
-        replay.versions_by_key = model.versions_by_key;
         replay
             .versions_by_key
             .values_mut()
@@ -85,17 +86,16 @@ impl Replay {
         (at < skipped.end).then_some(skipped)
     }
 
-    fn run_entry(&mut self, model: &mut Model, index: u64, entry: &Entry) {
+    fn run_entry(&mut self, model: &mut ReferenceModel, index: u64, entry: &Entry) {
         let mut next = index << 16;
         // A read between two sub-batches can see keys expired before the first command runs, so
         // expire them at the preceding revision. No test entry is full enough to use that revision.
-        model.tick(entry.stamp.get(), Revision::new(next - 1));
+        self.add_versions(Revision::new(next - 1), model.tick(entry.stamp.get()));
         for sub_batch in &entry.sub_batches {
             let first = next;
             next += u64::from(sub_batch.command_count);
-            if model.admits(sub_batch.id) {
-                self.run_sub_batch(model, first, sub_batch);
-            } else {
+            let outcome = model.apply(first, sub_batch, |executed| self.add_command(executed));
+            if !matches!(outcome, SubBatchOutcome::Executed(_)) {
                 self.skipped.push(Skipped {
                     id: sub_batch.id,
                     first: Revision::new(first),
@@ -105,17 +105,27 @@ impl Replay {
         }
     }
 
-    fn run_sub_batch(&mut self, model: &mut Model, first: u64, sub_batch: &SubBatch) {
-        let count = usize::try_from(sub_batch.command_count).unwrap_or(usize::MAX);
-        for (number, command) in (first..).zip(sub_batch.commands().take(count)) {
-            let at = Revision::new(number);
-            let executed = command.ok().and_then(|command| model.run(&command, at));
-            self.logged
-                .extend(executed.map(|(operation, expected)| Logged {
-                    at,
-                    operation,
-                    expected,
-                }));
+    fn add_command(&mut self, executed: Executed<'_>) {
+        let at = executed.revision;
+        if executed.command.head.database == 0
+            && let Ok(operation) = OperationRef::decode(&executed.command)
+            && let Some(operation) = plain(&operation)
+        {
+            let expected = Expected::of(&operation, &executed);
+            self.logged.push(Logged {
+                at,
+                operation,
+                expected,
+            });
+        }
+        self.add_versions(at, executed.changes);
+    }
+
+    /// Histories cover database 0 only.
+    fn add_versions(&mut self, at: Revision, changes: Vec<KeyChange>) {
+        for (_, key, value) in changes.into_iter().filter(|(database, ..)| *database == 0) {
+            let versions = self.versions_by_key.entry(key);
+            versions.or_insert_with(KeyVersions::new).set(at, value);
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Compares random entries (duplicates, gaps, older boots, any floor) with the model.
 
+use std::collections::BTreeSet;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::plain_model::PlainModel;
 use super::*;
+use crate::reference::ReferenceModel;
 use crate::state::{Record, ScanRange, StateView};
 
 /// A command over few keys, so that commands collide.
@@ -177,11 +179,12 @@ proptest! {
         entries in entries(),
     ) {
         let mut replica = Replica::new();
-        let mut model = PlainModel::default();
+        let mut model = ReferenceModel::default();
+        let mut executed = BTreeSet::new();
         // Revision 0 means "absent".
         let raise = Operation::RaiseFeatures { version }.command(0);
         let first = sub_batch(id(9, 1, 1), 1, &[raise]);
-        model.apply(0, 0, &first);
+        model.apply(0, &first, |_| ());
         replica.apply(&entry(0, vec![first]));
         for (index, sub_batches) in (1..).zip(&entries) {
             model.tick(index);
@@ -189,12 +192,11 @@ proptest! {
             let mut first = 0;
             prop_assert_eq!(applied.views.len(), sub_batches.len());
             for (number, sub_batch) in sub_batches.iter().enumerate() {
-                let executed_before = model.executed.contains(&sub_batch.id);
-                let expected = model.apply(index, first, sub_batch);
+                let expected = model.apply((index << 16) + first, sub_batch, |_| ());
                 first += u64::from(sub_batch.command_count);
                 prop_assert_eq!(&applied.outcome.sub_batches[number], &expected);
                 let executes = matches!(expected, SubBatchOutcome::Executed(_));
-                prop_assert!(!(executed_before && executes), "{:?} twice", sub_batch.id);
+                prop_assert!(!executes || executed.insert(sub_batch.id), "{:?} twice", sub_batch.id);
                 let view = &applied.views[number];
                 prop_assert_eq!(view.applied().unwrap(), Some(LogIndex::new(index)));
                 for database in [0, 255] {

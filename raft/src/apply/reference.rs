@@ -1,0 +1,293 @@
+//! The reference model of apply: a second implementation on plain maps, for tests.
+//!
+//! The property tests of apply and the history checker of the simulator both compare with it. It
+//! shares only the log decoders with the product. It omits the limits on the work of an entry, on
+//! the size of replies and on the number of sessions.
+
+mod records;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use crate::model::{
+    BatchNumber, Boot, CommandRef, CommandReply, DatabaseId, Deadline, KEY_BYTES_MAX, NodeId,
+    OperationRef, ReplyStatus, Revision, SessionId, StampMillis, SubBatch, SubBatchOutcome,
+    VALUE_BYTES_MAX,
+};
+
+/// The state of a group.
+#[derive(Default)]
+pub struct ReferenceModel {
+    /// May include expired records.
+    records: BTreeMap<(u8, Bytes), Record>,
+    /// Every deadline that was set and not yet swept.
+    deadlines: BTreeSet<(Deadline, u8, Bytes)>,
+    /// The changes of the current command.
+    changes: Vec<KeyChange>,
+    clock: u64,
+    /// By how much dates are ahead of the clock.
+    unix_offset: i64,
+    /// Whether deadlines can be dates.
+    has_dates: bool,
+    nodes: BTreeMap<NodeId, Progress>,
+    directories: BTreeMap<NodeId, DatabaseId>,
+    sessions: BTreeMap<SessionId, Session>,
+}
+
+/// Database, key and new value; `None` if the key was removed.
+pub type KeyChange = (u8, Bytes, Option<Bytes>);
+
+/// A command that was executed, and not answered from its session.
+pub struct Executed<'a> {
+    /// The command.
+    pub command: CommandRef<'a>,
+    /// Its position in the log.
+    pub revision: Revision,
+    /// Its reply.
+    pub reply: CommandReply,
+    /// Its changes, in order.
+    pub changes: Vec<KeyChange>,
+}
+
+#[derive(Clone)]
+struct Record {
+    revision: Revision,
+    value: Bytes,
+    deadline: Option<Deadline>,
+}
+
+/// The executed sub-batches of a node's newest boot.
+struct Progress {
+    boot: Boot,
+    last: BatchNumber,
+    /// From the node's floor on.
+    replies: BTreeMap<BatchNumber, Vec<CommandReply>>,
+}
+
+/// The answers of a session from its floor on.
+#[derive(Clone, Default)]
+struct Session {
+    floor: u64,
+    replies: BTreeMap<u64, CommandReply>,
+}
+
+impl ReferenceModel {
+    /// Advances the replicated clock. Returns the keys whose relative TTL ends with that.
+    pub fn tick(&mut self, clock: u64) -> Vec<KeyChange> {
+        let after = |clock| {
+            (
+                Deadline::Clock(StampMillis::new(clock + 1)),
+                0,
+                Bytes::new(),
+            )
+        };
+        let before = self.clock;
+        self.clock = before.max(clock);
+        let due = self.deadlines.range(after(before)..after(self.clock));
+        let expired = due.filter(|(at, database, key)| {
+            let record = self.records.get(&(*database, key.clone()));
+            record.is_some_and(|record| record.deadline == Some(*at))
+        });
+        expired
+            .map(|(_, database, key)| (*database, key.clone(), None))
+            .collect()
+    }
+
+    /// Applies a sub-batch whose first command has the revision `first`.
+    pub fn apply(
+        &mut self,
+        first: u64,
+        sub_batch: &SubBatch,
+        mut on_executed: impl FnMut(Executed<'_>),
+    ) -> SubBatchOutcome {
+        let id = sub_batch.id;
+        let expected = match self.nodes.get(&id.node) {
+            Some(node) if node.boot > id.boot => return SubBatchOutcome::StaleBoot,
+            Some(node) if node.boot == id.boot && id.batch <= node.last => {
+                return match node.replies.get(&id.batch) {
+                    Some(replies) => SubBatchOutcome::ExecutedEarlier(replies.clone()),
+                    None => SubBatchOutcome::ExecutedForgotten,
+                };
+            }
+            Some(node) if node.boot == id.boot => node.last.next(),
+            _ => BatchNumber::FIRST,
+        };
+        if id.batch != expected {
+            return SubBatchOutcome::Gap { expected };
+        }
+        let commands = (first..).map(Revision::new).zip(sub_batch.commands());
+        let executed: Vec<_> = commands
+            .map(|(revision, command)| {
+                let command = command.expect("tests propose well-formed commands");
+                self.run_once(id.node, command, revision, &mut on_executed)
+            })
+            .collect();
+        let mut replies = match self.nodes.remove(&id.node) {
+            Some(mut node) if node.boot == id.boot => node.replies.split_off(&sub_batch.floor),
+            _ => BTreeMap::new(),
+        };
+        replies.insert(id.batch, executed.clone());
+        let progress = Progress {
+            boot: id.boot,
+            last: id.batch,
+            replies,
+        };
+        self.nodes.insert(id.node, progress);
+        SubBatchOutcome::Executed(executed)
+    }
+
+    /// The user keys, revisions and values of `database` in order.
+    pub fn database(&self, database: u8) -> Vec<(Bytes, Revision, Bytes)> {
+        self.records
+            .iter()
+            .filter(|((of, _), record)| *of == database && self.is_live(record))
+            .map(|((_, key), record)| (key.clone(), record.revision, record.value.clone()))
+            .collect()
+    }
+
+    fn run_once(
+        &mut self,
+        node: NodeId,
+        command: CommandRef<'_>,
+        revision: Revision,
+        on_executed: &mut impl FnMut(Executed<'_>),
+    ) -> CommandReply {
+        let mut run = |model: &mut Self| {
+            let reply = model.run(node, &command, revision);
+            on_executed(Executed {
+                command,
+                revision,
+                reply: reply.clone(),
+                changes: std::mem::take(&mut model.changes),
+            });
+            reply
+        };
+        let Some(identity) = command.head.identity else {
+            return run(self);
+        };
+        let sequence = identity.sequence;
+        let Some(session) = self.sessions.get_mut(&identity.session) else {
+            return CommandReply::of(ReplyStatus::SessionExpired);
+        };
+        if sequence < session.floor {
+            return CommandReply::of(ReplyStatus::ExecutedForgotten);
+        }
+        session.floor = session.floor.max(identity.floor.min(sequence));
+        session.replies = session.replies.split_off(&session.floor);
+        if sequence >= session.floor + 1_024 {
+            return CommandReply::of(ReplyStatus::SequenceTooFar);
+        }
+        if let Some(reply) = session.replies.get(&sequence) {
+            return reply.clone();
+        }
+        let reply = run(self);
+        if let Some(session) = self.sessions.get_mut(&identity.session) {
+            session.replies.insert(sequence, reply.clone());
+        }
+        reply
+    }
+
+    fn run(&mut self, node: NodeId, command: &CommandRef<'_>, revision: Revision) -> CommandReply {
+        let database = command.head.database;
+        let Ok(operation) = OperationRef::decode(command) else {
+            return CommandReply::of(ReplyStatus::UnknownOpcode);
+        };
+        let needs_dates = matches!(
+            operation,
+            OperationRef::SetUnixOffset { .. }
+                | OperationRef::Sweep {
+                    from: Deadline::Date(_),
+                    ..
+                }
+        );
+        if needs_dates && !self.has_dates {
+            return CommandReply::of(ReplyStatus::UnknownOpcode);
+        }
+        if let Some(status) = refusal(&operation) {
+            return CommandReply::of(status);
+        }
+        match operation {
+            OperationRef::Announce { directory } => {
+                if *self.directories.entry(node).or_insert(directory) == directory {
+                    CommandReply::done(revision)
+                } else {
+                    CommandReply::of(ReplyStatus::Forbidden)
+                }
+            }
+            OperationRef::Batch(batch) => {
+                let statuses: Vec<u8> = batch
+                    .parts()
+                    .map(|part| self.change(database, &part, revision).status.get())
+                    .collect();
+                let all_done = statuses.iter().all(|status| *status == 0);
+                CommandReply {
+                    value: Bytes::from(if all_done { Vec::new() } else { statuses }),
+                    ..CommandReply::done(revision)
+                }
+            }
+            OperationRef::DeleteRange {
+                count_max,
+                first,
+                end,
+            } => self.delete_range(database, count_max, (first, end), revision),
+            OperationRef::Sweep { from, count_max } => self.sweep(from, count_max, revision),
+            OperationRef::RaiseFeatures { version } => {
+                self.has_dates |= version >= 5;
+                CommandReply::done(revision)
+            }
+            OperationRef::SetUnixOffset { millis } => {
+                self.unix_offset = millis;
+                CommandReply::done(revision)
+            }
+            OperationRef::OpenSession => {
+                let session = Session {
+                    floor: 1,
+                    ..Session::default()
+                };
+                self.sessions
+                    .insert(SessionId::new(revision.get()), session);
+                CommandReply::done(revision)
+            }
+            OperationRef::CloseSession { session } => match self.sessions.remove(&session) {
+                Some(_) => CommandReply::done(revision),
+                None => CommandReply::of(ReplyStatus::NotFound),
+            },
+            OperationRef::Transaction(transaction) => {
+                self.transaction(database, transaction, revision)
+            }
+            OperationRef::HashAt { .. } | OperationRef::NoteMachine { .. } => {
+                CommandReply::done(revision)
+            }
+            operation => self.change(database, &operation, revision),
+        }
+    }
+}
+
+/// Why the keys or values of `operation` are refused, if they are.
+fn refusal(operation: &OperationRef<'_>) -> Option<ReplyStatus> {
+    let (key, value) = match *operation {
+        OperationRef::Put { key, value, .. } | OperationRef::Append { key, value } => (key, value),
+        OperationRef::CompareAndSwap { key, value, .. } => (key, value.unwrap_or_default()),
+        OperationRef::Delete { key }
+        | OperationRef::Increment { key, .. }
+        | OperationRef::Get { key }
+        | OperationRef::Expire { key, .. } => (key, &[][..]),
+        OperationRef::Transaction(transaction) => {
+            let compared = transaction
+                .comparisons()
+                .map(|(key, _)| OperationRef::Get { key });
+            let steps = transaction
+                .operations(true)
+                .chain(transaction.operations(false));
+            return compared.chain(steps).find_map(|step| refusal(&step));
+        }
+        OperationRef::Batch(batch) => return batch.parts().find_map(|part| refusal(&part)),
+        _ => return None,
+    };
+    match key.len() {
+        0 => Some(ReplyStatus::KeyEmpty),
+        1..=KEY_BYTES_MAX => (value.len() > VALUE_BYTES_MAX).then_some(ReplyStatus::ValueTooLarge),
+        _ => Some(ReplyStatus::KeyTooLong),
+    }
+}
