@@ -12,7 +12,7 @@ use kelp_cluster_tests::{DevCluster, kelp_program};
 use serde::Deserialize;
 use serde_json::Value;
 
-const RECORDED: &str = include_str!("../fixtures/first_release.jsonl");
+const RECORDED: &str = include_str!("../../fixtures/first_release.jsonl");
 
 /// Longer than any command takes on a busy machine.
 const TIMEOUT: &str = "60s";

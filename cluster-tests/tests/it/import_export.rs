@@ -11,7 +11,7 @@ use std::process::{Command, Output};
 
 use kelp_cluster_tests::{DevCluster, kelp_program};
 
-const INDEX: &str = include_str!("../testdata/debian-packages.txt");
+const INDEX: &str = include_str!("../../testdata/debian-packages.txt");
 
 /// Longer than any command takes on a busy machine.
 const TIMEOUT: &str = "60s";
