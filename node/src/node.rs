@@ -11,19 +11,13 @@
 //! grace period; crash recovery covers unfinished work.
 
 mod addresses;
-mod bootstrap;
-mod client_ports;
 mod cluster_view;
 mod core;
-mod disk;
 mod error;
-mod integrity;
 mod network;
 mod peer_service;
-mod ports;
-mod quarantine;
 mod readiness;
-mod replica;
+mod startup;
 mod stop;
 mod vital;
 mod watchdog;
@@ -249,7 +243,7 @@ impl Node {
     ) -> Result<Self, StartError> {
         let core = Core::start(&options, &seams, network).await?;
         let mut writers = core.start_writes(options.node, &seams);
-        writers.extend(integrity::start(&core, &options));
+        writers.extend(startup::integrity::start(&core, &options));
         let refusal = core.start_search(&options);
         Ok(core.open_ports(options, seams, writers, refusal))
     }

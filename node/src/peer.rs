@@ -16,7 +16,6 @@ use std::time::Duration;
 use kelp_raft::{Boot, DatabaseId, NodeId};
 
 mod book;
-mod calls;
 mod context;
 mod directory;
 mod frame;
@@ -27,11 +26,9 @@ mod mesh;
 mod output;
 mod pipe;
 mod server;
-mod session;
 mod silence_timeout;
 #[cfg(test)]
 mod tests;
-mod unauthenticated;
 
 pub use book::{PeerBook, PeerHealth, RefusalReason};
 pub use directory::DirectoryBook;

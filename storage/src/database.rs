@@ -6,12 +6,11 @@ mod checkpoint;
 pub(crate) mod inspect;
 mod listeners;
 mod metrics;
-mod open;
+pub(crate) mod open;
 mod options;
 mod read_only;
 mod renewal;
 mod repair;
-pub(crate) mod replay;
 mod seams;
 mod start;
 

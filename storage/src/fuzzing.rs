@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::base::codec::{index, long};
 use crate::base::damage::Quarantine;
 use crate::database::backup::Backup;
-use crate::database::replay::Replayed;
+use crate::database::open::replay::Replayed;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::{DatabaseId, Identity};
 use crate::disk::salt::Salt;

@@ -13,15 +13,11 @@
 //! The source list is replaced atomically: by a freeze under the `writer` lock, and by flush,
 //! compaction and install under the catalog's edit lock.
 
-mod atomic_batch;
 mod check;
-mod deleted_runs;
 pub(crate) mod flush_control;
 pub(crate) mod install_request;
-mod logged;
 pub(crate) mod pace;
 pub(crate) mod read_view;
-mod recent_writes;
 mod registry;
 pub(crate) mod replay;
 mod sources;
@@ -31,15 +27,14 @@ pub(crate) mod subject;
 mod tests;
 pub(crate) mod transaction;
 pub(crate) mod write;
-mod written;
 
 use std::fmt;
 use std::sync::Arc;
 
 use kelp_seams::{Completion, WallMillis};
 
-use self::recent_writes::RecentWrites;
 use self::stalls::StallWaiters;
+use self::transaction::recent_writes::RecentWrites;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::base::event;
@@ -57,14 +52,14 @@ use crate::tables::version::Version;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError, RwLock};
-pub use atomic_batch::AtomicBatch;
 pub use check::KeyspaceFault;
-pub(crate) use deleted_runs::DeletedRuns;
-pub use logged::Logged;
-pub(crate) use recent_writes::WriteTracking;
+pub(crate) use read_view::deleted_runs::DeletedRuns;
 pub(crate) use registry::Keyspaces;
 pub(crate) use sources::Sources;
-pub use written::Written;
+pub(crate) use transaction::recent_writes::WriteTracking;
+pub use write::atomic_batch::AtomicBatch;
+pub use write::logged::Logged;
+pub use write::written::Written;
 
 /// The memtable usage of a keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -9,7 +9,6 @@ pub(crate) mod incr;
 pub(crate) mod persist;
 pub(crate) mod put;
 pub(crate) mod scan;
-pub(crate) mod script;
 pub(crate) mod ttl;
 pub(crate) mod txn;
 pub(crate) mod watch;

@@ -12,18 +12,16 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::addresses::default_address;
-use super::client_ports::ClientPorts;
 use super::cluster_view::{NodeView, NodeViewParts};
-use super::disk::DiskWatch;
 use super::peer_service::{GroupService, PeerService};
-use super::ports::Ports;
 use super::readiness::Readiness;
+use super::startup::client_ports::ClientPorts;
+use super::startup::disk::DiskWatch;
+use super::startup::ports::Ports;
+use super::startup::{bootstrap, disk, quarantine, replica};
 use super::vital::VitalTasks;
 use super::write_failure::WriteFailure;
-use super::{
-    GROUP, Node, NodeAddresses, NodeNetwork, NodeOptions, Port, StartError, addresses, bootstrap,
-    disk, quarantine, replica,
-};
+use super::{GROUP, Node, NodeAddresses, NodeNetwork, NodeOptions, Port, StartError, addresses};
 use crate::base::descriptors::UNAUTHENTICATED_MAX;
 use crate::observe::reports::Reports;
 use crate::observe::{NodeSources, Observer, log_leaders, watch_certificate};

@@ -12,6 +12,8 @@
 //! all that is queued, write it together, read replies, complete their calls. When the connection
 //! breaks, sent calls fail as lost and unsent ones as unreachable; nothing is sent twice.
 
+pub(super) mod calls;
+
 use std::future::poll_fn;
 use std::io;
 use std::sync::atomic::Ordering;
@@ -28,13 +30,13 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout, time
 use tokio_rustls::TlsStream;
 
 use super::book::PeerRecord;
-use super::calls::Calls;
 use super::context::LinkContext;
 use super::frame::{Frame, FrameError, FrameKind, Hello, Refusal, VERSION, Welcome, payload_fits};
 use super::pipe::{FramePipe, invalid};
 use super::silence_timeout::SilenceTimeout;
 use crate::base::lock::lock;
 use crate::security::link_secret::HeldSecret;
+use calls::Calls;
 
 /// Limits the output buffer, so that calls that are still queued can expire unsent.
 const OUTPUT_BYTES_TARGET: usize = 1024 * 1024;

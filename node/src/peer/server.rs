@@ -13,6 +13,9 @@
 //! one connection per peer and class: a new one closes the old one before its first request is
 //! handled, so requests of the two are never reordered.
 
+pub(super) mod session;
+pub(super) mod unauthenticated;
+
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::io;
@@ -31,13 +34,13 @@ use tokio_rustls::TlsStream;
 use super::book::PeerRecord;
 use super::frame::{FrameError, FrameKind, Hello, Refusal, RefusalCode, VERSION, Welcome};
 use super::pipe::FramePipe;
-use super::session::Session;
-use super::unauthenticated::{SlotPermit, UnauthenticatedConnections};
 use super::{PeerLinks, RefusalReason};
 use crate::base::accept::{AcceptLoop, LogLimit};
 use crate::base::lock::lock;
 use crate::security::link_secret::HeldSecret;
 use crate::security::tls::{FirstByte, Sniffed, sniff};
+use session::Session;
+use unauthenticated::{SlotPermit, UnauthenticatedConnections};
 
 /// Timeout for sending a refusal.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);

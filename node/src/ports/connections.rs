@@ -7,7 +7,6 @@ pub(crate) mod client_timeouts;
 pub(crate) mod connection;
 pub(crate) mod connection_slots;
 mod context;
-pub(crate) mod footprint;
 pub(crate) mod lane;
 pub(crate) mod mailbox;
 pub(crate) mod memory_use;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::base::error::{OpenError, StorageError};
-use crate::database::replay::Replayed;
+use crate::database::open::replay::Replayed;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::Identity;
 use crate::disk::vfs::{ReadOnlyFs, Vfs, absolute};
@@ -16,7 +16,7 @@ use crate::entries::batch::{Change, Operation};
 use crate::log::wal::batch_record::DecodedBatch;
 use crate::log::wal::record::Record;
 use crate::log::wal::recover;
-use crate::log::wal::scan::walk;
+use crate::log::wal::recover::scan::walk;
 use crate::log::{LogNumber, LogPosition};
 use crate::tables::manifest::{self, Loaded};
 use crate::tables::sstable::{BlockCache, EntryCursor, SstableReader};

@@ -3,11 +3,12 @@
 //! Until all checks pass, only LOCK is written, and QUARANTINE if they fail twice. The `start`
 //! module then builds the running database.
 
+pub(crate) mod replay;
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::replay::Replayed;
 use super::start::{Opened, start};
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::damage::{Quarantine, Suspect};
@@ -21,6 +22,7 @@ use crate::log::hard_state::{self, HardState};
 use crate::log::wal::recover::{self, Recovery};
 use crate::tables::catalog::{CatalogRecovery, CatalogSetup};
 use crate::tables::sstable::{BlockCache, OpenFiles};
+use replay::Replayed;
 
 pub(super) const LOCK_NAME: &str = "LOCK";
 

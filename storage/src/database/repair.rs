@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::checkpoint::link;
+use super::open::replay::Replayed;
 use super::open::{LOCK_NAME, lock};
-use super::replay::Replayed;
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::{Corruption, OpenError, StorageError};
@@ -25,7 +25,7 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Keyspace;
 use crate::log::hard_state::HardState;
 use crate::log::wal::batch_record::{BatchPlace, DecodedBatch};
-use crate::log::wal::scan::{SEALED, walk};
+use crate::log::wal::recover::scan::{SEALED, walk};
 use crate::log::wal::{record, recover};
 use crate::tables::catalog::append_error;
 use crate::tables::manifest::{CURRENT_NAME, Edit, Loaded, ManifestWriter, Record};

@@ -3,6 +3,7 @@
 //! A view keeps its sources alive, so later writes do not change its results. The memory and disk
 //! space of those sources cannot be freed meanwhile.
 
+pub(super) mod deleted_runs;
 mod passed_keys;
 mod range_iterator;
 

@@ -3,6 +3,8 @@
 //! A transaction reads a snapshot from its start, plus its own writes, and blocks no other writer.
 //! Its commit fails if one of its keys was written in the meantime; the caller then retries.
 
+pub(super) mod recent_writes;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::Peekable;

@@ -4,6 +4,10 @@
 //! keyspace's batches in sequence order. A batch for several keyspaces locks all of them, in name
 //! order, and is one record.
 
+pub(super) mod atomic_batch;
+pub(super) mod logged;
+pub(super) mod written;
+
 use std::sync::Arc;
 
 use super::{Keyspace, Logged, Sources, WriteTracking, Written};

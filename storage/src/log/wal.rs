@@ -16,7 +16,6 @@ pub(crate) mod check;
 pub(crate) mod files;
 pub(crate) mod flusher;
 pub(crate) mod format;
-mod group;
 pub(crate) mod group_commit;
 pub(crate) mod keyspaces;
 pub(crate) mod poison;
@@ -24,7 +23,6 @@ mod progress;
 pub(crate) mod queue;
 pub(crate) mod record;
 pub(crate) mod recover;
-pub(crate) mod scan;
 
 use std::io;
 use std::sync::{Arc, OnceLock};

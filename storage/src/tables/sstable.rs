@@ -24,7 +24,6 @@ mod error;
 mod filter;
 mod format;
 mod index;
-mod open_files;
 mod properties;
 mod reader;
 pub(crate) mod synthetic;
@@ -46,8 +45,8 @@ pub(crate) use error::SstableError;
 pub(crate) use filter::FilterKind;
 pub use format::SstableFormat;
 pub(crate) use format::{Compression, FOOTER_BYTES as TABLE_BYTES_MIN};
-pub(crate) use open_files::OpenFiles;
 pub(crate) use properties::{Birth, Properties};
+pub(crate) use reader::open_files::OpenFiles;
 pub(crate) use reader::{CachedLookup, SstableFile, SstableReader};
 pub(crate) use writer::{SstableOptions, SstableSummary, SstableWriter};
 

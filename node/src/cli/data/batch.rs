@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::json;
 
-use super::script;
-use super::script::Script;
+use super::txn::script;
+use super::txn::script::Script;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
 };

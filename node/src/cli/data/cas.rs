@@ -8,8 +8,8 @@ use kelp_client::{RequestOptions, Swapped};
 use serde_json::json;
 
 use super::expire::TtlArgs;
-use super::script::Expected;
-use super::script::Test;
+use super::txn::script::Expected;
+use super::txn::script::Test;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
 };

@@ -1,17 +1,18 @@
 //! `kelp txn`: compares keys and atomically runs one of two branches.
 
+pub(crate) mod script;
+
 use std::path::PathBuf;
 
 use clap::Args;
 use kelp_client::{Operation, Outcome, Revision, Transacted, Transaction};
 use serde_json::{Value, json};
 
-use super::script;
-use super::script::Script;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
 };
 use crate::cli::transfer::record::{JsonBytes, RecordFormat, encode};
+use script::Script;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -265,7 +265,7 @@ async fn connection_lives_while_its_acceptor_is_full_and_does_not_read() {
         let request = Bytes::from_static(b"stuck");
         links.call(node_id(1), PeerClass::Control, request, deadline)
     };
-    let running: Vec<_> = (0..super::super::session::RUNNING_MAX)
+    let running: Vec<_> = (0..crate::peer::server::session::RUNNING_MAX)
         .map(|_| stuck(TEST_TIMEOUT))
         .collect();
     // Several times the silence timeout.

@@ -23,7 +23,7 @@ use super::answer;
 use super::scan_snapshots::{ScanSnapshots, TooMany};
 use super::session::RequestMark;
 use crate::ports::connections::PortContext;
-use crate::ports::connections::footprint::Footprint;
+use crate::ports::connections::lane::footprint::Footprint;
 
 use cursor::Cursor;
 

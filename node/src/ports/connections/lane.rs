@@ -30,17 +30,18 @@ use kelp_wire::Status;
 use slab::Slab;
 
 use super::PortContext;
-use super::footprint::Footprint;
 use super::mailbox::Completion;
 use super::mailbox::Mailbox;
 use super::mailbox::ServedRead;
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::{ConnectionOrder, Refusal, WriteOutcome};
 use crate::replica::proposer::{Ticket, Waiter};
+use footprint::Footprint;
 
 pub(crate) use pending_request::PendingRequest;
 pub(crate) use request_outcome::{LaneRefusal, RequestOutcome};
 
+pub(crate) mod footprint;
 mod giving_up;
 mod pending_request;
 mod request_outcome;

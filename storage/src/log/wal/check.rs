@@ -1,7 +1,7 @@
 //! Verifies that a closed log file is intact up to its seal.
 
 use super::files::WalFile;
-use super::scan::{Boundary, Frame, Scanner, read_header};
+use super::recover::scan::{Boundary, Frame, Scanner, read_header};
 use crate::base::codec::{index, long};
 use crate::base::damage::ReadError;
 use crate::base::error::Corruption;

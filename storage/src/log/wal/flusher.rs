@@ -9,6 +9,7 @@
 //!   a thread waits itself -> it writes what waits; its callbacks are left to the job
 //! ```
 
+pub(super) mod group;
 mod witness;
 
 use std::io;
@@ -20,7 +21,6 @@ use kelp_seams::{Clock, Completion, Job, Monotonic, Next, Step, mutant};
 use self::witness::witness_offset;
 use super::Wal;
 use super::files::{FIRST_FILE_BYTES, Prepared};
-use super::group::Group;
 use super::queue::Status;
 use crate::base::error::{StorageError, file_error, is_no_space};
 use crate::base::ids::Lsn;
@@ -29,6 +29,7 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::VfsFile;
 use crate::log::Durable;
 use crate::log::hard_state::HardState;
+use group::Group;
 
 /// Delay after the last group before records without a waiter are written. A shorter one costs more
 /// writes under light load; a longer one loses more data when the process is killed.

@@ -12,11 +12,11 @@ use kelp_seams::{Monotonic, mutant};
 
 use super::batch_record::{BatchPlace, EncodedBatch, pieces};
 use super::files::FIRST_FILE_BYTES;
+use super::flusher::group::{FrameMark, Group};
 use super::format::{
     self, FILE_HEADER_BYTES, FRAME_BODY_BYTES_TARGET, FRAME_HEADER_BYTES, FileHeader, FrameKind,
     Predecessor, RECORD_BYTES_MAX, RECORD_HEADER_BYTES, padded,
 };
-use super::group::{FrameMark, Group};
 use super::keyspaces::KeyspaceMarks;
 use super::record::{Head, Record, StoredVote};
 use crate::base::codec::{long, short};

@@ -10,6 +10,7 @@
 //! rewritten and synced before it becomes visible.
 
 mod repair;
+pub(crate) mod scan;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
@@ -21,7 +22,6 @@ use super::files::WalFile;
 use super::format::{self, FileHeader, HeaderFault, Predecessor};
 use super::queue::Place;
 use super::record::Record;
-use super::scan::{Boundary, Frame, Scanner, Witness, find_witness, read_header};
 use crate::base::codec::short;
 use crate::base::error::{Corruption, OpenError};
 use crate::base::ids::{KeyspaceId, Lsn};
@@ -31,6 +31,7 @@ use crate::disk::salt::Salt;
 use crate::disk::vfs::Vfs;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::log::LogNumber;
+use scan::{Boundary, Frame, Scanner, Witness, find_witness, read_header};
 
 /// Receives the records of the log in order.
 pub(crate) trait Replay {

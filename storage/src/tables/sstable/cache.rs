@@ -6,8 +6,8 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
 use super::block::Block;
-use super::open_files::OpenFiles;
 use super::properties::Birth;
+use super::reader::open_files::OpenFiles;
 use crate::base::metrics::StorageMetrics;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 
@@ -74,7 +74,7 @@ pub(super) struct BlockKey {
 
 /// Names a table by its birth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct TableId {
+pub(crate) struct TableId {
     database: u64,
     number: u64,
 }

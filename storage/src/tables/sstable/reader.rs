@@ -1,5 +1,7 @@
 //! Opens a table and looks up single keys.
 
+pub(super) mod open_files;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

@@ -19,7 +19,7 @@ use crate::ports::client_port::watching::WatchJob;
 use crate::ports::client_port::{PORT, answer};
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::connection::{Flow, ProtocolSession};
-use crate::ports::connections::footprint::Footprint;
+use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::security::handshake_refusal::HandshakeRefusal;
 

@@ -11,7 +11,7 @@ use super::expiry::SetOptions;
 use super::reply_clock::{PIECE_TIME_MAX, REPLY_TIME_MAX};
 use super::{DEADLINE, Mark, Session, Wait, wrong_count};
 use crate::observe::logs::AUDIT_TARGET;
-use crate::ports::connections::footprint::Footprint;
+use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::{Answer, NOT_AN_INTEGER, SYNTAX, too_large_text};
 use crate::ports::redis_port::commands::Kind;

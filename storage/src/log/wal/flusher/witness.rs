@@ -3,7 +3,7 @@
 use std::io;
 
 use super::super::format::WITNESS_ALIGNMENT;
-use super::super::group::Group;
+use super::group::Group;
 use super::{Failure, Writer, classify};
 use crate::base::error::is_no_space;
 

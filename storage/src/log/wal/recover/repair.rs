@@ -6,8 +6,8 @@ use super::super::files::WalFile;
 use super::super::format::{
     FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, FrameHeader, FrameKind,
 };
-use super::super::scan::{Frame, Scanner};
 use super::Recovery;
+use super::scan::{Frame, Scanner};
 use crate::base::codec::long;
 use crate::base::error::OpenError;
 use crate::disk::vfs::{Vfs, read_full};

@@ -20,14 +20,14 @@ use kelp_raft::{HandleError, NodeId, PeerClass, PeerHandler};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use super::PeerLimits;
-use super::book::PeerRecord;
-use super::frame::{Frame, FrameError, FrameKind, Refusal, payload_fits};
-use super::pipe::{FramePipe, invalid};
-use super::silence_timeout::SilenceTimeout;
+use crate::peer::PeerLimits;
+use crate::peer::book::PeerRecord;
+use crate::peer::frame::{Frame, FrameError, FrameKind, Refusal, payload_fits};
+use crate::peer::pipe::{FramePipe, invalid};
+use crate::peer::silence_timeout::SilenceTimeout;
 
 /// Maximum running requests per connection. Each is a batch, so this is ample for pipelining.
-pub(super) const RUNNING_MAX: usize = 4096;
+pub(crate) const RUNNING_MAX: usize = 4096;
 
 /// Maximum bytes of running requests per connection: four times the forwarding or append window.
 const RUNNING_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -63,7 +63,7 @@ impl Future for Running {
 /// The state of one accepted connection.
 ///
 /// Invariant: `running_bytes` is the sum of the requests in `running`.
-pub(super) struct Session<S> {
+pub(crate) struct Session<S> {
     pipe: FramePipe<S>,
     from: NodeId,
     class: PeerClass,
@@ -80,7 +80,7 @@ pub(super) struct Session<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
-    pub(super) fn new(
+    pub(crate) fn new(
         pipe: FramePipe<S>,
         from: NodeId,
         class: PeerClass,
@@ -108,7 +108,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     }
 
     /// Serves until the peer closes (`Ok`) or something is wrong with it.
-    pub(super) async fn run(mut self) -> io::Result<()> {
+    pub(crate) async fn run(mut self) -> io::Result<()> {
         let end = poll_fn(|context| self.poll(context)).await;
         self.count_traffic();
         end

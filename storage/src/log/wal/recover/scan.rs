@@ -3,23 +3,23 @@
 use std::io;
 use std::ops::Range;
 
-use super::batch_record::Pieces;
-use super::format::RECORD_HEADER_BYTES;
-use super::format::{
-    ALIGNMENT, FILE_HEADER_BYTES, FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FileHeader,
-    FrameHeader, FrameKind, HeaderFault, RawRecord, padded, record_at,
-};
 use crate::base::codec::{index, long};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::salt::Salt;
 use crate::disk::vfs::{VfsFile, read_full};
+use crate::log::wal::batch_record::Pieces;
+use crate::log::wal::format::RECORD_HEADER_BYTES;
+use crate::log::wal::format::{
+    ALIGNMENT, FILE_HEADER_BYTES, FRAME_BODY_BYTES_MAX, FRAME_HEADER_BYTES, FileHeader,
+    FrameHeader, FrameKind, HeaderFault, RawRecord, padded, record_at,
+};
 
 /// How much is searched for frames at a time.
 const SEARCH_BYTES: usize = 1 << 20;
 
 /// Reads the header of a file. A file too short to have one is damaged.
-pub(super) fn read_header(file: &dyn VfsFile) -> io::Result<Result<FileHeader, HeaderFault>> {
+pub(crate) fn read_header(file: &dyn VfsFile) -> io::Result<Result<FileHeader, HeaderFault>> {
     let mut bytes = [0; FILE_HEADER_BYTES];
     let count = read_full(file, &mut bytes, 0)?;
     if count < bytes.len() {
@@ -30,7 +30,7 @@ pub(super) fn read_header(file: &dyn VfsFile) -> io::Result<Result<FileHeader, H
 
 /// The result of reading a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Frame {
+pub(crate) enum Frame {
     /// An intact frame; its body is in the scanner.
     Data,
     /// The end that a seal marks.
@@ -41,26 +41,26 @@ pub(super) enum Frame {
 
 /// A position between two frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Boundary {
-    pub(super) offset: u64,
+pub(crate) struct Boundary {
+    pub(crate) offset: u64,
     /// The sequence that the next record has there.
-    pub(super) next_sequence: u64,
+    pub(crate) next_sequence: u64,
 }
 
 /// Read size, so that a log of small frames needs few system calls.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
 
 /// Walks over the frames of a file.
-pub(super) struct Scanner<'a> {
+pub(crate) struct Scanner<'a> {
     file: &'a dyn VfsFile,
     salt: Salt,
     length: u64,
     /// Where the next frame starts: everything before is intact.
-    pub(super) offset: u64,
+    pub(crate) offset: u64,
     /// The sequence that the next record has.
-    pub(super) next_sequence: u64,
+    pub(crate) next_sequence: u64,
     /// The highest durable offset recorded in the frames so far.
-    pub(super) synced_upto: u64,
+    pub(crate) synced_upto: u64,
     /// A piece of the file and where it starts.
     window: Vec<u8>,
     window_offset: u64,
@@ -71,7 +71,7 @@ pub(super) struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    pub(super) fn new(file: &'a dyn VfsFile, salt: Salt, next_sequence: u64) -> io::Result<Self> {
+    pub(crate) fn new(file: &'a dyn VfsFile, salt: Salt, next_sequence: u64) -> io::Result<Self> {
         Ok(Self {
             file,
             salt,
@@ -88,12 +88,12 @@ impl<'a> Scanner<'a> {
     }
 
     /// Resumes at a boundary from an earlier scan of the same file.
-    pub(super) fn go_to(&mut self, boundary: Boundary) {
+    pub(crate) fn go_to(&mut self, boundary: Boundary) {
         self.offset = boundary.offset;
         self.next_sequence = boundary.next_sequence;
     }
 
-    pub(super) fn boundary(&self) -> Boundary {
+    pub(crate) fn boundary(&self) -> Boundary {
         Boundary {
             offset: self.offset,
             next_sequence: self.next_sequence,
@@ -101,7 +101,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads the next frame and verifies all of it before any record is exposed.
-    pub(super) fn next_frame(&mut self) -> io::Result<Frame> {
+    pub(crate) fn next_frame(&mut self) -> io::Result<Frame> {
         let Some(found) = self.fetch(self.offset, FRAME_HEADER_BYTES)? else {
             return Ok(Frame::Fault("the file ends without a seal"));
         };
@@ -136,12 +136,12 @@ impl<'a> Scanner<'a> {
     }
 
     /// The bytes of the last intact frame.
-    pub(super) fn frame(&self) -> &[u8] {
+    pub(crate) fn frame(&self) -> &[u8] {
         &self.window[self.frame.clone()]
     }
 
     /// The records of the last intact frame with their offsets in the file.
-    pub(super) fn records(&self) -> impl Iterator<Item = (u64, RawRecord<'_>)> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = (u64, RawRecord<'_>)> {
         let body = &self.window[self.body.clone()];
         let body_offset = self.window_offset + long(self.body.start);
         self.records.iter().map(move |(position, length)| {
@@ -193,15 +193,15 @@ impl<'a> Scanner<'a> {
 
 /// Durability evidence from frames found after an invalid one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Witness {
+pub(crate) struct Witness {
     /// Everything below this offset was durable once.
-    pub(super) synced_upto: u64,
+    pub(crate) synced_upto: u64,
     /// The whole file before was durable once.
-    pub(super) predecessor_durable: bool,
+    pub(crate) predecessor_durable: bool,
 }
 
 /// Searches for valid frame headers from offset `from` on and collects their evidence.
-pub(super) fn find_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Result<Witness> {
+pub(crate) fn find_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Result<Witness> {
     let mut witness = Witness::default();
     let mut start = from.next_multiple_of(long(ALIGNMENT));
     let mut bytes = vec![0; SEARCH_BYTES + FRAME_HEADER_BYTES];

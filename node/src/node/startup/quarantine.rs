@@ -6,13 +6,13 @@ use kelp_raft::{Boot, NodeId, PeerBus, Raft};
 use kelp_seams::Clock;
 use kelp_storage::Database;
 
-use super::GROUP;
-use super::vital::VitalTasks;
+use crate::node::GROUP;
+use crate::node::vital::VitalTasks;
 use crate::peer::PeerLinks;
 use crate::replica::quarantine::{Alarms, Fence, FenceParts, PassOnParts, pass_on};
 
 /// Watches the local database for corruption and relays the notices of other nodes.
-pub(super) fn start(
+pub(crate) fn start(
     (node, boot): (NodeId, Boot),
     database: &Database,
     raft: &Raft,

@@ -6,8 +6,8 @@ use kelp_raft::Raft;
 use kelp_storage::{Database, Reserve, Seams};
 use tokio::sync::watch;
 
-use super::vital::VitalTasks;
-use super::{GROUP, NodeOptions, watchdog};
+use crate::node::vital::VitalTasks;
+use crate::node::{GROUP, NodeOptions, watchdog};
 use crate::peer::PeerLinks;
 use crate::replica::disk_space::{self, DiskSpace, MonitorParts};
 
@@ -15,21 +15,21 @@ use crate::replica::disk_space::{self, DiskSpace, MonitorParts};
 const RESERVE_DIVISOR: u64 = 4;
 
 /// The outputs of the disk monitors.
-pub(super) struct DiskWatch {
+pub(crate) struct DiskWatch {
     /// Whether data may be added.
-    pub(super) disk_space: Arc<DiskSpace>,
+    pub(crate) disk_space: Arc<DiskSpace>,
     /// The exit reason, set when the disk hangs.
-    pub(super) hung: watch::Receiver<Option<String>>,
+    pub(crate) hung: watch::Receiver<Option<String>>,
 }
 
 /// The reserve file, which is released when the disk is full.
-pub(super) fn reserve(options: &NodeOptions, seams: &Seams) -> Reserve {
+pub(crate) fn reserve(options: &NodeOptions, seams: &Seams) -> Reserve {
     let bytes = options.disk_free_min / RESERVE_DIVISOR;
     Reserve::new(Arc::clone(&seams.vfs), &options.directory, bytes)
 }
 
 impl DiskWatch {
-    pub(super) fn start(
+    pub(crate) fn start(
         options: &NodeOptions,
         seams: &Seams,
         raft: &Raft,

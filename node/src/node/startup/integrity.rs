@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use tokio::task::JoinHandle;
 
-use super::NodeOptions;
-use super::core::Core;
+use crate::node::NodeOptions;
+use crate::node::core::Core;
 use crate::replica::features::{RaiseParts, raise};
 use crate::replica::integrity::{CompareParts, PassParts, compare, pass};
 
 /// Returns the tasks that write. They must stop before the node does.
-pub(super) fn start(core: &Core, options: &NodeOptions) -> [JoinHandle<()>; 2] {
+pub(crate) fn start(core: &Core, options: &NodeOptions) -> [JoinHandle<()>; 2] {
     let parts = CompareParts {
         node: options.node,
         replica: Arc::clone(&core.replica),

@@ -21,7 +21,7 @@ type Reply = Result<Bytes, BusError>;
 /// Invariants:
 /// - `first <= sent <= end`, and the front of the ring is never an empty slot.
 /// - A request is held exactly while its call is unsent; `unsent_bytes` is their total size.
-pub(super) struct Calls {
+pub(crate) struct Calls {
     first: u64,
     sent: u64,
     ring: VecDeque<Option<Call>>,
@@ -36,7 +36,7 @@ struct Call {
 }
 
 impl Calls {
-    pub(super) fn new(unsent_bytes_max: usize) -> Self {
+    pub(crate) fn new(unsent_bytes_max: usize) -> Self {
         Self {
             // Id 0 is reserved for the handshake.
             first: 1,
@@ -48,7 +48,7 @@ impl Calls {
     }
 
     /// Adds a call at the end; refused when the ring or the bytes are at their limit.
-    pub(super) fn enqueue(
+    pub(crate) fn enqueue(
         &mut self,
         request: Bytes,
         permit: SendPermit,
@@ -76,7 +76,7 @@ impl Calls {
 
     /// Takes the next request for a peer with feature version `features` and marks it as sent.
     /// Fails calls that were withdrawn, were abandoned or need a newer version.
-    pub(super) fn take_unsent(&mut self, features: u32) -> Option<(u64, Bytes)> {
+    pub(crate) fn take_unsent(&mut self, features: u32) -> Option<(u64, Bytes)> {
         while self.sent < self.end() {
             let id = self.sent;
             self.sent += 1;
@@ -105,14 +105,14 @@ impl Calls {
         None
     }
 
-    pub(super) fn has_unsent(&self) -> bool {
+    pub(crate) fn has_unsent(&self) -> bool {
         self.sent < self.end()
     }
 
     /// Completes the call `id` with a reply. Ignores the reply if the call has expired.
     ///
     /// Returns whether the id was ever sent; if not, the peer violates the protocol.
-    pub(super) fn complete(&mut self, id: u64, reply: Bytes) -> bool {
+    pub(crate) fn complete(&mut self, id: u64, reply: Bytes) -> bool {
         if let Some(call) = self.remove(id) {
             // The caller may have dropped the receiver.
             drop(call.sender.send(Ok(reply)));
@@ -121,7 +121,7 @@ impl Calls {
     }
 
     /// Removes the expired call `id` and returns its error.
-    pub(super) fn expire(&mut self, id: u64) -> BusError {
+    pub(crate) fn expire(&mut self, id: u64) -> BusError {
         match self.remove(id).and_then(|call| call.request) {
             Some(request) => {
                 self.unsent_bytes -= request.len();
@@ -132,7 +132,7 @@ impl Calls {
     }
 
     /// Fails all calls after a disconnect: sent ones as lost, the others as not delivered.
-    pub(super) fn fail_all(&mut self, reason: &str) {
+    pub(crate) fn fail_all(&mut self, reason: &str) {
         self.first = self.end();
         self.sent = self.first;
         self.unsent_bytes = 0;

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::{Logged, Sources, time_of_reads};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::read_view::ReadView;
+use crate::keyspace::{Logged, Sources, time_of_reads};
 
 /// The sequence numbers of a batch; operation `k` has `first` + `k`. Keeps the memory alive that
 /// views within the batch need.
@@ -16,8 +16,8 @@ pub struct Written {
     /// The number of the last operation, which the newest view includes.
     pub last: SequenceNumber,
     /// The sources into whose active memtable it was written.
-    pub(super) sources: Arc<Sources>,
-    pub(super) logged: Option<Logged>,
+    pub(crate) sources: Arc<Sources>,
+    pub(crate) logged: Option<Logged>,
 }
 
 impl Written {

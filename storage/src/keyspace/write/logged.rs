@@ -14,9 +14,9 @@ use crate::log::wal::group_commit::{GroupCommit, Reach};
 /// [`Durability::Buffered`] and persists only the last one.
 #[derive(Clone)]
 pub struct Logged {
-    pub(super) log: Arc<GroupCommit>,
+    pub(crate) log: Arc<GroupCommit>,
     /// Where its record ends.
-    pub(super) end: Lsn,
+    pub(crate) end: Lsn,
 }
 
 impl Logged {
@@ -38,7 +38,7 @@ impl Logged {
     }
 
     /// Waits until the write has reached `durability`.
-    pub(super) fn wait(&self, durability: Durability) -> Result<(), StorageError> {
+    pub(crate) fn wait(&self, durability: Durability) -> Result<(), StorageError> {
         match durability {
             Durability::Buffered => self.log.bound_queue(self.end),
             Durability::Os => self.log.wait(self.end, Reach::Written),

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use quick_cache::sync::Cache;
 
-use super::cache::TableId;
 use crate::disk::vfs::{Vfs, VfsFile};
+use crate::tables::sstable::cache::TableId;
 
 /// A bounded map from table to open file.
 pub(crate) struct OpenFiles {
@@ -27,12 +27,12 @@ impl OpenFiles {
         }
     }
 
-    pub(super) fn insert(&self, table: TableId, file: Arc<dyn VfsFile>) {
+    pub(crate) fn insert(&self, table: TableId, file: Arc<dyn VfsFile>) {
         self.files.insert(table, file);
     }
 
     /// Returns a table's file, opening it if needed. The path exists while the table is held.
-    pub(super) fn get(&self, table: TableId, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
+    pub(crate) fn get(&self, table: TableId, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         if let Some(file) = self.files.get(&table) {
             return Ok(file);
         }
@@ -42,7 +42,7 @@ impl OpenFiles {
     }
 
     /// Closes a dropped table's file. A deleted file uses disk space while it is open.
-    pub(super) fn remove(&self, table: TableId) {
+    pub(crate) fn remove(&self, table: TableId) {
         self.files.remove(&table);
     }
 

@@ -4,19 +4,19 @@ use std::net::SocketAddr;
 
 use kelp_client::{Listener, Transport};
 
-use super::{NodeAddresses, NodeOptions, Port, StartError};
+use crate::node::{NodeAddresses, NodeOptions, Port, StartError};
 
 /// Bound listeners that do not accept yet.
-pub(super) struct Ports {
-    pub(super) client: Box<dyn Listener>,
-    pub(super) peer: Box<dyn Listener>,
-    pub(super) http: Box<dyn Listener>,
-    pub(super) resp: Option<Box<dyn Listener>>,
-    pub(super) addresses: NodeAddresses,
+pub(crate) struct Ports {
+    pub(crate) client: Box<dyn Listener>,
+    pub(crate) peer: Box<dyn Listener>,
+    pub(crate) http: Box<dyn Listener>,
+    pub(crate) resp: Option<Box<dyn Listener>>,
+    pub(crate) addresses: NodeAddresses,
 }
 
 impl Ports {
-    pub(super) async fn open(
+    pub(crate) async fn open(
         options: &NodeOptions,
         transport: &dyn Transport,
     ) -> Result<Self, StartError> {

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use kelp_raft::{ApplyObserver, CHANGES_BYTES_MAX, Raft, RaftOptions, RaftParts};
 use kelp_storage::{Database, Seams};
 
-use super::vital::VitalTasks;
-use super::{GROUP, NodeOptions, ReplicaWatcher, StartError};
+use crate::node::vital::VitalTasks;
+use crate::node::{GROUP, NodeOptions, ReplicaWatcher, StartError};
 use crate::peer::PeerLinks;
 use crate::replica::proposer::Proposer;
 use crate::replica::rollback::{Exchange, ExchangeParts, Gate, GatedBus, PeerPositions};
 
 /// Starts the replica. It sends nothing until the gate opens.
-pub(super) async fn start(
+pub(crate) async fn start(
     options: &NodeOptions,
     seams: &Seams,
     (database, links, gate, proposer): (&Database, &PeerLinks, &Arc<Gate>, &Arc<Proposer>),
@@ -33,7 +33,7 @@ pub(super) async fn start(
 }
 
 /// Starts the disk rollback check and the exchange of disk positions.
-pub(super) fn exchange(
+pub(crate) fn exchange(
     options: &NodeOptions,
     seams: &Seams,
     database: &Database,

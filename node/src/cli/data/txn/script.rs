@@ -4,9 +4,9 @@ use std::path::Path;
 
 use kelp_client::{Condition, Expiry, Operation, Revision};
 
-use super::expire::TtlError;
-use super::expire::parse_ttl;
 use crate::cli::base::{Failure, text};
+use crate::cli::data::expire::TtlError;
+use crate::cli::data::expire::parse_ttl;
 use crate::cli::transfer::record::{RecordError, unescape};
 
 mod json;

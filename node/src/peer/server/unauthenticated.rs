@@ -9,10 +9,10 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
 
-use super::PeerLimits;
 use crate::base::lock::lock;
+use crate::peer::PeerLimits;
 
-pub(super) struct UnauthenticatedConnections {
+pub(crate) struct UnauthenticatedConnections {
     count_max: usize,
     per_source_max: usize,
     table: Mutex<Table>,
@@ -32,14 +32,14 @@ struct UnauthenticatedConnection {
 }
 
 /// The slot of one connection, freed on drop.
-pub(super) struct SlotPermit {
+pub(crate) struct SlotPermit {
     unauthenticated: Arc<UnauthenticatedConnections>,
     number: u64,
     stay: oneshot::Receiver<()>,
 }
 
 impl UnauthenticatedConnections {
-    pub(super) fn new(limits: &PeerLimits) -> Arc<Self> {
+    pub(crate) fn new(limits: &PeerLimits) -> Arc<Self> {
         Arc::new(Self {
             count_max: limits.strangers,
             per_source_max: limits.strangers_per_source,
@@ -48,7 +48,7 @@ impl UnauthenticatedConnections {
     }
 
     /// Takes a slot. At a limit, evicts the oldest connection of this source or of all sources.
-    pub(super) fn enter(self: &Arc<Self>, address: IpAddr) -> SlotPermit {
+    pub(crate) fn enter(self: &Arc<Self>, address: IpAddr) -> SlotPermit {
         let source = source_of(address);
         let (sender, stay) = oneshot::channel();
         let mut table = lock(&self.table);
@@ -79,7 +79,7 @@ impl UnauthenticatedConnections {
 
 impl SlotPermit {
     /// Resolves when the connection is evicted.
-    pub(super) async fn lost(&mut self) {
+    pub(crate) async fn lost(&mut self) {
         // The sender is never used, only dropped.
         drop((&mut self.stay).await);
     }

@@ -8,8 +8,8 @@ use kelp_storage::Database;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::GROUP;
-use super::vital::VitalTasks;
+use crate::node::GROUP;
+use crate::node::vital::VitalTasks;
 use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
 use crate::ports::client_port;
@@ -17,20 +17,20 @@ use crate::ports::connections::PortContext;
 use crate::ports::redis_port::{self, Cursors, RedisContext, RedisPeers};
 use crate::security::tls::PortTls;
 
-pub(super) struct ClientPorts {
-    pub(super) client: (Box<dyn Listener>, PortTls),
+pub(crate) struct ClientPorts {
+    pub(crate) client: (Box<dyn Listener>, PortTls),
     /// The Redis port and its bound address, if enabled.
-    pub(super) resp: Option<(Box<dyn Listener>, PortTls, SocketAddr)>,
-    pub(super) context: Arc<PortContext>,
-    pub(super) database: Database,
-    pub(super) links: PeerLinks,
-    pub(super) cursors: Arc<Cursors>,
-    pub(super) resp_metrics: Arc<RespMetrics>,
+    pub(crate) resp: Option<(Box<dyn Listener>, PortTls, SocketAddr)>,
+    pub(crate) context: Arc<PortContext>,
+    pub(crate) database: Database,
+    pub(crate) links: PeerLinks,
+    pub(crate) cursors: Arc<Cursors>,
+    pub(crate) resp_metrics: Arc<RespMetrics>,
 }
 
 impl ClientPorts {
     /// Accepts clients until `stop` is set.
-    pub(super) fn open(
+    pub(crate) fn open(
         self,
         vitals: &VitalTasks,
         stop: &watch::Receiver<bool>,

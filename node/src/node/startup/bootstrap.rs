@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use kelp_raft::{NodeId, PeerBus, PeerClass, Raft, RaftError};
 
-use super::{GROUP, NodeOptions, StartError};
+use crate::node::{GROUP, NodeOptions, StartError};
 use crate::peer::PeerLinks;
 use crate::replica::discovery::{self, DiscoveryReply};
 
@@ -21,7 +21,7 @@ const ASK_DEADLINE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// [`StartError::Emptied`]: this node had another directory before.
-pub(super) async fn run(
+pub(crate) async fn run(
     options: &NodeOptions,
     raft: &Raft,
     links: &PeerLinks,

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::Keyspace;
 use crate::entries::batch::WriteBatch;
+use crate::keyspace::Keyspace;
 
 /// Ordered puts and deletes across logged keyspaces of one database. A crash keeps all or none.
 #[derive(Clone, Debug, Default)]

@@ -1,11 +1,11 @@
 //! A commit group.
 
-use super::format::{FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FrameHeader, FrameKind};
-use super::record::StoredVote;
 use crate::base::codec::{long, short};
 use crate::base::ids::Lsn;
 use crate::disk::file_number::FileNumber;
 use crate::disk::salt::Salt;
+use crate::log::wal::format::{FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FrameHeader, FrameKind};
+use crate::log::wal::record::StoredVote;
 use crate::log::{Durable, LogNumber};
 
 /// Records that are stored with one write and at most one sync.
@@ -14,13 +14,13 @@ pub(crate) struct Group {
     pub(crate) salt: Salt,
     pub(crate) offset: u64,
     pub(crate) file_lsn: u64,
-    pub(super) has_predecessor: bool,
+    pub(crate) has_predecessor: bool,
     /// The sequence of the first record after it.
-    pub(super) next_sequence: u64,
+    pub(crate) next_sequence: u64,
     /// How many of its bytes were submitted, not added by the log itself.
     pub(crate) waiting_bytes: usize,
     pub(crate) bytes: Vec<u8>,
-    pub(super) frames: Vec<FrameMark>,
+    pub(crate) frames: Vec<FrameMark>,
     pub(crate) callbacks: Vec<Durable>,
     pub(crate) sync: bool,
     /// All votes, when one of them changed.
@@ -97,9 +97,9 @@ impl Group {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FrameMark {
     /// Where its header starts in the buffer.
-    pub(super) position: usize,
-    pub(super) kind: FrameKind,
-    pub(super) body_bytes: usize,
-    pub(super) record_count: u32,
-    pub(super) first_sequence: u64,
+    pub(crate) position: usize,
+    pub(crate) kind: FrameKind,
+    pub(crate) body_bytes: usize,
+    pub(crate) record_count: u32,
+    pub(crate) first_sequence: u64,
 }
