@@ -88,7 +88,9 @@ struct State {
     /// Changes up to this revision were published.
     through: Revision,
     /// The waiters, by watched key or prefix.
-    waiting: BTreeMap<Watched, Vec<oneshot::Sender<()>>>,
+    waiting: BTreeMap<Watched, BTreeMap<u64, oneshot::Sender<()>>>,
+    /// The number of the newest waiter.
+    waiter_last: u64,
     is_closed: bool,
 }
 
@@ -102,6 +104,7 @@ impl Changes {
             trimmed: Revision::ABSENT,
             through: Revision::ABSENT,
             waiting: BTreeMap::new(),
+            waiter_last: 0,
             is_closed: false,
         };
         Self {
@@ -153,14 +156,23 @@ impl Changes {
     pub fn wait(&self, watched: &Watched, after: Revision) -> impl Future<Output = ()> + use<> {
         let (waker, woken) = oneshot::channel();
         let mut state = self.lock();
+        state.waiter_last += 1;
+        let number = state.waiter_last;
         if state.through <= after && !state.is_closed {
             state
                 .waiting
                 .entry(watched.clone())
                 .or_default()
-                .push(waker);
+                .insert(number, waker);
         }
+        drop(state);
+        let waiter = Waiter {
+            changes: self.clone(),
+            watched: watched.clone(),
+            number,
+        };
         async move {
+            let _waiter = waiter;
             // Woken, or there is nothing to wait for.
             let _ = woken.await;
         }
@@ -211,6 +223,25 @@ impl Changes {
         self.state
             .lock()
             .expect("nothing panics while it holds this lock")
+    }
+}
+
+/// Unregisters a waiter on drop. Most waits end by a timeout, not by a change.
+struct Waiter {
+    changes: Changes,
+    watched: Watched,
+    number: u64,
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        let mut state = self.changes.lock();
+        if let Some(waiters) = state.waiting.get_mut(&self.watched) {
+            waiters.remove(&self.number);
+            if waiters.is_empty() {
+                state.waiting.remove(&self.watched);
+            }
+        }
     }
 }
 

@@ -156,3 +156,22 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn an_abandoned_wait_leaves_nothing_behind() {
+    let changes = Changes::new(1 << 20);
+    let mut kept = Box::pin(changes.wait(&exactly(b"a"), Revision::ABSENT));
+    for watched in [exactly(b"a"), exactly(b"b"), prefix(b"c")] {
+        assert!(
+            changes
+                .wait(&watched, Revision::ABSENT)
+                .now_or_never()
+                .is_none()
+        );
+    }
+    let counts: Vec<_> = changes.lock().waiting.values().map(BTreeMap::len).collect();
+    assert_eq!(counts, [1]);
+    assert!(kept.as_mut().now_or_never().is_none());
+    changes.push(vec![change(1, b"a")], Revision::new(1));
+    assert!(kept.now_or_never().is_some());
+}
