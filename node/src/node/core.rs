@@ -28,6 +28,7 @@ use crate::observe::{NodeSources, Observer, log_leaders, watch_certificate};
 use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeHost, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
+use crate::ports::client_port::ScanSnapshots;
 use crate::ports::connections::Budget;
 use crate::ports::connections::ClusterView;
 use crate::ports::connections::ConnectionSlots;
@@ -53,6 +54,7 @@ use crate::security::tls::PeerTls;
 pub(super) struct Core {
     pub(super) addresses: NodeAddresses,
     pub(super) database: Database,
+    boot: Boot,
     pub(super) links: PeerLinks,
     pub(super) heartbeats: Arc<Heartbeats>,
     pub(super) replica: Arc<Replica>,
@@ -146,19 +148,14 @@ impl Core {
         }
         let peers = PeerServer::start(peer, &links, service)
             .map_err(StartError::listen(Port::Peer, options.peer))?;
-        let heartbeats = heartbeats(
-            options,
-            (boot, addresses.peer),
-            &database,
-            &raft,
-            &links,
-            seams,
-        );
+        let own = (boot, addresses.peer);
+        let heartbeats = heartbeats(options, own, &database, &raft, &links, seams);
         let heartbeats = Arc::new(Heartbeats::new(heartbeats, transport));
         bootstrap::run(options, &raft, &links).await?;
         let replica = Replica::new(GROUP, raft, proposer, packer, clock, options.timing);
         Ok(Self {
             addresses,
+            boot,
             database,
             links,
             heartbeats,
@@ -274,7 +271,7 @@ impl Core {
                 Arc::clone(&connections),
             ),
             budget: Budget::new(limits.held_bytes_max, connections),
-            scan_snapshots: Arc::default(),
+            scan_snapshots: Arc::new(ScanSnapshots::new(self.boot)),
             slow_log,
         }
     }

@@ -137,16 +137,6 @@ fn a_scan_snapshot_is_held_by_one_node_and_released_at_the_end() {
         for key in ["a", "b", "c"] {
             a.put(key, "").await.expect("executed");
         }
-        let page = async |client: &Client, cursor: Option<&[u8]>| {
-            let scan = Scan {
-                cursor,
-                limit: Some(2),
-                snapshot: true,
-                ..Scan::default()
-            };
-            let options = RequestOptions::default();
-            client.call(Request::Scan(scan), &options).await
-        };
         let first = page(&a, None).await.expect("served");
         let elsewhere = page(&b, Some(&first.cursor)).await;
         assert_eq!(refused_with(elsewhere), Status::RevisionGone);
@@ -155,4 +145,38 @@ fn a_scan_snapshot_is_held_by_one_node_and_released_at_the_end() {
         let again = page(&a, Some(&first.cursor)).await;
         assert_eq!(refused_with(again), Status::RevisionGone);
     });
+}
+
+#[test]
+fn a_cursor_from_before_a_restart_reads_no_snapshot_of_another_scan() {
+    let mut cluster = TestCluster::start(1);
+    let old = runtime().block_on(async {
+        let client = cluster.client(0);
+        for key in ["a", "b", "c"] {
+            client.put(key, "").await.expect("executed");
+        }
+        page(&client, None).await.expect("served")
+    });
+    cluster.stop(0);
+    cluster.start_node(0);
+    cluster.wait_for_leader();
+    runtime().block_on(async {
+        let client = cluster.client(0);
+        let new = page(&client, None).await.expect("served");
+        let resumed = page(&client, Some(&old.cursor)).await;
+        assert_eq!(refused_with(resumed), Status::RevisionGone);
+        page(&client, Some(&new.cursor)).await.expect("served");
+    });
+}
+
+/// Two records of a snapshot scan.
+async fn page(client: &Client, cursor: Option<&[u8]>) -> Result<kelp_client::Reply, ClientError> {
+    let scan = Scan {
+        cursor,
+        limit: Some(2),
+        snapshot: true,
+        ..Scan::default()
+    };
+    let options = RequestOptions::default();
+    client.call(Request::Scan(scan), &options).await
 }

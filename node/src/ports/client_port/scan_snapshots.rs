@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kelp_raft::StateView;
+use kelp_raft::{Boot, StateView};
 use kelp_seams::Monotonic;
 
 /// How long a scan may take for all of its pages.
@@ -15,23 +15,33 @@ const AGE_MAX: Duration = Duration::from_mins(1);
 /// Snapshots at a time on a node.
 const COUNT_MAX: usize = 1_000;
 
+/// The low bits of a number count the snapshots of one boot: a million a second for 12 days.
+const COUNTER_BITS: u32 = 40;
+
 /// The snapshot limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TooMany;
 
-/// The pinned views, by numbers that are unique within a process run.
-#[derive(Default)]
+/// The pinned views, by number.
 pub(crate) struct ScanSnapshots {
     state: Mutex<State>,
 }
 
-#[derive(Default)]
 struct State {
     last: u64,
     held: BTreeMap<u64, (Monotonic, StateView)>,
 }
 
 impl ScanSnapshots {
+    /// Numbers include `boot`, so that a cursor from before a restart finds no other scan's view.
+    pub(crate) fn new(boot: Boot) -> Self {
+        let state = Mutex::new(State {
+            last: boot.get() << COUNTER_BITS,
+            held: BTreeMap::new(),
+        });
+        Self { state }
+    }
+
     /// Pins a view for a scan that began at `now`.
     pub(super) fn hold(&self, view: &StateView, now: Monotonic) -> Result<u64, TooMany> {
         self.expire(now);
