@@ -48,11 +48,7 @@ impl BackupFolder {
         let made = self.vfs.create_dir_all(&self.path);
         made.map_err(at(&self.path))?;
         let names = self.vfs.list(&self.path).map_err(at(&self.path))?;
-        let is_own = |name: &String| {
-            let name = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
-            name == FILE_NAME || name == LOCK_NAME || name.ends_with(TABLE_SUFFIX)
-        };
-        if !names.iter().all(is_own) {
+        if !names.iter().all(|name| is_own(name)) {
             return Err(BackupError::Foreign(self.path.clone()));
         }
         let path = self.path.join(LOCK_NAME);
@@ -137,8 +133,10 @@ impl BackupFolder {
         self.vfs.rename(&part, &path).map_err(at(&path))?;
         sync_names()?;
         for name in self.vfs.list(&self.path).map_err(at(&self.path))? {
-            if name != FILE_NAME && name != LOCK_NAME && !files.iter().any(|file| file.name == name)
-            {
+            let is_needed = name == FILE_NAME
+                || name == LOCK_NAME
+                || files.iter().any(|file| file.name == name);
+            if is_own(&name) && !is_needed {
                 let path = self.path.join(name);
                 self.vfs.remove(&path).map_err(at(&path))?;
             }
@@ -302,6 +300,20 @@ impl Read for Cursor {
         self.offset += long(count);
         Ok(count)
     }
+}
+
+/// Whether backups create files of this name. Other files are never removed.
+fn is_own(name: &str) -> bool {
+    let name = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
+    let birth = name
+        .strip_suffix(TABLE_SUFFIX)
+        .and_then(|stem| stem.split_once('-'));
+    let is_table = birth.is_some_and(|(origin, number)| {
+        origin.len() == 32
+            && u128::from_str_radix(origin, 16).is_ok()
+            && number.parse::<u64>().is_ok()
+    });
+    name == FILE_NAME || name == LOCK_NAME || is_table
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> BackupError + use<> {

@@ -152,9 +152,13 @@ fn other_directories_are_left_alone() {
     disk.create_dir_all(Path::new("/backup")).unwrap();
     let error = folder(&disk).read().unwrap_err();
     assert!(matches!(error, BackupError::Missing(_)), "{error}");
-    disk.create(Path::new("/backup/thesis.txt")).unwrap();
-    let error = folder(&disk).prepare().map(drop).unwrap_err();
-    assert!(matches!(error, BackupError::Foreign(_)), "{error}");
+    for name in ["thesis.txt", "000012.sst", "export-01.sst", "a.sst.part"] {
+        let path = Path::new("/backup").join(name);
+        disk.create(&path).unwrap();
+        let error = folder(&disk).prepare().map(drop).unwrap_err();
+        assert!(matches!(error, BackupError::Foreign(_)), "{error}");
+        disk.remove(&path).unwrap();
+    }
 }
 
 #[test]
