@@ -197,7 +197,10 @@ impl GroupCommit {
             Err(TryLockError::Poisoned(poisoned)) => PoisonError::into_inner(poisoned),
         };
         if self.has_reached(end, reach) {
-            // Another thread has just done it; skip the redundant sync.
+            // Another thread has just done it; skip the redundant sync. A thread that found the
+            // writer locked meanwhile must try again.
+            drop(writer);
+            self.wal.moved();
             return Ok(true);
         }
         let helped = writer.help(reach == Reach::Synced);
@@ -212,5 +215,24 @@ impl GroupCommit {
             Err(Waits::File) => Ok(false),
             Err(Waits::Space) => Err(StorageError::DiskFull { is_visible: true }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::database::tests::stage::Stage;
+    use crate::disk::vfs::MemFs;
+
+    #[test]
+    fn a_thread_that_locks_the_writer_and_has_nothing_to_write_wakes_the_waiters() {
+        let stage = Stage::new(Arc::new(MemFs::new()));
+        let database = stage.open().unwrap();
+        let keyspace = database.keyspace("test").unwrap();
+        let log = keyspace.log().unwrap();
+        let _waiting = log.wal.progress.watch();
+        let before = *log.wal.progress.lock();
+        assert!(log.help(Lsn(0), Reach::Written).unwrap());
+        assert!(*log.wal.progress.lock() > before);
     }
 }

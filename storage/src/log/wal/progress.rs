@@ -36,7 +36,7 @@ impl Progress {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, u64> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, u64> {
         self.moves.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
