@@ -175,14 +175,6 @@ impl SimDisk {
         IoBatch::new(self.clone())
     }
 
-    /// Completes the current batch at once and returns the time it would have taken.
-    pub fn take_io_time(&self) -> IoTime {
-        let mut batch = IoBatch::new(self.clone());
-        let time = batch.time();
-        batch.finish();
-        time
-    }
-
     /// Completes all batches in flight.
     pub fn finish_all(&self) {
         self.finish_changes(self.mount.memory.position());

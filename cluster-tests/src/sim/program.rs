@@ -50,7 +50,7 @@ pub fn run() -> ExitCode {
     }
     let outcome = match (options.seed, options.shrink) {
         (Some(seed), true) => shrink::run(seed, &options),
-        (Some(seed), false) if options.twice => many::twice(&[seed], &options),
+        (Some(seed), false) if options.twice => many::twice(seed, &options),
         (Some(seed), false) => one::run(seed, &options),
         (None, _) if options.mutants.is_some() => mutants::run(&options),
         (None, _) => many::run(&options),

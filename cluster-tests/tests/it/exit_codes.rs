@@ -11,6 +11,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use kelp_cluster_tests::kelp_program;
 use rustix::process::{Pid, Signal};
@@ -125,11 +126,12 @@ fn words(line: &str) -> Vec<&str> {
 
 /// The first of `count` ports in a row that are free now.
 fn free_ports(count: u16) -> u16 {
+    // Tests run in parallel and bind their ports later, so no port is offered twice.
+    static OFFERED: AtomicU16 = AtomicU16::new(0);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     // Below the ephemeral range, so that no other socket gets one by chance.
     let first = 12_000 + u16::try_from(std::process::id() % 15_000).expect("it is below 15,000");
-    (first..)
-        .step_by(usize::from(count))
+    std::iter::repeat_with(|| first + OFFERED.fetch_add(count, Ordering::Relaxed))
         .find(|port| (*port..*port + count).all(is_free))
         .expect("some ports are free")
 }

@@ -54,13 +54,13 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     Ok(!pool.failed.into_inner())
 }
 
-/// Runs each of `seeds` in two processes. Returns true if both runs were always equal.
-pub(super) fn twice(seeds: &[u64], options: &Options) -> anyhow::Result<bool> {
-    let mut equal = true;
-    for seed in seeds {
-        equal &= run_twice(*seed, options)?.0;
+/// Runs a seed twice. Returns whether both runs passed and were equal.
+pub(super) fn twice(seed: u64, options: &Options) -> anyhow::Result<bool> {
+    let (equal, line) = run_twice(seed, options)?;
+    if let Some(failure) = &line.failure {
+        println!("seed {seed} FAILED: {failure}");
     }
-    Ok(equal)
+    Ok(equal && line.failure.is_none())
 }
 
 fn run_twice(seed: u64, options: &Options) -> anyhow::Result<(bool, Line)> {
