@@ -38,16 +38,22 @@ impl Layers {
                 .filter(|(other, _)| other == source)
         };
         let later: Vec<_> = later().map(|(_, name)| format!("crate::{name}")).collect();
+        let mut is_test_item = false;
+        let mut depth = 0;
         for (index, line) in lexer::lines(text).iter().enumerate() {
-            if line.code.contains("#[cfg(test)]") {
-                break;
+            is_test_item |= line.code.contains("#[cfg(test)]");
+            if is_test_item {
+                depth += line.code.matches(['{', '(']).count();
+                depth = depth.saturating_sub(line.code.matches(['}', ')']).count());
+                is_test_item = depth > 0 || !line.code.trim_end().ends_with([';', '}', ',']);
+                continue;
             }
             for folder in &later {
                 if names(&line.code, folder) {
                     findings.push(Finding {
                         severity: Severity::Fault,
                         line: index + 1,
-                        message: format!("{folder} lies above this folder, see {PAGE}"),
+                        message: format!("{folder} is a higher layer than this folder, see {PAGE}"),
                     });
                 }
             }

@@ -4,24 +4,27 @@ use std::path::Path;
 
 use super::rules::{Finding, Severity};
 
-/// A fault for each relative link of `page` whose target does not exist.
+/// A fault for each relative link of `page`, and each quoted source path, that does not exist.
 ///
 /// `path` is the page's path relative to `root`. External links are not checked.
 pub(super) fn broken(root: &Path, path: &Path, page: &str) -> Vec<Finding> {
     let folder = root.join(path.parent().unwrap_or(Path::new("")));
     let mut findings = Vec::new();
     for (index, line) in page.lines().enumerate() {
-        for target in targets(line) {
+        let links = targets(line).filter(|target| {
             let file = target.split('#').next().unwrap_or_default();
             let elsewhere = target.contains("://") || target.starts_with("mailto:");
-            if !elsewhere && !file.is_empty() && !folder.join(file).exists() {
-                findings.push(Finding {
-                    severity: Severity::Fault,
-                    line: index + 1,
-                    message: format!("link to nothing: {target}"),
-                });
-            }
-        }
+            !elsewhere && !file.is_empty() && !folder.join(file).exists()
+        });
+        let quoted = line.split('`').skip(1).step_by(2);
+        let sources = quoted.filter(|text| {
+            text.contains("/src/") && !text.contains([' ', '*']) && !root.join(text).exists()
+        });
+        findings.extend(links.chain(sources).map(|target| Finding {
+            severity: Severity::Fault,
+            line: index + 1,
+            message: format!("link to nothing: {target}"),
+        }));
     }
     findings
 }

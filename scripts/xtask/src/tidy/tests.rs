@@ -145,4 +145,17 @@ fn a_folder_imports_only_from_those_above_it() {
     assert_eq!(lines("a/src/low/tests.rs", source), [0; 0]);
     let tested = "fn f() {}\n#[cfg(test)]\nmod tests { use crate::high::y; }\n";
     assert_eq!(lines("a/src/low.rs", tested), [0; 0]);
+    let declared = "#[cfg(test)]\nmod tests;\nuse crate::high::y;\n";
+    assert_eq!(lines("a/src/low.rs", declared), [3]);
+}
+
+#[test]
+fn a_quoted_source_path_must_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let page = "`xtask/src/main.rs`\n`xtask/src/gone.rs`";
+    let findings = links::broken(&root, Path::new("a.md"), page);
+    assert_eq!(
+        findings.iter().map(|found| found.line).collect::<Vec<_>>(),
+        [2]
+    );
 }
