@@ -1,5 +1,7 @@
 //! The command line grammar and its usage errors.
 
+mod manual;
+
 use super::*;
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {

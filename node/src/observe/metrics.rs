@@ -130,7 +130,7 @@ families! {
     ZOMBIE_TABLES = Gauge "kelp_storage_zombie_tables" []
         "Tables that were replaced and that only open views need, or that wait to be removed.";
     ZOMBIE_BYTES = Gauge "kelp_storage_zombie_bytes" []
-        "Zombie table bytes.";
+        "Bytes of replaced tables that readers still hold.";
     MANIFEST_BYTES = Gauge "kelp_storage_manifest_bytes" []
         "Length of the manifest, the list of tables.";
     MANIFEST_ROLLS = Counter "kelp_storage_manifest_rolls_total" []

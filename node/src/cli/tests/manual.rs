@@ -1,0 +1,97 @@
+//! Compares the manual with the code: commands, flags, defaults, ports and metrics.
+
+use kelp_seams::SeededRng;
+
+use crate::cli::command;
+use crate::cli::dev::cluster::{BASE_PORT, RESP_PORT};
+use crate::cli::dev::ports;
+use crate::config::OPTIONS;
+use crate::observe::metrics;
+
+const CLI: &str = include_str!("../../../../docs/operations/cli.md");
+const CONFIGURATION: &str = include_str!("../../../../docs/operations/configuration.md");
+const MONITORING: &str = include_str!("../../../../docs/operations/monitoring.md");
+
+fn words(page: &str) -> impl Iterator<Item = &str> {
+    page.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter))
+}
+
+fn has_flag(command: &clap::Command, flag: &str) -> bool {
+    command
+        .get_arguments()
+        .any(|argument| argument.get_long() == Some(flag))
+        || command.get_subcommands().any(|below| has_flag(below, flag))
+}
+
+#[test]
+fn every_command_is_in_the_manual_and_every_flag_there_exists() {
+    let mut command = command();
+    for name in command.get_subcommands().map(clap::Command::get_name) {
+        assert!(
+            CLI.contains(&format!("kelp {name}")) || CLI.contains(&format!("`{name}")),
+            "{name}"
+        );
+    }
+    command.build();
+    let flags = CLI
+        .lines()
+        .chain(CONFIGURATION.lines())
+        .filter(|line| !line.starts_with("curl "))
+        .flat_map(words)
+        .filter_map(|word| word.strip_prefix("--"));
+    let unknown: Vec<_> = flags
+        .filter(|flag| flag.starts_with(char::is_alphabetic) && !has_flag(&command, flag))
+        .collect();
+    assert_eq!(unknown, [""; 0]);
+}
+
+#[test]
+fn every_option_has_a_row_with_its_default() {
+    for option in OPTIONS {
+        let has_row =
+            |default: &str| CONFIGURATION.contains(&format!("| `{}` | {default} |", option.key()));
+        let is_listed = match option.default {
+            Some(default) => has_row(&format!("`{default}`")),
+            None => has_row("none") || has_row("required"),
+        };
+        assert!(is_listed, "{option:?}");
+    }
+}
+
+#[test]
+fn the_ports_of_a_development_cluster_are_those_of_the_manual() {
+    let mut nodes = ports::from_base(BASE_PORT, 3).unwrap();
+    ports::add_resp(&mut nodes, RESP_PORT, &SeededRng::new(1)).unwrap();
+    for (at, name) in ["| Client", "| Peer", "| HTTP", "| Redis"]
+        .iter()
+        .enumerate()
+    {
+        let ports = nodes
+            .iter()
+            .map(|node| [node.client, node.peer, node.http, node.resp.unwrap()][at].to_string());
+        let ports = ports.collect::<Vec<_>>().join(", ");
+        assert!(
+            CLI.lines()
+                .any(|row| row.starts_with(name) && row.contains(&ports)),
+            "{name} {ports}"
+        );
+    }
+}
+
+#[test]
+fn every_metric_in_the_manual_exists() {
+    // A word may be the prefix of several families, or a series of a histogram.
+    let exists = |word: &str| {
+        metrics::ALL.iter().any(|family| {
+            family
+                .name
+                .starts_with(word.trim_end_matches("_bucket").trim_end_matches("_count"))
+        })
+    };
+    let names = words(MONITORING).filter(|word| word.starts_with("kelp_"));
+    // An external label of Prometheus.
+    let unknown: Vec<_> = names
+        .filter(|name| !exists(name) && *name != "kelp_docs")
+        .collect();
+    assert_eq!(unknown, [""; 0]);
+}
