@@ -27,10 +27,10 @@ async fn a_watch_that_has_begun_waits_for_as_long_as_no_node_answers() {
     drop((peer, node));
 
     let begun = Instant::now();
-    let told = watch.try_next().await;
+    let outcome = watch.try_next().await;
     assert!(
-        matches!(told, Err(ClientError::Unavailable { .. })),
-        "{told:?}"
+        matches!(outcome, Err(ClientError::Unavailable { .. })),
+        "{outcome:?}"
     );
     let back = async {
         sleep(OUTAGE).await;
@@ -45,9 +45,9 @@ async fn a_watch_that_has_begun_waits_for_as_long_as_no_node_answers() {
 async fn a_watch_that_never_began_says_that_no_node_answers() {
     let network = Network::new();
     let mut watch = client(&network, &["a:1"]).watch(WatchOptions::key("k"));
-    let told = watch.next().await;
+    let outcome = watch.next().await;
     assert!(
-        matches!(told, Err(ClientError::Unavailable { .. })),
-        "{told:?}"
+        matches!(outcome, Err(ClientError::Unavailable { .. })),
+        "{outcome:?}"
     );
 }

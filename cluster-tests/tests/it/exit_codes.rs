@@ -270,8 +270,8 @@ fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
     finds_damage_in_a_backup(&fixture);
     refuses_wrong_restores(&fixture);
 
-    let stranger = format!("start --dir data --certs other-n1 {listeners}");
-    fixture.check(&stranger, 5, "data belongs to node 1 of cluster");
+    let unrelated = format!("start --dir data --certs other-n1 {listeners}");
+    fixture.check(&unrelated, 5, "data belongs to node 1 of cluster");
     // This file detects a copied directory, if the file system has creation times.
     let origin = fixture.path("data/ORIGIN");
     if fs::metadata(&origin).unwrap().created().is_ok() {

@@ -267,8 +267,8 @@ async fn members_are_forgotten_forced_out_and_promoted() {
     until(async || {
         let (code, refusal) = operator.run(&stale).await;
         assert_ne!(code, Some(0), "others were added since: {refusal}");
-        let is_told = refusal.contains("the members changed since");
-        is_told.then_some(())
+        let is_refused = refusal.contains("the members changed since");
+        is_refused.then_some(())
     })
     .await;
     until(async || (operator.run("member promote 5").await.0 == Some(0)).then_some(())).await;

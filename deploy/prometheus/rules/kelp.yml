@@ -316,7 +316,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Node {{ $labels.instance }} of {{ $labels.job }} makes writes wait"
-          description: "Several times within five minutes there was no room for writes: flush or compaction is slower than the load."
+          description: "Several times within five minutes writes stalled: flush or compaction is slower than the load."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpstalls"
 
       - alert: KelpDiskLow

@@ -804,7 +804,7 @@ tests:
           - exp_labels: { severity: warning, job: kelp, instance: n2 }
             exp_annotations:
               summary: "Node n2 of kelp makes writes wait"
-              description: "Several times within five minutes there was no room for writes: flush or compaction is slower than the load."
+              description: "Several times within five minutes writes stalled: flush or compaction is slower than the load."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpstalls
 
   - name: a disk with one gibibyte left

@@ -78,15 +78,15 @@ fn a_majority_of_full_disks_blocks_new_data_but_not_deletes() -> Result<(), Clie
         cluster.nodes[at].disk.set_free(0);
     }
     runtime.block_on(async {
-        let with_room = cluster.client(2);
-        let text = refusal(&with_room).await;
+        let with_space = cluster.client(2);
+        let text = refusal(&with_space).await;
         assert!(text.contains("the disks of n1, n2 are full"), "{text}");
-        assert!(with_room.get_with("key", &long_timeout()).await?.is_some());
-        with_room.delete_with("key", &long_timeout()).await?;
+        assert!(with_space.get_with("key", &long_timeout()).await?.is_some());
+        with_space.delete_with("key", &long_timeout()).await?;
         let report = cluster.report(2).await?;
         assert!(report.no_room.is_some(), "it says so");
         cluster.nodes[0].disk.set_free(u64::MAX);
-        works_again(&with_room).await;
+        works_again(&with_space).await;
         Ok(())
     })
 }

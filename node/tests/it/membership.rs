@@ -103,8 +103,8 @@ fn a_new_node_copies_the_data_gets_a_vote_and_one_that_is_removed_ends() {
 #[test]
 fn a_non_member_and_a_node_of_another_cluster_are_refused() {
     let mut cluster = TestCluster::start(1);
-    let stranger = cluster.newcomer(7);
-    let reason = cluster.start_refused(stranger);
+    let unrelated = cluster.newcomer(7);
+    let reason = cluster.start_refused(unrelated);
     assert!(reason.contains("node 7 is not a member"), "{reason}");
     let lost = cluster.newcomer(2);
     cluster.change_authority();
@@ -136,8 +136,8 @@ fn nodes_that_have_all_moved_find_each_other_and_tell_the_cluster() {
     let moved = |at: usize| cluster.nodes[at].member.client.clone();
     runtime.block_on(eventually(async || {
         let report = cluster.report(0).await.ok()?;
-        let told = report.members.iter().map(|member| member.client.clone());
-        (0..3).map(moved).eq(told).then_some(())
+        let reported = report.members.iter().map(|member| member.client.clone());
+        (0..3).map(moved).eq(reported).then_some(())
     }));
 }
 

@@ -76,9 +76,9 @@ fn a_leader_with_a_damaged_table_is_fenced_and_the_others_go_on_and_know() {
             written.expect("executed");
             eventually(async || {
                 let report = cluster.report(*at).await.ok()?;
-                let told = report.quarantined.first()?;
-                assert_eq!((told.node, &*told.file), (id, &*damaged));
-                assert_eq!(told.reason, "corrupt");
+                let reported = report.quarantined.first()?;
+                assert_eq!((reported.node, &*reported.file), (id, &*damaged));
+                assert_eq!(reported.reason, "corrupt");
                 Some(())
             })
             .await;

@@ -96,8 +96,12 @@ fn a_member_whose_address_is_not_reached_from_here_is_seen_through_another_one()
     }));
 
     for line in ["status -o json", "member list -o json"] {
-        let told = sees(line);
-        assert_eq!(told.matches(r#""state":"up""#).count(), 3, "{line}: {told}");
+        let reported = sees(line);
+        assert_eq!(
+            reported.matches(r#""state":"up""#).count(),
+            3,
+            "{line}: {reported}"
+        );
     }
     let top = sees("top --times 1 --every 300ms");
     let nodes: Vec<&str> = top

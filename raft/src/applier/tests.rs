@@ -173,13 +173,13 @@ fn chunk_with_large_writes_is_split_at_entry_boundaries() {
     let executor = SteppedExecutor::new(clock);
     let observer = Arc::new(Recorder::default());
     let (keyspace, unflushed) = (keyspace(), Arc::new(Unflushed::new(u64::MAX)));
-    let told = Arc::clone(&observer) as Arc<dyn ApplyObserver>;
+    let notified = Arc::clone(&observer) as Arc<dyn ApplyObserver>;
     let node = NodeId::new(1);
     let applier = Applier::spawn(
         &executor,
         keyspace.clone(),
         node,
-        told,
+        notified,
         unflushed,
         Changes::new(1 << 20),
         KNOWN_FEATURES,

@@ -18,7 +18,7 @@ pub mod scenario;
 use kelp_history::{Anomaly, Call, History, KeyLimits, check_keys};
 use porcupine_rs::{Operation as TimedCall, check_operations};
 
-use model::{KeyCall, Key};
+use model::{Key, KeyCall};
 
 /// No limits: every key is checked and every search runs to its end.
 const LIMITS: KeyLimits = KeyLimits {
@@ -70,7 +70,10 @@ pub enum Flaw {
 /// Whether `porcupine-rs`, with `flaw` injected, finds the history linearizable.
 pub fn porcupine_accepts(history: &History, flaw: Flaw) -> bool {
     let calls = history.calls();
-    let asked: Vec<_> = calls.iter().filter_map(|call| timed_call(call, flaw)).collect();
+    let asked: Vec<_> = calls
+        .iter()
+        .filter_map(|call| timed_call(call, flaw))
+        .collect();
     check_operations::<Key>(&asked)
 }
 

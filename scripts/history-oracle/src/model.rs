@@ -37,11 +37,16 @@ impl Model for Key {
     }
 
     fn partition_operations(history: &[TimedCall<Self>]) -> Vec<Vec<TimedCall<Self>>> {
-        let mut keys: Vec<Bytes> = history.iter().map(|timed_call| timed_call.op.key()).collect();
+        let mut keys: Vec<Bytes> = history
+            .iter()
+            .map(|timed_call| timed_call.op.key())
+            .collect();
         keys.sort();
         keys.dedup();
         let of_key = |key: Bytes| {
-            let calls = history.iter().filter(move |timed_call| timed_call.op.key() == key);
+            let calls = history
+                .iter()
+                .filter(move |timed_call| timed_call.op.key() == key);
             calls.cloned().collect()
         };
         keys.into_iter().map(of_key).collect()

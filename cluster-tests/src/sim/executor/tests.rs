@@ -38,7 +38,7 @@ fn blocking_work_completes_only_once_its_syncs_are_durable() {
         disk.clone(),
         SimRng::new(1),
     );
-    let (sender, told) = std::sync::mpsc::channel();
+    let (sender, completed) = std::sync::mpsc::channel();
     let work = blocking(&executor, move || {
         file.write_at(b"promised", 0).unwrap();
         file.sync_all().unwrap();
@@ -46,7 +46,7 @@ fn blocking_work_completes_only_once_its_syncs_are_durable() {
     machine.spawn(async move { sender.send(work.await).unwrap() });
     let step = Duration::from_millis(1);
     let mut millis = 0;
-    while told.try_recv().is_err() {
+    while completed.try_recv().is_err() {
         millis += 1;
         assert!(millis < 100, "it never ends");
         world.advance(step);

@@ -124,7 +124,12 @@ impl Prometheus {
         }
     }
 
-    fn wait(&self, what: &str, limit: Duration, condition: impl Fn() -> Result<bool>) -> Result<()> {
+    fn wait(
+        &self,
+        what: &str,
+        limit: Duration,
+        condition: impl Fn() -> Result<bool>,
+    ) -> Result<()> {
         let end = Instant::now() + limit;
         while !condition()? {
             ensure!(

@@ -15,12 +15,12 @@ fn a_name_with_blanks_and_brackets_does_not_shift_the_fields() {
 fn this_process_is_alive_and_another_start_time_is_not() {
     let own = ProcessIdentity::own().unwrap();
     assert!(own.is_alive());
-    let stranger = ProcessIdentity {
+    let unrelated = ProcessIdentity {
         started: own.started + 1,
         ..own
     };
-    assert!(!stranger.is_alive());
-    assert!(!stranger.signal(Signal::KILL).unwrap());
+    assert!(!unrelated.is_alive());
+    assert!(!unrelated.signal(Signal::KILL).unwrap());
 }
 
 #[test]

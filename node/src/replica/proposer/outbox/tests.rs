@@ -20,7 +20,7 @@ fn push(outbox: &mut TestOutbox, order: &mut ConnectionOrder, name: &'static str
         .push(order, true, at(1_000), name, |buffer| {
             buffer.put_slice(name.as_bytes());
         })
-        .expect("there is room");
+        .expect("it fits");
 }
 
 fn reply(revision: u64) -> CommandReply {
@@ -253,7 +253,7 @@ fn while_answers_are_late_little_is_sent_and_the_rest_is_refused_in_time() {
     let mut write = |outbox: &mut TestOutbox, name, deadline| {
         let encode = |buffer: &mut BytesMut| buffer.put_bytes(u8::MAX, 20 << 10);
         let pushed = outbox.push(&mut order, false, at(deadline), name, encode);
-        pushed.expect("there is room");
+        pushed.expect("it fits");
     };
     outbox.expire(at(0));
     write(&mut outbox, "slow", 5_000);
@@ -303,7 +303,7 @@ fn a_deadline_before_sending_removes_the_command() {
         .push(&mut order, true, at(9_000), "b", |buffer| {
             buffer.put_slice(b"b");
         })
-        .expect("there is room");
+        .expect("it fits");
 
     let refused = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
     assert_eq!(outbox.expire(at(1_000)), [("late", refused)]);
@@ -326,7 +326,7 @@ fn a_deadline_in_a_refused_attempt_removes_the_command() {
         .push(&mut order, true, at(9_000), "b", |buffer| {
             buffer.put_slice(b"b");
         })
-        .expect("there is room");
+        .expect("it fits");
     let refused = outbox.next_to_send().expect("waits");
     outbox.attempt_failed(&refused, AttemptFailure::NotExecuted);
 
@@ -350,7 +350,7 @@ fn a_deadline_while_the_attempt_is_queued_removes_the_command() {
         .push(&mut order, true, at(9_000), "b", |buffer| {
             buffer.put_slice(b"b");
         })
-        .expect("there is room");
+        .expect("it fits");
     let behind = outbox.next_to_send().expect("waits");
 
     let refused = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
@@ -414,13 +414,15 @@ fn without_a_leader_only_unsent_writes_are_refused() {
 #[test]
 fn a_read_piggybacks_on_unsent_writes() {
     let mut outbox = outbox();
-    let (mut order, mut stranger) = (ConnectionOrder::default(), ConnectionOrder::default());
+    let (mut order, mut unrelated) = (ConnectionOrder::default(), ConnectionOrder::default());
     assert_eq!(
         outbox.piggyback(&mut order, "before any write"),
         Err("before any write")
     );
     push(&mut outbox, &mut order, "w1");
-    outbox.piggyback(&mut stranger, "r0").expect("w1 is unsent");
+    outbox
+        .piggyback(&mut unrelated, "r0")
+        .expect("w1 is unsent");
     outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     push(&mut outbox, &mut order, "w2");
 
@@ -461,8 +463,8 @@ fn reads_that_cut_sub_batches_soon_ask_the_quorum_instead() {
 fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
     let mut outbox = outbox();
     let rides = |outbox: &mut TestOutbox| {
-        let mut stranger = ConnectionOrder::default();
-        outbox.piggyback(&mut stranger, "r").is_ok()
+        let mut unrelated = ConnectionOrder::default();
+        outbox.piggyback(&mut unrelated, "r").is_ok()
     };
     push(&mut outbox, &mut ConnectionOrder::default(), "w1");
     let attempt = outbox.next_to_send().expect("waits");
@@ -485,15 +487,15 @@ fn reads_do_not_wait_for_the_writes_of_others_while_answers_take_long() {
 #[test]
 fn a_write_that_no_piggybacked_read_can_see_joins_the_sub_batch() {
     let mut outbox = outbox();
-    let (mut order, mut stranger) = (ConnectionOrder::default(), ConnectionOrder::default());
+    let (mut order, mut unrelated) = (ConnectionOrder::default(), ConnectionOrder::default());
     push(&mut outbox, &mut order, "w1");
     outbox.piggyback(&mut order, "r1").expect("w1 is unsent");
     outbox
         .push(&mut order, false, at(1_000), "w2", |buffer| {
             buffer.put_slice(b"w2");
         })
-        .expect("there is room");
-    push(&mut outbox, &mut stranger, "w3");
+        .expect("it fits");
+    push(&mut outbox, &mut unrelated, "w3");
     push(&mut outbox, &mut order, "w4");
 
     let first = outbox.next_to_send().expect("waits");
