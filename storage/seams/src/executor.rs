@@ -59,6 +59,12 @@ impl fmt::Debug for Step {
 pub trait Job: Send + 'static {
     /// Does the next piece of work.
     fn step(&mut self) -> Step;
+
+    /// Does the next piece of work only if that is short and cannot block; see
+    /// [`JobHandle::step_inline`]. Only for jobs that never return [`Next::At`].
+    fn step_without_blocking(&mut self) -> Option<Step> {
+        None
+    }
 }
 
 /// Runs jobs and blocking work.
@@ -82,6 +88,11 @@ pub trait JobControl: Send + Sync {
     /// Asks for a step soon; cheap, and several calls may give one step.
     fn notify(&self);
 
+    /// See [`JobHandle::step_inline`].
+    fn step_inline(&self) {
+        self.notify();
+    }
+
     /// Lets the running step end, drops the job and returns when it is gone. From inside the job
     /// itself it returns at once and the job is dropped after the step.
     fn stop(&self);
@@ -100,6 +111,12 @@ impl JobHandle {
     /// Asks for a step soon; cheap, and several calls may give one step.
     pub fn notify(&self) {
         self.0.notify();
+    }
+
+    /// Like `notify`, but an idle job may run [`Job::step_without_blocking`] and its completions on
+    /// the calling thread, which saves two thread switches. The caller must hold no lock.
+    pub fn step_inline(&self) {
+        self.0.step_inline();
     }
 
     /// Lets the running step end, drops the job and returns when it is gone. From inside the job

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle, Thread};
 
-use crate::{BlockingWork, Clock, Executor, Job, JobControl, JobHandle, Next};
+use crate::{BlockingWork, Clock, Executor, Job, JobControl, JobHandle, Next, Step};
 
 /// Threads for blocking work. Reads that miss memory wait for the disk, not for the processor, so
 /// a few more than processors; more would only queue in the disk instead of here.
@@ -95,15 +95,24 @@ struct Signals {
     stopped: AtomicBool,
 }
 
-fn run_job(mut job: Box<dyn Job>, clock: &dyn Clock, signals: &Signals) {
+/// A job until it is stopped. Locked during a step and its completions, which keeps their order.
+type SharedJob = Mutex<Option<Box<dyn Job>>>;
+
+fn run_job(job: &SharedJob, clock: &dyn Clock, signals: &Signals) {
     while !signals.stopped.load(Ordering::Acquire) {
         signals.notified.store(false, Ordering::SeqCst);
-        let step = job.step();
-        for completion in step.completions {
-            completion();
-        }
-        wait(step.next, clock, signals);
+        let next = lock(job).as_mut().map(|job| complete(job.step()));
+        wait(next.unwrap_or(Next::Idle), clock, signals);
     }
+    let stopped = lock(job).take();
+    drop(stopped);
+}
+
+fn complete(step: Step) -> Next {
+    for completion in step.completions {
+        completion();
+    }
+    step.next
 }
 
 /// Returns when the next step is due.
@@ -134,8 +143,8 @@ struct Control {
     name: String,
     clock: Arc<dyn Clock>,
     signals: Arc<Signals>,
-    /// Taken by the thread, or by `stop` if the thread never started.
-    job: Arc<Mutex<Option<Box<dyn Job>>>>,
+    /// Dropped by the thread, or by `stop` if the thread never started.
+    job: Arc<SharedJob>,
     thread: OnceLock<Thread>,
     join: Mutex<Option<JoinHandle<()>>>,
     /// Id of the owning process. A forked child lacks the thread and must not start another.
@@ -158,12 +167,7 @@ impl Control {
         }
         let (job, clock) = (Arc::clone(&self.job), Arc::clone(&self.clock));
         let signals = Arc::clone(&self.signals);
-        let body = move || {
-            let job = lock(&job).take();
-            if let Some(job) = job {
-                run_job(job, &*clock, &signals);
-            }
-        };
+        let body = move || run_job(&job, &*clock, &signals);
         let started = start(&self.name, body)?;
         self.thread.get_or_init(|| started.thread().clone());
         *join = Some(started);
@@ -186,6 +190,17 @@ impl JobControl for Control {
                 io::stderr(),
                 "kelp: cannot start a thread for {name}: {error}"
             );
+        }
+    }
+
+    fn step_inline(&self) {
+        let next = self.job.try_lock().ok().and_then(|mut job| {
+            abort_on_panic(&self.name, || {
+                job.as_mut()?.step_without_blocking().map(complete)
+            })
+        });
+        if next != Some(Next::Idle) {
+            self.notify();
         }
     }
 
@@ -260,17 +275,17 @@ impl Pool {
 #[expect(clippy::disallowed_methods, reason = "this is the executor seam")]
 fn start(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     let label = name.to_owned();
-    let guarded = move || {
-        if catch_unwind(AssertUnwindSafe(body)).is_err() {
-            // The panic hook has already printed the cause.
-            let _ = writeln!(
-                io::stderr(),
-                "kelp: job {label} panicked, ending the process"
-            );
-            std::process::abort();
-        }
-    };
+    let guarded = move || abort_on_panic(&label, body);
     thread::Builder::new().name(name.to_owned()).spawn(guarded)
+}
+
+#[expect(clippy::disallowed_methods, reason = "this is the executor seam")]
+fn abort_on_panic<T>(job: &str, body: impl FnOnce() -> T) -> T {
+    catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
+        // The panic hook has already printed the cause.
+        let _ = writeln!(io::stderr(), "kelp: job {job} panicked, ending the process");
+        std::process::abort()
+    })
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

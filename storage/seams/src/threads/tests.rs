@@ -93,3 +93,43 @@ fn a_job_may_stop_itself() {
         Err(mpsc::RecvTimeoutError::Disconnected)
     );
 }
+
+/// Reports the thread of each step. Only its first inline step is possible.
+struct ReportThread {
+    threads: mpsc::Sender<thread::ThreadId>,
+    is_quick: bool,
+}
+
+impl Job for ReportThread {
+    fn step(&mut self) -> Step {
+        self.threads.send(thread::current().id()).unwrap();
+        Step::then(Next::Idle)
+    }
+
+    fn step_without_blocking(&mut self) -> Option<Step> {
+        std::mem::take(&mut self.is_quick).then(|| self.step())
+    }
+}
+
+#[test]
+fn a_step_runs_inline_only_if_the_job_says_that_it_cannot_block() {
+    let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
+    let (threads, reported) = mpsc::channel();
+    let handle = executor.spawn_idle(
+        "test-job",
+        Box::new(ReportThread {
+            threads,
+            is_quick: true,
+        }),
+    );
+    for is_inline in [true, false] {
+        handle.step_inline();
+        assert_eq!(
+            reported.recv_timeout(TIMEOUT).unwrap() == thread::current().id(),
+            is_inline
+        );
+    }
+    handle.stop();
+    handle.step_inline();
+    assert_eq!(reported.try_recv(), Err(mpsc::TryRecvError::Disconnected));
+}
