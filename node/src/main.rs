@@ -2,6 +2,11 @@
 
 use std::process::ExitCode;
 
+/// Buffers are often freed by another thread than the one that allocated them, which is slow in the
+/// allocator of the C library.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     kelp_node::cli::main()
 }
