@@ -24,10 +24,11 @@ const PAGE_ENTRIES: usize = 10;
 /// Nanoseconds per operation, in the order of [`COLUMNS`].
 type Row = [f64; COLUMNS.len()];
 
-const COLUMNS: [&str; 6] = [
+const COLUMNS: [&str; 7] = [
     "insert, alone",
     "insert, batch of 1,000",
     "get",
+    "first scan, per entry",
     "seek + 10 entries",
     "next",
     "previous",
@@ -77,6 +78,9 @@ fn measure(size: usize, round: usize) -> (Row, usize) {
             assert!(view.get(key).expect("memory does not fail").is_some());
         }
     });
+    let first_scan = time(&clock, size, || {
+        assert!(view.prefix(b"", Direction::Forward).next().is_some());
+    });
     let page = time(&clock, PAGES, || {
         for key in probes(&keys, &rng, PAGES) {
             let bounds = (Bound::Included(key.clone()), Bound::Unbounded);
@@ -90,7 +94,7 @@ fn measure(size: usize, round: usize) -> (Row, usize) {
     });
     let next = time(&clock, size, || scan(&view, Direction::Forward));
     let previous = time(&clock, size, || scan(&view, Direction::Reverse));
-    let row = [alone, batched, get, page, next, previous];
+    let row = [alone, batched, get, first_scan, page, next, previous];
     (row, keyspace.memtable_usage().bytes / size)
 }
 

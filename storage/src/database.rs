@@ -179,6 +179,7 @@ impl Database {
             let (start, control) = (version.last_sequence(), Arc::clone(&shared.flush));
             let sources = Sources::new(version, start, control.reclaimer());
             let parts = KeyspaceParts {
+                rows: Arc::clone(shared.catalog.cache().rows()),
                 limits: Limits::from(&shared.options),
                 control,
                 log: is_logged.then(|| Arc::clone(&shared.commits)),

@@ -3,6 +3,7 @@
 pub(crate) mod batch;
 pub(crate) mod expiring;
 pub(crate) mod internal_key;
+pub(crate) mod key_hash;
 pub(crate) mod key_merge;
 pub(crate) mod loser_tree;
 pub(crate) mod memtable;

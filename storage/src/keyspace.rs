@@ -1,7 +1,7 @@
 //! A keyspace: a named, ordered, multi-version map.
 //!
 //! Writes are serialized and atomic: a batch is inserted under its sequence numbers and then
-//! published with one store. Readers never block: a [`ReadView`] is a sequence number plus the
+//! published with one store. Readers never wait for writers: a [`ReadView`] is a sequence number plus the
 //! sources that hold everything up to it. A logged keyspace rebuilds its memtables from the
 //! write-ahead log at open. For an unlogged one, the embedder replays its own log.
 //!
@@ -47,6 +47,7 @@ use crate::keyspace::read_view::ReadView;
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::wal::keyspaces::KeyspaceMark;
 use crate::tables::pinned::PinnedVersion;
+use crate::tables::row_cache::RowCache;
 use crate::tables::staged::StagedVersion;
 use crate::tables::version::Version;
 
@@ -103,6 +104,7 @@ struct Shared {
     writer: Mutex<()>,
     /// Replaced as a whole. Readers hold the lock for one clone of the `Arc`.
     sources: RwLock<Arc<Sources>>,
+    rows: Arc<RowCache>,
     stalls: StallWaiters,
     flush_wanted: AtomicBool,
     listener: Mutex<Option<FlushListener>>,
@@ -122,6 +124,7 @@ struct Shared {
 /// The dependencies of a keyspace.
 pub(crate) struct KeyspaceParts {
     pub(crate) limits: Limits,
+    pub(crate) rows: Arc<RowCache>,
     pub(crate) control: Arc<FlushControl>,
     /// `None` for an unlogged keyspace.
     pub(crate) log: Option<Arc<GroupCommit>>,
@@ -133,13 +136,15 @@ impl Keyspace {
             limits,
             control,
             log,
+            rows,
         } = parts;
         Self {
             shared: Arc::new(Shared {
                 name: name.to_owned(),
                 limits,
                 writer: Mutex::new(()),
-                sources: RwLock::new(Arc::new(sources)),
+                sources: RwLock::new(Arc::new(sources.cached_in(&rows))),
+                rows,
                 stalls: StallWaiters::default(),
                 flush_wanted: AtomicBool::new(false),
                 listener: Mutex::new(None),
@@ -405,8 +410,9 @@ impl Replacement<'_> {
         }
         shared.recent.note_replaced();
         let reclaimer = shared.control.reclaimer();
-        self.keyspace
-            .replace_sources(|_| Sources::new(Arc::clone(version), last, reclaimer));
+        self.keyspace.replace_sources(|_| {
+            Sources::new(Arc::clone(version), last, reclaimer).cached_in(&shared.rows)
+        });
     }
 }
 

@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_seams::Monotonic;
 
 pub use self::marks::LogMarks;
 pub(crate) use self::replay::ReplayLogs;
@@ -24,12 +25,12 @@ pub use self::types::{Durable, EntryTerm, LogEntry, LogNumber, LogPosition};
 use crate::base::error::StorageError;
 pub use crate::base::ids::LogIndex;
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
-use crate::log::wal::Wal;
 use crate::log::wal::files::Located;
 use crate::log::wal::format::{RECORD_BYTES_MAX, record_check};
 use crate::log::wal::record::{
     APPEND_PREFIX_BYTES, Record, StoredVote, VOTE_BYTES_MAX, append_prefix,
 };
+use crate::log::wal::{SyncTime, Wal};
 
 /// The largest payload of an entry: with its header it must fit one frame of the log.
 pub const ENTRY_BYTES_MAX: usize = RECORD_BYTES_MAX - APPEND_PREFIX_BYTES;
@@ -96,6 +97,27 @@ impl Log {
     /// [`StorageError::Poisoned`], [`StorageError::Closed`]: nothing will be written any more. In
     /// each case `on_durable` has run with the same error.
     pub fn append(&self, entries: Vec<LogEntry>, on_durable: Durable) -> Result<(), StorageError> {
+        self.append_with(entries, SyncTime::Now, on_durable)
+    }
+
+    /// Like [`append`](Self::append), but `on_written` runs once the operating system has the
+    /// entries: they survive the end of the process, not a power loss. A sync starts at `sync_at`
+    /// at the latest. Callbacks run in order, so it also waits for syncs that were requested before.
+    pub fn append_unsynced(
+        &self,
+        entries: Vec<LogEntry>,
+        sync_at: Option<Monotonic>,
+        on_written: Durable,
+    ) -> Result<(), StorageError> {
+        self.append_with(entries, SyncTime::Later(sync_at), on_written)
+    }
+
+    fn append_with(
+        &self,
+        entries: Vec<LogEntry>,
+        sync: SyncTime,
+        on_durable: Durable,
+    ) -> Result<(), StorageError> {
         let checks = match check_entries(self.shared.number, &entries) {
             Ok(checks) => checks,
             Err(error) => return refuse(error, Some(on_durable)),
@@ -111,21 +133,24 @@ impl Log {
             return refuse(error, Some(on_durable));
         }
         let (number, written) = (self.shared.number, self.shared.wal.files.written());
-        let submitted = self.shared.wal.submit(Some(on_durable), |queue| {
-            for (entry, check) in entries.into_iter().zip(checks) {
-                let position = entry.position();
-                let prefix = append_prefix(number, position);
-                let place = queue.push_append(prefix.as_slice(), &entry.payload, check);
-                let known = queue.head(number);
-                let first = known.head.entries.map_or(position, |(first, _)| first);
-                if known.head.entries.is_none() {
-                    known.first_lsn = place.lsn;
+        let submitted = self
+            .shared
+            .wal
+            .submit_with(sync, Some(on_durable), |queue| {
+                for (entry, check) in entries.into_iter().zip(checks) {
+                    let position = entry.position();
+                    let prefix = append_prefix(number, position);
+                    let place = queue.push_append(prefix.as_slice(), &entry.payload, check);
+                    let known = queue.head(number);
+                    let first = known.head.entries.map_or(position, |(first, _)| first);
+                    if known.head.entries.is_none() {
+                        known.first_lsn = place.lsn;
+                    }
+                    known.head.entries = Some((first, position));
+                    state.append(position, place);
+                    state.push_hot(entry.payload);
                 }
-                known.head.entries = Some((first, position));
-                state.append(position, place);
-                state.push_hot(entry.payload);
-            }
-        });
+            });
         state.evict(self.shared.hot_bytes_max, written);
         drop(state);
         submitted.or_else(|refused| refuse(refused.error, refused.on_durable))

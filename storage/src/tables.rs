@@ -4,6 +4,7 @@ pub(crate) mod catalog;
 pub(crate) mod hidden;
 pub(crate) mod manifest;
 pub(crate) mod pinned;
+pub(crate) mod row_cache;
 pub(crate) mod sstable;
 pub(crate) mod staged;
 pub(crate) mod table;

@@ -82,7 +82,7 @@ pub struct StorageMetrics {
     pub open_tables: usize,
     /// Memory of cached blocks.
     pub block_cache_bytes: u64,
-    /// Blocks that were found in the cache.
+    /// Blocks and rows that were found in the cache.
     pub block_cache_hits: u64,
     /// Blocks that were not in the cache.
     pub block_cache_misses: u64,

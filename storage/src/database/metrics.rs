@@ -32,6 +32,7 @@ pub(super) fn collect(shared: &Shared) -> StorageMetrics {
     metrics.open_tables = files.map_or(0, OpenFiles::count);
     metrics.block_cache_bytes = shared.catalog.cache().bytes();
     shared.catalog.cache().counters().fill(&mut metrics);
+    metrics.block_cache_hits += shared.catalog.cache().rows().hit_count();
     metrics
 }
 

@@ -109,6 +109,7 @@ pub(super) fn start(
     let flush = start_flush(flush_parts, &seams, &damage, replayed.reclaimer(), tables);
     for ReplayedKeyspace { name, sources } in replayed.into_keyspaces() {
         let parts = KeyspaceParts {
+            rows: Arc::clone(catalog.cache().rows()),
             limits: Limits::from(&options),
             control: Arc::clone(&flush),
             log: Some(Arc::clone(&commits)),

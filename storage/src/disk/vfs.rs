@@ -10,6 +10,7 @@ mod read_only;
 mod real;
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -124,6 +125,13 @@ pub trait VfsFile: Send + Sync {
     /// The same as [`write_at`](Self::write_at), for a write that no sync follows at once.
     fn write_small(&self, data: &[u8], offset: u64) -> io::Result<()> {
         self.write_at(data, offset)
+    }
+
+    /// Makes later syncs of writes within `unused` cheaper, where supported. The range must hold no
+    /// data: it may be written with zeros. The length of the file does not change.
+    fn expect_syncs(&self, unused: Range<u64>) -> io::Result<()> {
+        let _ = unused;
+        Ok(())
     }
 
     /// No more small writes will come.

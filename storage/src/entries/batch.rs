@@ -82,14 +82,6 @@ impl Operation {
         }
     }
 
-    /// The first key that it touches.
-    pub(crate) fn first_key(&self) -> &Bytes {
-        match self {
-            Self::Point { key, .. } => key,
-            Self::DeleteRange { start, .. } => start,
-        }
-    }
-
     /// The length of its longest key.
     fn key_bytes_longest(&self) -> usize {
         match self {

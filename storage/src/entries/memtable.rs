@@ -1,54 +1,60 @@
 //! Sorted in-memory writes: every version of every key since the memtable was created.
 //!
 //! A memtable only grows: an overwrite or delete adds a version with a higher sequence number, and
-//! a reader picks the newest version at or below its own. It is a lock-free skip list with one
-//! writer at a time. A batch is inserted first and then made visible by [`Memtable::publish`], so
-//! readers of published numbers never see part of a batch.
+//! a reader picks the newest version at or below its own. There is one writer at a time. A batch
+//! is inserted first and then made visible by [`Memtable::publish`], so readers of published numbers
+//! never see part of a batch.
 //!
-//! Every insert has a new sequence number, so no entry is ever replaced or removed, and the list's
-//! epoch guard never has anything to free. It is pinned only because the list asks for it.
+//! A write is an append and one update of a hash index ([`versions`]). Keys are sorted only for a
+//! scan ([`order`]) or a flush ([`merge`]); docs/adr/0022 has the measurements.
 
 mod cursor;
 mod key;
+mod merge;
+mod order;
 mod reclaimer;
+mod sort;
 #[cfg(test)]
 mod tests;
 mod values;
+mod versions;
 
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crossbeam_skiplist::base::{Entry, SkipList};
 
 use crate::base::ids::Lsn;
 use crate::entries::batch::{Change, Operation, WriteBatch};
 use crate::entries::internal_key::{Kind, Trailer};
+use crate::entries::key_hash::HashedKey;
 use crate::entries::range_tombstone::RangeVersions;
 use crate::entries::sequence_number::SequenceNumber;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-pub(crate) use cursor::{MemtableCursor, Stop};
+pub(crate) use cursor::MemtableCursor;
 use key::{MemKey, Probe};
+pub(crate) use merge::MemtableMerge;
+use order::Order;
 pub(crate) use reclaimer::Reclaimer;
 use values::Values;
+use versions::Versions;
 
-type List = SkipList<MemKey, Bytes>;
-
-/// Memory per entry besides key and value: list node (mean height 2), allocator rounding and two
-/// handles. Measured; see the memtable page of the benchmarks.
+/// Memory per entry besides key and value: 104 bytes in the list of versions, and 32 to 64 in the
+/// hash indexes.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
 
-/// Larger batches are inserted in key order, for CPU cache locality.
-const UNSORTED_OPERATIONS_MAX: usize = 8;
+/// Further memory per entry that a scan has sorted: a skip list node of mean height 2.
+const NODE_BYTES: usize = 112;
 
 /// An append-only ordered map of (user key, sequence number) to a change.
 ///
 /// Invariants:
 /// - (user key, sequence number) is unique.
-/// - `published` never goes back, and everything above `start` up to it is in the list.
+/// - `published` never goes back, and everything above `start` up to it is in `versions`.
 pub(crate) struct Memtable {
-    list: List,
+    versions: Versions,
+    order: Order,
     start: SequenceNumber,
     published: AtomicU64,
     bytes: AtomicUsize,
@@ -69,7 +75,8 @@ impl Memtable {
     /// An empty memtable for the writes after `start`, whose memory `reclaimer` frees.
     pub(crate) fn new(start: SequenceNumber, reclaimer: Arc<Reclaimer>) -> Self {
         Self {
-            list: empty_list(),
+            versions: Versions::default(),
+            order: Order::default(),
             start,
             published: AtomicU64::new(start.get()),
             bytes: AtomicUsize::new(0),
@@ -134,25 +141,12 @@ impl Memtable {
     pub(crate) fn insert(&self, first: SequenceNumber, operations: Vec<Operation>) {
         let entries = operations.len();
         let numbered = (first.get()..).map(SequenceNumber::new).zip(operations);
-        if entries <= UNSORTED_OPERATIONS_MAX {
-            self.insert_all(numbered);
-        } else {
-            let mut numbered: Vec<(SequenceNumber, Operation)> = numbered.collect();
-            numbered.sort_by(|(_, left), (_, right)| left.first_key().cmp(right.first_key()));
-            self.insert_all(numbered.into_iter());
-        }
-        self.entries.fetch_add(entries, Ordering::Relaxed);
-    }
-
-    fn insert_all(&self, numbered: impl Iterator<Item = (SequenceNumber, Operation)>) {
-        let mut bytes = 0;
-        let (mut ranges, mut expires, mut tombstones) = (Vec::new(), false, 0);
-        let guard = crossbeam_epoch::pin();
+        let (mut bytes, mut expires, mut tombstones) = (0, false, 0);
         for (sequence, operation) in numbered {
             let (key, change) = match operation {
                 Operation::Point { key, change } => (key, change),
                 Operation::DeleteRange { start, end } => {
-                    ranges.push((sequence, start, end));
+                    bytes += self.ranges.insert(&start, &end, sequence);
                     continue;
                 }
             };
@@ -161,8 +155,7 @@ impl Memtable {
             tombstones += u64::from(kind == Kind::Delete);
             bytes += key.len() + value.len() + ENTRY_OVERHEAD_BYTES;
             let value = self.values.keep(value);
-            let key = MemKey::new(key, Trailer::new(sequence, kind));
-            self.list.insert(key, value, &guard).release(&guard);
+            self.versions.push(key, Trailer::new(sequence, kind), value);
         }
         if tombstones > 0 {
             self.tombstones.fetch_add(tombstones, Ordering::Relaxed);
@@ -170,27 +163,30 @@ impl Memtable {
         if expires {
             self.expires.store(true, Ordering::Release);
         }
-        ranges.sort_by_key(|(sequence, ..)| *sequence);
-        for (sequence, start, end) in ranges {
-            bytes += self.ranges.insert(&start, &end, sequence);
-        }
+        self.entries.fetch_add(entries, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// The newest change of `key` at or below `sequence`; none if this memtable holds no such
     /// version.
-    pub(crate) fn get(&self, key: &[u8], sequence: SequenceNumber) -> Option<Change> {
-        let guard = crossbeam_epoch::pin();
-        let probe = Probe::new(key, Trailer::newest_at(sequence));
-        let entry = self
-            .list
-            .lower_bound(Bound::Included(probe.as_dyn()), &guard);
-        let entry = entry.filter(|entry| entry.key().has_user_key(key));
-        let deleted = self.ranges.newest(key, sequence).map(|(newest, _)| newest);
-        match entry {
-            Some(entry) if Some(entry.key().trailer().sequence()) > deleted => Some(change(&entry)),
+    pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Change> {
+        let deleted = self
+            .ranges
+            .newest(key.bytes, sequence)
+            .map(|(newest, _)| newest);
+        match self.versions.newest_at(key, sequence) {
+            Some(version) if Some(version.trailer.sequence()) > deleted => Some(
+                Change::from_stored(version.trailer.kind(), version.value.clone()),
+            ),
             _ => deleted.map(|_| Change::Delete),
         }
+    }
+
+    /// Brings the skip list up to date within `bounds`.
+    fn prepare_scan(&self, bounds: &(Bound<Bytes>, Bound<Bytes>)) {
+        let inserted = self.order.cover(&self.versions, bounds);
+        self.bytes
+            .fetch_add(inserted * NODE_BYTES, Ordering::Relaxed);
     }
 
     /// Whether any value has an expiry time.
@@ -221,15 +217,10 @@ impl Memtable {
 
 impl Drop for Memtable {
     fn drop(&mut self) {
-        let list = std::mem::replace(&mut self.list, empty_list());
+        let list = (
+            std::mem::take(&mut self.versions),
+            std::mem::take(&mut self.order),
+        );
         self.reclaimer.take(list, self.entries());
     }
-}
-
-fn empty_list() -> List {
-    SkipList::new(crossbeam_epoch::default_collector().clone())
-}
-
-fn change(entry: &Entry<'_, '_, MemKey, Bytes>) -> Change {
-    Change::from_stored(entry.key().trailer().kind(), entry.value().clone())
 }

@@ -17,10 +17,12 @@ use kelp_seams::WallMillis;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
 use crate::entries::batch::Change;
+use crate::entries::internal_key::Kind;
+use crate::entries::key_hash::HashedKey;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Sources;
 use crate::tables::pinned::PinnedVersion;
-use crate::tables::sstable::CachedLookup;
+use crate::tables::sstable::{CachedLookup, Found};
 use crate::tables::staged::StagedVersion;
 use crate::tables::version::Version;
 
@@ -95,20 +97,22 @@ impl ReadView {
     /// # Errors
     /// [`StorageError::Corruption`], [`StorageError::Io`]: a table could not be read.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
-        if let Some(change) = self.newest_in_memtables(key) {
+        let hashed = HashedKey::new(key);
+        if let Some(change) = self.newest_above_tables(hashed) {
             return Ok(change.into_value(self.time));
         }
         let found = self.sources.version().get(key, self.sequence)?;
-        Ok(found.and_then(|found| found.into_change().into_value(self.time)))
+        Ok(found.and_then(|found| self.value_from_table(hashed, found)))
     }
 
     /// Looks `key` up in memory only.
     pub fn get_cached(&self, key: &[u8]) -> Cached {
-        if let Some(change) = self.newest_in_memtables(key) {
+        let hashed = HashedKey::new(key);
+        if let Some(change) = self.newest_above_tables(hashed) {
             return Cached::Hit(change.into_value(self.time));
         }
         match self.sources.version().get_cached(key, self.sequence) {
-            CachedLookup::Hit(found) => Cached::Hit(found.into_change().into_value(self.time)),
+            CachedLookup::Hit(found) => Cached::Hit(self.value_from_table(hashed, found)),
             CachedLookup::Absent => Cached::Hit(None),
             CachedLookup::NeedsDisk => Cached::NeedsDisk,
         }
@@ -142,10 +146,24 @@ impl ReadView {
         self.range((start, end), direction)
     }
 
-    /// The change of `key` in the newest memtable that has one.
-    fn newest_in_memtables(&self, key: &[u8]) -> Option<Change> {
+    /// The change of `key` in the newest memtable that has one, or else in the row cache.
+    fn newest_above_tables(&self, key: HashedKey<'_>) -> Option<Change> {
         let mut memtables = self.sources.memtables();
-        memtables.find_map(|memtable| memtable.get(key, self.sequence))
+        let written = memtables.find_map(|memtable| memtable.get(key, self.sequence));
+        written.or_else(|| {
+            self.sources
+                .rows()?
+                .get(key, self.sequence)
+                .map(Change::Put)
+        })
+    }
+
+    /// Offers a plain value to the row cache. Compaction may remove one that expires.
+    fn value_from_table(&self, key: HashedKey<'_>, found: Found) -> Option<Bytes> {
+        if let (Kind::Put, Some(rows)) = (found.kind, self.sources.rows()) {
+            rows.fill(key, self.sequence, &found.value);
+        }
+        found.into_change().into_value(self.time)
     }
 }
 

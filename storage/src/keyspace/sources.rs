@@ -14,6 +14,7 @@ use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::flush_control::Stall;
 use crate::keyspace::pace::{Level0, Pressure, STOPPED_FROM};
 use crate::tables::hidden::Hidden;
+use crate::tables::row_cache::{RowCache, Rows};
 use crate::tables::version::Version;
 
 /// An immutable list of sources.
@@ -27,6 +28,8 @@ pub(crate) struct Sources {
     frozen: Vec<Arc<Memtable>>,
     version: Arc<Version>,
     deleted_runs: Arc<DeletedRuns>,
+    /// `None` for a pinned or staged version, which no flush updates.
+    rows: Option<Arc<Rows>>,
 }
 
 impl Sources {
@@ -41,6 +44,7 @@ impl Sources {
             frozen: Vec::new(),
             version,
             deleted_runs: Arc::default(),
+            rows: None,
         }
     }
 
@@ -52,7 +56,18 @@ impl Sources {
             frozen: memtables[1..].to_vec(),
             version,
             deleted_runs: Arc::default(),
+            rows: None,
         }
+    }
+
+    /// The same sources with an empty set of rows in `cache`.
+    pub(super) fn cached_in(self, cache: &Arc<RowCache>) -> Self {
+        let rows = Some(Arc::new(Rows::new(cache)));
+        Self { rows, ..self }
+    }
+
+    pub(crate) fn rows(&self) -> Option<&Arc<Rows>> {
+        self.rows.as_ref()
     }
 
     pub(crate) fn active(&self) -> &Memtable {
@@ -145,6 +160,7 @@ impl Sources {
         Self {
             frozen: self.memtables().cloned().collect(),
             deleted_runs: Arc::clone(&self.deleted_runs),
+            rows: self.rows.clone(),
             ..Self::new(Arc::clone(&self.version), start, reclaimer)
         }
     }
@@ -160,6 +176,7 @@ impl Sources {
             frozen: self.frozen.iter().filter(waits).cloned().collect(),
             version: Arc::clone(version),
             deleted_runs: Arc::clone(&self.deleted_runs),
+            rows: self.rows.clone(),
         }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) mod recover;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use kelp_seams::JobHandle;
+use kelp_seams::{JobHandle, Monotonic};
 
 use self::files::{Located, WalFiles};
 use self::poison::PoisonWatch;
@@ -72,6 +72,15 @@ impl Drop for HeldFiles<'_> {
     }
 }
 
+/// When the records before a callback are synced.
+#[derive(Clone, Copy)]
+pub(crate) enum SyncTime {
+    /// Before the callback runs.
+    Now,
+    /// With a later sync, which starts by this time if one is given.
+    Later(Option<Monotonic>),
+}
+
 /// A rejected submission, with the callback to run once no lock is held.
 pub(crate) struct Refused {
     pub(crate) error: StorageError,
@@ -110,6 +119,16 @@ impl Wal {
         on_durable: Option<Durable>,
         push: impl FnOnce(&mut Queue) -> T,
     ) -> Result<T, Refused> {
+        self.submit_with(SyncTime::Now, on_durable, push)
+    }
+
+    /// Like `submit`; `sync` says whether the callback waits for a sync.
+    pub(crate) fn submit_with<T>(
+        &self,
+        sync: SyncTime,
+        on_durable: Option<Durable>,
+        push: impl FnOnce(&mut Queue) -> T,
+    ) -> Result<T, Refused> {
         if let Err(error) = self.damage.check_process() {
             return Err(Refused { error, on_durable });
         }
@@ -123,7 +142,7 @@ impl Wal {
         let wake = on_durable.is_some() || !queue.timer_armed;
         queue.timer_armed = true;
         if let Some(callback) = on_durable {
-            queue.on_durable(callback);
+            queue.push_callback(callback, sync);
         }
         drop(queue);
         if wake {

@@ -17,7 +17,6 @@
 mod install;
 mod job;
 mod log_wait;
-mod merge;
 mod output;
 mod run;
 #[cfg(test)]

@@ -291,3 +291,40 @@ fn a_checkpoint_and_changes_in_every_order() {
 fn closing_in_every_order() {
     in_many_orders(close_wakes_all_waiters);
 }
+
+/// A reader fills the row cache while a writer overwrites the key and flushes it.
+fn read_beside_flushes() {
+    let database = open(&MemFs::new());
+    let keyspace = database.unlogged_keyspace("rows").unwrap();
+    // The value of the key is the sequence number of its write.
+    let check = |keyspace: &Keyspace| {
+        let view = keyspace.view();
+        for _ in 0..2 {
+            let value = view
+                .get(b"key")
+                .unwrap()
+                .map_or(0, |value| u64::from(value[0]));
+            assert_eq!(value, view.sequence().get());
+            thread::yield_now();
+        }
+    };
+    let other = keyspace.clone();
+    let reader = thread::spawn(move || (0..20).for_each(|_| check(&other)));
+    for number in 1..=3 {
+        let mut batch = WriteBatch::new();
+        batch.put("key", vec![number]);
+        keyspace.write(batch).unwrap();
+        let (done, flushed) = crate::base::sync::mpsc::channel();
+        keyspace.on_next_flush(Box::new(move || done.send(()).unwrap()));
+        keyspace.flush();
+        flushed.recv().unwrap();
+    }
+    reader.join().unwrap();
+    check(&keyspace);
+    database.close();
+}
+
+#[test]
+fn the_row_cache_is_never_stale_in_every_order() {
+    in_many_orders(read_beside_flushes);
+}

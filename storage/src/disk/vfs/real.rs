@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -11,6 +12,7 @@ use kelp_mapped::MappedFile;
 use rustix::io::Errno;
 
 use super::{Vfs, VfsFile, VfsLock};
+use crate::base::codec::index;
 
 /// Paths locked by this process: the system's locks do not exclude their own process on every
 /// file system.
@@ -215,6 +217,20 @@ impl VfsFile for RealFile {
         }
     }
 
+    /// The first write to a preallocated block changes the file's metadata, which its sync must write
+    /// too. Only mapped files qualify: their file systems overwrite blocks in place.
+    fn expect_syncs(&self, unused: Range<u64>) -> io::Result<()> {
+        if self
+            .mapped
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_none()
+        {
+            return Ok(());
+        }
+        write_zeros(&self.file, unused.start..unused.end.min(self.len()?))
+    }
+
     fn end_small_writes(&self) {
         self.set_mapped(None);
     }
@@ -226,14 +242,14 @@ impl VfsFile for RealFile {
 
 /// Reserves disk space by extending `file` to `length` with zeros.
 pub(super) fn fill(file: &File, length: u64) -> io::Result<()> {
-    let zeros = vec![0; usize::try_from(FILL_BYTES.min(length)).unwrap_or(usize::MAX)];
-    let mut end = file.metadata()?.len();
-    while end < length {
-        let count = usize::try_from(length - end).map_or(zeros.len(), |left| left.min(zeros.len()));
-        file.write_all_at(&zeros[..count], end)?;
-        end += count as u64;
-    }
-    Ok(())
+    write_zeros(file, file.metadata()?.len()..length)
+}
+
+fn write_zeros(file: &File, range: Range<u64>) -> io::Result<()> {
+    let piece_bytes = |from: u64| index(FILL_BYTES.min(range.end.saturating_sub(from)));
+    let zeros = vec![0; piece_bytes(range.start)];
+    let mut starts = range.clone().step_by(index(FILL_BYTES));
+    starts.try_for_each(|start| file.write_all_at(&zeros[..piece_bytes(start)], start))
 }
 
 /// The file is closed, and so unlocked, before the path is free again in this process.

@@ -281,3 +281,17 @@ fn a_file_system_without_a_length_is_not_a_full_one() {
     let free = RealFs.free_space(Path::new("/proc"));
     assert_eq!(free.unwrap_err().kind(), io::ErrorKind::Unsupported);
 }
+
+#[test]
+fn preparing_for_syncs_keeps_the_data_and_the_length() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = RealFs.create(&directory.path().join("log")).unwrap();
+    file.allocate(10_000).unwrap();
+    file.expect_small_writes(10_000);
+    file.write_at(b"data", 4_092).unwrap();
+    file.expect_syncs(4_096..1 << 20).unwrap();
+    file.expect_syncs(20_000..30_000).unwrap();
+    let mut read = [1; 5];
+    file.read_at(&mut read, 4_092).unwrap();
+    assert_eq!((&read, file.len().unwrap()), (b"data\0", 10_000));
+}

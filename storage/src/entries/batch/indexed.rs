@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 
 use super::{Change, Operation, WriteBatch};
+use crate::entries::key_hash::KeyHashing;
 
 /// A [`WriteBatch`] with a lookup by key, in which the latest operation on a key wins.
 ///
@@ -17,7 +18,7 @@ use super::{Change, Operation, WriteBatch};
 pub struct IndexedBatch {
     batch: WriteBatch,
     /// The position in `batch` of each key's latest operation. Built lazily; never iterated.
-    latest: OnceLock<HashMap<Bytes, usize>>,
+    latest: OnceLock<HashMap<Bytes, usize, KeyHashing>>,
 }
 
 impl IndexedBatch {
@@ -88,7 +89,7 @@ impl IndexedBatch {
         }
     }
 
-    fn index(&self) -> HashMap<Bytes, usize> {
+    fn index(&self) -> HashMap<Bytes, usize, KeyHashing> {
         let operations = self.batch.operations.iter().enumerate();
         operations
             .map(|(position, operation)| (point(operation).0.clone(), position))

@@ -13,7 +13,7 @@ use crossbeam_epoch::Guard;
 use crossbeam_skiplist::base::Entry;
 
 use super::key::INLINE_BYTES_MAX;
-use super::{Memtable, Probe, change};
+use super::{Memtable, Probe};
 use crate::base::direction::Direction;
 use crate::entries::batch::Change;
 use crate::entries::internal_key::Trailer;
@@ -46,7 +46,6 @@ pub(crate) struct MemtableCursor {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stop {
     pub(crate) key: Bytes,
-    pub(crate) sequence: SequenceNumber,
     pub(crate) change: Change,
 }
 
@@ -104,6 +103,9 @@ impl MemtableCursor {
 
     fn refill(&mut self) {
         let memtable = Arc::clone(&self.memtable);
+        if self.run_stops == RUN_STOPS_MIN {
+            memtable.prepare_scan(&self.rest);
+        }
         let guard = crossbeam_epoch::pin();
         self.keys = BytesMut::with_capacity(self.run_stops * INLINE_BYTES_MAX);
         match self.direction {
@@ -128,20 +130,16 @@ impl MemtableCursor {
         let deleted = memtable.ranges.newest(&key, self.sequence);
         let change = match deleted {
             Some((by, _)) if by > sequence => Change::Delete,
-            _ => change(entry),
+            _ => Change::from_stored(entry.key().trailer().kind(), entry.value().clone()),
         };
-        Stop {
-            key,
-            sequence,
-            change,
-        }
+        Stop { key, change }
     }
 
     fn refill_forward(&mut self, memtable: &Memtable, guard: &Guard) {
         let mut position = match &self.rest.0 {
             Bound::Included(key) => seek_forward(memtable, key, Trailer::BEFORE_ALL, guard),
             Bound::Excluded(key) => seek_forward(memtable, key, Trailer::AFTER_ALL, guard),
-            Bound::Unbounded => memtable.list.front(guard),
+            Bound::Unbounded => memtable.order.list.front(guard),
         };
         while let Some(first) = position {
             let key = first.key().user_key();
@@ -185,7 +183,7 @@ impl MemtableCursor {
         let mut position = match &self.rest.1 {
             Bound::Included(key) => seek_reverse(memtable, key, Trailer::AFTER_ALL, guard),
             Bound::Excluded(key) => seek_reverse(memtable, key, Trailer::BEFORE_ALL, guard),
-            Bound::Unbounded => memtable.list.back(guard),
+            Bound::Unbounded => memtable.order.list.back(guard),
         };
         // Each position is the oldest version of its key: the last of the key in the order of the
         // list.
@@ -241,6 +239,7 @@ fn seek_forward<'a: 'g, 'g>(
     guard: &'g Guard,
 ) -> Option<ListEntry<'a, 'g>> {
     memtable
+        .order
         .list
         .lower_bound(Bound::Included(Probe::new(key, trailer).as_dyn()), guard)
 }
@@ -253,6 +252,7 @@ fn seek_reverse<'a: 'g, 'g>(
     guard: &'g Guard,
 ) -> Option<ListEntry<'a, 'g>> {
     memtable
+        .order
         .list
         .upper_bound(Bound::Included(Probe::new(key, trailer).as_dyn()), guard)
 }

@@ -23,8 +23,9 @@ pub(super) struct MemKey {
     trailer: Trailer,
 }
 
-#[derive(Debug)]
-enum UserKey {
+/// A user key, inline if it is short.
+#[derive(Clone, Debug)]
+pub(super) enum UserKey {
     Inline {
         length: u8,
         bytes: [u8; INLINE_BYTES_MAX],
@@ -38,7 +39,7 @@ const _: () = assert!(
 );
 
 impl UserKey {
-    fn new(user_key: Bytes) -> Self {
+    pub(super) fn new(user_key: Bytes) -> Self {
         match u8::try_from(user_key.len()) {
             Ok(length) if user_key.len() <= INLINE_BYTES_MAX => {
                 let mut bytes = [0; INLINE_BYTES_MAX];
@@ -50,7 +51,7 @@ impl UserKey {
     }
 
     #[inline]
-    fn as_slice(&self) -> &[u8] {
+    pub(super) fn as_slice(&self) -> &[u8] {
         match self {
             Self::Inline { length, bytes } => &bytes[..usize::from(*length)],
             Self::Shared(bytes) => bytes,
@@ -60,10 +61,10 @@ impl UserKey {
 
 impl MemKey {
     /// The key of one version of `user_key`.
-    pub(super) fn new(user_key: Bytes, trailer: Trailer) -> Self {
+    pub(super) fn new(user_key: UserKey, trailer: Trailer) -> Self {
         Self {
-            prefix: prefix(&user_key),
-            user_key: UserKey::new(user_key),
+            prefix: prefix(user_key.as_slice()),
+            user_key,
             trailer,
         }
     }

@@ -7,11 +7,14 @@ use std::sync::OnceLock;
 
 use kelp_seams::JobHandle;
 
-use super::List;
+use super::{Order, Versions};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Lists with fewer entries are freed at once; that takes less than a millisecond.
 const FREED_AT_ONCE_MAX: usize = 1024;
+
+/// The versions of a memtable in write order and in key order.
+type List = (Versions, Order);
 
 /// Takes the lists of dropped memtables.
 #[derive(Default)]

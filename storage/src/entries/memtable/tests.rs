@@ -1,5 +1,6 @@
 use std::borrow::Borrow;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -8,8 +9,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::cursor::MemtableCursor;
-use super::key::{MemKey, Probe, VersionedKey};
-use super::{ENTRY_OVERHEAD_BYTES, Memtable};
+use super::key::{MemKey, Probe, UserKey, VersionedKey};
+use super::{ENTRY_OVERHEAD_BYTES, HashedKey, Memtable, MemtableMerge, NODE_BYTES};
 use crate::base::direction::Direction;
 use crate::entries::batch::{Change, WriteBatch};
 use crate::entries::internal_key::{Kind, Trailer};
@@ -44,13 +45,36 @@ fn stops(memtable: &Arc<Memtable>, sequence: u64, direction: Direction) -> Vec<(
 
 proptest! {
     #[test]
+    fn a_merge_yields_the_newest_version_of_each_key_in_order(
+        tables in vec(vec(key(), 1..80), 1..4),
+        shared_bytes in prop_oneof![Just(0), Just(7), Just(60)],
+    ) {
+        let (mut memtables, mut model, mut sequence) = (Vec::new(), BTreeMap::new(), 0_u64);
+        for keys in tables {
+            let (memtable, mut batch) = (memtable(sequence), WriteBatch::new());
+            for key in keys {
+                let key = [vec![0; shared_bytes], key].concat();
+                sequence += 1;
+                batch.put(key.clone(), sequence.to_string());
+                model.insert(key, sequence.to_string().into_bytes());
+            }
+            write(&memtable, batch);
+            memtables.insert(0, Arc::new(memtable));
+        }
+        let mut merge = MemtableMerge::new(&memtables);
+        let next = || merge.next().map(|(key, _, value)| (key.to_vec(), value.to_vec()));
+        let merged: Vec<_> = std::iter::from_fn(next).collect();
+        prop_assert_eq!(merged, model.into_iter().collect::<Vec<_>>());
+    }
+
+    #[test]
     fn keys_order_by_user_key_and_then_newest_first(
         left in (key(), 0..4_u64),
         right in (key(), 0..4_u64),
     ) {
         let mem_key = |(key, sequence): &(Vec<u8>, u64)| {
             let trailer = Trailer::new(SequenceNumber::new(*sequence), Kind::Put);
-            MemKey::new(Bytes::from(key.clone()), trailer)
+            MemKey::new(UserKey::new(Bytes::from(key.clone())), trailer)
         };
         let expected = (&left.0, Reverse(left.1)).cmp(&(&right.0, Reverse(right.1)));
         let (left_key, right_key) = (mem_key(&left), mem_key(&right));
@@ -129,4 +153,47 @@ fn usage_counts_every_version() {
 fn publishing_never_goes_back() {
     let memtable = memtable(7);
     memtable.publish(SequenceNumber::new(6));
+}
+
+#[test]
+fn a_lookup_finds_every_version_while_the_index_grows() {
+    let memtable = memtable(0);
+    for number in 1..=1_000_u64 {
+        let mut batch = WriteBatch::new();
+        batch.put(number.to_string(), number.to_string());
+        batch.put("hot", number.to_string());
+        write(&memtable, batch);
+    }
+    let get = |key: &str, sequence| {
+        memtable.get(
+            HashedKey::new(key.as_bytes()),
+            SequenceNumber::new(sequence),
+        )
+    };
+    assert_eq!(get("hot", 1), None);
+    for number in 1..=1_000_u64 {
+        let expected = Some(Change::Put(number.to_string().into()));
+        assert_eq!(get("hot", 2 * number), expected);
+        assert_eq!(get(&number.to_string(), 2_000), expected);
+        assert_eq!(get(&number.to_string(), 2 * number - 2), None);
+    }
+}
+
+#[test]
+fn a_scan_sorts_only_the_keys_with_its_first_bytes_and_each_once() {
+    let memtable = Arc::new(memtable(0));
+    let mut batch = WriteBatch::new();
+    for key in ["", "a1", "b1", "b2", "c1"] {
+        batch.put(key, "");
+    }
+    write(&memtable, batch);
+    let unsorted = memtable.bytes();
+    let sorted_after = |start: &'static str, end: &'static str| {
+        memtable.prepare_scan(&(Bound::Included(start.into()), Bound::Included(end.into())));
+        (memtable.bytes() - unsorted) / NODE_BYTES
+    };
+    assert_eq!(sorted_after("c", "a"), 0);
+    assert_eq!(sorted_after("b", "b1"), 2);
+    assert_eq!(sorted_after("b", "c"), 3);
+    assert_eq!(stops(&memtable, 5, Direction::Forward).len(), 5);
 }

@@ -11,6 +11,7 @@
 
 pub(super) mod group;
 mod witness;
+mod zeroing;
 
 use std::io;
 use std::sync::Arc;
@@ -50,6 +51,8 @@ pub(crate) struct Writer {
     current: Option<(FileNumber, Arc<dyn VfsFile>)>,
     /// The durable part of the current file.
     synced: u64,
+    /// The end of the part of the current file that was prepared for syncs.
+    zeroed: u64,
     /// Whether the last sync sealed its file, and the next file does not record that yet.
     unwitnessed: bool,
     /// Offset of the witness frame that is the only proof of the last sync, or `u64::MAX`.
@@ -99,6 +102,7 @@ impl Writer {
             clock,
             current: None,
             synced: 0,
+            zeroed: 0,
             unwitnessed: false,
             witness_at: u64::MAX,
             full: None,
@@ -197,7 +201,7 @@ impl Writer {
             return Err(Next::Idle);
         }
         queue.sync_wanted |= queue.sync_due.is_some_and(|due| due <= now);
-        if queue.sync_wanted {
+        if queue.is_awaited() {
             return Ok(queue.take());
         }
         let waiting = queue.waiting_bytes() > 0;
@@ -225,6 +229,7 @@ impl Writer {
         if !group.sync {
             return Ok(());
         }
+        self.zero_ahead(group)?;
         self.sync(group)?;
         if mutant!("late_witness") {
             return Ok(());
@@ -318,6 +323,7 @@ impl Writer {
         let length = file.len().unwrap_or_default().max(FIRST_FILE_BYTES);
         self.wal.lock().set_file_length(group.file, length);
         self.synced = 0;
+        self.zeroed = 0;
         self.witness_at = u64::MAX;
         Ok(file)
     }
@@ -379,7 +385,7 @@ impl Writer {
     fn take_waiting(&self, sync: bool) -> Option<Group> {
         let mut queue = self.wal.lock();
         queue.sync_wanted |= sync;
-        let due = queue.sync_wanted || queue.waiting_bytes() > 0;
+        let due = queue.is_awaited() || queue.waiting_bytes() > 0;
         (due && matches!(queue.status, Status::Open)).then(|| queue.take())
     }
 
@@ -406,7 +412,7 @@ impl Writer {
             return None;
         }
         queue.status = Status::Closed;
-        let waiting = queue.sync_wanted || queue.waiting_bytes() > 0;
+        let waiting = queue.is_awaited() || queue.waiting_bytes() > 0;
         if !waiting && !queue.file_is_begun() && !self.unwitnessed {
             return None;
         }

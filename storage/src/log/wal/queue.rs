@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use kelp_seams::{Monotonic, mutant};
 
+use super::SyncTime;
 use super::batch_record::{BatchPlace, EncodedBatch, pieces};
 use super::files::FIRST_FILE_BYTES;
 use super::flusher::group::{FrameMark, Group};
@@ -253,10 +254,18 @@ impl Queue {
         start.expect("a batch has a first piece")
     }
 
-    /// Runs `callback` once all that was pushed before is durable.
-    pub(crate) fn on_durable(&mut self, callback: Durable) {
+    /// Runs `callback` once all that was pushed before is written, and synced if `sync` says so.
+    pub(crate) fn push_callback(&mut self, callback: Durable, sync: SyncTime) {
         self.callbacks.push(callback);
-        self.sync_wanted = true;
+        match sync {
+            SyncTime::Now => self.sync_wanted = true,
+            SyncTime::Later(due) => self.sync_due = self.sync_due.into_iter().chain(due).min(),
+        }
+    }
+
+    /// Whether a sync or a callback waits for the next group.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.sync_wanted || !self.callbacks.is_empty()
     }
 
     /// The position after all queued bytes.

@@ -1,6 +1,7 @@
-//! The block cache and the open files that all tables share.
+//! The block cache, the row cache and the open files that all tables share.
 
 use std::hash::{BuildHasherDefault, Hasher};
+use std::sync::Arc;
 
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
@@ -10,6 +11,7 @@ use super::properties::Birth;
 use super::reader::open_files::OpenFiles;
 use crate::base::metrics::StorageMetrics;
 use crate::base::sync::atomic::{AtomicU64, Ordering};
+use crate::tables::row_cache::RowCache;
 
 /// Larger blocks are not cached: they evict too much, and their size dominates the read cost.
 const CACHED_BLOCK_BYTES_MAX: usize = 256 * 1024;
@@ -26,10 +28,24 @@ const ENTRY_OVERHEAD_BYTES: usize = 128;
 /// The usual length of a block, from which the cache guesses how many it will hold.
 const USUAL_BLOCK_BYTES: u64 = 4096;
 
+/// The share of the memory that rows may take. Scans and index partitions need the rest.
+const ROW_EIGHTHS_MAX: u64 = 5;
+
+/// The blocks cede this multiple of the rows' memory in advance: about the rows in one block. If they
+/// filled the cache first, the allocator could not reuse the scattered evicted blocks for rows.
+const CEDING_FACTOR: u64 = 32;
+
 /// A bounded cache of decompressed, checked blocks.
 pub(crate) struct BlockCache {
     blocks: Cache<BlockKey, Block, BlockWeighter, BuildHasherDefault<BlockHasher>>,
+    rows: Arc<RowCache>,
+    /// The limit for blocks and rows together.
+    bytes_max: u64,
+    /// The part of it that the blocks have left to the rows.
+    ceded_bytes: AtomicU64,
     counters: ReadCounters,
+    /// The point lookups that needed a block since the last flush began.
+    demand: AtomicU64,
     /// None when each table keeps its file open.
     files: Option<OpenFiles>,
 }
@@ -89,7 +105,7 @@ impl TableId {
 }
 
 impl BlockCache {
-    /// A cache of at most `bytes` of memory; 0 keeps nothing.
+    /// A cache of at most `bytes` of memory for blocks and rows; 0 keeps nothing.
     pub(crate) fn new(bytes: u64) -> Self {
         let shards = (bytes / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX);
         let options = OptionsBuilder::new()
@@ -105,6 +121,10 @@ impl BlockCache {
                 BuildHasherDefault::default(),
                 DefaultLifecycle::default(),
             ),
+            rows: Arc::new(RowCache::new(bytes / 8 * ROW_EIGHTHS_MAX)),
+            bytes_max: bytes,
+            ceded_bytes: AtomicU64::new(0),
+            demand: AtomicU64::new(0),
             counters: ReadCounters::default(),
             files: None,
         }
@@ -116,6 +136,27 @@ impl BlockCache {
             files: Some(files),
             ..Self::new(bytes)
         }
+    }
+
+    pub(crate) fn rows(&self) -> &Arc<RowCache> {
+        &self.rows
+    }
+
+    /// Records that a point lookup needs a block, and frees memory for the rows of such lookups.
+    pub(super) fn note_demand(&self) {
+        let ceded =
+            (self.rows.peak_bytes() * CEDING_FACTOR).min(self.bytes_max / 8 * ROW_EIGHTHS_MAX);
+        if ceded > self.ceded_bytes.load(Ordering::Relaxed) {
+            self.ceded_bytes.store(ceded, Ordering::Relaxed);
+            self.blocks.set_capacity(self.bytes_max - ceded);
+        }
+        self.demand.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Whether point lookups needed more blocks since the last call than `bytes` would fill. A few
+    /// lookups, such as those of a node's metadata, do not justify caching a whole flush.
+    pub(crate) fn take_demand(&self, bytes: u64) -> bool {
+        self.demand.swap(0, Ordering::Relaxed) > bytes / USUAL_BLOCK_BYTES
     }
 
     pub(crate) fn files(&self) -> Option<&OpenFiles> {
@@ -142,7 +183,7 @@ impl BlockCache {
 
     /// The current memory use.
     pub(crate) fn bytes(&self) -> u64 {
-        self.blocks.weight()
+        self.blocks.weight() + self.rows.peak_bytes()
     }
 }
 

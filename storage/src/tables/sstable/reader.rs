@@ -272,6 +272,7 @@ impl SstableReader {
             self.cache.counters().filtered();
             return Ok(CachedLookup::Absent);
         }
+        self.cache.note_demand();
         let trailer = Trailer::newest_at(sequence);
         let entry = self
             .index

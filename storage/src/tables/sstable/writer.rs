@@ -7,7 +7,8 @@ use bytes::Bytes;
 use kelp_seams::{WallMillis, mutant};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::block::BlockBuilder;
+use super::block::{Block, BlockBuilder};
+use super::cache::{BlockCache, BlockKey, TableId};
 use super::error::SstableError;
 use super::filter::{self, FilterKind};
 use super::format::{Compression, FOOTER_BYTES, Footer, Handle, SstableFormat, append_block};
@@ -112,6 +113,8 @@ pub(crate) struct SstableWriter {
     last_trailer: Trailer,
     /// None before the first entry.
     totals: Option<Totals>,
+    /// Receives the data blocks, if set.
+    cache: Option<Arc<BlockCache>>,
 }
 
 struct Totals {
@@ -173,7 +176,13 @@ impl SstableWriter {
             last_key: Vec::new(),
             last_trailer: Trailer::BEFORE_ALL,
             totals: None,
+            cache: None,
         })
+    }
+
+    /// Also puts the data blocks into `cache`, if there is one.
+    pub(crate) fn caching(self, cache: Option<Arc<BlockCache>>) -> Self {
+        Self { cache, ..self }
     }
 
     /// Adds a version.
@@ -313,9 +322,17 @@ impl SstableWriter {
 
     fn finish_block(&mut self, next: Option<&[u8]>) -> Result<(), SstableError> {
         let (output, compression) = (&mut self.output, self.options.compression);
-        let handle = self
-            .block
-            .finish(|block| output.append(block, compression))?;
+        let handle = self.block.finish(|block| {
+            if let Some(cache) = &self.cache {
+                let (table, offset) = (TableId::new(self.birth), output.offset());
+                let block = Block::decode(Bytes::copy_from_slice(block));
+                cache.insert(
+                    BlockKey { table, offset },
+                    &block.expect("it was just built"),
+                );
+            }
+            output.append(block, compression)
+        })?;
         let last = (self.last_key.as_slice(), self.last_trailer);
         self.index.add(last, next, handle);
         Ok(())

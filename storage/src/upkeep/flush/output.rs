@@ -7,7 +7,7 @@ use crate::disk::file_number::FileNumber;
 use crate::entries::internal_key::Trailer;
 use crate::entries::range_tombstone::RangeSet;
 use crate::tables::catalog::Catalog;
-use crate::tables::sstable::{SstableOptions, SstableWriter};
+use crate::tables::sstable::{BlockCache, SstableOptions, SstableWriter};
 use crate::tables::table::TableMeta;
 use crate::tables::version::Version;
 
@@ -22,6 +22,7 @@ pub(crate) struct TableOutput {
     finished: Vec<TableMeta>,
     /// Every file that was begun.
     numbers: Vec<FileNumber>,
+    cache: Option<Arc<BlockCache>>,
 }
 
 impl TableOutput {
@@ -40,7 +41,15 @@ impl TableOutput {
             open: None,
             finished: Vec::new(),
             numbers: Vec::new(),
+            cache: None,
         }
+    }
+
+    /// Puts the blocks into the cache as they are written, so that reads of keys that leave the
+    /// memtables need no disk. Does nothing while tables are rarely read.
+    pub(super) fn cache_blocks(&mut self, flushed_bytes: u64) {
+        let cache = self.catalog.cache();
+        self.cache = cache.take_demand(flushed_bytes).then(|| Arc::clone(cache));
     }
 
     /// Adds an entry. Keys must be strictly ascending.
@@ -96,7 +105,7 @@ impl TableOutput {
         let (vfs, directory) = (self.catalog.vfs(), self.catalog.directory());
         let birth = self.catalog.birth(number);
         let writer = SstableWriter::create(&**vfs, directory, birth, self.options)?;
-        Ok(writer)
+        Ok(writer.caching(self.cache.clone()))
     }
 
     fn finish_table(&mut self, deleted: RangeSet) -> Result<(), StorageError> {

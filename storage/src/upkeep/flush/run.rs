@@ -6,17 +6,18 @@ use kelp_seams::Monotonic;
 
 use super::FlushParts;
 use super::log_wait::LogWait;
-use super::merge::MemtableMerge;
 use super::output::TableOutput;
+use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::ids::KeyspaceId;
-use crate::entries::batch::Change;
-use crate::entries::internal_key::Trailer;
-use crate::entries::memtable::Memtable;
+use crate::entries::internal_key::Kind;
+use crate::entries::memtable::{Memtable, MemtableMerge};
+use crate::entries::range_tombstone::RangeSet;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Keyspace;
 use crate::keyspace::flush_control::FlushControl;
 use crate::tables::catalog::{Committed, TableChange};
+use crate::tables::row_cache::Rows;
 use crate::tables::table::TableMeta;
 use crate::tables::version::Version;
 
@@ -37,6 +38,9 @@ pub(super) struct Flush {
     memtables: Vec<Arc<Memtable>>,
     last_sequence: SequenceNumber,
     merge: MemtableMerge,
+    /// The ranges that were deleted in the memtables.
+    deleted: RangeSet,
+    rows: Option<Arc<Rows>>,
     output: TableOutput,
     /// The output tables, once all are written.
     written: Option<Vec<TableMeta>>,
@@ -56,14 +60,26 @@ impl Flush {
         let memtables = sources.oldest_frozen(FLUSH_MEMTABLES_MAX);
         let last_sequence = memtables.first()?.published();
         let merge = MemtableMerge::new(&memtables);
+        let (deleted, rows) = (merge.deleted(), sources.rows().cloned());
+        if let Some(rows) = &rows {
+            rows.begin_flush(last_sequence, !deleted.is_empty());
+        }
         // No older memtable remains, so ranges matter only where they overlap tables.
-        let deleted = merge.deleted().within(version.spans());
-        let output = TableOutput::new(&parts.catalog, &version, parts.table_bytes, deleted);
+        let ranges = deleted.within(version.spans());
+        let mut output = TableOutput::new(&parts.catalog, &version, parts.table_bytes, ranges);
+        output.cache_blocks(
+            memtables
+                .iter()
+                .map(|memtable| long(memtable.bytes()))
+                .sum(),
+        );
         Some(Self {
             keyspace: keyspace.clone(),
             id: version.id(),
             last_sequence,
             merge,
+            deleted,
+            rows,
             output,
             written: None,
             // The memtables are already frozen, so this covers all submissions before the freeze.
@@ -97,20 +113,20 @@ impl Flush {
     pub(super) fn write_some(&mut self) -> Result<(), StorageError> {
         let mut bytes = 0;
         while bytes < STEP_BYTES {
-            let Some(stop) = self.merge.next() else {
+            let Some((key, trailer, value)) = self.merge.next() else {
                 self.written = Some(self.output.finish()?);
                 return Ok(());
             };
-            match &stop.change {
-                // Drop a tombstone if no table may have its key, or if a range covers it.
-                Change::Delete if !self.version.may_hold(&stop.key) => continue,
-                Change::Delete if self.merge.deleted().covering(&stop.key).is_some() => continue,
-                _ => {}
+            if let Some(rows) = &self.rows {
+                rows.flushed(key, trailer, value);
             }
-            let (kind, value) = stop.change.into_stored();
-            let trailer = Trailer::new(stop.sequence, kind);
-            self.output.add(&stop.key, trailer, &value)?;
-            bytes += stop.key.len() + value.len();
+            // Drop a tombstone if no table may have its key, or if a range covers it.
+            let is_dropped = trailer.kind() == Kind::Delete
+                && (!self.version.may_hold(key) || self.deleted.covering(key).is_some());
+            if !is_dropped {
+                self.output.add(key, trailer, value)?;
+            }
+            bytes += key.len() + value.len();
         }
         Ok(())
     }

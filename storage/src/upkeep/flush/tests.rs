@@ -341,3 +341,39 @@ fn tables_are_read_through_few_open_files() {
         20
     );
 }
+
+#[test]
+fn a_flush_caches_its_blocks_only_while_tables_are_read() {
+    let bench = Bench::new();
+    let after_flush = |key: &str, value: &str| {
+        bench.put(key, value.to_owned());
+        bench.flush();
+        bench.keyspace.view().get_cached(key.as_bytes())
+    };
+    assert_eq!(after_flush("a", "value"), Cached::NeedsDisk);
+    assert_eq!(
+        after_flush("b", "value"),
+        Cached::Hit(Some(Bytes::from("value")))
+    );
+    // One lookup is too little demand for more than a block.
+    assert_eq!(after_flush("c", &"v".repeat(5_000)), Cached::NeedsDisk);
+}
+
+#[test]
+fn rows_and_blocks_share_the_size_of_the_cache() {
+    let bench = Bench::new();
+    let keys = (0..1_000).map(|number| format!("key{number:04}"));
+    for key in keys.clone() {
+        bench.put(&key, vec![7; 100]);
+        bench.run();
+    }
+    bench.flush();
+    for key in keys {
+        assert!(bench.keyspace.view().get(key.as_bytes()).unwrap().is_some());
+    }
+    let (used, size) = (
+        bench.database.metrics().block_cache_bytes,
+        DatabaseOptions::for_tests().block_cache_bytes,
+    );
+    assert!((size / 2..=size).contains(&used), "{used}");
+}

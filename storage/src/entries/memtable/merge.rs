@@ -1,0 +1,97 @@
+//! Merges frozen memtables into the newest version of every key, for a flush.
+
+use std::hint::black_box;
+use std::sync::Arc;
+
+use super::Memtable;
+use super::sort::sorted;
+use super::versions::Version;
+use crate::entries::internal_key::{Kind, Trailer};
+use crate::entries::range_tombstone::RangeSet;
+
+/// Versions that are prefetched together; their cache lines fit the first-level cache.
+const PREFETCH_COUNT: usize = 32;
+
+/// The number of a memtable, and the position of a version in it.
+type Place = (u32, u32);
+
+/// Yields each key's newest version in key order, or a tombstone if a later range deleted it.
+pub(crate) struct MemtableMerge {
+    memtables: Vec<Arc<Memtable>>,
+    rest: std::vec::IntoIter<Place>,
+    /// The length of `rest` at which the next versions are prefetched.
+    prefetch_at: usize,
+}
+
+impl MemtableMerge {
+    /// Sorts the keys of `memtables`, which take no more writes.
+    pub(crate) fn new(memtables: &[Arc<Memtable>]) -> Self {
+        let places = (0..).zip(memtables).flat_map(|(number, memtable)| {
+            memtable
+                .versions
+                .newest()
+                .map(move |position| (number, position))
+        });
+        Self {
+            rest: sorted(places, |place| version_at(memtables, place)).into_iter(),
+            memtables: memtables.to_vec(),
+            prefetch_at: usize::MAX,
+        }
+    }
+
+    /// All ranges that were deleted in the memtables.
+    pub(crate) fn deleted(&self) -> RangeSet {
+        let sets = self
+            .memtables
+            .iter()
+            .map(|memtable| memtable.ranges.to_set());
+        sets.fold(RangeSet::default(), |all, set| all.union(&set))
+    }
+
+    /// The next key, with the trailer and the value of its newest version.
+    pub(crate) fn next(&mut self) -> Option<(&[u8], Trailer, &[u8])> {
+        if self.rest.len() <= self.prefetch_at {
+            self.prefetch();
+        }
+        let newest = version_at(&self.memtables, self.rest.next()?);
+        let (key, sequence) = (newest.key.as_slice(), newest.trailer.sequence());
+        while let Some(next) = self.rest.as_slice().first()
+            && version_at(&self.memtables, *next).key.as_slice() == key
+        {
+            self.rest.next();
+        }
+        let is_deleted = self.memtables.iter().any(|memtable| {
+            let deleted = memtable.ranges.newest(key, memtable.published());
+            deleted.is_some_and(|(by, _)| by > sequence)
+        });
+        Some(if is_deleted {
+            (key, Trailer::new(sequence, Kind::Delete), &[])
+        } else {
+            (key, newest.trailer, &newest.value)
+        })
+    }
+
+    /// Loads the next versions and values into the CPU cache. In key order they are scattered in
+    /// memory, and the loads of a short loop wait for it in parallel.
+    fn prefetch(&mut self) {
+        let places = self.rest.as_slice().iter().take(PREFETCH_COUNT);
+        let versions = places.map(|place| version_at(&self.memtables, *place));
+        black_box(
+            versions
+                .clone()
+                .map(|version| version.key.as_slice().len() + version.value.len())
+                .max(),
+        );
+        for Version { value, .. } in versions {
+            black_box(
+                [0, value.len() / 2, value.len().saturating_sub(1)]
+                    .map(|at| value.get(at).copied()),
+            );
+        }
+        self.prefetch_at = self.rest.len().saturating_sub(PREFETCH_COUNT - 1);
+    }
+}
+
+fn version_at(memtables: &[Arc<Memtable>], (number, position): Place) -> &Version {
+    memtables[number as usize].versions.at(position)
+}

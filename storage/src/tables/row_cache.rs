@@ -1,0 +1,158 @@
+//! A cache of the values that point lookups found in tables, shared by all keyspaces.
+//!
+//! ```text
+//! lookup: memtables -> row cache -> tables
+//! ```
+//!
+//! The cache is below the memtables, so writes do not touch it. A flush updates the rows of its keys
+//! before it replaces its memtables. A reader that missed the memtables may therefore use any row
+//! that is not newer than its view: a write between the two is either in the view's memtables, or
+//! its flush has updated the row.
+
+mod shard;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_seams::mutant;
+
+use crate::base::codec::{index, long};
+use crate::base::sync::atomic::{AtomicU64, Ordering};
+use crate::base::sync::{Mutex, MutexGuard, PoisonError};
+use crate::entries::internal_key::{Kind, Trailer};
+use crate::entries::key_hash::HashedKey;
+use crate::entries::sequence_number::SequenceNumber;
+use shard::{RowKey, Shard};
+
+/// A smaller cache has one shard, so that its evictions do not depend on the hash seed.
+const SHARDED_BYTES_MIN: u64 = 4 << 20;
+
+/// Enough that a reader rarely waits for the flush, whose thread may have a low priority.
+const SHARD_COUNT: u64 = 64;
+
+/// Rows up to a total size.
+pub(crate) struct RowCache {
+    /// Their count is a power of two.
+    shards: Box<[Mutex<Shard>]>,
+    owner_count: AtomicU64,
+    /// The sum of the largest sizes that the shards have had.
+    peak_bytes: AtomicU64,
+}
+
+impl RowCache {
+    /// A cache of at most `bytes` of memory; 0 keeps nothing.
+    pub(crate) fn new(bytes: u64) -> Self {
+        let count = if bytes < SHARDED_BYTES_MIN {
+            1
+        } else {
+            SHARD_COUNT
+        };
+        let shard = |_| Mutex::new(Shard::new(index(bytes / count)));
+        Self {
+            shards: (0..count).map(shard).collect(),
+            owner_count: AtomicU64::new(0),
+            peak_bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// The most memory that it has used. Rows leave only to make space, so it rarely uses less.
+    pub(crate) fn peak_bytes(&self) -> u64 {
+        self.peak_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The lookups that it has answered.
+    pub(crate) fn hit_count(&self) -> u64 {
+        let shards = self.shards.iter();
+        shards
+            .map(|shard| {
+                shard
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .hit_count
+            })
+            .sum()
+    }
+
+    fn count_growth(&self, shard: &mut Shard) {
+        let growth = shard.take_growth();
+        if growth > 0 {
+            self.peak_bytes.fetch_add(long(growth), Ordering::Relaxed);
+        }
+    }
+}
+
+/// The rows of one keyspace. A keyspace whose tables change other than by flush or compaction takes
+/// a new, empty `Rows`; the old rows are then evicted like any unused ones.
+pub(crate) struct Rows {
+    cache: Arc<RowCache>,
+    owner: u64,
+    /// The last sequence number of the newest flush that has begun.
+    flushing_through: AtomicU64,
+    /// Older rows are invalid, because a range was deleted.
+    valid_from: AtomicU64,
+}
+
+impl Rows {
+    pub(crate) fn new(cache: &Arc<RowCache>) -> Self {
+        Self {
+            owner: cache.owner_count.fetch_add(1, Ordering::Relaxed),
+            cache: Arc::clone(cache),
+            flushing_through: AtomicU64::new(0),
+            valid_from: AtomicU64::new(0),
+        }
+    }
+
+    /// The value of `key` for a view at `sequence` whose memtables do not have the key.
+    pub(crate) fn get(&self, key: HashedKey<'_>, sequence: SequenceNumber) -> Option<Bytes> {
+        let usable = self.valid_from.load(Ordering::Acquire)..=sequence.get();
+        let (mut shard, key) = self.lock(key);
+        shard.get(key, usable).map(Bytes::copy_from_slice)
+    }
+
+    /// Offers the value that such a view found in its tables.
+    pub(crate) fn fill(&self, key: HashedKey<'_>, sequence: SequenceNumber, value: &[u8]) {
+        let (mut shard, key) = self.lock(key);
+        // A flush of writes that the view lacks may have passed this key. Checked under the lock,
+        // so that a flush that begins later finds the row.
+        if sequence.get() >= self.flushing_through.load(Ordering::Acquire) {
+            shard.offer(key, sequence.get(), value);
+            self.cache.count_growth(&mut shard);
+        }
+    }
+
+    /// Announces a flush of the writes up to `last`, before the first call of `flushed`.
+    pub(crate) fn begin_flush(&self, last: SequenceNumber, deletes_ranges: bool) {
+        self.flushing_through
+            .fetch_max(last.get(), Ordering::AcqRel);
+        if deletes_ranges {
+            self.valid_from.fetch_max(last.get(), Ordering::AcqRel);
+        }
+    }
+
+    /// Updates the row of `key`, if there is one, to the newest version in the flush.
+    pub(crate) fn flushed(&self, key: &[u8], trailer: Trailer, value: &[u8]) {
+        if mutant!("keep_flushed_row") {
+            return;
+        }
+        let (mut shard, key) = self.lock(HashedKey::new(key));
+        let value = (trailer.kind() == Kind::Put).then_some(value);
+        shard.update(key, trailer.sequence().get(), value);
+        self.cache.count_growth(&mut shard);
+    }
+
+    fn lock<'k>(&self, key: HashedKey<'k>) -> (MutexGuard<'_, Shard>, RowKey<'k>) {
+        // Equal keys of different owners never have the same id, so a row need not name its owner.
+        let id = key
+            .hash
+            .wrapping_add(self.owner.wrapping_mul(0x9E37_79B9_7F4A_7C15));
+        let shards = &self.cache.shards;
+        let shard = shards[index(id >> 32) & (shards.len() - 1)].lock();
+        let bytes = key.bytes;
+        (
+            shard.unwrap_or_else(PoisonError::into_inner),
+            RowKey { id, bytes },
+        )
+    }
+}
