@@ -2,7 +2,8 @@
 //!
 //! openraft's state machine worker submits a [`Chunk`] and awaits its ticket. Each step applies one
 //! chunk, then, in this order, wakes readers, notifies the observer, sends the outcomes to the
-//! proposers and completes the ticket. Chunks wait during a write stall.
+//! proposers and completes the ticket. Chunks wait during a write stall. A small chunk that needs no
+//! disk is applied on the submitting thread, which is faster than waking the job.
 //!
 //! Snapshots use the same queue: the engine replaces the state, and the job reloads from it.
 //!
@@ -244,7 +245,9 @@ impl Applier {
         }
         inbox.waiting.push_back(work);
         drop(inbox);
-        self.mailbox.notify();
+        if let Some(job) = self.mailbox.job.get() {
+            job.step_inline();
+        }
     }
 
     pub(crate) fn progress(&self) -> watch::Receiver<Progress> {

@@ -16,6 +16,7 @@
 mod chain;
 mod deduplicate;
 mod execute;
+mod quick;
 pub mod reference;
 mod sessions;
 

@@ -141,6 +141,14 @@ pub trait PeerBus: Send + Sync + 'static {
             Err(error) => std::future::ready(Err(error)).boxed(),
         }
     }
+
+    /// Resolves when the process of `peer` appears to have ended: its connections to this node are
+    /// closed, and its host refuses a new one. A wrong report costs at most an election.
+    ///
+    /// A bus without connections need not implement this.
+    fn process_ended(&self, _peer: NodeId) -> BoxFuture<'static, ()> {
+        std::future::pending().boxed()
+    }
 }
 
 /// Why a peer request was not answered; the connection it came on is closed.

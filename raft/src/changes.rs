@@ -205,6 +205,11 @@ impl Changes {
             }
         }
         state.bytes += changes.iter().map(bytes_of).sum::<usize>();
+        // A ring buffer touches all its capacity, so it grows by an eighth instead of doubling.
+        let kept_count = state.kept.len();
+        if state.kept.capacity() < kept_count + changes.len() {
+            state.kept.reserve_exact(changes.len() + kept_count / 8);
+        }
         state.kept.extend(changes);
         state.trim();
     }

@@ -39,6 +39,11 @@ impl SubmittedVote {
         }
     }
 
+    /// The vote; `None` before the first.
+    pub(crate) fn get(&self) -> Option<Vote> {
+        *self.lock()
+    }
+
     /// Whether this replica knows of no leader or candidate after that of `vote`.
     pub(crate) fn confirms(&self, vote: &Vote) -> bool {
         self.lock().is_none_or(|given| given <= *vote)

@@ -20,7 +20,7 @@
 //! - Disk and wire formats are defined by `payload`, `message` and `model`, never by openraft
 //!   (`docs/formats/entry.md`, `docs/formats/peer.md`).
 //! - A vote is durable before it is granted, an entry before it is acknowledged; both go through
-//!   one ordered WAL (`log_store`).
+//!   one ordered WAL (`log_store`). Only a group of one member may relax this for entries (`sync_mode`).
 //! - A restarted leader never resumes its term (`options`): it may have lost entries that it sent.
 //! - Reads depend neither on a lease nor on a disk (`read_index`, `confirmation`).
 //! - The log is discarded only as far as the state is flushed (`retention`). Committed but
@@ -36,6 +36,7 @@ mod clocks;
 mod codec;
 mod confirmation;
 mod error;
+mod failover;
 mod features;
 #[doc(hidden)]
 pub mod fuzzing;
@@ -57,9 +58,11 @@ mod restore;
 mod retention;
 mod server;
 mod snapshot;
+mod sole_voter;
 mod state;
 mod state_machine;
 mod survivor;
+mod sync_mode;
 mod type_config;
 mod vote_record;
 
@@ -113,3 +116,4 @@ pub use state::{
 pub use survivor::{RecoverError, Survivor, recover, survivor};
 
 pub use raft::DiskEnd;
+pub use sync_mode::{SyncMode, SyncModeError};

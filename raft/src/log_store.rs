@@ -11,18 +11,21 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
+use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::Stream;
 use futures_util::stream;
 use kelp_seams::Executor;
-use kelp_storage::{Log, LogEntry, LogIndex, StorageError};
+use kelp_storage::{Log, LogEntry, LogIndex, Seams, StorageError};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
 use crate::confirmation::SubmittedVote;
 use crate::payload;
+use crate::sole_voter::SoleVoter;
+use crate::sync_mode::LogSync;
 use crate::type_config::{
     LogId, RaftEntry, TypeConfig, Vote, leader_of, log_id_of, position_of, term_of,
 };
@@ -37,15 +40,32 @@ pub(crate) struct LogStore {
     log: Log,
     executor: Arc<dyn Executor>,
     submitted_vote: Arc<SubmittedVote>,
+    sole_voter: Arc<SoleVoter>,
+    sync: Arc<LogSync>,
 }
 
 impl LogStore {
-    pub(crate) fn new(log: Log, executor: Arc<dyn Executor>) -> Self {
+    /// `directory` is that of the log's database.
+    pub(crate) fn new(log: Log, seams: &Seams, directory: &Path) -> Self {
         Self {
+            sync: Arc::new(LogSync::new(
+                log.clone(),
+                seams.clone(),
+                directory.to_owned(),
+            )),
             log,
-            executor,
+            executor: Arc::clone(&seams.executor),
             submitted_vote: Arc::default(),
+            sole_voter: Arc::default(),
         }
+    }
+
+    pub(crate) fn sync(&self) -> Arc<LogSync> {
+        Arc::clone(&self.sync)
+    }
+
+    pub(crate) fn sole_voter(&self) -> Arc<SoleVoter> {
+        Arc::clone(&self.sole_voter)
     }
 
     /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
@@ -218,6 +238,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         // Record the vote before the disk write, and so before anything that depends on it.
         self.submitted_vote.note(vote);
+        self.sole_voter.revoke();
         let (done, durable) = oneshot::channel();
         let record = vote_record::encode(vote);
         let on_durable = Box::new(move |result| drop(done.send(result)));
@@ -260,10 +281,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 payload: payload::encode(&entry.payload),
             })
             .collect();
+        if entries
+            .iter()
+            .any(|entry| payload::is_membership(&entry.payload))
+        {
+            self.sole_voter.revoke();
+        }
+        if let Some(last) = entries.last() {
+            self.sole_voter.note_append(last.index);
+        }
         let on_durable = Box::new(move |result: Result<(), StorageError>| {
             callback.io_completed(result.map_err(storage_error));
         });
-        self.log.append(entries, on_durable).map_err(storage_error)
+        self.sync.append(entries, on_durable).map_err(storage_error)
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {

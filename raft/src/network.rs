@@ -29,6 +29,7 @@ use crate::links::Links;
 use crate::message::{self, RaftKind};
 use crate::model::NodeId;
 use crate::snapshot::{self, Image, Shipping, Snapshot};
+use crate::sole_voter::SoleVoter;
 use crate::type_config::{MemberNode, TypeConfig, Vote, node_of};
 
 use pipeline::Pipeline;
@@ -38,14 +39,24 @@ use window::Window;
 pub(crate) struct Network {
     links: Arc<Links>,
     shipping: Arc<Shipping>,
+    sole_voter: Arc<SoleVoter>,
 }
 
 impl Network {
-    pub(crate) fn new(links: Arc<Links>, shipping: Arc<Shipping>) -> Self {
-        Self { links, shipping }
+    pub(crate) fn new(
+        links: Arc<Links>,
+        shipping: Arc<Shipping>,
+        sole_voter: Arc<SoleVoter>,
+    ) -> Self {
+        Self {
+            links,
+            shipping,
+            sole_voter,
+        }
     }
 
     fn client(&self, target: u64, class: PeerClass) -> Client {
+        self.sole_voter.note_replication();
         Client {
             links: Arc::clone(&self.links),
             shipping: Arc::clone(&self.shipping),

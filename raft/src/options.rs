@@ -41,8 +41,8 @@ const RECONNECT_BACKOFF: &str = "25ms 50ms 100ms 200ms ..500ms";
 
 /// How long to wait before a silent leader is replaced.
 ///
-/// All members of a group should agree. Failover takes about `election_max` plus a random part
-/// between `election_min` and `election_max`.
+/// All members of a group should agree. A silent leader is replaced after about `election_max` plus
+/// `heartbeat`. An election that fails is repeated after `election_min` to `election_max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     /// Interval of the leader's heartbeats; default 100 ms. At least ten times the 99.9th

@@ -8,6 +8,7 @@ mod members;
 mod propose;
 mod start;
 mod status;
+mod sync;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ use crate::server::{LeaderContact, Server};
 use crate::snapshot::Shipping;
 use crate::state::{StateError, StateReader, StateView};
 use crate::state_machine::OpenRaft;
+use crate::sync_mode::LogSync;
 use crate::type_config::{MemberNode, raft_node};
 
 pub use backup::{PinError, PinnedState};
@@ -54,6 +56,7 @@ struct Inner {
     raft: OpenRaft,
     links: Arc<Links>,
     log: Log,
+    sync: Arc<LogSync>,
     shipping: Arc<Shipping>,
     reads: Arc<ReadIndex>,
     server: Arc<Server>,
@@ -70,7 +73,7 @@ struct Inner {
     /// Reads that came before their entry was applied.
     reads_waited: AtomicU64,
     known: KnownFeatures,
-    /// Held while the membership is being changed by this node.
+    /// Held while the membership or the sync mode is being changed by this node.
     changing_members: tokio::sync::Mutex<()>,
 }
 
@@ -101,10 +104,22 @@ impl Raft {
     /// Finds the position that a linearizable read which begins now must see.
     ///
     /// Reads are batched: one quorum round on the leader, or one request from a follower, serves
-    /// all reads that arrived before it started. A single voter needs no round. Call
+    /// all reads that arrived before it started. A single voter sends no message. Call
     /// [`Raft::wait_applied`] before reading.
     pub async fn read_index(&self, deadline: Duration) -> Result<ReadPoint, ReadError> {
         self.inner.reads.point(deadline).await
+    }
+
+    /// A linearizable view for all reads that arrived before this call, if this node leads as the
+    /// only voter. Otherwise, and for the first read of a term, use [`Raft::read_index`].
+    pub fn view_alone(&self) -> Option<StateView> {
+        let inner = &self.inner;
+        let applied = inner.progress.borrow().applied;
+        let is_running = inner.epoch.has_changed().is_ok();
+        if !is_running || !inner.reads.sole_voter.may_read(applied) {
+            return None;
+        }
+        Some(inner.state.view().asked_at(inner.time.known_now()?))
     }
 
     /// A view that is at most `max_age` stale and includes the entry at `index`, if given. `None`
@@ -277,6 +292,7 @@ impl Raft {
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(%error, "raft core did not end cleanly");
         }
+        self.end_relaxed_sync().await;
         let applier = self.inner.applier.clone();
         let stopped = kelp_seams::blocking(&*self.inner.executor, move || applier.stop());
         // If the executor has stopped, so has the job.

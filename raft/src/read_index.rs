@@ -39,8 +39,10 @@ use crate::clocks::ReplicatedClock;
 use crate::confirmation::{Answer, LeaderState, SubmittedVote, Tally, Verdict};
 use crate::error::ReadError;
 use crate::links::{CallError, Links};
+use crate::log_store::LogStore;
 use crate::message::{self, ConfirmRequest, RaftKind, ReadIndexReply};
 use crate::model::{EntryBuilder, LogIndex, NodeId, StampMillis, Term};
+use crate::sole_voter::SoleVoter;
 use crate::state_machine::OpenRaft;
 use crate::type_config::{EntryBytes, LogId, Vote, node_of};
 
@@ -73,6 +75,7 @@ pub(crate) struct ReadIndex {
     links: Arc<Links>,
     time: Arc<ReplicatedClock>,
     submitted_vote: Arc<SubmittedVote>,
+    pub(crate) sole_voter: Arc<SoleVoter>,
     /// Numbers the confirmation rounds.
     round: AtomicU64,
     /// When the last round began in which a majority confirmed this node.
@@ -109,13 +112,14 @@ impl ReadIndex {
         raft: OpenRaft,
         links: Arc<Links>,
         time: Arc<ReplicatedClock>,
-        submitted_vote: Arc<SubmittedVote>,
+        store: &LogStore,
     ) -> Self {
         Self {
             raft,
             links,
             time,
-            submitted_vote,
+            submitted_vote: store.submitted_vote(),
+            sole_voter: store.sole_voter(),
             round: AtomicU64::new(0),
             confirmed: Mutex::default(),
             local: Rounds::default(),
@@ -245,6 +249,7 @@ impl ReadIndex {
             return self.ask_raft_clock().await;
         }
         let asked = self.time.clock.monotonic();
+        let revocations = self.sole_voter.revocations();
         // Read after the round began, so that it covers everything acknowledged before.
         let leading = self.raft.with_raft_state(LeaderState::of).await;
         let Some(leading) = leading.map_err(|_| ReadError::Stopped)? else {
@@ -255,6 +260,14 @@ impl ReadIndex {
             Verdict::Leads => {
                 self.note_confirmed(asked);
                 let LogId { leader_id, index } = leading.position;
+                if leading
+                    .voters
+                    .iter()
+                    .flatten()
+                    .all(|voter| *voter == self.links.node)
+                {
+                    self.sole_voter.grant(revocations, LogIndex::new(index));
+                }
                 self.point_when_known(Term::new(leader_id.term), LogIndex::new(index))
                     .await
             }

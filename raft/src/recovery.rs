@@ -5,6 +5,8 @@
 //! it in bounded chunks and before openraft starts, so that a replica never shows a state older
 //! than the one it showed before.
 
+mod unsynced;
+
 use std::io;
 use std::sync::Arc;
 
@@ -20,6 +22,7 @@ use crate::model::LogIndex;
 use crate::options::{RaftOptions, RaftParts};
 use crate::snapshot::read_meta;
 use crate::state::{StateError, StateReader};
+use crate::sync_mode::SyncMode;
 use crate::type_config::position_of;
 
 /// Opens the state and brings it up to what is known to be committed.
@@ -47,16 +50,25 @@ pub(crate) async fn open_state(
         options.node,
         observer,
         unflushed,
-        changes,
+        changes.clone(),
         options.features,
     );
     let applier = spawned.map_err(state_error)?;
-    let start = match catch_up(log, store, &applier).await {
-        Ok(()) => read_meta(&reader.view()).map_err(state_error),
-        Err(error) => Err(error),
+    let start = async {
+        catch_up(log, store, &applier).await?;
+        let start = read_meta(&reader.view()).map_err(state_error)?;
+        discard_overtaken(log, &start)?;
+        if !store.sync().is_marked()? {
+            return Ok(start);
+        }
+        unsynced::skip_lost_indexes(log, store, &start, options.node).await?;
+        store.sync().set(SyncMode::Always).await?;
+        replay(log, store, &applier).await?;
+        // A watcher may have seen lost changes, so it must read its keys again.
+        changes.restart(changes.through());
+        read_meta(&reader.view()).map_err(state_error)
     };
-    let start = start.and_then(|start| discard_overtaken(log, &start).map(|()| start));
-    match start {
+    match start.await {
         Ok(start) => Ok((applier, reader, start)),
         Err(error) => {
             applier.stop();

@@ -10,11 +10,12 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::{Clock, Monotonic};
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
 use crate::backlog::Backlog;
 use crate::bus::{HandleError, PeerClass, PeerHandler};
 use crate::confirmation::SubmittedVote;
+use crate::failover::Failover;
 use crate::features::KnownFeatures;
 use crate::message::{self, EnvelopeError, PeerReply, PeerRequest, RaftKind, SnapshotReply};
 use crate::model::{GroupId, LogIndex, NodeId};
@@ -83,6 +84,7 @@ pub(crate) struct Server {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) submitted_vote: Arc<SubmittedVote>,
+    pub(crate) failover: Arc<Failover>,
     pub(crate) known: KnownFeatures,
 }
 
@@ -178,9 +180,11 @@ impl Server {
         let request = message::decode_vote(body).map_err(|error| malformed(&error))?;
         check_sender(from, &request.vote)?;
         let raft = self.raft.clone();
+        let revived = self.failover.revived_leader();
         let answer = async move {
-            let reply = match kind {
-                RaftKind::PreVote => raft.pre_vote(request).await,
+            let reply = match (kind, revived) {
+                (RaftKind::PreVote, Some(vote)) => Ok(VoteResponse::new(vote, None, false)),
+                (RaftKind::PreVote, None) => raft.pre_vote(request).await,
                 _ => raft.vote(request).await,
             };
             Ok(message::encode_vote_reply(&reply.map_err(stopped)?))

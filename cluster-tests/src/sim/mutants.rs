@@ -33,6 +33,7 @@ const SCRIPTED: &[(&str, &str)] = &[
     ("keep_reserve", "kept-room"),
     ("late_witness", "damaged-last-entry"),
     ("raise_without_all", "rolling-upgrade"),
+    ("read_alone_after_growth", "sole-voter"),
     ("read_by_append_replies", "late-replies"),
     ("recover_without_log", "lost-majority"),
     ("renew_nothing", "replica-differs"),
@@ -154,6 +155,14 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "a connection's own order (workload pipeline)",
     },
     Mutant {
+        name: "keep_flushed_row",
+        place: "storage/src/tables/row_cache.rs",
+        bug: "A flush does not update the row cache. A key that leaves the memtables has its old \
+              value again.",
+        shows_under: &[],
+        finder: "chain hashes; log order of reads",
+    },
+    Mutant {
         name: "keep_office",
         place: "raft/src/raft.rs",
         bug: "A leader that is to hand over says that it has, and goes on.",
@@ -243,6 +252,14 @@ pub const MUTANTS: &[Mutant] = &[
               back with an older program, and is refused.",
         shows_under: &[],
         finder: "the scenario `rolling-upgrade`",
+    },
+    Mutant {
+        name: "read_alone_after_growth",
+        place: "raft/src/sole_voter.rs",
+        bug: "A node that was the only voter keeps reading without a round after others have \
+              joined. It misses what another leader commits.",
+        shows_under: &[],
+        finder: "the scenario `sole-voter`",
     },
     Mutant {
         name: "read_before_apply",

@@ -18,6 +18,7 @@ mod power;
 mod reads;
 mod slow_commits;
 mod snapshots;
+mod sole_voter;
 #[cfg(test)]
 mod tests;
 mod upgrades;
@@ -87,6 +88,7 @@ pub fn all() -> &'static [Scenario] {
         members::HALF_CHANGED,
         members::REPLACED,
         members::MOVED,
+        sole_voter::GROWS_AND_SHRINKS,
         old_disks::ROLLED_BACK,
         old_disks::LAST_ENTRY,
         upgrades::ROLLING,

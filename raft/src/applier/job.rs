@@ -19,11 +19,14 @@ use crate::model::NodeId;
 use crate::observer::{ApplyObserver, OwnSubBatch};
 use crate::payload;
 use crate::state::{StateError, StateView};
-use crate::type_config::{TypeConfig, position_of};
+use crate::type_config::{LogPayload, TypeConfig, position_of};
 
 /// Key and value bytes after which a batch is written in the middle of a chunk. About as much as
 /// one entry may write; see `ENTRY_WORK_MAX`.
 const BATCH_BYTES_MAX: usize = 64 << 20;
+
+/// The largest chunk that is applied on the submitting thread: about a tenth of a millisecond.
+const INLINE_BYTES_MAX: usize = 16 << 10;
 
 pub(super) struct ApplierJob {
     pub(super) mailbox: Arc<Mailbox>,
@@ -65,6 +68,16 @@ struct Done {
 }
 
 impl Job for ApplierJob {
+    fn step_without_blocking(&mut self) -> Option<Step> {
+        let is_quick = match &self.mailbox.lock().waiting.front()?.task {
+            Task::Apply(chunk, ApplyMode::Running) => {
+                self.installing.is_none() && self.is_quick(chunk)
+            }
+            _ => false,
+        };
+        is_quick.then(|| self.step())
+    }
+
     fn step(&mut self) -> Step {
         if let Some(ticket) = self.installing.take() {
             let Some(result) = self.mailbox.lock().installed.take() else {
@@ -107,6 +120,14 @@ impl Job for ApplierJob {
 }
 
 impl ApplierJob {
+    fn is_quick(&self, chunk: &Chunk) -> bool {
+        let state = StateView::new(self.keyspace.view());
+        chunk.bytes() <= INLINE_BYTES_MAX
+            && chunk.entries.iter().all(|(entry, _)| {
+                matches!(&entry.payload, LogPayload::Normal(entry) if self.entries.is_quick(&entry.0, &state))
+            })
+    }
+
     /// Whether work must wait for a write stall to end. If so, registers a callback.
     fn is_write_stalled(&self) -> bool {
         let has_work = !self.mailbox.lock().waiting.is_empty();

@@ -210,7 +210,8 @@ impl Execution<'_> {
         let Some(value) = self.read(&key)? else {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         };
-        let record = Record::decode(&value).map_err(|source| StateError::corrupt(&key, source))?;
+        let record =
+            Record::decode_owned(value).map_err(|source| StateError::corrupt(&key, source))?;
         let dead = record.is_dead_at(self.now());
         self.remove(key);
         if dead {
@@ -283,7 +284,8 @@ impl Execution<'_> {
         let Some(value) = self.read(key)? else {
             return Ok(None);
         };
-        let record = Record::decode(&value).map_err(|source| StateError::corrupt(key, source))?;
+        let record =
+            Record::decode_owned(value).map_err(|source| StateError::corrupt(key, source))?;
         Ok((!record.is_dead_at(self.now())).then_some(record))
     }
 

@@ -7,6 +7,7 @@ mod determinism;
 mod entries;
 mod expiry;
 mod operations;
+mod quick;
 mod replica;
 mod sessions;
 mod transactions;

@@ -20,6 +20,7 @@ pub(super) struct Engine {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) log: Log,
     pub(super) database: Database,
+    seams: Seams,
 }
 
 impl Engine {
@@ -42,13 +43,14 @@ impl Engine {
             executor: Arc::clone(&executor) as Arc<dyn Executor>,
         };
         let options = DatabaseOptions::for_tests();
-        let database = Database::open(Path::new("/data"), options, seams).unwrap();
+        let database = Database::open(Path::new("/data"), options, seams.clone()).unwrap();
         let log = database.log(LogNumber::new(0)).unwrap();
         Self {
             executor,
             clock,
             log,
             database,
+            seams,
         }
     }
 
@@ -57,10 +59,7 @@ impl Engine {
     }
 
     pub(super) fn store(&self) -> LogStore {
-        LogStore::new(
-            self.log.clone(),
-            Arc::clone(&self.executor) as Arc<dyn Executor>,
-        )
+        LogStore::new(self.log.clone(), &self.seams, self.database.directory())
     }
 
     /// Runs `work` while stepping the engine.

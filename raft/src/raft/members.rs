@@ -20,6 +20,7 @@ use crate::error::{RaftError, ReadError};
 use crate::membership::{MemberChange, MemberChanged, MemberError};
 use crate::model::{LogIndex, Member, NodeId};
 use crate::payload;
+use crate::sync_mode::SyncMode;
 use crate::type_config::{LogId, MemberNode, TypeConfig, node_of, raft_node};
 
 mod renewal;
@@ -200,7 +201,14 @@ impl Raft {
         answering: &BTreeSet<NodeId>,
     ) -> Result<(NodeId, Change), MemberError> {
         let known = &status.members;
+        let mode = self.sync_mode();
         match change {
+            MemberChange::Add { .. } | MemberChange::Renew { .. } if mode != SyncMode::Always => {
+                Err(MemberError::Invalid(format!(
+                    "the sync mode is {mode}, and a second member needs always: restart the node \
+                     with --sync always, or send CONFIG SET appendfsync always"
+                )))
+            }
             MemberChange::Add { node, mut member } => {
                 let newest = self.inner.state.view().newest_node();
                 let newest = newest.map_err(|error| MemberError::Invalid(error.to_string()))?;

@@ -20,6 +20,7 @@ use crate::changes::Changes;
 use crate::clocks::{self, MemberClocks, ReplicatedClock};
 use crate::codec::{CodecError, Reader};
 use crate::error::StartError;
+use crate::failover::Failover;
 use crate::links::Links;
 use crate::log_store::LogStore;
 use crate::model::{ClusterId, NodeId};
@@ -54,7 +55,7 @@ impl Raft {
         let config = raft_config(&options, &fixed)?;
         bind_owner(&parts.database, &options)?;
         let log = parts.database.log(LogNumber::new(options.group.get()))?;
-        let store = LogStore::new(log.clone(), Arc::clone(&parts.seams.executor));
+        let store = LogStore::new(log.clone(), &parts.seams, parts.database.directory());
         let unflushed = Arc::new(Unflushed::new(options.retention.flush_bytes));
         let changes = Changes::new(options.changes_bytes_max);
         let counts = Arc::clone(&unflushed);
@@ -74,8 +75,7 @@ impl Raft {
             Arc::clone(&shipping),
             Arc::clone(&unflushed),
         );
-        let submitted_vote = store.submitted_vote();
-        let raft = open_raft(&options, config, &links, &shipping, store, machine).await?;
+        let raft = open_raft(&options, config, &links, &shipping, &store, machine).await?;
 
         let time = Arc::new(ReplicatedClock::new(
             options.node,
@@ -89,7 +89,7 @@ impl Raft {
             raft.clone(),
             Arc::clone(&links),
             Arc::clone(&time),
-            Arc::clone(&submitted_vote),
+            &store,
         ));
         let contact = Arc::new(LeaderContact::default());
         let snapshots = receiver(&options, &parts, &raft, &keyspace, &shipping);
@@ -105,7 +105,8 @@ impl Raft {
             snapshots: Arc::new(snapshots),
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
-            submitted_vote,
+            submitted_vote: store.submitted_vote(),
+            failover: Failover::spawn(&raft, &links, &contact, &store, &clock),
             known: options.features,
         });
         let epoch = watch_status(&raft);
@@ -124,6 +125,7 @@ impl Raft {
             raft,
             links,
             log,
+            sync: store.sync(),
             shipping,
             reads,
             server,
@@ -194,13 +196,19 @@ async fn open_raft(
     config: Arc<openraft::Config>,
     links: &Arc<Links>,
     shipping: &Arc<Shipping>,
-    store: LogStore,
+    store: &LogStore,
     machine: StateMachine,
 ) -> Result<OpenRaft, StartError> {
-    let network = Network::new(Arc::clone(links), Arc::clone(shipping));
-    OpenRaft::new(raft_node(options.node), config, network, store, machine)
-        .await
-        .map_err(|error| StartError::Raft(error.to_string()))
+    let network = Network::new(Arc::clone(links), Arc::clone(shipping), store.sole_voter());
+    OpenRaft::new(
+        raft_node(options.node),
+        config,
+        network,
+        store.clone(),
+        machine,
+    )
+    .await
+    .map_err(|error| StartError::Raft(error.to_string()))
 }
 
 /// Binds the data directory to this node, or fails if it belongs to another.

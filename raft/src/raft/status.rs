@@ -186,6 +186,11 @@ impl Raft {
         transferred.is_some_and(|at| now.saturating_duration_since(at) <= within)
     }
 
+    /// Whether this node found in the last `within` that the process of `leader` had ended.
+    pub fn has_ended(&self, leader: NodeId, within: Duration) -> bool {
+        self.inner.server.failover.has_ended(leader, within)
+    }
+
     /// The role according to the core's last report.
     pub(super) fn role(&self, metrics: &RaftMetrics<TypeConfig>) -> Role {
         // A core that panicked leaves stale metrics, but its epoch channel closes.

@@ -4,6 +4,7 @@ mod backlog;
 mod chaos;
 mod confirmation;
 mod crashes;
+mod failover;
 mod inspection;
 mod leader_restore;
 mod proposals;
@@ -11,7 +12,9 @@ mod reads;
 mod replication;
 mod slow_followers;
 mod snapshots;
+mod sole_voter;
 mod start;
+mod sync_modes;
 mod time;
 
 use super::*;

@@ -3,6 +3,8 @@
 //! The first byte is the kind; numbers are big endian so that they sort correctly. The hot path has
 //! dedicated functions for two kinds; [`StateKey`] covers all of them.
 
+use std::borrow::Cow;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::model::{
@@ -267,6 +269,16 @@ pub(crate) fn record_key(database: u8, key: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(2 + key.len());
     put_record_key(database, key, &mut out);
     out.freeze()
+}
+
+/// Like [`record_key`], in `buffer` if it fits.
+pub(super) fn record_key_in<'a>(buffer: &'a mut [u8], database: u8, key: &[u8]) -> Cow<'a, [u8]> {
+    let Some(out) = buffer.get_mut(..2 + key.len()) else {
+        return Cow::Owned(record_key(database, key).into());
+    };
+    out[..2].copy_from_slice(&[RECORD, database]);
+    out[2..].copy_from_slice(key);
+    Cow::Borrowed(out)
 }
 
 fn put_node(node: NodeId, out: &mut BytesMut) {

@@ -1,6 +1,6 @@
 //! The value of a user's key as the engine holds it: kind, flags, revision, deadline, bytes.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::model::{Deadline, DecodeError, ReplicatedTime, Revision, SliceReader, StampMillis};
 
@@ -37,7 +37,12 @@ impl Record {
 
     /// Reads a record; the value shares the memory of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let mut reader = SliceReader::new(bytes, "record");
+        Self::decode_owned(bytes.clone())
+    }
+
+    /// Like `decode`, without the reference counting of a second handle.
+    pub(crate) fn decode_owned(mut bytes: Bytes) -> Result<Self, DecodeError> {
+        let mut reader = SliceReader::new(&bytes, "record");
         let [kind, flags] = reader.array()?;
         let revision = Revision::new(reader.u64()?);
         let deadline = reader.u64()?;
@@ -50,10 +55,11 @@ impl Record {
         if kind != KIND_PLAIN {
             return Err(reader.malformed());
         }
+        bytes.advance(RECORD_HEAD_BYTES);
         Ok(Self {
             revision,
             expire_at,
-            value: bytes.slice(RECORD_HEAD_BYTES..),
+            value: bytes,
         })
     }
 

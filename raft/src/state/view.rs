@@ -10,7 +10,7 @@ use kelp_storage::{
 };
 
 use super::StateError;
-use super::key::{MetaKey, StateKey, expiry_start, record_key};
+use super::key::{MetaKey, StateKey, expiry_start, record_key_in};
 use super::meta::{
     AppliedRecord, ChainRecord, HashPass, Limits, MembershipRecord, decode_directory,
     decode_features, decode_machine, decode_newest_node, decode_revision_base,
@@ -24,6 +24,9 @@ use crate::model::{
     ChainHash, Deadline, DecodeError, GroupId, LogIndex, MachineClock, NodeId, ReplicatedTime,
     Revision, StampMillis,
 };
+
+/// A lookup of a key up to this length does not allocate.
+const SHORT_KEY_BYTES: usize = 64;
 
 /// Opens views of the newest state; clones share the keyspace.
 #[derive(Clone)]
@@ -124,24 +127,28 @@ impl StateView {
 
     /// Reads `key`; `None` if it is absent or has expired by the replicated clock.
     pub fn get(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
-        let key = record_key(database, key);
+        let mut buffer = [0; SHORT_KEY_BYTES];
+        let key = record_key_in(&mut buffer, database, key);
         let Some(value) = self.view.get(&key)? else {
             return Ok(None);
         };
-        let record = Record::decode(&value).map_err(|source| StateError::corrupt(&key, source))?;
+        let record =
+            Record::decode_owned(value).map_err(|source| StateError::corrupt(&key, source))?;
         Ok(self.is_live(&record)?.then_some(record))
     }
 
     /// As [`StateView::get`], but from memory alone.
     pub fn get_cached(&self, database: u8, key: &[u8]) -> Result<CachedRecord, StateError> {
-        let key = record_key(database, key);
+        let mut buffer = [0; SHORT_KEY_BYTES];
+        let key = record_key_in(&mut buffer, database, key);
         let Cached::Hit(value) = self.view.get_cached(&key) else {
             return Ok(CachedRecord::NeedsDisk);
         };
         let Some(value) = value else {
             return Ok(CachedRecord::Hit(None));
         };
-        let record = Record::decode(&value).map_err(|source| StateError::corrupt(&key, source))?;
+        let record =
+            Record::decode_owned(value).map_err(|source| StateError::corrupt(&key, source))?;
         if record.expire_at.is_some() && !self.knows_clock() {
             return Ok(CachedRecord::NeedsDisk);
         }

@@ -54,6 +54,8 @@ struct State {
     started: BTreeMap<NodeId, u64>,
     links: BTreeMap<(NodeId, u64, NodeId, PeerClass), mpsc::UnboundedSender<Delivery>>,
     filter: Option<Filter>,
+    /// Callers of `process_ended`, by their node and the peer.
+    watchers: BTreeMap<(NodeId, NodeId), oneshot::Sender<()>>,
 }
 
 struct Delivery {
@@ -92,6 +94,16 @@ impl LocalNetwork {
         state
             .links
             .retain(|(from, _, to, _), _| *from != node && *to != node);
+    }
+
+    /// Tells `to` that the process of `peer` has ended, whether or not that is true.
+    pub(crate) fn report_end(&self, to: NodeId, peer: NodeId) {
+        self.lock()
+            .watchers
+            .remove(&(to, peer))
+            .unwrap()
+            .send(())
+            .unwrap();
     }
 
     /// Asks `filter` about every message from now on.
@@ -152,6 +164,20 @@ struct LocalBus {
 }
 
 impl PeerBus for LocalBus {
+    fn process_ended(&self, peer: NodeId) -> BoxFuture<'static, ()> {
+        let (report, reported) = oneshot::channel();
+        self.network
+            .lock()
+            .watchers
+            .insert((self.node, peer), report);
+        async move {
+            if reported.await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+        .boxed()
+    }
+
     fn call(
         &self,
         peer: NodeId,

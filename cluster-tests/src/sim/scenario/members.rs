@@ -127,7 +127,7 @@ pub(super) fn remove_node(world: &mut World, gone: NodeId) -> Result<bool, Failu
     })
 }
 
-fn add(world: &World, leader: NodeId) {
+pub(super) fn add(world: &World, leader: NodeId) {
     let cluster = world.cluster();
     let newest = cluster
         .ids()

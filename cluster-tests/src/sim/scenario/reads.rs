@@ -242,7 +242,7 @@ fn hold_replies(
     staged(is_held, "entries that only late replies acknowledge")
 }
 
-fn cut_clients(world: &World, from: &[NodeId]) {
+pub(super) fn cut_clients(world: &World, from: &[NodeId]) {
     for node in from {
         for client in world.client_hosts() {
             let network = world.cluster().network();
@@ -251,7 +251,7 @@ fn cut_clients(world: &World, from: &[NodeId]) {
     }
 }
 
-fn heal_clients(world: &World, to: &[NodeId]) {
+pub(super) fn heal_clients(world: &World, to: &[NodeId]) {
     for node in to {
         for client in world.client_hosts() {
             world.cluster().network().heal(client, Host::Node(*node));

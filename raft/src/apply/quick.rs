@@ -1,0 +1,57 @@
+//! Recognizes entries that need no disk read and no more work than their size.
+//!
+//! The answer only selects the thread that applies an entry, never its result.
+
+use bytes::Bytes;
+
+use super::{EntryApplier, deduplicate};
+use crate::model::{CommandRef, Commands, Entry, Expiry, OperationRef};
+use crate::state::{CachedRecord, StateView};
+
+/// Looking up the keys of more commands in advance costs more than a thread switch.
+const LOOKUPS_MAX: u64 = 64;
+
+impl EntryApplier {
+    /// Whether the entry in `payload` can be applied on top of `state` from memory. A cached record
+    /// may still be evicted in the microseconds until it is used.
+    pub(crate) fn is_quick(&self, payload: &Bytes, state: &StateView) -> bool {
+        Entry::decode(payload).is_ok_and(|entry| {
+            let state = (entry.command_count() <= LOOKUPS_MAX).then_some(state);
+            entry.sub_batches.iter().all(|sub_batch| {
+                let admission =
+                    deduplicate::admit(self.nodes.get(&sub_batch.id.node), sub_batch.id);
+                let mut commands = Commands::new(&sub_batch.commands);
+                admission != deduplicate::Admission::Stored
+                    && commands.all(|command| {
+                        command.is_ok_and(|command| self.is_quick_command(&command, state))
+                    })
+            })
+        })
+    }
+
+    fn is_quick_command(&self, command: &CommandRef<'_>, state: Option<&StateView>) -> bool {
+        let reads_kept_replies = command.head.identity.is_some_and(|identity| {
+            let session = self.sessions.get(identity.session);
+            session.is_some_and(|session| {
+                identity.sequence <= session.highest || session.long_bytes > 0
+            })
+        });
+        !reads_kept_replies
+            && OperationRef::decode(command)
+                .is_ok_and(|operation| is_quick(&operation, command.head.database, state))
+    }
+}
+
+fn is_quick(operation: &OperationRef<'_>, database: u8, state: Option<&StateView>) -> bool {
+    match operation {
+        OperationRef::Put { expiry, .. } if *expiry != Expiry::Keep => true,
+        OperationRef::Put { key, .. }
+        | OperationRef::Delete { key }
+        | OperationRef::CompareAndSwap { key, .. }
+        | OperationRef::Increment { key, .. } => state.is_some_and(|state| {
+            matches!(state.get_cached(database, key), Ok(CachedRecord::Hit(_)))
+        }),
+        OperationRef::Batch(batch) => batch.parts().all(|part| is_quick(&part, database, state)),
+        _ => false,
+    }
+}
