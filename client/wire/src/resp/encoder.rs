@@ -1,6 +1,6 @@
 //! Replies in either version of the protocol.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 
 /// The negotiated RESP version of a connection; initially 2.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,12 +55,12 @@ impl<'a> RespEncoder<'a> {
 
     /// An integer.
     pub fn integer(&mut self, value: i64) {
-        self.out.put_u8(b':');
+        self.out.extend_from_slice(b":");
         if value < 0 {
-            self.out.put_u8(b'-');
+            self.out.extend_from_slice(b"-");
         }
         self.digits(value.unsigned_abs());
-        self.out.put_slice(b"\r\n");
+        self.out.extend_from_slice(b"\r\n");
     }
 
     /// An integer from a `usize`.
@@ -72,8 +72,8 @@ impl<'a> RespEncoder<'a> {
     pub fn bulk(&mut self, value: &[u8]) {
         self.out.reserve(value.len() + 16);
         self.head(b'$', number(value.len()));
-        self.out.put_slice(value);
-        self.out.put_slice(b"\r\n");
+        self.out.extend_from_slice(value);
+        self.out.extend_from_slice(b"\r\n");
     }
 
     /// A verbatim string; in version 2 a bulk string.
@@ -82,14 +82,14 @@ impl<'a> RespEncoder<'a> {
             return self.bulk(text.as_bytes());
         }
         self.head(b'=', number(text.len() + 4));
-        self.out.put_slice(b"txt:");
-        self.out.put_slice(text.as_bytes());
-        self.out.put_slice(b"\r\n");
+        self.out.extend_from_slice(b"txt:");
+        self.out.extend_from_slice(text.as_bytes());
+        self.out.extend_from_slice(b"\r\n");
     }
 
     /// A null.
     pub fn null(&mut self) {
-        self.out.put_slice(match self.version {
+        self.out.extend_from_slice(match self.version {
             RespVersion::V2 => b"$-1\r\n",
             RespVersion::V3 => b"_\r\n",
         });
@@ -118,20 +118,20 @@ impl<'a> RespEncoder<'a> {
 
     fn line(&mut self, mark: u8, text: &str) {
         self.out.reserve(text.len() + 3);
-        self.out.put_u8(mark);
+        self.out.extend_from_slice(&[mark]);
         for byte in text.bytes() {
-            self.out.put_u8(match byte {
+            self.out.extend_from_slice(&[match byte {
                 b'\r' | b'\n' => b' ',
                 byte => byte,
-            });
+            }]);
         }
-        self.out.put_slice(b"\r\n");
+        self.out.extend_from_slice(b"\r\n");
     }
 
     fn head(&mut self, mark: u8, value: u64) {
-        self.out.put_u8(mark);
+        self.out.extend_from_slice(&[mark]);
         self.digits(value);
-        self.out.put_slice(b"\r\n");
+        self.out.extend_from_slice(b"\r\n");
     }
 
     fn digits(&mut self, mut value: u64) {
@@ -147,7 +147,7 @@ impl<'a> RespEncoder<'a> {
                 break;
             }
         }
-        self.out.put_slice(&digits[start..]);
+        self.out.extend_from_slice(&digits[start..]);
     }
 }
 
