@@ -115,10 +115,13 @@ pub struct NodeOptions {
 
 /// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous
 /// than the default: nodes may share a machine, and the log determines when they are flushed.
+/// The caches are sized for a process of 250 MB; the page cache has what they evict.
 pub fn database_options() -> DatabaseOptions {
     DatabaseOptions {
         memtable_bytes: 16 << 20,
         memtables_max: 6,
+        hot_tail_bytes: 8 << 20,
+        block_cache_bytes: 56 << 20,
         level_0_stop_tables: 20,
         ..DatabaseOptions::default()
     }

@@ -170,6 +170,8 @@ fn a_wrong_command_line_is_reported_before_any_change() {
         ("scan --limit 0", "--limit"),
         ("bench --value-bytes 9MiB", "at most 8 MiB"),
         (start, "--join 127.0.0.1:4801 founds"),
+        (&format!("{start} --sync often"), "always, everysec or no"),
+        (&format!("{start} --workers 0"), "from 1 to 1024"),
         (&format!("{start} --heartbeat 5"), "needs a unit"),
         (
             &format!("{start} --join 10.0.0.1:4801"),
@@ -483,4 +485,39 @@ fn refuses_wrong_certificates(fixture: &Fixture, reach: &str) {
             fixture.check(&format!("{command} {wrong}"), 5, "--ca, --cert and --key");
         }
     }
+}
+
+#[test]
+fn a_relaxed_sync_mode_survives_a_kill_and_needs_a_cluster_of_one() {
+    let fixture = Fixture::new();
+    fixture.certify("");
+    let port = free_ports(6);
+    let [client, peer, http, other] =
+        [0, 1, 2, 4].map(|offset| format!("127.0.0.1:{}", port + offset));
+    let start = format!(
+        "start --sync everysec --certs n1 --log off --client {client} --peer {peer} --http {http}"
+    );
+    fixture.check(
+        &format!("{start} --dir two --join {peer},{other}"),
+        2,
+        "only a cluster of one member",
+    );
+
+    let start = format!("{start} --dir one --join {peer}");
+    let ask = |command: &str| {
+        let output = fixture.run(
+            &format!("{command} --endpoints {client} --timeout {TIMEOUT}"),
+            b"",
+        );
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let warns = || {
+        (0..1_000).any(|_| ask("status").contains("writes of about the last second can be lost"))
+    };
+    let node = fixture.start(&start);
+    assert!(warns());
+    ask("put key value");
+    assert_eq!(node.end(Signal::KILL), None);
+    let _node = fixture.start(&start);
+    assert_eq!(ask("get key").trim(), "value");
 }

@@ -77,7 +77,7 @@ async fn a_dead_leader_costs_a_line_when_it_goes_and_one_when_it_returns() {
     cluster.kill(&[dead]).await.unwrap();
     let leader = leader_after(Some(dead), &logs[0].node).await;
     let (peer, leads) = (format!("peer={dead}"), format!("leader={leader} "));
-    let reason = format!("reason=node {dead} had been silent for ");
+    let reason = format!("reason=the process of node {dead} ended");
     for log in &logs {
         log.line(&["a node leads", &leads, " term=", &reason]).await;
         log.line(&["peer cannot be reached", &peer]).await;

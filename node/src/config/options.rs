@@ -154,6 +154,22 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "sync",
+        value: "MODE",
+        help: "When writes are synced to disk: always (before the reply), everysec or no. The last \
+               two need a cluster of one node, and lose recent writes if the machine fails",
+        default: Some("always"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "workers",
+        value: "COUNT",
+        help: "Threads that serve clients and peers; auto is the number of cores minus one. Use \
+               fewer if nodes share a machine",
+        default: Some("auto"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "telemetry",
         value: "FROM",
         help: "Accept telemetry datagrams on the peer port and show them in /metrics: off, local \

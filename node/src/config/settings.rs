@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kelp_raft::SyncMode;
+
 use super::layers::Merged;
 use super::members::{self, MemberSettings};
 use super::quantity::{parse_bytes, parse_duration};
@@ -87,6 +89,10 @@ pub struct StartSettings {
     pub node: NodeSettings,
     /// The listener that answers `/livez` and `/readyz` without a certificate, if one is asked for.
     pub health: Option<SocketAddr>,
+    /// The sync mode at the start.
+    pub sync: SyncMode,
+    /// The number of worker threads; `None` derives it from the cores.
+    pub workers: Option<usize>,
 }
 
 /// The shortest heartbeat: below it, the timers of a busy machine alone start elections.
@@ -102,6 +108,9 @@ const DISK_FREE_MIN: u64 = 32 << 20;
 const SCRUB_RATE_MIN: u64 = 64 << 10;
 /// The lowest rate of snapshots: below it, nodes with much data would hardly ever catch up.
 const SNAPSHOT_RATE_MIN: u64 = 1 << 20;
+
+/// The most worker threads: above the core count of any machine.
+const WORKERS_MAX: usize = 1_024;
 
 impl StartSettings {
     /// Turns merged text into settings.
@@ -194,6 +203,7 @@ impl Reader<'_> {
         let insecure = self.switch("insecure");
         let log = self.log_filter();
         let log_format = self.log_format();
+        let (sync, workers) = (self.sync(), self.workers());
         let node = NodeSettings {
             directory: directory?.into(),
             certs: certs?.into(),
@@ -222,6 +232,8 @@ impl Reader<'_> {
         };
         Some(StartSettings {
             node,
+            sync: sync?,
+            workers,
             health: match health {
                 Some(address) => Some(address?),
                 None => None,
@@ -335,6 +347,25 @@ impl Reader<'_> {
         }
     }
 
+    fn sync(&mut self) -> Option<SyncMode> {
+        let mode = self.text("sync")?.parse::<SyncMode>();
+        mode.map_err(|error| self.problem("sync", error.to_string()))
+            .ok()
+    }
+
+    fn workers(&mut self) -> Option<usize> {
+        let text = self.text("workers").filter(|text| *text != "auto")?;
+        let count = text
+            .parse()
+            .ok()
+            .filter(|count| (1..=WORKERS_MAX).contains(count));
+        if count.is_none() {
+            let message = format!("'{text}' is neither auto nor a number from 1 to {WORKERS_MAX}");
+            self.problem("workers", message);
+        }
+        count
+    }
+
     fn log_filter(&mut self) -> Option<String> {
         let text = self.text("log")?.to_owned();
         match logs::check_filter(&text) {
@@ -418,7 +449,7 @@ impl Reader<'_> {
     }
 
     fn check_addresses(&mut self, settings: &StartSettings) {
-        let StartSettings { node, health } = settings;
+        let StartSettings { node, health, .. } = settings;
         let mut listeners = vec![
             ("client", node.client),
             ("peer", node.peer),

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kelp_raft::{ClusterId, Member, NodeId, RaftStatus, Role, SnapshotTransfer};
+use kelp_raft::{ClusterId, Member, NodeId, RaftStatus, Role, SnapshotTransfer, SyncMode};
 use kelp_seams::{Clock, WallMillis};
 use kelp_wire::HeartbeatRole;
 
@@ -94,6 +94,7 @@ impl ClusterView for NodeView {
             .chain_hash()
             .map(|hash| hash.to_string())
             .unwrap_or_default();
+        let sync = self.parts.replica.raft.sync_mode();
         let report = StatusReport {
             cluster_id: self.parts.cluster.to_string(),
             node: status.node.get(),
@@ -140,6 +141,7 @@ impl ClusterView for NodeView {
             links,
             disk_full: self.parts.disk_space.is_own_disk_full(),
             certificate_left_s: Some(self.certificate_left()),
+            relaxed_sync: (sync != SyncMode::Always).then(|| sync.to_string()),
         };
         report.to_json()
     }

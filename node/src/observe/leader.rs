@@ -20,6 +20,8 @@ enum Reason {
     Again,
     /// The previous leader transferred leadership.
     HandedOver(NodeId),
+    /// The previous leader's process ended.
+    Ended(NodeId),
     /// The previous leader was silent.
     Silent(FormerLeader),
     /// This node still heard the previous leader; the others did not.
@@ -34,6 +36,7 @@ impl std::fmt::Display for Reason {
             Self::First => formatter.write_str("it is the first that this node hears of"),
             Self::Again => formatter.write_str("it was elected again"),
             Self::HandedOver(node) => write!(formatter, "node {node} handed over"),
+            Self::Ended(node) => write!(formatter, "the process of node {node} ended"),
             Self::Silent(FormerLeader { node, silence }) => {
                 let seconds = silence.as_secs_f64();
                 write!(formatter, "node {node} had been silent for {seconds:.1} s")
@@ -55,6 +58,7 @@ struct Change {
     /// The previous leader that this node heard from.
     former: Option<FormerLeader>,
     has_handed_over: bool,
+    has_ended: bool,
     election_min: Duration,
 }
 
@@ -70,6 +74,7 @@ fn reason(change: &Change) -> Reason {
     }
     match change.former {
         _ if before == change.own => Reason::LostMajority,
+        _ if change.has_ended => Reason::Ended(before),
         Some(former) if former.silence >= change.election_min => Reason::Silent(former),
         _ => Reason::Outvoted(before),
     }
@@ -127,12 +132,16 @@ impl Change {
             logged,
             former,
             has_handed_over: false,
+            has_ended: false,
             election_min: timing.election_min,
         };
         let within = timing.election_max * SILENCE_ELECTIONS;
         change.has_handed_over = change
             .before()
             .is_some_and(|before| raft.has_handed_over(before, within));
+        change.has_ended = change
+            .before()
+            .is_some_and(|before| raft.has_ended(before, within));
         change
     }
 
@@ -164,6 +173,7 @@ mod tests {
                 silence: Duration::from_millis(millis),
             }),
             has_handed_over: false,
+            has_ended: false,
             election_min: Duration::from_millis(250),
         }
     }
@@ -190,6 +200,11 @@ mod tests {
             has_handed_over: true,
             ..change(Some(1), Some((1, 20)))
         };
+        let ended = Change {
+            has_ended: true,
+            ..change(Some(1), Some((1, 20)))
+        };
+        check(ended, "the process of node 1 ended");
         check(handed_over, "node 1 handed over");
         check(
             change(Some(3), Some((1, 90_000))),

@@ -137,9 +137,9 @@ families! {
         "How often the manifest was rewritten.";
 
     BLOCK_CACHE_BYTES = Gauge "kelp_storage_block_cache_bytes" []
-        "Memory of cached blocks of tables.";
+        "Memory of cached blocks and rows of tables.";
     BLOCK_CACHE_HITS = Counter "kelp_storage_block_cache_hits_total" []
-        "Blocks of tables that were found in the cache.";
+        "Blocks and rows of tables that were found in the cache.";
     BLOCK_CACHE_MISSES = Counter "kelp_storage_block_cache_misses_total" []
         "Blocks of tables that had to be read from the disk.";
     FILTER_USEFUL = Counter "kelp_storage_filter_useful_total" []

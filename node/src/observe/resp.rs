@@ -82,18 +82,25 @@ impl RespMetrics {
         }
     }
 
-    /// Counts a finished command by index; out of range means unknown. Refusals are not timed.
-    pub(crate) fn finished(&self, command: usize, result: CommandResult, elapsed: Duration) {
-        self.commands[command.min(self.names.len())].fetch_add(1, Ordering::Relaxed);
+    /// Counts finished commands by index; out of range means unknown. Refusals are not timed.
+    pub(crate) fn finished(
+        &self,
+        command: usize,
+        result: CommandResult,
+        elapsed: Duration,
+        count: u64,
+    ) {
+        self.commands[command.min(self.names.len())].fetch_add(count, Ordering::Relaxed);
         if result != CommandResult::Success {
-            self.failed();
+            self.errors.fetch_add(count, Ordering::Relaxed);
         }
         if result == CommandResult::Refusal {
             return;
         }
         let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
-        self.buckets[bucket_of(nanos)].fetch_add(1, Ordering::Relaxed);
-        self.sum_nanos.fetch_add(nanos, Ordering::Relaxed);
+        self.buckets[bucket_of(nanos)].fetch_add(count, Ordering::Relaxed);
+        self.sum_nanos
+            .fetch_add(nanos.saturating_mul(count), Ordering::Relaxed);
     }
 
     /// Counts an error reply that answers no command.

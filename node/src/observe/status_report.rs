@@ -180,6 +180,9 @@ pub struct StatusReport {
     /// Seconds until the node's certificate expires, by its own clock; negative after expiry.
     #[serde(default)]
     pub certificate_left_s: Option<i64>,
+    /// `everysec` or `no`; absent if every write is synced before its reply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relaxed_sync: Option<String>,
 }
 
 impl StatusReport {

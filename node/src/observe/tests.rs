@@ -261,8 +261,8 @@ fn refusals_have_no_duration() {
         requests.request_finished(Opcode::Put, status, Duration::ZERO);
     }
     let resp = observer.resp();
-    resp.finished(0, CommandResult::Failure, Duration::from_secs(1));
-    resp.finished(0, CommandResult::Refusal, Duration::ZERO);
+    resp.finished(0, CommandResult::Failure, Duration::from_secs(1), 1);
+    resp.finished(0, CommandResult::Refusal, Duration::ZERO, 1);
     let text = observer.render();
     assert_line(
         &text,

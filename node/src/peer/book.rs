@@ -1,6 +1,6 @@
 //! The address book: each peer's address, connections and traffic, for both sides of the links.
 //!
-//! Counters are atomics, read by status reports and metrics. Raft does not depend on them.
+//! Counters are atomics, read by status reports and metrics. Raft's safety does not depend on them.
 
 use crate::base::lock::lock;
 use std::collections::BTreeMap;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use kelp_raft::{NodeId, PeerClass};
 use kelp_seams::{Clock, Monotonic};
 use kelp_wire::HeartbeatKeyId;
+use tokio::sync::Notify;
 
 use crate::security::link_secret::{HeldSecret, LinkSecret, SecretSlot};
 
@@ -197,6 +198,7 @@ pub(super) struct PeerRecord {
     accepted_secrets: Arc<SecretSlot>,
     dialled: AtomicUsize,
     accepted: AtomicUsize,
+    pub(super) connection_closed: Notify,
     pub(super) sent_bytes: AtomicU64,
     pub(super) received_bytes: AtomicU64,
     dials: AtomicU64,
@@ -218,6 +220,7 @@ impl PeerRecord {
             accepted_secrets: Arc::default(),
             dialled: AtomicUsize::default(),
             accepted: AtomicUsize::default(),
+            connection_closed: Notify::new(),
             sent_bytes: AtomicU64::default(),
             received_bytes: AtomicU64::default(),
             dials: AtomicU64::default(),
@@ -267,6 +270,11 @@ impl PeerRecord {
         };
         *before = known;
         Some(next)
+    }
+
+    /// Whether a connection that the peer dialled is open.
+    pub(super) fn has_accepted(&self) -> bool {
+        self.accepted.load(Ordering::Relaxed) > 0
     }
 
     /// Notes that bytes arrived from the peer just now.
@@ -375,6 +383,7 @@ impl OpenConnection {
 impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.counter().fetch_sub(1, Ordering::Relaxed);
+        self.record.connection_closed.notify_waiters();
         let (direction, class) = (self.direction, self.class);
         tracing::debug!(?direction, ?class, "peer connection closed");
     }

@@ -1,5 +1,7 @@
 //! The dialling side of the peer links: finds the connection of each call.
 
+mod process_end;
+
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
@@ -252,6 +254,13 @@ impl PeerLinks {
 }
 
 impl PeerBus for PeerLinks {
+    fn process_ended(&self, peer: NodeId) -> BoxFuture<'static, ()> {
+        match self.inner.mesh.get() {
+            Some(mesh) => mesh.process_ended(peer),
+            None => process_end::wait(self.clone(), peer).boxed(),
+        }
+    }
+
     fn call(
         &self,
         peer: NodeId,

@@ -36,6 +36,7 @@ pub(crate) struct Leadership {
 #[derive(Clone, Copy)]
 struct State {
     route: Option<Route>,
+    is_sole_voter: bool,
     /// Since when there is no route.
     leaderless_since: Option<Monotonic>,
     /// Incremented by each refresh.
@@ -46,6 +47,7 @@ impl Leadership {
     pub(crate) fn new(raft: Raft, clock: Arc<dyn Clock>, timing: Timing) -> Self {
         let state = State {
             route: None,
+            is_sole_voter: false,
             leaderless_since: Some(clock.monotonic()),
             generation: 0,
         };
@@ -64,21 +66,22 @@ impl Leadership {
         self.state().route
     }
 
+    /// Whether this node led as the only voter at the last refresh. Only a hint for batching.
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        self.state().is_sole_voter
+    }
+
     /// True if there has been no leader for so long that requests should fail.
     pub(crate) fn is_lost(&self) -> bool {
-        let limit = self.election_max * LOST_AFTER_ELECTIONS;
-        let now = self.clock.monotonic();
-        self.state()
-            .leaderless_since
-            .is_some_and(|since| now.saturating_duration_since(since) > limit)
+        self.state().leaderless_since.is_some_and(|since| {
+            self.clock.monotonic() > since + self.election_max * LOST_AFTER_ELECTIONS
+        })
     }
 
     /// Reads Raft's status again.
     pub(crate) fn refresh(&self) {
-        let route = route_of(
-            &self.raft.status(),
-            self.election_max * SILENT_AFTER_ELECTIONS,
-        );
+        let status = self.raft.status();
+        let route = route_of(&status, self.election_max * SILENT_AFTER_ELECTIONS);
         let now = self.clock.monotonic();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.leaderless_since = match route {
@@ -86,6 +89,8 @@ impl Leadership {
             Some(_) => None,
         };
         state.route = route;
+        let voters = status.members.values().filter(|member| member.voter);
+        state.is_sole_voter = route == Some(Route::Here) && voters.count() == 1;
         state.generation += 1;
     }
 

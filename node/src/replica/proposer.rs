@@ -6,12 +6,13 @@
 //! ```
 //!
 //! [`Proposer`] is the interface for the client ports; a waiter is a mailbox and a token. It also
-//! observes the applier: a forwarded write completes as soon as this node has applied it, and reads
+//! observes the applier: a write completes as soon as this node has applied it, and reads
 //! piggybacked on a sub-batch are served from the state right after it.
 
 pub(crate) mod announce;
 pub(crate) mod clock_notes;
 pub(crate) mod forward;
+mod gather;
 pub(crate) mod metrics;
 pub(crate) mod outbox;
 pub(crate) mod own_write;
@@ -36,7 +37,8 @@ use tokio::sync::{Notify, watch};
 
 use crate::replica::proposer::metrics::OutboxMetrics;
 use outbox::{
-    Attempt, ConnectionOrder, Fenced, Outbox, OutboxLimits, Outcomes, Refusal, WriteOutcome,
+    Attempt, ConnectionOrder, EFFICIENT_WRITE_COUNT, Fenced, Outbox, OutboxLimits, Outcomes,
+    Refusal, WriteOutcome,
 };
 
 /// Receives write outcomes and read views.
@@ -113,11 +115,14 @@ impl Proposer {
             }
         });
         self.is_behind.store(outbox.is_behind(), Ordering::Relaxed);
+        let is_due = outbox.is_due();
         drop(outbox);
         if let (Err(_), Some(encode)) = (pushed, unused) {
             return Err(encode);
         }
-        self.wake.notify_one();
+        if is_due {
+            self.wake.notify_one();
+        }
         Ok(())
     }
 
@@ -241,8 +246,11 @@ impl Proposer {
 impl ApplyObserver for Proposer {
     fn applied(&self, index: LogIndex, own: &[OwnSubBatch<'_>]) {
         for sub_batch in own.iter().filter(|sub_batch| sub_batch.boot == self.boot) {
-            // The packer reports outcomes of its own entries, since apply limits a busy leader.
-            if !sub_batch.is_proposed_here && !resends_late_writes() {
+            // The packer reports the outcomes of its large entries: waking their many connections
+            // from the applier's thread would slow the applier, which limits a busy leader.
+            let is_large = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if replies.len() >= EFFICIENT_WRITE_COUNT);
+            let is_left_to_packer = sub_batch.is_proposed_here && is_large;
+            if !is_left_to_packer && !resends_late_writes() {
                 self.settle(sub_batch, index);
             }
             if !matches!(sub_batch.outcome, SubBatchOutcome::Executed(_)) {

@@ -8,6 +8,7 @@ mod outcomes;
 mod pipelines;
 mod replicated;
 mod scan;
+mod sync_modes;
 mod wire;
 
 use std::future::Future;

@@ -19,6 +19,7 @@ use super::supervisor::Started;
 use super::supervisor::Supervisor;
 use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::base::{console, files};
+use crate::cli::host::start::process::workers_per_node;
 use crate::cli::host::{origin, removal};
 use crate::security::certs;
 use crate::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
@@ -411,6 +412,9 @@ pub(crate) fn arguments(layout: &Layout, node: &ClusterNode, cluster: &ClusterFi
     add("http", node.http.clone());
     if let Some(resp) = &node.resp {
         add("resp", resp.clone());
+    }
+    if cluster.nodes.len() > 1 {
+        add("workers", workers_per_node(cluster.nodes.len()).to_string());
     }
     for member in &cluster.nodes {
         add(

@@ -4,17 +4,13 @@
 //! input, the client gets backpressure: the socket is not read, or, if the protocol lets clients
 //! send everything before they read, input waits in a [`Backlog`].
 
-use std::io;
+mod task;
+
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
-use futures_util::future::BoxFuture;
-use kelp_raft::{Raft, ReadError, StateView};
+use kelp_raft::{ReadError, StateView};
 use kelp_seams::Monotonic;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
 
 use super::PortContext;
 use super::backlog::Backlog;
@@ -24,19 +20,8 @@ use super::connection_slots::UnauthenticatedSlot;
 use super::mailbox::Mailbox;
 use super::output::BYTES_KEPT;
 use super::output::Output;
-use crate::base::accept::asked_to_stop;
-use crate::base::closing;
 use crate::observe::ReadAhead;
-use crate::replica::Replica;
-
-/// Poll interval for timeouts and the memory budget, while either is relevant.
-const TICK: Duration = Duration::from_millis(50);
-
-/// Timeout of a ReadIndex round, which is then retried. Spans several elections.
-const ROUND_TIME_MAX: Duration = Duration::from_secs(2);
-
-/// Pause after a failed round: an election takes hundreds of milliseconds.
-const ROUND_PAUSE: Duration = Duration::from_millis(20);
+pub(crate) use task::serve;
 
 /// First size of the input buffer, and its least growth. A length in a header alone allocates
 /// nothing: the buffer at most doubles with the bytes that have come.
@@ -110,8 +95,6 @@ pub(crate) trait ProtocolSession {
     fn expire(&mut self, now: Monotonic);
 }
 
-type Round = BoxFuture<'static, Result<StateView, ReadError>>;
-
 /// Why a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
@@ -133,9 +116,14 @@ enum Reading {
 
 enum Event {
     Completions,
-    Sent { bytes: usize },
-    Received { bytes: usize },
-    ReadAhead { bytes: usize },
+    /// Output was sent that reads or further input were waiting for.
+    Sent,
+    Received {
+        bytes: usize,
+    },
+    ReadAhead {
+        bytes: usize,
+    },
     RoundEnded(Result<StateView, ReadError>),
     Tick,
     StopAsked,
@@ -158,64 +146,6 @@ struct Connection<D> {
     /// Why the connection closes as soon as its output is sent.
     ending: Option<End>,
     draining: bool,
-}
-
-/// Serves one connection until it ends; `stop` asks it to answer what is in flight and close.
-pub(crate) async fn serve<S, D>(
-    stream: S,
-    unauthenticated: Option<UnauthenticatedSlot>,
-    session: D,
-    port: Arc<PortContext>,
-    mut stop: watch::Receiver<bool>,
-) -> io::Result<End>
-where
-    S: AsyncRead + AsyncWrite,
-    D: ProtocolSession,
-{
-    let (mut reader, mut writer) = tokio::io::split(stream);
-    let mut connection = Connection::new(port, session, unauthenticated);
-    let mut round: Option<Round> = None;
-    let mut tick = tokio::time::interval(TICK);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    connection.draining = *stop.borrow_and_update();
-    let end = loop {
-        if let Some(end) = connection.end() {
-            break end;
-        }
-        if round.is_none() && connection.session.wants_round() {
-            connection.session.begin_round();
-            round = Some(start_round(connection.port.ranges.first()));
-        }
-        let (reading, may_write) = (connection.reading(), connection.wants_output());
-        let is_timed = connection.is_timed();
-        let is_draining = connection.draining;
-        let Connection {
-            session,
-            input,
-            backlog,
-            ..
-        } = &mut connection;
-        let event = tokio::select! {
-            () = session.mailbox().arrived() => Event::Completions,
-            sent = send(&mut writer, session.output()), if may_write => {
-                Event::Sent { bytes: sent? }
-            }
-            received = receive(&mut reader, input, backlog, reading), if reading != Reading::Not => {
-                received?
-            }
-            result = poll_round(&mut round), if round.is_some() => Event::RoundEnded(result),
-            _ = tick.tick(), if is_timed => Event::Tick,
-            () = asked_to_stop(&mut stop), if !is_draining => Event::StopAsked,
-        };
-        if matches!(event, Event::RoundEnded(_)) {
-            round = None;
-        }
-        connection.handle(event);
-    };
-    // Free the connection slot and the memory before the close, which may wait.
-    drop(connection);
-    closing::close(&mut reader, &mut writer).await;
-    Ok(end)
 }
 
 impl<D: ProtocolSession> Connection<D> {
@@ -245,11 +175,7 @@ impl<D: ProtocolSession> Connection<D> {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Completions => self.session.take_completions(),
-            Event::Sent { bytes } => {
-                self.flush_due = bytes > 0;
-                self.session.output_mut().sent(bytes);
-                self.timeouts.output_was_taken();
-            }
+            Event::Sent => {}
             Event::Received { bytes: 0 } => self.input_ended = true,
             Event::Received { .. } => self.input_came(),
             Event::ReadAhead { bytes } => {
@@ -266,11 +192,24 @@ impl<D: ProtocolSession> Connection<D> {
             self.break_off(End::TooFarAhead);
         }
         self.session.advance();
+        while self.session.wants_round()
+            && let Some(view) = self.port.ranges.first().raft.view_alone()
+        {
+            self.session.begin_round();
+            self.session.end_round(Ok(view));
+            self.session.advance();
+        }
         if self.unauthenticated.is_some() && self.session.is_greeted() {
             self.unauthenticated = None;
         }
-        self.session.report_held(self.input.capacity());
-        self.watch();
+    }
+
+    /// Whether sending output may let work continue that no other event would continue.
+    fn has_work_left(&self) -> bool {
+        !(self.session.is_idle()
+            && self.input.is_empty()
+            && self.backlog.is_empty()
+            && !self.input_ended)
     }
 
     /// Input resets the output timeout: a pipelining client reads only after it has sent all.
@@ -412,63 +351,4 @@ impl<D: ProtocolSession> Connection<D> {
             .or(self.draining.then_some(End::Drained))
             .filter(|_| over)
     }
-}
-
-async fn poll_round(round: &mut Option<Round>) -> Result<StateView, ReadError> {
-    match round {
-        Some(round) => round.await,
-        None => std::future::pending().await,
-    }
-}
-
-/// Returns the bytes written. With empty output it only flushes and returns 0.
-///
-/// Flushes before each write: TLS buffering would otherwise hide a client that does not read.
-async fn send<W: AsyncWrite + Unpin>(writer: &mut W, output: &Output) -> io::Result<usize> {
-    writer.flush().await?;
-    if output.is_empty() {
-        return Ok(0);
-    }
-    match writer.write(&output.bytes).await? {
-        0 => Err(io::ErrorKind::WriteZero.into()),
-        sent => Ok(sent),
-    }
-}
-
-/// Reads into the buffer that `reading` selects.
-async fn receive<R: AsyncRead + Unpin>(
-    reader: &mut R,
-    input: &mut BytesMut,
-    backlog: &mut Backlog,
-    reading: Reading,
-) -> io::Result<Event> {
-    if reading == Reading::Backlog {
-        let bytes = reader.read_buf(backlog.end()).await?;
-        return Ok(match bytes {
-            0 => Event::Received { bytes },
-            _ => Event::ReadAhead { bytes },
-        });
-    }
-    if input.capacity() - input.len() < INPUT_BYTES / 4 {
-        input.reserve(input.len().max(INPUT_BYTES));
-    }
-    let bytes = reader.read_buf(input).await?;
-    Ok(Event::Received { bytes })
-}
-
-fn start_round(replica: &Arc<Replica>) -> Round {
-    let replica = Arc::clone(replica);
-    Box::pin(async move {
-        let view = read_view(&replica.raft).await;
-        if view.is_err() {
-            tokio::time::sleep(ROUND_PAUSE).await;
-        }
-        view
-    })
-}
-
-async fn read_view(raft: &Raft) -> Result<StateView, ReadError> {
-    let point = raft.read_index(ROUND_TIME_MAX).await?;
-    raft.wait_applied(point.index, ROUND_TIME_MAX).await?;
-    Ok(raft.state().view().asked_at(point.time))
 }

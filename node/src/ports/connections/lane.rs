@@ -369,22 +369,20 @@ impl<M: Copy, R> Lane<M, R> {
 
     /// Takes the result of the round; after a failure its readers wait for another.
     pub(crate) fn end_round(&mut self, result: Result<StateView, ReadError>) {
-        let jobs = std::mem::take(&mut self.running);
         let refusal = match result {
             Ok(view) => {
-                let ready = jobs.into_iter().map(|job| (job, view.clone()));
+                let ready = self.running.drain(..).map(|job| (job, view.clone()));
                 self.ready.extend(ready);
                 return;
             }
             Err(ReadError::Stopped) => LaneRefusal::Stopping,
             Err(_) if self.replica.leadership.is_lost() => LaneRefusal::Leaderless,
             Err(_) => {
-                let newer = std::mem::replace(&mut self.waiting, jobs);
-                self.waiting.extend(newer);
+                self.waiting.splice(..0, self.running.drain(..));
                 return;
             }
         };
-        for job in jobs {
+        for job in std::mem::take(&mut self.running) {
             self.refuse(job.mark, refusal);
         }
     }

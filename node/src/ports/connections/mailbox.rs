@@ -2,13 +2,14 @@
 //!
 //! The connection's task is the only reader. Its limit on requests in flight bounds the queue.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+use std::task::{Context, Poll, Waker};
 
 use bytes::BytesMut;
 use kelp_raft::{StateError, StateView};
 use kelp_wire::Status;
-use tokio::sync::Notify;
 
+use crate::base::lock::lock;
 use crate::replica::proposer::Waiter;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -37,35 +38,48 @@ pub(crate) struct ServedRead {
 /// Unread messages.
 #[derive(Default)]
 pub(crate) struct Mailbox {
-    completions: Mutex<Vec<Completion>>,
-    arrived: Notify,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    completions: Vec<Completion>,
+    /// The connection's task, which the first unread message wakes.
+    reader: Option<Waker>,
 }
 
 impl Mailbox {
-    /// Resolves when there may be messages.
-    pub(crate) async fn arrived(&self) {
-        self.arrived.notified().await;
+    /// Ready while there are unread messages.
+    pub(crate) fn poll_arrived(&self, context: &Context<'_>) -> Poll<()> {
+        let mut state = lock(&self.state);
+        if !state.completions.is_empty() {
+            return Poll::Ready(());
+        }
+        let waker = context.waker();
+        state
+            .reader
+            .get_or_insert_with(|| waker.clone())
+            .clone_from(waker);
+        Poll::Pending
     }
 
     /// Takes all messages, in order of arrival, by swapping them with an empty vector.
     pub(crate) fn take(&self, completions: &mut Vec<Completion>) {
         debug_assert!(
             completions.is_empty(),
-            "letters already taken must be handled first"
+            "earlier messages must be handled first"
         );
-        let mut waiting = self
-            .completions
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        std::mem::swap(&mut *waiting, completions);
+        std::mem::swap(&mut lock(&self.state).completions, completions);
     }
 
     pub(crate) fn post(&self, completion: Completion) {
-        self.completions
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(completion);
-        self.arrived.notify_one();
+        let mut state = lock(&self.state);
+        state.completions.push(completion);
+        let reader = state.reader.take();
+        drop(state);
+        if let Some(reader) = reader {
+            reader.wake();
+        }
     }
 }
 

@@ -1,5 +1,7 @@
 //! The command table, used for lookup, arity checks and COMMAND replies.
 
+use std::sync::LazyLock;
+
 use crate::ports::client_port::KEYS_MANY;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +144,7 @@ commands! {
     Command "command" -1 ["loading"] NO_KEYS "server" "2.8.13"
         "Tells about commands.";
     Config "config" -2 ["admin" "noscript" "loading"] NO_KEYS "server" "2.0.0"
-        "Tells about the configuration.";
+        "Reads the configuration, or sets the sync mode.";
     DbSize "dbsize" 1 ["readonly" "fast"] NO_KEYS "server" "1.0.0"
         "Returns the number of keys of the database.";
     Decr "decr" 2 ["write" "denyoom" "fast"] ONE_KEY "string" "1.0.0"
@@ -216,17 +218,28 @@ commands! {
 /// Longer than the name of any command.
 const NAME_BYTES_MAX: usize = 16;
 
+/// The names as numbers of the same order, which are compared without a call.
+static PACKED_NAMES: LazyLock<Vec<u128>> = LazyLock::new(|| {
+    COMMAND_NAMES
+        .iter()
+        .map(|name| packed(name.as_bytes()).expect("names are short"))
+        .collect()
+});
+
 /// Finds a command and its index by name, ignoring case.
 pub(super) fn find(name: &[u8]) -> Option<(usize, &'static Spec)> {
+    let place = PACKED_NAMES.binary_search(&packed(name)?).ok()?;
+    let spec = &COMMANDS[place];
+    (spec.name.len() == name.len()).then_some((place, spec))
+}
+
+/// The name in lower case, padded with zeros.
+fn packed(name: &[u8]) -> Option<u128> {
     let mut lower = [0; NAME_BYTES_MAX];
-    let lower = lower.get_mut(..name.len())?;
-    lower.copy_from_slice(name);
-    lower.make_ascii_lowercase();
-    let lower = &*lower;
-    let place = COMMANDS
-        .binary_search_by(|spec| spec.name.as_bytes().cmp(lower))
-        .ok()?;
-    Some((place, &COMMANDS[place]))
+    for (lower, byte) in lower.get_mut(..name.len())?.iter_mut().zip(name) {
+        *lower = byte.to_ascii_lowercase();
+    }
+    Some(u128::from_be_bytes(lower))
 }
 
 #[cfg(test)]
@@ -243,6 +256,7 @@ mod tests {
             assert!(spec.name.len() < NAME_BYTES_MAX);
         }
         assert_eq!(find(b"nothing"), None);
+        assert_eq!(find(b"get\0"), None);
         assert_eq!(find(&[b'a'; 100]), None);
     }
 

@@ -8,46 +8,46 @@
 //! results, and sends its output.
 
 mod client;
+mod config;
 mod deletion;
 mod expiry;
 mod flush;
 mod greetings;
 mod guard;
 mod keys;
+mod pass;
+mod replies;
 mod reply_clock;
 mod server;
 
-use std::error::Error;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{ReadError, StateError, StateView};
+use kelp_raft::{ReadError, StateView};
 use kelp_seams::Monotonic;
-use kelp_wire::{
-    RespArguments, RespEncoder, RespLimits, RespParser, RespStep, RespVersion, Status,
-};
+use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
 
 use super::RedisContext;
-use super::answer::{self, Answer};
+use super::answer::Answer;
 use super::commands::{self, COMMANDS, Kind, Spec};
-use super::read::{Access, ReadJob, ScanJob};
+use super::read::{ReadJob, ScanJob};
 use super::slots::Slots;
-use crate::observe::{CommandResult, ReadAhead};
+use crate::observe::ReadAhead;
+use crate::ports::connections::KeyStart;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
-use crate::ports::connections::lane::{Lane, RequestOutcome};
-use crate::ports::connections::mailbox::{Mailbox, ServedRead};
+use crate::ports::connections::lane::Lane;
+use crate::ports::connections::mailbox::Mailbox;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
-use crate::ports::connections::{Answered, KeyStart};
-use crate::replica::proposer::outbox::WriteOutcome;
 
 pub(super) use client::Client;
 use deletion::Deletion;
 use flush::Flush;
 pub(super) use greetings::DATABASE_COUNT;
+use pass::Pass;
 use reply_clock::ReplyClock;
 
 /// The deadline of a command, even if earlier replies keep restarting the reply timer.
@@ -57,8 +57,6 @@ const DEADLINE: Duration = Duration::from_mins(1);
 /// commits 2 MiB per second answers them all in time.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
-const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
-
 /// The result that a command waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wait {
@@ -66,6 +64,8 @@ enum Wait {
     Read,
     /// A cursor lookup on another node.
     Cursor,
+    /// A change of the configuration.
+    Config,
     /// One chunk of a flush.
     Flush,
     /// One chunk of a large delete.
@@ -99,6 +99,9 @@ pub(super) struct Session {
     flush: Option<Flush>,
     deletion: Option<Deletion>,
     reply_clock: ReplyClock,
+    pass: Pass,
+    /// Set while CONFIG SET runs: later commands rely on its effect.
+    is_configuring: bool,
     /// Set from a refused MULTI to the end of that transaction.
     in_transaction: bool,
     /// A scan that waits for its cursor lookup.
@@ -136,6 +139,7 @@ impl ProtocolSession for Session {
         self.flush.is_none()
             && self.deletion.is_none()
             && self.scan.is_none()
+            && !self.is_configuring
             && memory_use.accepts_input(self.slots.len())
             && (self.slots.len() == 0 || may_take())
     }
@@ -226,6 +230,7 @@ impl ProtocolSession for Session {
         }
         self.lane.release();
         self.reply_finished();
+        self.end_pass();
     }
 
     fn wants_round(&self) -> bool {
@@ -264,6 +269,8 @@ impl Session {
             flush: None,
             deletion: None,
             reply_clock: ReplyClock::new(port.clock.monotonic()),
+            pass: Pass::default(),
+            is_configuring: false,
             in_transaction: false,
             scan: None,
             _slot: slot,
@@ -277,12 +284,22 @@ impl Session {
             return self.reject_http();
         }
         let found = commands::find(name);
+        if let Some((
+            command,
+            Spec {
+                kind: Kind::Get, ..
+            },
+        )) = found
+            && self.get_directly(command, arguments).is_some()
+        {
+            return Flow::Continue;
+        }
         let mark = Mark {
             slot: self.slots.open(),
             command: found.map_or(COMMANDS.len(), |(place, _)| place),
             version: self.version,
             wait: Wait::Read,
-            started: self.context.port.clock.monotonic(),
+            started: self.now(),
             bytes,
             key: KeyStart::of(key_of(found, arguments)),
             is_major: found.is_some_and(|(_, spec)| spec.deletes_much(arguments.len())),
@@ -346,154 +363,6 @@ impl Session {
             Kind::Info => self.info(mark, arguments),
         }
         Flow::Continue
-    }
-
-    /// Replies to all commands that the lane has completed.
-    fn reply_finished(&mut self) {
-        while let Some((mark, completed)) = self.lane.next_outcome() {
-            match (completed, mark.wait) {
-                (RequestOutcome::Written(outcome), Wait::Flush) => {
-                    self.continue_flush(mark, &outcome);
-                }
-                (RequestOutcome::Written(outcome), Wait::Deletion) => {
-                    self.continue_delete(mark, &outcome);
-                }
-                (RequestOutcome::Written(outcome), Wait::Write(answer)) => {
-                    self.written(mark, answer, &outcome);
-                }
-                (RequestOutcome::Served(result), Wait::Cursor) => self.continue_scan(mark, result),
-                (RequestOutcome::Served(result), _) => self.served(mark, result),
-                (RequestOutcome::Refused(refusal), wait) => {
-                    let text = answer::lane_text(refusal, &self.context.port);
-                    match wait {
-                        Wait::Flush => self.end_flush(mark, Some(&text)),
-                        Wait::Deletion => self.give_up_deleting(mark, &text),
-                        _ => self.error(mark, &text),
-                    }
-                }
-                (RequestOutcome::Written(_), Wait::Read | Wait::Cursor) => {
-                    unreachable!("a write waits for its outcome")
-                }
-            }
-        }
-    }
-
-    fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
-        let context = Arc::clone(&self.context);
-        self.encode(mark, |encoder| {
-            answer::write_outcome(encoder, answer, outcome, &context.port)
-        });
-    }
-
-    /// Answers from memory, or sends the read to the disk.
-    fn serve(&mut self, mark: Mark, job: ReadJob, view: StateView) {
-        let mut failure = None;
-        let output = &mut self.memory_use.output;
-        let served = self.slots.answer(mark.slot, output, |out| {
-            let served = job.serve(&view, Access::Memory, out);
-            served.unwrap_or_else(|error| {
-                failure = Some(error);
-                None
-            })
-        });
-        match (served, failure) {
-            (Some(status), _) => self.finished(mark, result_of(status)),
-            (None, Some(error)) => self.served(mark, Err(error)),
-            (None, None) => self.lane.read_from_disk(mark, move |reply| {
-                let status = job.serve(&view, Access::Disk, reply)?;
-                Ok(status.expect("nothing is out of reach at the disk"))
-            }),
-        }
-    }
-
-    fn served(&mut self, mark: Mark, result: Result<ServedRead, StateError>) {
-        match result {
-            Ok(ServedRead { status, reply }) => {
-                let output = &mut self.memory_use.output;
-                self.slots.answer_with(mark.slot, output, reply);
-                self.finished(mark, result_of(status));
-            }
-            Err(error) => {
-                let error: &(dyn Error + 'static) = &error;
-                tracing::error!(error, "a read failed in the storage engine");
-                self.error(mark, BROKEN_READ);
-            }
-        }
-    }
-
-    /// Replies with a success.
-    fn reply(&mut self, mark: Mark, encode: impl FnOnce(&mut RespEncoder<'_>)) {
-        self.encode(mark, |encoder| {
-            encode(encoder);
-            CommandResult::Success
-        });
-    }
-
-    /// Replies to a command that was executed in part, or may have been.
-    fn failure(&mut self, mark: Mark, text: &str) {
-        self.encode(mark, |encoder| {
-            encoder.error(text);
-            CommandResult::Failure
-        });
-    }
-
-    /// Replies to a command that was not executed.
-    fn error(&mut self, mark: Mark, text: &str) {
-        self.encode(mark, |encoder| {
-            encoder.error(text);
-            CommandResult::Refusal
-        });
-    }
-
-    /// Replies with what `encode` appends.
-    fn encode(&mut self, mark: Mark, encode: impl FnOnce(&mut RespEncoder<'_>) -> CommandResult) {
-        let output = &mut self.memory_use.output;
-        let result = self.slots.answer(mark.slot, output, |out| {
-            Some(encode(&mut RespEncoder::new(out, mark.version)))
-        });
-        self.finished(mark, result.unwrap_or(CommandResult::Refusal));
-    }
-
-    /// Queues the closing message after the pending replies.
-    fn closing_message(&mut self, text: &str) {
-        let slot = self.slots.open();
-        let (version, output) = (self.version, &mut self.memory_use.output);
-        self.slots.answer(slot, output, |out| {
-            RespEncoder::new(out, version).error(text);
-            Some(())
-        });
-        self.memory_use.waiting_bytes = self.slots.bytes();
-        self.context.metrics.failed();
-    }
-
-    fn finished(&mut self, mark: Mark, result: CommandResult) {
-        self.memory_use.in_flight_bytes -= mark.bytes;
-        self.memory_use.waiting_bytes = self.slots.bytes();
-        let now = self.context.port.clock.monotonic();
-        self.reply_clock.replied(self.slots.next_reply(), now);
-        let elapsed = now.saturating_duration_since(mark.started);
-        self.context.metrics.finished(mark.command, result, elapsed);
-        let spec = COMMANDS.get(mark.command);
-        let request = Answered {
-            operation: spec.map_or("unknown", |spec| spec.name),
-            status: match result {
-                CommandResult::Success => "ok",
-                CommandResult::Failure | CommandResult::Refusal => "error",
-            },
-            bytes: mark.bytes,
-            key: mark.key,
-            caller: &self.client.caller,
-            took: elapsed,
-            is_major: mark.is_major,
-        };
-        self.context.port.slow_log.note(request, now);
-    }
-}
-
-fn result_of(status: Status) -> CommandResult {
-    match status {
-        Status::Ok => CommandResult::Success,
-        _ => CommandResult::Failure,
     }
 }
 

@@ -25,6 +25,12 @@ impl Slots {
         slot
     }
 
+    /// Passes over a command that is answered at once. No slot may be open.
+    pub(super) fn skip(&mut self) {
+        debug_assert!(self.waiting.is_empty(), "its reply would overtake others");
+        self.first += 1;
+    }
+
     /// Whether no command has come yet.
     pub(super) fn is_unused(&self) -> bool {
         self.first == 0 && self.waiting.is_empty()

@@ -31,7 +31,7 @@ use kelp_raft::{
 use kelp_seams::Monotonic;
 
 use batch::{Batch, Closed, Pending};
-pub(crate) use limits::OutboxLimits;
+pub(crate) use limits::{EFFICIENT_WRITE_COUNT, OutboxLimits};
 pub(crate) use sending::{Attempt, AttemptFailure};
 use window::Window;
 
@@ -118,6 +118,10 @@ pub(crate) struct Outbox<W, R> {
     oldest: Option<BatchNumber>,
     /// Whether it was the same at the check before: replies are slow or missing.
     is_slow: bool,
+    /// The most writes without an outcome at any reply, since the sender last took this number.
+    pub(super) write_count_peak: usize,
+    /// Whether this node commits by itself. Its reads then need no round trip either.
+    pub(super) is_sole_voter: bool,
 }
 
 impl<W, R> Outbox<W, R> {
@@ -137,6 +141,8 @@ impl<W, R> Outbox<W, R> {
             readers: BTreeMap::new(),
             oldest: None,
             is_slow: false,
+            write_count_peak: 0,
+            is_sole_voter: false,
         }
     }
 
@@ -191,7 +197,8 @@ impl<W, R> Outbox<W, R> {
         // A write after a piggybacked read may close the sub-batch early. Unusually many in flight
         // indicate this, and more piggybacking would make them ever smaller.
         let is_usual = self.closed.len() <= self.limits.sent_before_collecting;
-        let collecting = is_usual && !self.is_slow && !self.open.pending.is_empty();
+        let collecting =
+            is_usual && !self.is_slow && !self.is_sole_voter && !self.open.pending.is_empty();
         let collecting = collecting.then(|| BatchNumber::new(self.next_batch));
         let own = order.last_write.max(order.last_piggyback);
         let Some(batch) = collecting.or(own.filter(|batch| self.is_unsent(*batch))) else {
@@ -317,7 +324,8 @@ impl<W, R> Outbox<W, R> {
         if !wanted || self.closed.len() >= self.limits.sub_batch_count_max {
             return;
         }
-        let open = std::mem::replace(&mut self.open, Batch::new());
+        let next = self.open.successor();
+        let open = std::mem::replace(&mut self.open, next);
         let batch = self.next_batch;
         self.next_batch += 1;
         let floor = self

@@ -16,6 +16,7 @@ use futures_util::stream::FuturesUnordered;
 use kelp_raft::{BusError, NodeId, PeerBus, PeerClass};
 use kelp_seams::{Monotonic, mutant};
 
+use super::gather::Gather;
 use super::outbox::{Attempt, AttemptFailure, Refusal};
 use super::packer::{SubmitError, SubmitResult};
 use super::{Proposer, forward, resends_late_writes};
@@ -39,6 +40,7 @@ struct Sender {
     bus: Arc<dyn PeerBus>,
     route: Option<Route>,
     retry_at: Option<Monotonic>,
+    gather: Gather,
     in_flight: FuturesUnordered<Submission>,
 }
 
@@ -50,12 +52,16 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
         bus,
         route,
         retry_at: None,
+        gather: Gather::default(),
         in_flight: FuturesUnordered::new(),
     };
     let mut leader_changes = sender.replica.leadership.changes();
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
+        while sender.awaits_writes() {
+            tokio::task::yield_now().await;
+        }
         sender.submit_waiting();
         tokio::select! {
             Some((attempt, result)) = sender.in_flight.next() => {
@@ -69,6 +75,16 @@ pub(crate) async fn run(replica: Arc<Replica>, bus: Arc<dyn PeerBus>) {
 }
 
 impl Sender {
+    fn awaits_writes(&mut self) -> bool {
+        let mut outbox = self.replica.proposer.lock();
+        self.gather
+            .expect(std::mem::take(&mut outbox.write_count_peak));
+        outbox.is_due()
+            && self
+                .gather
+                .should_yield(outbox.write_counts(), outbox.is_sole_voter)
+    }
+
     fn submit_waiting(&mut self) {
         let Some(route) = self.route.filter(|_| self.retry_at.is_none()) else {
             return;
@@ -153,6 +169,7 @@ impl Sender {
 
     fn follow_route(&mut self) {
         self.replica.leadership.refresh();
+        self.replica.proposer.lock().is_sole_voter = self.replica.leadership.is_sole_voter();
         let route = self.replica.leadership.route();
         if route != self.route {
             tracing::debug!(?route, "writes take another route");

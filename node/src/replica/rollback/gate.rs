@@ -55,6 +55,10 @@ impl GatedBus {
 }
 
 impl PeerBus for GatedBus {
+    fn process_ended(&self, peer: NodeId) -> BoxFuture<'static, ()> {
+        self.bus.process_ended(peer)
+    }
+
     fn call(
         &self,
         peer: NodeId,

@@ -176,8 +176,8 @@ fn unknown_commands_are_refused_and_the_connection_stays_open() {
             ("CLIENT NO-EVICT ON", "OK"),
             ("CLIENT NO-TOUCH maybe", "-ERR syntax error"),
             (
-                "CONFIG SET a b",
-                "-ERR unknown subcommand 'SET'. Try CONFIG HELP.",
+                "CONFIG REWRITE",
+                "-ERR unknown subcommand 'REWRITE'. Try CONFIG HELP.",
             ),
             ("CONFIG GET nothing", "[]"),
             (

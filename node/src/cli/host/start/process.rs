@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::TokioTransport;
-use kelp_raft::{ClusterId, LogRetention, Member, NodeId, Timing};
+use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SyncMode, SyncModeError, Timing};
 use kelp_seams::{Clock, OsRng, SystemClock, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, RealFs, Seams};
 use rustix::process::Signal;
@@ -41,10 +41,6 @@ mod failure;
 mod renewal;
 mod shutdown;
 
-/// Requests take half of the cores; the log writer, the applier and the kernel's sockets take the
-/// rest. More workers only wake each other: docs/benchmarks/etcd.md.
-const CORES_PER_WORKER: usize = 2;
-
 /// The time a failed node gets to close its database, so that a hung disk cannot block the exit.
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
 /// This file marks a directory that holds, or is about to hold, a node's data.
@@ -64,28 +60,36 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
     let settings = StartSettings {
         node: settings.clone(),
         health: None,
+        sync: SyncMode::Always,
+        workers: None,
     };
     run_process(&settings, parent)
 }
 
 /// Like [`run`], plus process-level settings such as the health port.
 pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Result<Exit, Failure> {
-    let (settings, health) = (&settings.node, settings.health);
+    let (process, settings) = (settings, &settings.node);
     if let Some(parent) = parent {
         die_with(parent)?;
     }
     logs::init(settings.log_format, &settings.log)
         .map_err(|error| Failure::caused(Exit::Usage, &error))?;
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = Builder::new_multi_thread()
-        .worker_threads((cores / CORES_PER_WORKER).max(1))
+        .worker_threads(process.workers.unwrap_or(workers_per_node(1)))
         .enable_all()
         .build()
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
-    let end = runtime.block_on(serve(settings, health, parent.is_some()));
+    let end = runtime.block_on(serve(process, parent.is_some()));
     // Everything essential is closed. Do not let a hung disk block the exit.
     runtime.shutdown_background();
     end
+}
+
+/// The worker threads for each of `node_count` nodes on this machine. One core per node is left to
+/// the log writer, the applier and flushes; a worker for it too was slower (docs/adr/0022).
+pub(crate) fn workers_per_node(node_count: usize) -> usize {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    (cores / node_count).saturating_sub(1).max(1)
 }
 
 /// Has the kernel kill this process when its parent exits. A process paused by a debugger or a test
@@ -102,11 +106,8 @@ fn die_with(parent: u32) -> Result<(), Failure> {
     }
 }
 
-async fn serve(
-    settings: &NodeSettings,
-    health: Option<SocketAddr>,
-    has_parent: bool,
-) -> Result<Exit, Failure> {
+async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failure> {
+    let settings = &process.node;
     let mut shutdown = Shutdown::new(has_parent)
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     if let Some(failure) = removal::refuse(&settings.directory) {
@@ -121,13 +122,27 @@ async fn serve(
         renewal::Renewing::start(&settings.certs, &options.material, &seams.executor)
             .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
-    let health = open_health(health).await?;
+    let health = open_health(process.health).await?;
     let running = tokio::select! {
         started = Node::start(options, seams, NodeNetwork::new(Arc::new(TokioTransport))) => {
             started.map_err(|error| start_failure(&error))?
         }
         end = shutdown.next() => return Ok(end.exit()),
     };
+    if process.sync != SyncMode::Always
+        && let Err(error) = running.raft().set_sync_mode(process.sync).await
+    {
+        running.stop(settings.stop_grace).await;
+        let exit = if matches!(error, SyncModeError::NotAlone) {
+            Exit::Usage
+        } else {
+            Exit::Failed
+        };
+        return Err(Failure::new(
+            exit,
+            format!("--sync {}: {error}", process.sync),
+        ));
+    }
     if let Some(health) = &health {
         health.ask(running.readiness());
     }

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use kelp_seams::Monotonic;
 use kelp_wire::RespArguments;
 
-use super::{Mark, Session, answer, wrong_count};
+use super::{Mark, Session, wrong_count};
 use crate::ports::connections::caller::Caller;
+use crate::ports::redis_port::answer;
 
 /// Maximum length of a client name or library field. Redis has no limit; a listing needs one.
 const NAME_BYTES_MAX: usize = 256;

@@ -274,7 +274,7 @@ impl Session {
 
     /// Hands checked operations to the proposer, which are executed together.
     pub(super) fn submit(&mut self, mark: Mark, database: u8, operations: &[OperationRef<'_>]) {
-        let now = self.context.port.clock.monotonic();
+        let now = self.now();
         if matches!(mark.wait, Wait::Flush | Wait::Deletion) {
             // Each chunk has its own timeout.
             self.reply_clock.begin(now);

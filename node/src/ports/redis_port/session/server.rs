@@ -1,4 +1,4 @@
-//! Server commands: COMMAND, CONFIG, INFO.
+//! Server commands: COMMAND and INFO.
 
 use std::sync::Arc;
 
@@ -6,12 +6,7 @@ use kelp_wire::{RespArguments, RespEncoder, Status};
 
 use super::{Mark, Session};
 use crate::ports::redis_port::commands::{self, COMMANDS, Spec};
-use crate::ports::redis_port::glob::{Glob, PATTERN_BYTES_MAX};
 use crate::ports::redis_port::info::{Report, Sections};
-use kelp_raft::VALUE_BYTES_MAX;
-
-/// Maximum patterns evaluated per CONFIG GET: more than there are parameters.
-const PATTERNS_MAX: usize = 64;
 
 const COMMAND_HELP: &[&str] = &[
     "COMMAND <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -25,14 +20,6 @@ const COMMAND_HELP: &[&str] = &[
     "    Return details about commands.",
     "LIST",
     "    Return the names of all commands.",
-    "HELP",
-    "    Print this help.",
-];
-
-const CONFIG_HELP: &[&str] = &[
-    "CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "GET <pattern> [<pattern> ...]",
-    "    Return the parameters that match; they cannot be changed.",
     "HELP",
     "    Print this help.",
 ];
@@ -82,62 +69,11 @@ impl Session {
         }
     }
 
-    pub(super) fn config(&mut self, mark: Mark, arguments: RespArguments<'_>) {
-        let lower = arguments.get(1).unwrap_or_default().to_ascii_lowercase();
-        match (&lower[..], arguments.len()) {
-            (b"get", count) if count > 2 => {
-                let patterns: Vec<_> = arguments
-                    .from(2)
-                    .take(PATTERNS_MAX)
-                    .filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX)
-                    .map(|pattern| Glob::new(&pattern.to_ascii_lowercase()))
-                    .collect();
-                let mut found = self.parameters();
-                found.retain(|(name, _)| {
-                    patterns
-                        .iter()
-                        .any(|pattern| pattern.matches(name.as_bytes()))
-                });
-                self.reply(mark, |encoder| {
-                    encoder.map(found.len());
-                    for (name, value) in &found {
-                        encoder.bulk(name.as_bytes());
-                        encoder.bulk(value.as_bytes());
-                    }
-                });
-            }
-            (b"get", _) => self.error(mark, &super::wrong_count("config|get")),
-            (b"help", 2) => self.help(mark, CONFIG_HELP),
-            _ => self.unknown_subcommand(mark, "CONFIG", arguments),
-        }
-    }
-
-    /// The Redis settings that match this node's behaviour, for those that clients query.
-    fn parameters(&self) -> Vec<(&'static str, String)> {
-        let text = |text: &str| text.to_owned();
-        vec![
-            ("appendfsync", text("always")),
-            ("appendonly", text("yes")),
-            ("databases", super::greetings::DATABASE_COUNT.to_string()),
-            (
-                "maxclients",
-                self.context.port.slots.client_count_max().to_string(),
-            ),
-            ("maxmemory", text("0")),
-            ("maxmemory-policy", text("noeviction")),
-            ("notify-keyspace-events", text("")),
-            ("port", self.context.address.port().to_string()),
-            ("proto-max-bulk-len", VALUE_BYTES_MAX.to_string()),
-            ("replica-read-only", text("no")),
-            ("save", text("")),
-            ("timeout", text("0")),
-        ]
-    }
-
     /// INFO [section ...]. Uses only local state, so it works without a leader.
     pub(super) fn info(&mut self, mark: Mark, arguments: RespArguments<'_>) {
         let names: Vec<_> = arguments.from(1).collect();
         let sections = Sections::new(&names);
+        self.update_metrics();
         let report = Report::new(&self.context, mark.started);
         if !sections.need_the_state() {
             let text = report.text(&sections, &[]);

@@ -7,6 +7,9 @@ use kelp_seams::Monotonic;
 use super::window::Submission;
 use super::{Outcomes, Refusal, WriteOutcome};
 
+/// Bounds the capacity that is wasted when a small sub-batch follows a large one.
+const PREALLOCATED_BYTES_MAX: usize = 64 << 10;
+
 pub(super) struct Pending<W> {
     /// `None` once the outcome was reported as unknown.
     pub(super) waiter: Option<W>,
@@ -64,6 +67,18 @@ impl<W> Batch<W> {
             pending: Vec::new(),
             command_count: 0,
             deadline_first: None,
+        }
+    }
+
+    /// An empty batch with capacity for as many writes as this one has, if they are small.
+    pub(super) fn successor(&self) -> Self {
+        if self.commands.len() > PREALLOCATED_BYTES_MAX {
+            return Self::new();
+        }
+        Self {
+            commands: BytesMut::with_capacity(self.commands.len()),
+            pending: Vec::with_capacity(self.pending.len()),
+            ..Self::new()
         }
     }
 

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+/// With this many writes, the fixed cost of a log entry is about a tenth of its total cost.
+pub(crate) const EFFICIENT_WRITE_COUNT: usize = 128;
+
 /// Bounds of the outbox; the defaults are those of docs/adr/0004.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutboxLimits {

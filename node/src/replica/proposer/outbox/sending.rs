@@ -3,7 +3,7 @@
 use kelp_raft::{BatchNumber, CommandReply, LogIndex, SendPermit, SubBatch, SubBatchOutcome};
 
 use super::batch::{Closed, InFlight};
-use super::{Fenced, Outbox, Outcomes, WriteOutcome};
+use super::{EFFICIENT_WRITE_COUNT, Fenced, Outbox, Outcomes, WriteOutcome};
 
 /// One attempt to send a sub-batch to a leader.
 #[derive(Clone, Debug)]
@@ -24,6 +24,26 @@ pub(crate) enum AttemptFailure {
 }
 
 impl<W, R> Outbox<W, R> {
+    /// Whether a sub-batch waits to be sent, window permitting.
+    pub(crate) fn is_due(&self) -> bool {
+        self.sent < self.closed.len() || self.is_open_due()
+    }
+
+    /// The writes in the open sub-batch, and all writes without an outcome.
+    pub(crate) fn write_counts(&self) -> (usize, usize) {
+        let open = self.open.pending.len();
+        let closed = self.closed.iter().map(|closed| closed.pending.len());
+        (open, open + closed.sum::<usize>())
+    }
+
+    /// A second sub-batch in flight hides network latency. On the only voter it would wait for the
+    /// running sync anyway, so it is sent only if it is worth a log entry.
+    fn is_open_due(&self) -> bool {
+        let is_worth_an_entry =
+            !self.is_sole_voter || self.open.pending.len() >= EFFICIENT_WRITE_COUNT;
+        self.sent == 0 || (self.sent < self.limits.sent_before_collecting && is_worth_an_entry)
+    }
+
     /// The next sub-batch, if the window allows it. Closes the open one if few are in flight.
     pub(crate) fn next_to_send(&mut self) -> Option<Attempt> {
         while self
@@ -40,7 +60,7 @@ impl<W, R> Outbox<W, R> {
             return None;
         }
         if self.sent == self.closed.len()
-            && self.sent < self.limits.sent_before_collecting
+            && self.is_open_due()
             && self.window.admits(self.open.commands.len())
         {
             self.close_open();
@@ -126,6 +146,7 @@ impl<W, R> Outbox<W, R> {
         index: LogIndex,
     ) -> Option<Outcomes<W>> {
         let at = self.position(batch)?;
+        self.write_count_peak = self.write_count_peak.max(self.write_counts().1);
         let closed = self.closed.get_mut(at).filter(|closed| !closed.answered)?;
         closed.answered = true;
         if let Some(in_flight) = closed.in_flight.take() {

@@ -29,6 +29,7 @@ pub(super) fn notes(answers: &[Answer], checker: &Checker<'_>) -> Vec<String> {
     }
     notes.extend(transfers(answers));
     notes.extend(no_room(answers));
+    notes.extend(answers.iter().filter_map(relaxed_sync));
     notes.extend(certificates(answers));
     notes.extend(wrong_clocks(answers, leader));
     notes
@@ -86,6 +87,23 @@ fn why_isolated(answer: &Answer, report: &StatusReport, checker: &Checker<'_>) -
         }
         (None, None) => format!("is cut off: it does not hear node {leader}, which leads"),
     }
+}
+
+/// What a node with a relaxed sync mode can lose.
+fn relaxed_sync(answer: &Answer) -> Option<String> {
+    let (id, mode) = (
+        answer.member.id,
+        answer.report.as_ref()?.relaxed_sync.as_ref()?,
+    );
+    // Without a timer of its own, the log is synced by the flush that runs every minute.
+    let time = if mode == "everysec" {
+        "second"
+    } else {
+        "minute"
+    };
+    Some(format!(
+        "node {id} has the sync mode {mode}: if its machine fails, acknowledged writes of about the last {time} can be lost"
+    ))
 }
 
 /// Notes on certificates that expire soon.

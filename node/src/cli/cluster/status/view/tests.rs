@@ -68,6 +68,7 @@ pub(super) fn up(id: u16, leader: Option<u16>) -> Answer {
             links: Vec::new(),
             disk_full: false,
             certificate_left_s: None,
+            relaxed_sync: None,
         }),
         failure: None,
         reported: Vec::new(),

@@ -1,0 +1,198 @@
+//! The task of a client connection: polls the socket, the mailbox, the ReadIndex round and timers.
+//!
+//! Replies are written in the pass that produced them, so a request that can be answered at once
+//! costs one read, one write and one pass over the protocol state.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use kelp_raft::{Raft, ReadError, StateView};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::sync::watch;
+use tokio::time::{Interval, MissedTickBehavior};
+
+use super::{Connection, End, Event, INPUT_BYTES, ProtocolSession, Reading};
+use crate::base::accept::asked_to_stop;
+use crate::base::closing;
+use crate::ports::connections::PortContext;
+use crate::ports::connections::connection_slots::UnauthenticatedSlot;
+use crate::replica::Replica;
+
+/// Poll interval for timeouts and the memory budget, while either is relevant.
+const TICK: Duration = Duration::from_millis(50);
+
+/// Timeout of a ReadIndex round, which is then retried. Spans several elections.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// Pause after a failed round: an election takes hundreds of milliseconds.
+const ROUND_PAUSE: Duration = Duration::from_millis(20);
+
+/// Events after which other tasks get a turn. One pass may answer a megabyte of pipelined commands.
+const PASSES_MAX: usize = 8;
+
+type Round = BoxFuture<'static, Result<StateView, ReadError>>;
+
+/// Serves one connection until it ends; `stop` asks it to answer what is in flight and close.
+pub(crate) async fn serve<S, D>(
+    stream: S,
+    unauthenticated: Option<UnauthenticatedSlot>,
+    session: D,
+    port: Arc<PortContext>,
+    mut stop: watch::Receiver<bool>,
+) -> io::Result<End>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+    D: ProtocolSession,
+{
+    let mut task = Task {
+        stream,
+        connection: Connection::new(port, session, unauthenticated),
+        round: None,
+        tick: tokio::time::interval(TICK),
+    };
+    task.tick
+        .set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // Polling the future takes a lock that all connections share, so it is polled only to register
+    // this task's waker and after a change.
+    let (unchanged, mut is_registered) = (stop.clone(), false);
+    let mut stopped = pin!(tokio::task::unconstrained(asked_to_stop(&mut stop)));
+    let end = poll_fn(|context| {
+        let is_due =
+            !std::mem::replace(&mut is_registered, true) || unchanged.has_changed().unwrap_or(true);
+        if is_due && !task.connection.draining && stopped.as_mut().poll(context).is_ready() {
+            task.connection.handle(Event::StopAsked);
+        }
+        task.poll(context)
+    });
+    let end = end.await?;
+    // Free the connection slot and the memory before the close, which may wait.
+    drop(task.connection);
+    let (mut reader, mut writer) = tokio::io::split(task.stream);
+    closing::close(&mut reader, &mut writer).await;
+    Ok(end)
+}
+
+struct Task<S, D> {
+    stream: S,
+    connection: Connection<D>,
+    round: Option<Round>,
+    tick: Interval,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
+    /// Handles events until there is none.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<End>> {
+        for _ in 0..PASSES_MAX {
+            let has_sent = self.send(context)?;
+            let connection = &mut self.connection;
+            if has_sent && connection.has_work_left() {
+                connection.handle(Event::Sent);
+            }
+            connection.session.report_held(connection.input.capacity());
+            connection.watch();
+            if let Some(end) = connection.end() {
+                return Poll::Ready(Ok(end));
+            }
+            if self.round.is_none() && connection.session.wants_round() {
+                connection.session.begin_round();
+                self.round = Some(start_round(connection.port.ranges.first()));
+            }
+            match self.poll_event(context)? {
+                Poll::Ready(event) => self.connection.handle(event),
+                Poll::Pending if has_sent && self.connection.wants_output() => {}
+                Poll::Pending => return Poll::Pending,
+            }
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    }
+
+    /// Input comes last: the other events only finish what earlier input has started.
+    fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Event>> {
+        let session = &self.connection.session;
+        if session.mailbox().poll_arrived(context).is_ready() {
+            return Poll::Ready(Ok(Event::Completions));
+        }
+        if let Some(Poll::Ready(result)) = self
+            .round
+            .as_mut()
+            .map(|round| round.as_mut().poll(context))
+        {
+            self.round = None;
+            return Poll::Ready(Ok(Event::RoundEnded(result)));
+        }
+        if self.connection.is_timed() && self.tick.poll_tick(context).is_ready() {
+            return Poll::Ready(Ok(Event::Tick));
+        }
+        self.poll_receive(context)
+    }
+
+    /// Writes output until the socket is full. Returns whether it wrote any.
+    ///
+    /// Flushes between writes: TLS buffering would otherwise hide a client that does not read.
+    fn send(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
+        let (connection, mut has_sent) = (&mut self.connection, false);
+        while connection.wants_output() {
+            let stream = Pin::new(&mut self.stream);
+            let output = connection.session.output_mut();
+            if connection.flush_due {
+                if stream.poll_flush(context)?.is_pending() {
+                    break;
+                }
+            } else {
+                match stream.poll_write(context, &output.bytes)? {
+                    Poll::Pending => break,
+                    Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
+                    Poll::Ready(bytes) => output.sent(bytes),
+                }
+                has_sent = true;
+            }
+            connection.flush_due = !connection.flush_due;
+            connection.timeouts.output_was_taken();
+        }
+        Ok(has_sent)
+    }
+
+    fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Event>> {
+        let reading = self.connection.reading();
+        let Connection { input, backlog, .. } = &mut self.connection;
+        let buffer = match reading {
+            Reading::Not => return Poll::Pending,
+            Reading::Backlog => backlog.end(),
+            Reading::Input => {
+                if input.capacity() - input.len() < INPUT_BYTES / 4 {
+                    input.reserve(input.len().max(INPUT_BYTES));
+                }
+                input
+            }
+        };
+        pin!(self.stream.read_buf(buffer))
+            .poll(context)
+            .map_ok(|bytes| match reading {
+                Reading::Backlog if bytes > 0 => Event::ReadAhead { bytes },
+                _ => Event::Received { bytes },
+            })
+    }
+}
+
+fn start_round(replica: &Arc<Replica>) -> Round {
+    let replica = Arc::clone(replica);
+    Box::pin(async move {
+        let view = read_view(&replica.raft).await;
+        if view.is_err() {
+            tokio::time::sleep(ROUND_PAUSE).await;
+        }
+        view
+    })
+}
+
+async fn read_view(raft: &Raft) -> Result<StateView, ReadError> {
+    let point = raft.read_index(ROUND_TIME_MAX).await?;
+    raft.wait_applied(point.index, ROUND_TIME_MAX).await?;
+    Ok(raft.state().view().asked_at(point.time))
+}
