@@ -1,9 +1,10 @@
 //! Redis and a one-node Kelp under the same load of `redis-benchmark`, on this machine.
 //!
-//! Both sync every write before they reply (Redis: `appendonly yes`, `appendfsync always`), on the
-//! same disk. Each round runs every command against both, in alternating order (A B, B A, ...) so
-//! that drift in machine speed cancels out. The median is reported.
+//! Both use the same disk and the same `appendfsync` mode. Each round runs every command against both,
+//! in alternating order (A B, B A, ...) so that drift in machine speed cancels out. The median is
+//! reported.
 
+mod cpu;
 mod figures;
 mod options;
 mod servers;
@@ -13,6 +14,9 @@ use options::Options;
 use servers::Server;
 
 pub(crate) const HELP: &str = "compare Kelp with Redis by redis-benchmark";
+
+/// The `redis-benchmark` tests. GET reads what SET wrote.
+const COMMANDS: [&str; 4] = ["set", "get", "incr", "mset"];
 
 /// Runs the comparison and prints its table.
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
@@ -26,11 +30,24 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     let servers = [kelp, redis];
     let mut figures = Figures::default();
     for round in 0..options.rounds {
-        for pipeline in &options.pipelines {
-            let order = if round % 2 == 0 { [0, 1] } else { [1, 0] };
-            for place in order {
-                for (kind, rate) in servers[place].load(&options, *pipeline)? {
-                    figures.add(Kind::new(&kind, *pipeline), place, rate);
+        for sync in &options.sync_modes {
+            for server in &servers {
+                server.set_sync_mode(sync)?;
+            }
+            for &pipeline in &options.pipelines {
+                for command in COMMANDS {
+                    for place in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
+                        let sample = servers[place].load(&options, command, pipeline)?;
+                        figures.add(
+                            Kind {
+                                sync: sync.clone(),
+                                pipeline,
+                                command,
+                            },
+                            place,
+                            sample,
+                        );
+                    }
                 }
             }
         }

@@ -3,58 +3,82 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// A command and a pipeline depth.
+/// One row of the table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Kind {
-    pipeline: u32,
-    command: String,
+    pub(super) sync: String,
+    pub(super) pipeline: u32,
+    pub(super) command: &'static str,
 }
 
-impl Kind {
-    /// From the name that `redis-benchmark` gives, as in `MSET (10 keys)`.
-    pub(super) fn new(name: &str, pipeline: u32) -> Self {
-        let command = name.split_whitespace().next().unwrap_or(name);
-        Self {
-            pipeline,
-            command: command.to_ascii_lowercase(),
-        }
-    }
+/// The result of one load.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample {
+    /// Commands per second.
+    pub(super) rate: f64,
+    /// The server's processor time per command.
+    pub(super) cpu_micros: f64,
 }
 
-/// Commands per second, by kind, of Kelp and of Redis.
+/// The samples of Kelp and of Redis.
 #[derive(Debug, Default)]
 pub(super) struct Figures {
-    rates: BTreeMap<Kind, [Vec<f64>; 2]>,
+    samples: BTreeMap<Kind, [Vec<Sample>; 2]>,
 }
 
 impl Figures {
-    /// Adds the figure of one round; place 0 is Kelp's, 1 that of Redis.
-    pub(super) fn add(&mut self, kind: Kind, place: usize, rate: f64) {
-        self.rates.entry(kind).or_default()[place].push(rate);
+    /// Adds the sample of one round; place 0 is Kelp's, 1 that of Redis.
+    pub(super) fn add(&mut self, kind: Kind, place: usize, sample: Sample) {
+        self.samples.entry(kind).or_default()[place].push(sample);
     }
 
     /// The medians side by side, and a line `ratio N` for each kind.
-    pub(super) fn table(&mut self) -> String {
-        let mut table = String::from("pipeline  command      kelp/s     redis/s     ratio\n");
+    pub(super) fn table(&self) -> String {
+        let mut table = String::from(
+            "pipeline  command      kelp/s     redis/s     ratio  kelp cpu us  redis cpu us  sync\n",
+        );
         let mut ratios = String::new();
-        for (kind, [kelp, redis]) in &mut self.rates {
-            let (kelp, redis) = (median(kelp), median(redis));
+        for (
+            Kind {
+                sync,
+                pipeline,
+                command,
+            },
+            both,
+        ) in &self.samples
+        {
+            let [kelp, redis] = both
+                .each_ref()
+                .map(|samples| median(samples, |sample| sample.rate));
+            let [kelp_cpu, redis_cpu] = both
+                .each_ref()
+                .map(|samples| median(samples, |sample| sample.cpu_micros));
             let ratio = kelp / redis;
-            let Kind { pipeline, command } = kind;
             writeln!(
                 table,
-                "{pipeline:>8}  {command:<8} {kelp:>10.0}  {redis:>10.0}  {ratio:>8.2}"
+                "{pipeline:>8}  {command:<8} {kelp:>10.0}  {redis:>10.0}  {ratio:>8.2}  \
+                 {kelp_cpu:>11.1}  {redis_cpu:>12.1}  {sync}"
             )
             .expect("strings take all writes");
-            writeln!(ratios, "ratio {ratio:.3} {command} pipeline {pipeline}")
-                .expect("strings take all writes");
+            // Scripts that read the lines `ratio` expect synced writes there.
+            let suffix = if sync == "always" {
+                String::new()
+            } else {
+                format!("-{sync}")
+            };
+            writeln!(
+                ratios,
+                "ratio{suffix} {ratio:.3} {command} pipeline {pipeline}"
+            )
+            .expect("strings take all writes");
         }
         table + &ratios
     }
 }
 
 /// The median; for an even count, the lower of the two middle values.
-fn median(figures: &mut [f64]) -> f64 {
+fn median(samples: &[Sample], figure: fn(&Sample) -> f64) -> f64 {
+    let mut figures: Vec<f64> = samples.iter().map(figure).collect();
     figures.sort_by(f64::total_cmp);
     figures
         .get(figures.len().saturating_sub(1) / 2)
@@ -93,13 +117,33 @@ mod tests {
     #[test]
     fn the_table_compares_medians() {
         let mut figures = Figures::default();
+        let kind = Kind {
+            sync: "always".to_owned(),
+            pipeline: 1,
+            command: "set",
+        };
         for rate in [1.0, 300.0, 200.0] {
-            figures.add(Kind::new("SET", 1), 0, rate);
+            figures.add(
+                kind.clone(),
+                0,
+                Sample {
+                    rate,
+                    cpu_micros: rate / 10.0,
+                },
+            );
         }
         for rate in [100.0, 100.0, 7.0] {
-            figures.add(Kind::new("SET", 1), 1, rate);
+            figures.add(
+                kind.clone(),
+                1,
+                Sample {
+                    rate,
+                    cpu_micros: rate / 10.0,
+                },
+            );
         }
         let table = figures.table();
+        assert!(table.contains(" 20.0          10.0  always"), "{table}");
         assert!(table.ends_with("ratio 2.000 set pipeline 1\n"), "{table}");
     }
 }

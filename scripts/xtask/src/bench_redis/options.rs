@@ -8,6 +8,7 @@ pub(super) const USAGE: &str = "\
 usage: scripts/bench-redis [options]
   --clients N        connections [default: 50]
   --pipelines A,B    commands in flight on each connection [default: 1,16]
+  --sync A,B         appendfsync modes: always, everysec, no [default: always,everysec]
   --requests N       commands of a kind and round at pipeline 1; more in proportion with deeper
                      pipelines [default: 20000]
   --rounds N         rounds, of which the median counts [default: 5]
@@ -22,6 +23,7 @@ usage: scripts/bench-redis [options]
 pub(super) struct Options {
     pub(super) clients: u32,
     pub(super) pipelines: Vec<u32>,
+    pub(super) sync_modes: Vec<String>,
     pub(super) requests: u32,
     pub(super) rounds: usize,
     pub(super) value_bytes: u32,
@@ -35,6 +37,7 @@ impl Default for Options {
         Self {
             clients: 50,
             pipelines: vec![1, 16],
+            sync_modes: vec!["always".to_owned(), "everysec".to_owned()],
             requests: 20_000,
             rounds: 5,
             value_bytes: 100,
@@ -70,6 +73,7 @@ impl Options {
                 "--rounds" => options.rounds = usize::try_from(number()?)?,
                 "--value-bytes" => options.value_bytes = number()?,
                 "--keys" => options.keys = number()?,
+                "--sync" => options.sync_modes = value.split(',').map(str::to_owned).collect(),
                 "--kelp" => options.kelp = PathBuf::from(value),
                 "--directory" => options.directory = PathBuf::from(value),
                 "--pipelines" => {

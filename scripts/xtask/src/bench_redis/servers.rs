@@ -9,11 +9,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::figures;
+use super::cpu;
+use super::figures::{self, Sample};
 use super::options::Options;
-
-/// The `redis-benchmark` tests to run.
-const TESTS: &str = "set,get,incr,mset";
 
 /// Time for a server to answer; both need far less.
 const START_TIME_MAX: Duration = Duration::from_mins(1);
@@ -83,11 +81,31 @@ impl Server {
         bail!("{name} does not answer");
     }
 
-    /// Loads the server with every kind of command; name and rate of each.
-    pub(super) fn load(&self, options: &Options, pipeline: u32) -> Result<Vec<(String, f64)>> {
+    pub(super) fn set_sync_mode(&self, mode: &str) -> Result<()> {
+        let mut command = Command::new("redis-cli");
+        command.args([
+            "-p",
+            &self.port.to_string(),
+            "config",
+            "set",
+            "appendfsync",
+            mode,
+        ]);
+        let answer = command.output().context("redis-cli")?.stdout;
+        ensure!(
+            answer.starts_with(b"OK"),
+            "{}: {}",
+            self.name,
+            String::from_utf8_lossy(&answer)
+        );
+        Ok(())
+    }
+
+    /// Runs one test of `redis-benchmark`.
+    pub(super) fn load(&self, options: &Options, name: &str, pipeline: u32) -> Result<Sample> {
         let requests = options.requests.saturating_mul(pipeline);
         let mut command = Command::new("redis-benchmark");
-        command.args(["-t", TESTS, "--csv"]);
+        command.args(["-t", name, "--csv"]);
         for (flag, number) in [
             ("-p", u32::from(self.port)),
             ("-c", options.clients),
@@ -98,17 +116,34 @@ impl Server {
         ] {
             command.arg(flag).arg(number.to_string());
         }
+        let before = self.cpu_when_idle()?;
         let output = command.output().context("redis-benchmark")?;
         let text = String::from_utf8_lossy(&output.stdout);
         let rates = figures::parse(&text);
-        let asked = TESTS.split(',').count();
         ensure!(
-            output.status.success() && rates.len() == asked,
+            output.status.success() && rates.len() == 1,
             "redis-benchmark against {} gave:\n{text}{}",
             self.name,
             String::from_utf8_lossy(&output.stderr)
         );
-        Ok(rates)
+        let used = self.cpu_when_idle()?.saturating_sub(before);
+        Ok(Sample {
+            rate: rates[0].1,
+            cpu_micros: used.as_secs_f64() * 1e6 / f64::from(requests),
+        })
+    }
+
+    /// Waits for compactions or a rewrite of the append-only file, so that they count for the load
+    /// that caused them and do not slow the other server. Returns the processor time so far.
+    fn cpu_when_idle(&self) -> Result<Duration> {
+        let (begun, mut used) = (Instant::now(), cpu::used_by(self.child.id())?);
+        while begun.elapsed() < START_TIME_MAX {
+            thread::sleep(Duration::from_millis(30));
+            if std::mem::replace(&mut used, cpu::used_by(self.child.id())?) == used {
+                return Ok(used);
+            }
+        }
+        bail!("{} stays busy without load", self.name);
     }
 }
 
