@@ -10,10 +10,13 @@ impl Raft {
         self.inner.sync.mode()
     }
 
-    /// Sets the sync mode until the replica stops, and syncs the log. While it is relaxed, no member
+    /// Sets the sync mode until the replica stops. A change syncs the log. While it is relaxed, no member
     /// can be added. Not cancel-safe.
     pub async fn set_sync_mode(&self, mode: SyncMode) -> Result<(), SyncModeError> {
         let _members = self.inner.changing_members.lock().await;
+        if mode == self.sync_mode() {
+            return Ok(());
+        }
         let own = self.inner.links.node;
         let is_alone = self.inner.raft.with_raft_state(move |state| {
             let members = &state.membership_state;

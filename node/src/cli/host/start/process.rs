@@ -129,19 +129,14 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
         }
         end = shutdown.next() => return Ok(end.exit()),
     };
-    if process.sync != SyncMode::Always
-        && let Err(error) = running.raft().set_sync_mode(process.sync).await
-    {
+    let synced = tokio::select! {
+        biased;
+        synced = running.raft().set_sync_mode(process.sync) => synced,
+        end = shutdown.next() => return Ok(end.exit()),
+    };
+    if let Err(error) = synced {
         running.stop(settings.stop_grace).await;
-        let exit = if matches!(error, SyncModeError::NotAlone) {
-            Exit::Usage
-        } else {
-            Exit::Failed
-        };
-        return Err(Failure::new(
-            exit,
-            format!("--sync {}: {error}", process.sync),
-        ));
+        return Err(sync_failure(process.sync, &error));
     }
     if let Some(health) = &health {
         health.ask(running.readiness());
@@ -189,6 +184,14 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
             })
         }
     }
+}
+
+fn sync_failure(mode: SyncMode, error: &SyncModeError) -> Failure {
+    let exit = match error {
+        SyncModeError::NotAlone => Exit::Usage,
+        _ => Exit::Failed,
+    };
+    Failure::new(exit, format!("--sync {mode}: {error}"))
 }
 
 /// Opens the health port, which needs no certificate, if one is configured.
