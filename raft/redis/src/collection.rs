@@ -1,0 +1,218 @@
+//! What all collection types share: the record, and the choice between the two layouts.
+//!
+//! A small collection is *inline*: its elements are in its record. A large one is *apart*: each
+//! element is a row below a prefix with the user key and an id. It becomes inline again only after
+//! it was empty. The id is the revision at which it went apart, so rows that a blind SET left behind
+//! never belong to a later collection.
+
+pub(crate) mod members;
+
+use bytes::{Buf, BufMut, Bytes};
+
+use crate::layout::{
+    element_prefix, join, prefix_span, put_sized, put_varint, take_sized, take_varint,
+};
+use crate::{Class, Context, Deadline, Error, Kind, Result, Row, Span, Value};
+
+/// The most bytes of inline elements: each change rewrites them all.
+const INLINE_BYTES_MAX: usize = 2 << 10;
+
+/// A collection that was read from its record. Changes take effect with [`Collection::save`].
+#[derive(Clone, Debug)]
+pub(crate) struct Collection {
+    pub(crate) key: Bytes,
+    pub(crate) kind: Kind,
+    pub(crate) deadline: Option<Deadline>,
+    /// Flags of the type, such as the encoding that Redis would use.
+    pub(crate) flags: u8,
+    /// The number of elements, in either layout.
+    pub(crate) count: u64,
+    /// Fields of the type. They never contain the prefix, so rows can be copied to another key.
+    pub(crate) header: Bytes,
+    /// Name and value of each element; empty when it is apart.
+    pub(crate) inline: Vec<Row>,
+    /// 0 while it is inline.
+    id: u64,
+    prefix: Bytes,
+    /// The record that saving replaces.
+    old: Option<Value>,
+}
+
+impl Collection {
+    /// Reads a collection; another type is an error.
+    pub(crate) fn open(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Option<Self>> {
+        let found = context.lookup_as(key, kind)?;
+        found
+            .map(|value| Self::decode(context, key, value))
+            .transpose()
+    }
+
+    /// Like `open`, with an empty collection for an absent key.
+    pub(crate) fn open_or_new(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Self> {
+        Ok(Self::open(context, key, kind)?.unwrap_or_else(|| Self::new(key, kind, None)))
+    }
+
+    /// An empty collection that replaces whatever the key holds. The old rows are deleted at once.
+    pub(crate) fn replacing(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Self> {
+        let old = context.lookup(key)?;
+        if let Some(old) = &old {
+            context.discard_elements(key, old)?;
+        }
+        Ok(Self::new(key, kind, old))
+    }
+
+    /// Reads the record of a key in the current database.
+    pub(crate) fn decode(context: &Context<'_>, key: &Bytes, value: Value) -> Result<Self> {
+        let mut body = value.body.clone();
+        let (id, count, flags) = (
+            take_varint(&mut body)?,
+            take_varint(&mut body)?,
+            body.try_get_u8()?,
+        );
+        let header = take_sized(&mut body)?;
+        let mut inline = Vec::new();
+        while !body.is_empty() {
+            inline.push((take_sized(&mut body)?, take_sized(&mut body)?));
+        }
+        if inline.len() as u64 != if id == 0 { count } else { 0 } {
+            return Err(Error::Corrupt("collection"));
+        }
+        context.charge(16 * inline.len() as u64)?;
+        let prefix = if id == 0 {
+            Bytes::new()
+        } else {
+            element_prefix(context.database, key, id)
+        };
+        let (kind, deadline) = (value.kind, value.deadline);
+        Ok(Self {
+            key: key.clone(),
+            kind,
+            deadline,
+            flags,
+            count,
+            header,
+            inline,
+            id,
+            prefix,
+            old: Some(value),
+        })
+    }
+
+    /// The prefix of a value's rows and its number of elements, if it is apart.
+    pub(crate) fn rows_of(database: u8, key: &[u8], value: &Value) -> Result<Option<(Bytes, u64)>> {
+        if value.kind == Kind::String {
+            return Ok(None);
+        }
+        let mut body = value.body.clone();
+        let (id, count) = (take_varint(&mut body)?, take_varint(&mut body)?);
+        Ok((id != 0).then(|| (element_prefix(database, key, id), count)))
+    }
+
+    pub(crate) fn is_inline(&self) -> bool {
+        self.id == 0
+    }
+
+    /// Whether the inline elements are over the limits of that layout.
+    pub(crate) fn is_overfull(&self, context: &Context<'_>) -> bool {
+        self.inline.len() > context.environment.inline_count_max
+            || self
+                .inline
+                .iter()
+                .map(|(name, value)| name.len() + value.len())
+                .sum::<usize>()
+                > INLINE_BYTES_MAX
+    }
+
+    /// Switches to rows, and returns the inline elements for the caller to write.
+    pub(crate) fn go_apart(&mut self, context: &Context<'_>) -> Vec<Row> {
+        self.id = context.environment.revision;
+        self.prefix = element_prefix(context.database, &self.key, self.id);
+        std::mem::take(&mut self.inline)
+    }
+
+    /// The key of a row in one of the collection's tables.
+    pub(crate) fn row_key(&self, table: u8, rest: &[u8]) -> Bytes {
+        debug_assert!(!self.is_inline(), "an inline collection has no rows");
+        join(&[&self.prefix, &[table], rest])
+    }
+
+    /// What follows the table in the key of a row.
+    pub(crate) fn rest_of(&self, row_key: &Bytes) -> Bytes {
+        row_key.slice(self.prefix.len() + 1..)
+    }
+
+    /// All rows of a table.
+    pub(crate) fn span(&self, table: u8) -> Span {
+        prefix_span(self.row_key(table, &[]))
+    }
+
+    /// Writes the record and sends a notification. An empty collection, except a stream, is removed;
+    /// the caller must have deleted all its rows.
+    pub(crate) fn save(
+        &mut self,
+        context: &mut Context<'_>,
+        event: Option<(Class, &'static str)>,
+    ) -> Result<()> {
+        let is_empty = self.count == 0 && self.kind != Kind::Stream;
+        let old = self.old.take();
+        if !is_empty {
+            let (kind, deadline, body) = (self.kind, self.deadline, self.encode());
+            context.write_record(&self.key, old.as_ref(), kind, &body, deadline)?;
+            self.old = Some(Value {
+                kind,
+                revision: context.environment.revision,
+                deadline,
+                body,
+            });
+        }
+        if let Some((class, name)) = event {
+            context.notify(class, name, &self.key);
+        }
+        if is_empty && old.is_some() {
+            context.remove_record(&self.key)?;
+            context.notify(Class::Generic, "del", &self.key);
+        }
+        Ok(())
+    }
+
+    fn new(key: &Bytes, kind: Kind, old: Option<Value>) -> Self {
+        let (header, prefix) = (Bytes::new(), Bytes::new());
+        Self {
+            key: key.clone(),
+            kind,
+            deadline: None,
+            flags: 0,
+            count: 0,
+            header,
+            inline: Vec::new(),
+            id: 0,
+            prefix,
+            old,
+        }
+    }
+
+    fn encode(&self) -> Bytes {
+        let bytes: usize = self
+            .inline
+            .iter()
+            .map(|(name, value)| name.len() + value.len() + 4)
+            .sum();
+        let mut out = Vec::with_capacity(24 + self.header.len() + bytes);
+        put_varint(&mut out, self.id);
+        put_varint(
+            &mut out,
+            if self.is_inline() {
+                self.inline.len() as u64
+            } else {
+                self.count
+            },
+        );
+        out.put_u8(self.flags);
+        put_sized(&mut out, &self.header);
+        for (name, value) in &self.inline {
+            put_sized(&mut out, name);
+            put_sized(&mut out, value);
+        }
+        out.into()
+    }
+}

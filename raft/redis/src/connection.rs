@@ -1,0 +1,7 @@
+//! Commands of the group connection.
+
+use crate::table::commands;
+
+commands! {
+    "connection":
+}

@@ -1,0 +1,333 @@
+//! The execution of one request: its budget, time, randomness and events.
+
+mod records;
+mod rows;
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::layout::RECORD;
+use crate::table::{self, Flag, Handler, Spec};
+use crate::{
+    Class, Deadline, Error, Event, Kind, Overlay, Reply, Request, Result, Settings, Store, Value,
+};
+
+pub(crate) use rows::ROW_WORK;
+
+/// The work budget of a request. A unit is at most a byte of memory and a few nanoseconds, so this
+/// reads about 4 million small elements or writes 1 million, in a second or two.
+pub const WORK_MAX: u64 = 512 << 20;
+
+/// The largest reply: a few million small elements.
+const REPLY_BYTES_MAX: usize = 128 << 20;
+
+/// All inputs of a request besides the store.
+#[derive(Clone, Copy, Debug)]
+pub struct Environment {
+    /// The revision of its writes; above all in the store.
+    pub revision: u64,
+    /// The seed of its random choices.
+    pub seed: u64,
+    /// The replicated clock of the state, in milliseconds. It decides which keys exist.
+    pub clock: u64,
+    /// The replicated clock when the request arrived; at least `clock`, and equal to it in apply.
+    pub asked_at: u64,
+    /// How far Unix time is ahead of the replicated clock.
+    pub unix_offset: i64,
+    /// Whether its writes are kept. False on a read view.
+    pub is_replicated: bool,
+    /// Its work budget.
+    pub work_max: u64,
+    /// The longest key that may be written.
+    pub key_bytes_max: usize,
+    /// The longest string that may be written.
+    pub value_bytes_max: usize,
+    /// The replicated settings.
+    pub settings: Settings,
+    /// The most elements within a record. Only tests change this constant of the format.
+    pub inline_count_max: usize,
+}
+
+impl Environment {
+    /// The environment of a log command, with the default limits and settings.
+    pub fn new(revision: u64, clock: u64) -> Self {
+        Self {
+            revision,
+            seed: revision,
+            clock,
+            asked_at: clock,
+            unix_offset: 0,
+            is_replicated: true,
+            work_max: WORK_MAX,
+            key_bytes_max: KEY_BYTES_MAX,
+            value_bytes_max: VALUE_BYTES_MAX,
+            settings: Settings::default(),
+            inline_count_max: 128,
+        }
+    }
+}
+
+/// The result of a request.
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub struct Outcome {
+    /// The reply. For a blocked command it is the reply after a timeout.
+    pub reply: Reply,
+    /// Its effects, in order.
+    pub events: Vec<Event>,
+    /// Set if a blocking command has nothing to return yet.
+    pub blocked: Option<Blocked>,
+    /// The work that was charged.
+    pub work: u64,
+    /// Whether it changed a key or published a message.
+    pub has_changed_data: bool,
+    /// Whether it wrote anything at all. A result from a read view is then not valid.
+    pub needs_log: bool,
+    /// Whether it read something that expires between `clock` and `asked_at`.
+    pub saw_overdue: bool,
+    /// Whether it exceeded its budget. The reply is then an error, and nothing was changed.
+    pub is_over_budget: bool,
+}
+
+/// What a blocking command waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Blocked {
+    /// It is tried again when one of these keys changes and is of `kind`.
+    pub keys: Vec<Bytes>,
+    /// The type that it reads.
+    pub kind: Kind,
+    /// Whether it is also tried again when a key is removed or gets another type.
+    pub wakes_on_removal: bool,
+    /// How long it waits at most.
+    pub timeout: Option<Duration>,
+    /// The command for later tries, if it differs: XREAD replaces `$` by an id.
+    pub retry: Option<Vec<Bytes>>,
+}
+
+/// One running request.
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub struct Context<'a> {
+    store: &'a dyn Store,
+    overlay: &'a mut Overlay,
+    pub(crate) environment: Environment,
+    pub(crate) database: u8,
+    pub(crate) version: RespVersion,
+    /// Whether the command runs within a transaction or a script, where nothing blocks.
+    pub(crate) is_nested: bool,
+    /// Whether commands with the flag `DenyOom` must be refused. Scripts check this themselves.
+    pub(crate) is_full: bool,
+    pub(crate) has_changed_data: bool,
+    needs_log: bool,
+    saw_overdue: Cell<bool>,
+    work: Cell<u64>,
+    random_count: Cell<u64>,
+    events: Vec<Event>,
+    blocked: Option<Blocked>,
+}
+
+impl<'a> Context<'a> {
+    /// Starts a request in `database`. It sees the writes in `overlay` and adds its own.
+    pub fn new(
+        store: &'a dyn Store,
+        overlay: &'a mut Overlay,
+        environment: Environment,
+        database: u8,
+    ) -> Self {
+        overlay.begin();
+        Self {
+            store,
+            overlay,
+            environment,
+            database,
+            version: RespVersion::V2,
+            is_nested: false,
+            is_full: environment.settings.is_full,
+            has_changed_data: false,
+            needs_log: false,
+            saw_overdue: Cell::new(false),
+            work: Cell::new(0),
+            random_count: Cell::new(0),
+            events: Vec::new(),
+            blocked: None,
+        }
+    }
+
+    /// Executes a request. The only errors are `Store` and `Corrupt`; all others become replies.
+    pub fn execute(self, request: &Request) -> Result<Outcome> {
+        self.run(|context| context.run_request(request))
+    }
+
+    /// Like `execute`, for work that is not a client's request.
+    pub fn run(mut self, work: impl FnOnce(&mut Self) -> Result<Reply>) -> Result<Outcome> {
+        let result = caught(work(&mut self));
+        let is_over_budget = matches!(result, Err(Error::OverBudget));
+        let reply = match result {
+            Ok(reply) if reply.bytes() <= REPLY_BYTES_MAX => reply,
+            Ok(_) => self.abort(format!("ERR the reply is over {REPLY_BYTES_MAX} bytes; nothing was changed, ask for less").into()),
+            Err(Error::OverBudget) => self.abort("ERR the command reads or writes too many elements; nothing was changed, split it into smaller ones".into()),
+            Err(Error::Abort(text)) => self.abort(text),
+            Err(error) => return Err(error),
+        };
+        for (key, record) in self.overlay.written(RECORD) {
+            let value = record.cloned().map(Value::decode).transpose()?;
+            self.events.push(Event::Changed {
+                database: key[1],
+                key: key.slice(2..),
+                value,
+            });
+        }
+        Ok(Outcome {
+            reply,
+            events: self.events,
+            blocked: self.blocked,
+            work: self.work.get().min(self.environment.work_max),
+            has_changed_data: self.has_changed_data,
+            needs_log: self.needs_log || self.has_changed_data,
+            saw_overdue: self.saw_overdue.get(),
+            is_over_budget,
+        })
+    }
+
+    /// Runs one command whose arity was checked by [`table::resolve`].
+    pub(crate) fn call(&mut self, spec: &Spec, arguments: &[Bytes]) -> Result<Reply> {
+        self.charge(
+            arguments
+                .iter()
+                .map(|argument| ROW_WORK + argument.len() as u64)
+                .sum(),
+        )?;
+        match spec.handler {
+            Handler::Data(handler) => handler(self, arguments),
+            Handler::Node | Handler::Container => Err(Error::of(
+                "ERR This Redis command is not allowed from script",
+            )),
+        }
+    }
+
+    /// Charges work that is not a read or write of rows. Call it before allocating or looping.
+    pub(crate) fn charge(&self, work: u64) -> Result<()> {
+        self.work.set(self.work.get().saturating_add(work));
+        if self.work.get() > self.environment.work_max {
+            Err(Error::OverBudget)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The next of a sequence of numbers that is equal on all replicas.
+    pub(crate) fn random(&self) -> u64 {
+        let count = self.random_count.replace(self.random_count.get() + 1);
+        xxh3_64_with_seed(
+            &[count.to_be_bytes(), self.environment.seed.to_be_bytes()].concat(),
+            0,
+        )
+    }
+
+    /// The time of the request.
+    pub(crate) fn unix_millis(&self) -> u64 {
+        self.unix_of(Deadline::Clock(self.environment.asked_at))
+    }
+
+    /// A deadline in Unix milliseconds.
+    pub(crate) fn unix_of(&self, deadline: Deadline) -> u64 {
+        match deadline {
+            Deadline::Clock(clock) => clock.saturating_add_signed(self.environment.unix_offset),
+            Deadline::Date(date) => date,
+        }
+    }
+
+    /// Whether something with this deadline has expired in the state.
+    pub(crate) fn has_passed(&self, deadline: Deadline) -> bool {
+        let date = self.unix_of(deadline);
+        let has_passed = date <= self.unix_of(Deadline::Clock(self.environment.clock));
+        if !has_passed && date <= self.unix_millis() {
+            self.saw_overdue.set(true);
+        }
+        has_passed
+    }
+
+    /// Sends a keyspace notification for a key of the current database, if its class is enabled.
+    pub(crate) fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
+        self.environment
+            .settings
+            .notify(class, name, self.database, key, &mut self.events);
+    }
+
+    pub(crate) fn emit(&mut self, event: Event) -> Result<()> {
+        self.has_changed_data = true;
+        self.events.push(event);
+        self.charge(4 * ROW_WORK)
+    }
+
+    /// Makes the command wait, unless it is nested. Its handler returns the reply for a timeout.
+    pub(crate) fn block(&mut self, blocked: Blocked) {
+        if !self.is_nested {
+            self.blocked = Some(blocked);
+        }
+    }
+
+    /// Runs `work` in another database.
+    pub(crate) fn in_database<T>(&mut self, database: u8, work: impl FnOnce(&mut Self) -> T) -> T {
+        let before = std::mem::replace(&mut self.database, database);
+        let result = work(self);
+        self.database = before;
+        result
+    }
+
+    /// Runs `work`, whose writes a read on a view may drop, such as removing expired fields.
+    pub(crate) fn housekeeping<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let before = (self.needs_log, self.has_changed_data);
+        let result = work(self);
+        (self.needs_log, self.has_changed_data) = before;
+        result
+    }
+
+    fn run_request(&mut self, request: &Request) -> Result<Reply> {
+        self.version = request.version;
+        self.is_nested = request.is_transaction;
+        self.is_full |= request.is_disk_full;
+        for watch in &request.watches {
+            let found = self.in_database(watch.database, |context| context.lookup(&watch.key))?;
+            if found.map_or(0, |value| value.revision) != watch.revision {
+                return Ok(Reply::NullArray);
+            }
+        }
+        let adds_data = |command: &Vec<Bytes>| {
+            table::resolve_any(command).is_ok_and(|spec| spec.has(Flag::DenyOom))
+        };
+        if self.is_full && request.commands.iter().any(adds_data) {
+            return Err(Error::out_of_memory());
+        }
+        let mut call = |command: &Vec<Bytes>| {
+            caught(table::resolve_any(command).and_then(|spec| self.call(spec, command)))
+        };
+        match &request.commands[..] {
+            [command] if !request.is_transaction => call(command),
+            commands => commands
+                .iter()
+                .map(call)
+                .collect::<Result<_>>()
+                .map(Reply::Array),
+        }
+    }
+
+    fn abort(&mut self, text: Bytes) -> Reply {
+        self.overlay.roll_back();
+        self.events.clear();
+        self.blocked = None;
+        (self.needs_log, self.has_changed_data) = (false, false);
+        Reply::Error(text)
+    }
+}
+
+/// Turns an error reply into a value.
+pub(crate) fn caught(result: Result<Reply>) -> Result<Reply> {
+    match result {
+        Err(Error::Reply(text)) => Ok(Reply::Error(text)),
+        other => other,
+    }
+}

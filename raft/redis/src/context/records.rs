@@ -1,0 +1,127 @@
+//! The records of user keys in the current database: lookup, expiry, replacement and removal.
+
+use bytes::Bytes;
+
+use super::Context;
+use crate::collection::Collection;
+use crate::layout::{encode_record, expiry_key, prefix_span, record_key};
+use crate::{Class, Deadline, Error, Kind, Result, Value};
+
+impl Context<'_> {
+    /// The record of a key. In apply, an expired one is removed.
+    pub fn lookup(&mut self, key: &[u8]) -> Result<Option<Value>> {
+        let Some(record) = self.get(&record_key(self.database, key))? else {
+            return Ok(None);
+        };
+        let value = Value::decode(record)?;
+        if value
+            .deadline
+            .is_some_and(|deadline| self.has_passed(deadline))
+        {
+            if self.environment.is_replicated {
+                self.housekeeping(|context| context.remove(key, &value))?;
+                self.notify(Class::Expired, "expired", key);
+            }
+            return Ok(None);
+        }
+        Ok(Some(value))
+    }
+
+    /// Handles a due entry of the expiry index whose key holds a live hash.
+    pub fn sweep(&mut self, key: &[u8]) -> Result<()> {
+        self.lookup(key).map(drop)
+    }
+
+    /// Deletes the rows that a collection has outside its record.
+    pub fn discard_elements(&mut self, key: &[u8], value: &Value) -> Result<()> {
+        match Collection::rows_of(self.database, key, value)? {
+            Some((prefix, count)) => self.delete_span(prefix_span(prefix), count),
+            None => Ok(()),
+        }
+    }
+
+    /// Like `lookup`, but another type is an error.
+    pub(crate) fn lookup_as(&mut self, key: &[u8], kind: Kind) -> Result<Option<Value>> {
+        match self.lookup(key)? {
+            Some(value) if value.kind != kind => Err(Error::wrong_type()),
+            found => Ok(found),
+        }
+    }
+
+    /// Replaces `old`, the result of a lookup, by a string.
+    pub(crate) fn set_string(
+        &mut self,
+        key: &[u8],
+        old: Option<&Value>,
+        text: &[u8],
+        deadline: Option<Deadline>,
+    ) -> Result<()> {
+        self.check_string_length(text.len() as u64)?;
+        if let Some(old) = old {
+            self.discard_elements(key, old)?;
+        }
+        self.write_record(key, old, Kind::String, text, deadline)
+    }
+
+    /// Refuses a string of this length, or returns the length.
+    pub(crate) fn check_string_length(&self, bytes: u64) -> Result<usize> {
+        let bytes_max = self.environment.value_bytes_max;
+        let bytes = usize::try_from(bytes)
+            .ok()
+            .filter(|bytes| *bytes <= bytes_max);
+        bytes.ok_or_else(|| {
+            Error::new(format!(
+                "ERR string exceeds maximum allowed size ({bytes_max} bytes)"
+            ))
+        })
+    }
+
+    /// Writes a record in place of `old`, whose rows stay. One that has already expired is removed
+    /// with its rows instead, because the sweep never visits the past.
+    pub(crate) fn write_record(
+        &mut self,
+        key: &[u8],
+        old: Option<&Value>,
+        kind: Kind,
+        body: &[u8],
+        deadline: Option<Deadline>,
+    ) -> Result<()> {
+        let bytes_max = self.environment.key_bytes_max;
+        if key.is_empty() || key.len() > bytes_max {
+            return Err(Error::Abort(
+                format!("ERR a key has 1 to {bytes_max} bytes").into(),
+            ));
+        }
+        let record = encode_record(kind, self.environment.revision, deadline, body);
+        if let Some(deadline) = deadline {
+            if self.has_passed(deadline) {
+                return self.remove(key, &Value::decode(record)?);
+            }
+            if old.and_then(|old| old.deadline) != Some(deadline) {
+                self.schedule_sweep(key, deadline)?;
+            }
+        }
+        if old.is_none() {
+            self.notify(Class::New, "new", key);
+        }
+        self.has_changed_data = true;
+        self.put(record_key(self.database, key), record)
+    }
+
+    /// Adds a future deadline to the expiry index.
+    pub(crate) fn schedule_sweep(&mut self, key: &[u8], deadline: Deadline) -> Result<()> {
+        self.put(expiry_key(deadline, self.database, key), Bytes::new())
+    }
+
+    /// Removes a key with its rows, without a notification.
+    pub(crate) fn remove(&mut self, key: &[u8], value: &Value) -> Result<()> {
+        self.discard_elements(key, value)?;
+        self.remove_record(key)
+    }
+
+    /// Removes a key that has no rows.
+    pub(crate) fn remove_record(&mut self, key: &[u8]) -> Result<()> {
+        self.has_changed_data = true;
+        self.delete(record_key(self.database, key))
+    }
+}

@@ -1,0 +1,90 @@
+//! Reads and writes of single rows and ranges, each charged to the budget.
+
+use bytes::Bytes;
+
+use super::Context;
+use crate::{Direction, Result, Row, Rows, Span};
+
+/// The work of one scanned row or one element of a reply, besides its bytes.
+pub(crate) const ROW_WORK: u64 = 64;
+/// The work of a point read or write, besides its bytes.
+const POINT_WORK: u64 = 256;
+/// The work of starting a scan or deleting a range.
+const SEEK_WORK: u64 = 1_024;
+/// A byte that enlarges the pending writes is also flushed and compacted.
+const NEW_BYTE_WORK: u64 = 3;
+/// Up to this many rows are deleted one by one, so that range tombstones stay few.
+const POINT_DELETES_MAX: u64 = 64;
+
+impl Context<'_> {
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        let value = self.overlay.get(self.store, key)?;
+        self.charge(POINT_WORK + (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64)?;
+        Ok(value)
+    }
+
+    /// The rows of `span`, which may be empty or crossed. The caller must stop at the first error,
+    /// so it must not use `skip`, `nth` or `count`.
+    pub(crate) fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        let step = |is_seek| self.charge(if is_seek { SEEK_WORK } else { ROW_WORK / 8 });
+        Box::new(
+            self.overlay
+                .scan(self.store, span, direction, step)
+                .map(|row| {
+                    let (key, value) = row?;
+                    self.charge(ROW_WORK + (key.len() + value.len()) as u64)?;
+                    Ok((key, value))
+                }),
+        )
+    }
+
+    /// The first row of a scan.
+    pub(crate) fn first(&self, span: Span, direction: Direction) -> Result<Option<Row>> {
+        self.scan(span, direction).next().transpose()
+    }
+
+    pub(crate) fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
+        self.set(key, Some(value))
+    }
+
+    pub(crate) fn delete(&mut self, key: Bytes) -> Result<()> {
+        self.set(key, None)
+    }
+
+    /// Deletes a range that holds about `count` rows.
+    pub(crate) fn delete_span(&mut self, span: Span, count: u64) -> Result<()> {
+        if count <= POINT_DELETES_MAX {
+            let rows = self
+                .scan(span.clone(), Direction::Forward)
+                .zip(0..=POINT_DELETES_MAX);
+            let keys = rows
+                .map(|(row, _)| Ok(row?.0))
+                .collect::<Result<Vec<_>>>()?;
+            if keys.len() as u64 <= POINT_DELETES_MAX {
+                return keys.into_iter().try_for_each(|key| self.delete(key));
+            }
+        }
+        self.charge(SEEK_WORK + (1 + NEW_BYTE_WORK) * (span.start.len() + span.end.len()) as u64)?;
+        self.needs_log = true;
+        self.overlay.delete_span(span);
+        Ok(())
+    }
+
+    fn set(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
+        /// The engine fails on a longer key, which would stop every replica.
+        const ROW_KEY_BYTES_MAX: usize = 128 << 10;
+        /// Above the largest argument, and below what a snapshot chunk or table block should hold.
+        const ROW_BYTES_MAX: usize = 16 << 20;
+        let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+        if key.len() >= ROW_KEY_BYTES_MAX || bytes > ROW_BYTES_MAX {
+            return Err(crate::Error::Abort(
+                "ERR a key, name or element is too long; nothing was changed".into(),
+            ));
+        }
+        self.needs_log = true;
+        let replaced = self.overlay.set(key, value);
+        self.charge(
+            POINT_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,
+        )
+    }
+}

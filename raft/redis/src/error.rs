@@ -1,0 +1,72 @@
+//! Why a command has no normal reply, and the error texts that several commands share.
+
+use bytes::Bytes;
+
+/// The result of a command or of one of its steps.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// Why a command has no normal reply.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// An error reply, starting with its code. Earlier writes stay, so handlers validate first.
+    #[error("{}", .0.escape_ascii())]
+    Reply(Bytes),
+    /// A limit was exceeded. The whole request is rolled back, and a script cannot catch this.
+    #[error("{}", .0.escape_ascii())]
+    Abort(Bytes),
+    /// Like `Abort`, for the work budget.
+    #[error("the work budget is exhausted")]
+    OverBudget,
+    /// The store could not be read. It keeps the cause.
+    #[error("the store cannot be read")]
+    Store,
+    /// The named part of the stored data is malformed. This stops the node.
+    #[error("malformed {0}")]
+    Corrupt(&'static str),
+}
+
+impl Error {
+    /// An error reply with a fixed text.
+    pub const fn of(text: &'static str) -> Self {
+        Self::Reply(Bytes::from_static(text.as_bytes()))
+    }
+
+    /// An error reply.
+    pub fn new(text: impl Into<Bytes>) -> Self {
+        Self::Reply(text.into())
+    }
+
+    /// An unknown or misplaced option.
+    pub const fn syntax() -> Self {
+        Self::of("ERR syntax error")
+    }
+
+    /// The key holds another type.
+    pub const fn wrong_type() -> Self {
+        Self::of("WRONGTYPE Operation against a key holding the wrong kind of value")
+    }
+
+    /// An argument or value is not an integer.
+    pub const fn not_integer() -> Self {
+        Self::of("ERR value is not an integer or out of range")
+    }
+
+    /// A wrong number of arguments.
+    pub fn arity(command: &str) -> Self {
+        Self::new(format!(
+            "ERR wrong number of arguments for '{command}' command"
+        ))
+    }
+
+    pub(crate) const fn not_float() -> Self {
+        Self::of("ERR value is not a valid float")
+    }
+
+    pub(crate) const fn no_such_key() -> Self {
+        Self::of("ERR no such key")
+    }
+
+    pub(crate) const fn out_of_memory() -> Self {
+        Self::of("OOM command not allowed when used memory > 'maxmemory'.")
+    }
+}

@@ -1,0 +1,55 @@
+//! What a request reports to each node's clients, besides its reply.
+
+use bytes::Bytes;
+
+use crate::{Settings, Value};
+
+/// An effect of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// A key was written or removed.
+    Changed {
+        /// The key's database.
+        database: u8,
+        /// The user key.
+        key: Bytes,
+        /// The new record.
+        value: Option<Value>,
+    },
+    /// A pub/sub message, from a script, a transaction or a keyspace notification.
+    Message {
+        /// Its channel.
+        channel: Bytes,
+        /// Its content.
+        payload: Bytes,
+        /// Whether it is for SSUBSCRIBE.
+        is_sharded: bool,
+    },
+    /// One or all databases were emptied.
+    Flushed {
+        /// Whether each removed key also has a `Changed` event.
+        lists_keys: bool,
+    },
+    /// The replicated settings have changed.
+    Configured(Settings),
+}
+
+/// A letter of `notify-keyspace-events`. The order is part of the format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names are those of the Redis manual")]
+pub enum Class {
+    Generic,
+    String,
+    List,
+    Set,
+    Hash,
+    SortedSet,
+    Expired,
+    Evicted,
+    Stream,
+    Module,
+    New,
+    Keyspace,
+    Keyevent,
+    Miss,
+}

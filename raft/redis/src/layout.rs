@@ -1,0 +1,246 @@
+//! The keys and record heads of the state, as specified in `docs/formats/redis.md`.
+
+use bytes::{Buf, BufMut, Bytes};
+
+use crate::{Error, Result, Span};
+
+/// The first byte of a record's key. The database and the user key follow.
+pub const RECORD: u8 = 0x01;
+/// The first byte of the key of a collection's row.
+pub const ELEMENT: u8 = 0x05;
+const EXPIRY_CLOCK: u8 = 0x02;
+const EXPIRY_DATE: u8 = 0x06;
+const GLOBAL: u8 = 0x07;
+
+/// Kind, flags, revision and deadline.
+const HEAD_BYTES: usize = 18;
+const FLAG_DATE: u8 = 1;
+
+/// The type of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// A plain value, also a bitmap or a `HyperLogLog`.
+    String = 1,
+    /// Fields with values.
+    Hash = 2,
+    /// A sequence.
+    List = 3,
+    /// Distinct members.
+    Set = 4,
+    /// Distinct members with scores.
+    SortedSet = 5,
+    /// A log of entries, with consumer groups.
+    Stream = 6,
+}
+
+impl Kind {
+    /// The kind of a number in the formats.
+    pub fn from_number(number: u8) -> Option<Self> {
+        let all = [
+            Self::String,
+            Self::Hash,
+            Self::List,
+            Self::Set,
+            Self::SortedSet,
+            Self::Stream,
+        ];
+        all.get(usize::from(number).checked_sub(1)?).copied()
+    }
+
+    /// The name that TYPE returns.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::String => "string",
+            Self::Hash => "hash",
+            Self::List => "list",
+            Self::Set => "set",
+            Self::SortedSet => "zset",
+            Self::Stream => "stream",
+        }
+    }
+}
+
+/// When a key expires, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deadline {
+    /// On the replicated clock, for a relative TTL.
+    Clock(u64),
+    /// In Unix time, for an absolute one.
+    Date(u64),
+}
+
+/// The record of a user key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Value {
+    /// Its type.
+    pub kind: Kind,
+    /// When it was last written.
+    pub revision: u64,
+    /// When it expires.
+    pub deadline: Option<Deadline>,
+    /// The string, or the encoded collection.
+    pub body: Bytes,
+}
+
+impl Value {
+    /// Reads a record.
+    pub fn decode(mut bytes: Bytes) -> Result<Self> {
+        if bytes.len() < HEAD_BYTES {
+            return Err(Error::Corrupt("record"));
+        }
+        let kind = Kind::from_number(bytes.get_u8()).ok_or(Error::Corrupt("record kind"))?;
+        let (flags, revision) = (bytes.get_u8(), bytes.get_u64());
+        let deadline = match (flags, bytes.get_u64()) {
+            (0, 0) => None,
+            (0, clock) => Some(Deadline::Clock(clock)),
+            (FLAG_DATE, date) => Some(Deadline::Date(date)),
+            _ => return Err(Error::Corrupt("record flags")),
+        };
+        Ok(Self {
+            kind,
+            revision,
+            deadline,
+            body: bytes,
+        })
+    }
+}
+
+pub(crate) fn encode_record(
+    kind: Kind,
+    revision: u64,
+    deadline: Option<Deadline>,
+    body: &[u8],
+) -> Bytes {
+    let (flags, millis) = match deadline {
+        None => (0, 0),
+        Some(Deadline::Clock(clock)) => (0, clock),
+        Some(Deadline::Date(date)) => (FLAG_DATE, date),
+    };
+    join(&[
+        &[kind as u8, flags],
+        &revision.to_be_bytes(),
+        &millis.to_be_bytes(),
+        body,
+    ])
+}
+
+/// The tables of rows that belong to no user key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Global {
+    Settings = 0,
+    /// The last result of TIME.
+    Time = 1,
+    /// Cursors of SCAN within scripts and transactions.
+    Cursor = 2,
+    Script = 3,
+    Function = 4,
+}
+
+impl Global {
+    pub(crate) fn key(self, rest: &[u8]) -> Bytes {
+        join(&[&[GLOBAL, self as u8], rest])
+    }
+}
+
+/// The key of a user key's record.
+pub fn record_key(database: u8, key: &[u8]) -> Bytes {
+    join(&[&[RECORD, database], key])
+}
+
+pub(crate) fn expiry_key(deadline: Deadline, database: u8, key: &[u8]) -> Bytes {
+    let (kind, millis) = match deadline {
+        Deadline::Clock(clock) => (EXPIRY_CLOCK, clock),
+        Deadline::Date(date) => (EXPIRY_DATE, date),
+    };
+    join(&[&[kind], &millis.to_be_bytes(), &[database], key])
+}
+
+/// The common prefix of a collection's rows. The escaping keeps the order of user keys.
+pub fn element_prefix(database: u8, key: &[u8], id: u64) -> Bytes {
+    let mut out = Vec::with_capacity(key.len() + 12);
+    out.put_slice(&[ELEMENT, database]);
+    for byte in key {
+        out.push(*byte);
+        if *byte == 0 {
+            out.push(0xFF);
+        }
+    }
+    out.put_slice(&[0, 1]);
+    out.put_u64(id);
+    out.into()
+}
+
+/// The database, user key and id at the start of a row's key.
+pub fn owner_of(row: &[u8]) -> Option<(u8, Bytes, u64)> {
+    let [ELEMENT, database, rest @ ..] = row else {
+        return None;
+    };
+    let (mut rest, mut key) = (rest, Vec::new());
+    loop {
+        match rest {
+            [0, 1, id @ ..] => {
+                return Some((
+                    *database,
+                    key.into(),
+                    u64::from_be_bytes(*id.first_chunk()?),
+                ));
+            }
+            [byte @ 0, 0xFF, tail @ ..] | [byte @ 1..=0xFF, tail @ ..] => {
+                key.push(*byte);
+                rest = tail;
+            }
+            _ => return None,
+        }
+    }
+}
+
+/// All keys that start with `prefix`, whose first byte is below 0xFF.
+pub fn prefix_span(prefix: Bytes) -> Span {
+    let end = kelp_wire::key_after_prefix(&prefix).expect("the first byte is below 0xFF");
+    prefix..end
+}
+
+pub(crate) fn join(parts: &[&[u8]]) -> Bytes {
+    parts.concat().into()
+}
+
+/// Appends a LEB128 number.
+pub(crate) fn put_varint(out: &mut impl BufMut, mut number: u64) {
+    while number >= 0x80 {
+        out.put_u8(number.to_le_bytes()[0] | 0x80);
+        number >>= 7;
+    }
+    out.put_u8(number.to_le_bytes()[0]);
+}
+
+pub(crate) fn take_varint(bytes: &mut Bytes) -> Result<u64> {
+    let mut number = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = bytes.try_get_u8()?;
+        number |= u64::from(byte & 0x7F) << shift;
+        if byte < 0x80 {
+            return Ok(number);
+        }
+    }
+    Err(Error::Corrupt("number"))
+}
+
+/// Appends bytes with their length.
+pub(crate) fn put_sized(out: &mut impl BufMut, bytes: &[u8]) {
+    put_varint(out, bytes.len() as u64);
+    out.put_slice(bytes);
+}
+
+pub(crate) fn take_sized(bytes: &mut Bytes) -> Result<Bytes> {
+    match usize::try_from(take_varint(bytes)?) {
+        Ok(length) if length <= bytes.len() => Ok(bytes.split_to(length)),
+        _ => Err(Error::Corrupt("length")),
+    }
+}
+
+/// Only for stored data: a client's malformed input must become an error reply instead.
+impl From<bytes::TryGetError> for Error {
+    fn from(_: bytes::TryGetError) -> Self {
+        Self::Corrupt("row")
+    }
+}

@@ -1,0 +1,56 @@
+//! The Redis commands, as pure functions over an ordered store.
+//!
+//! ```text
+//! Request --> Context::execute --> table --> handler --> Reply, Events
+//!                   |
+//!                Overlay (pending writes) --> Store (read only)
+//! ```
+//!
+//! The applier runs a write on the replicated state and then stores the overlay. A node runs a read
+//! with the same code on a read view, and drops the overlay. The layout is specified in
+//! `docs/formats/redis.md`.
+//!
+//! Invariants:
+//! - A result depends only on the request, the [`Environment`] and the store's contents. There is no
+//!   clock, socket, thread or hash map order here.
+//! - Writes, replies and work charges are part of the log format. Changing one of them needs a new
+//!   feature version.
+//! - All work is charged to a budget, which bounds time and memory.
+
+pub mod arguments;
+mod collection;
+mod connection;
+mod context;
+mod error;
+mod event;
+mod glob;
+mod keys;
+pub mod layout;
+mod number;
+mod overlay;
+pub mod rdb;
+mod reply;
+mod request;
+mod script;
+mod server;
+pub mod settings;
+mod sort;
+mod store;
+pub mod table;
+#[cfg(test)]
+mod testing;
+mod types;
+
+pub use context::{Blocked, Context, Environment, Outcome, WORK_MAX};
+pub use error::{Error, Result};
+pub use event::{Class, Event};
+pub use glob::Glob;
+pub use layout::{Deadline, Kind, Value};
+pub use overlay::{Overlay, Write};
+pub use reply::Reply;
+pub use request::{Request, Watch};
+pub use settings::Settings;
+pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
+
+/// Databases to choose from, as in Redis.
+pub const DATABASE_COUNT: u8 = 16;

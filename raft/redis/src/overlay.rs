@@ -1,0 +1,283 @@
+//! Pending writes on top of a store, with rollback of the running request.
+//!
+//! A key that several requests change is written once.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+
+use bytes::Bytes;
+
+use crate::{Direction, Result, Rows, Span, Store};
+
+/// One write to the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Write {
+    /// Sets a key.
+    Put(Bytes, Bytes),
+    /// Deletes a key.
+    Delete(Bytes),
+    /// Deletes a range of keys.
+    DeleteSpan(Span),
+}
+
+/// Pending writes.
+///
+/// Invariants:
+/// - Deleted spans do not overlap.
+/// - A point within a deleted span is newer than the span.
+#[derive(Debug, Default)]
+pub struct Overlay {
+    points: BTreeMap<Bytes, Point>,
+    /// Start to end.
+    spans: BTreeMap<Bytes, Bytes>,
+    /// The number of the running request.
+    request: u64,
+    /// What the running request replaced, oldest first.
+    undo_points: Vec<(Bytes, Option<Point>)>,
+    undo_spans: Vec<(Bytes, Option<Bytes>)>,
+}
+
+#[derive(Debug)]
+struct Point {
+    value: Option<Bytes>,
+    request: u64,
+}
+
+impl Overlay {
+    /// Whether nothing is pending.
+    pub fn is_empty(&self) -> bool {
+        self.points.is_empty() && self.spans.is_empty()
+    }
+
+    /// Takes the writes, in an order in which they can be stored.
+    pub fn drain(&mut self) -> impl Iterator<Item = Write> + use<> {
+        self.begin();
+        let spans = std::mem::take(&mut self.spans).into_iter();
+        let points = std::mem::take(&mut self.points)
+            .into_iter()
+            .map(|(key, point)| match point.value {
+                Some(value) => Write::Put(key, value),
+                None => Write::Delete(key),
+            });
+        spans
+            .map(|(start, end)| Write::DeleteSpan(start..end))
+            .chain(points)
+    }
+
+    /// Starts a request. Earlier writes can no longer be rolled back.
+    pub fn begin(&mut self) {
+        self.request += 1;
+        self.undo_points.clear();
+        self.undo_spans.clear();
+    }
+
+    /// Undoes the writes of the running request.
+    pub fn roll_back(&mut self) {
+        undo(&mut self.points, &mut self.undo_points);
+        undo(&mut self.spans, &mut self.undo_spans);
+    }
+
+    /// Sets or deletes a key. Returns the length of the pending value that this replaces.
+    pub fn set(&mut self, key: Bytes, value: Option<Bytes>) -> usize {
+        let request = self.request;
+        let old = self.points.insert(key.clone(), Point { value, request });
+        let replaced = old
+            .as_ref()
+            .and_then(|old| old.value.as_ref())
+            .map_or(0, Bytes::len);
+        if old.as_ref().is_none_or(|old| old.request != request) {
+            self.undo_points.push((key, old));
+        }
+        replaced
+    }
+
+    /// Deletes a range of keys.
+    pub fn delete_span(&mut self, mut span: Span) {
+        if span.is_empty() {
+            return;
+        }
+        let covered = self.points.extract_if(span.clone(), |_, _| true);
+        self.undo_points
+            .extend(covered.map(|(key, old)| (key, Some(old))));
+        if let Some((start, _)) = self.span_around(&span.start) {
+            span.start = start.clone();
+        }
+        for (start, end) in self.spans.extract_if(span.clone(), |_, _| true) {
+            span.end = span.end.max(end.clone());
+            self.undo_spans.push((start, Some(end)));
+        }
+        self.undo_spans.push((span.start.clone(), None));
+        self.spans.insert(span.start, span.end);
+    }
+
+    /// The value of `key` in `store` after the pending writes.
+    pub fn get(&self, store: &dyn Store, key: &[u8]) -> Result<Option<Bytes>> {
+        match self.points.get(key) {
+            Some(point) => Ok(point.value.clone()),
+            None if self.span_around(key).is_some() => Ok(None),
+            None => store.get(key),
+        }
+    }
+
+    /// The rows of `store` after the pending writes. `step` is called for each seek in the store
+    /// (with true) and for each pending delete that is passed (with false); its error ends the scan.
+    pub fn scan<'a>(
+        &'a self,
+        store: &'a dyn Store,
+        span: Span,
+        direction: Direction,
+        step: impl Fn(bool) -> Result<()> + Copy + 'a,
+    ) -> Rows<'a> {
+        if span.is_empty() {
+            return Box::new(std::iter::empty());
+        }
+        let mut pending = direction.order(self.points.range(span.clone())).peekable();
+        let mut rest = span;
+        let gaps = std::iter::from_fn(move || self.next_gap(&mut rest, direction));
+        let stored = gaps.flat_map(move |gap| -> Rows<'a> {
+            match step(true) {
+                Ok(()) if !gap.is_empty() => store.scan(gap, direction),
+                other => Box::new(other.err().map(Err).into_iter()),
+            }
+        });
+        let mut stored = stored.peekable();
+        Box::new(std::iter::from_fn(move || {
+            loop {
+                let order = match (stored.peek(), pending.peek(), direction) {
+                    (Some(Ok((old, _))), Some((new, _)), Direction::Forward) => old.cmp(new),
+                    (Some(Ok((old, _))), Some((new, _)), Direction::Reverse) => (*new).cmp(old),
+                    (None, Some(_), _) => Ordering::Greater,
+                    _ => Ordering::Less,
+                };
+                match order {
+                    Ordering::Less => return stored.next(),
+                    Ordering::Equal => drop(stored.next()),
+                    Ordering::Greater => {}
+                }
+                let (key, point) = pending.next()?;
+                if let Some(value) = &point.value {
+                    return Some(Ok((key.clone(), value.clone())));
+                }
+                if let Err(error) = step(false) {
+                    return Some(Err(error));
+                }
+            }
+        }))
+    }
+
+    /// The keys that the running request has set or deleted, with their values now.
+    pub(crate) fn written(&self, first_byte: u8) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
+        let keys = self
+            .undo_points
+            .iter()
+            .filter(move |(key, _)| key.first() == Some(&first_byte));
+        keys.filter_map(|(key, _)| Some((key, self.points.get(key)?.value.as_ref())))
+    }
+
+    fn span_around(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
+        let before = self
+            .spans
+            .range::<[u8], _>((Unbounded, Included(key)))
+            .next_back();
+        before.filter(|(_, end)| key < &end[..])
+    }
+
+    /// Takes the part of `rest` up to the next deleted span, and drops that span. It may be empty.
+    fn next_gap(&self, rest: &mut Span, direction: Direction) -> Option<Span> {
+        if rest.is_empty() {
+            return None;
+        }
+        let deleted = match direction {
+            Direction::Forward => self.span_around(&rest.start).or_else(|| {
+                self.spans
+                    .range::<Bytes, _>((Included(&rest.start), Excluded(&rest.end)))
+                    .next()
+            }),
+            Direction::Reverse => self
+                .spans
+                .range::<Bytes, _>(..&rest.end)
+                .next_back()
+                .filter(|(_, end)| **end > rest.start),
+        };
+        Some(match (deleted, direction) {
+            (None, _) => std::mem::take(rest),
+            (Some((start, end)), Direction::Forward) => {
+                std::mem::replace(&mut rest.start, end.clone())..start.clone()
+            }
+            (Some((start, end)), Direction::Reverse) => {
+                end.clone()..std::mem::replace(&mut rest.end, start.clone())
+            }
+        })
+    }
+}
+
+fn undo<T>(map: &mut BTreeMap<Bytes, T>, replaced: &mut Vec<(Bytes, Option<T>)>) {
+    for (key, old) in replaced.drain(..).rev() {
+        match old {
+            Some(old) => map.insert(key, old),
+            None => map.remove(&key),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::MemoryStore;
+    use crate::testing::Random;
+
+    #[test]
+    fn reads_rollbacks_and_commits_agree_with_a_map() {
+        let mut random = Random::new(1);
+        let (mut store, mut overlay) = (MemoryStore::default(), Overlay::default());
+        let (mut model, mut saved) = (BTreeMap::new(), BTreeMap::new());
+        for step in 0..20_000 {
+            let [key, end, from, to] = [(); 4].map(|()| Bytes::from(random.below(30).to_string()));
+            match random.below(20) {
+                0 => {
+                    store.commit(&mut overlay);
+                    assert_eq!(store.rows, model);
+                    saved.clone_from(&model);
+                }
+                1 | 2 => {
+                    overlay.begin();
+                    saved.clone_from(&model);
+                }
+                3 => {
+                    overlay.roll_back();
+                    model.clone_from(&saved);
+                }
+                4..8 => {
+                    model.retain(|found, _| !(&key..&end).contains(&found));
+                    overlay.delete_span(key..end);
+                }
+                8 | 9 => {
+                    model.remove(&key);
+                    overlay.set(key, None);
+                }
+                _ => {
+                    model.insert(key.clone(), Bytes::from(step.to_string()));
+                    overlay.set(key, Some(step.to_string().into()));
+                }
+            }
+            assert_eq!(overlay.get(&store, &from), Ok(model.get(&from).cloned()));
+            let (span, direction) = (
+                from..to,
+                random.pick(&[Direction::Forward, Direction::Reverse]),
+            );
+            let expected = direction.order(
+                model
+                    .clone()
+                    .into_iter()
+                    .filter(|(key, _)| span.contains(key)),
+            );
+            assert!(
+                overlay
+                    .scan(&store, span.clone(), direction, |_| Ok(()))
+                    .eq(expected.map(Ok)),
+                "step {step}"
+            );
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Replies, and their encoding in RESP2 and RESP3.
+
+use std::fmt::Write;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kelp_wire::{RespEncoder, RespVersion};
+
+use crate::number::{format_float, parse_integer};
+
+/// The deepest nesting that is decoded: more than a script can return.
+const DEPTH_MAX: usize = 256;
+
+/// A RESP3 value. For RESP2 it is converted as Redis does.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Reply {
+    /// A status such as `OK`.
+    Simple(Bytes),
+    /// An error: code and text.
+    Error(Bytes),
+    /// An integer.
+    Integer(i64),
+    /// A string.
+    Bulk(Bytes),
+    /// A missing string.
+    Null,
+    /// A missing array.
+    NullArray,
+    /// A sequence.
+    Array(Vec<Reply>),
+    /// Distinct values.
+    Set(Vec<Reply>),
+    /// Keys and values in turn.
+    Map(Vec<Reply>),
+    /// A message that answers no command.
+    Push(Vec<Reply>),
+    /// A floating-point number.
+    Double(f64),
+    /// True or false.
+    Boolean(bool),
+    /// The digits of an integer of any size.
+    BigNumber(Bytes),
+    /// A text with its format, such as `txt`.
+    Verbatim([u8; 3], Bytes),
+}
+
+impl Reply {
+    /// `OK`.
+    pub const fn ok() -> Self {
+        Self::simple("OK")
+    }
+
+    /// A fixed status.
+    pub const fn simple(text: &'static str) -> Self {
+        Self::Simple(Bytes::from_static(text.as_bytes()))
+    }
+
+    /// A string.
+    pub fn bulk(bytes: impl Into<Bytes>) -> Self {
+        Self::Bulk(bytes.into())
+    }
+
+    /// A plain text for people.
+    pub fn text(text: impl Into<Bytes>) -> Self {
+        Self::Verbatim(*b"txt", text.into())
+    }
+
+    /// A count, or a boolean as 0 or 1.
+    pub fn count(count: impl TryInto<i64>) -> Self {
+        Self::Integer(count.try_into().unwrap_or(i64::MAX))
+    }
+
+    /// A string or null.
+    pub fn optional(bytes: Option<Bytes>) -> Self {
+        bytes.map_or(Self::Null, Self::Bulk)
+    }
+
+    /// An array of strings.
+    pub fn bulks(items: impl IntoIterator<Item = Bytes>) -> Self {
+        Self::Array(items.into_iter().map(Self::Bulk).collect())
+    }
+
+    /// A map with fixed keys.
+    pub fn fields(fields: impl IntoIterator<Item = (&'static str, Self)>) -> Self {
+        Self::Map(
+            fields
+                .into_iter()
+                .flat_map(|(name, value)| [Self::bulk(name), value])
+                .collect(),
+        )
+    }
+
+    /// Pairs, which are flat in RESP2 and nested in RESP3.
+    pub fn pairs(pairs: impl IntoIterator<Item = [Self; 2]>, version: RespVersion) -> Self {
+        Self::Array(match version {
+            RespVersion::V2 => pairs.into_iter().flatten().collect(),
+            RespVersion::V3 => pairs
+                .into_iter()
+                .map(|pair| Self::Array(pair.into()))
+                .collect(),
+        })
+    }
+
+    /// About the length of the encoding.
+    pub fn bytes(&self) -> usize {
+        8 + match self {
+            Self::Simple(text)
+            | Self::Error(text)
+            | Self::Bulk(text)
+            | Self::BigNumber(text)
+            | Self::Verbatim(_, text) => text.len(),
+            Self::Array(items) | Self::Set(items) | Self::Map(items) | Self::Push(items) => {
+                items.iter().map(Self::bytes).sum()
+            }
+            _ => 8,
+        }
+    }
+
+    /// The encoding.
+    pub fn encode(&self, version: RespVersion) -> BytesMut {
+        let mut out = BytesMut::with_capacity(self.bytes() + 16);
+        self.encode_into(version, &mut out);
+        out
+    }
+
+    /// Appends the encoding. Line ends within a status or an error become spaces.
+    pub fn encode_into(&self, version: RespVersion, out: &mut BytesMut) {
+        let is_v3 = version == RespVersion::V3;
+        let mut encoder = RespEncoder::new(out, version);
+        match self {
+            Self::Simple(text) => line(b'+', text, out),
+            Self::Error(text) => line(b'-', text, out),
+            Self::Integer(number) => encoder.integer(*number),
+            Self::NullArray if !is_v3 => line(b'*', b"-1", out),
+            Self::Null | Self::NullArray => encoder.null(),
+            Self::Double(number) if is_v3 => line(b',', format_float(*number).as_bytes(), out),
+            Self::Double(number) => encoder.bulk(format_float(*number).as_bytes()),
+            Self::Boolean(value) if is_v3 => line(b'#', if *value { b"t" } else { b"f" }, out),
+            Self::Boolean(value) => encoder.integer(i64::from(*value)),
+            Self::BigNumber(digits) if is_v3 => line(b'(', digits, out),
+            Self::Verbatim(format, text) if is_v3 => {
+                write!(out, "={}\r\n", text.len() + 4).expect("a buffer takes all writes");
+                for part in [&format[..], b":", text, b"\r\n"] {
+                    out.put_slice(part);
+                }
+            }
+            Self::Bulk(text) | Self::BigNumber(text) | Self::Verbatim(_, text) => {
+                encoder.bulk(text);
+            }
+            Self::Array(items) | Self::Set(items) | Self::Map(items) | Self::Push(items) => {
+                match self {
+                    Self::Set(_) => encoder.set(items.len()),
+                    Self::Map(_) => encoder.map(items.len() / 2),
+                    Self::Push(_) if is_v3 => line(b'>', items.len().to_string().as_bytes(), out),
+                    _ => encoder.array(items.len()),
+                }
+                for item in items {
+                    item.encode_into(version, out);
+                }
+            }
+        }
+    }
+
+    /// Takes one reply from the front of `input`; `None` if it is incomplete or malformed.
+    pub fn decode(input: &mut Bytes) -> Option<Self> {
+        Self::decode_nested(input, DEPTH_MAX)
+    }
+
+    fn decode_nested(input: &mut Bytes, depth: usize) -> Option<Self> {
+        let mark = input.try_get_u8().ok()?;
+        let line = input.split_to(input.windows(2).position(|pair| pair == b"\r\n")?);
+        input.advance(2);
+        let length = parse_integer(&line).and_then(|length| usize::try_from(length).ok());
+        let mut items = |each: usize| {
+            let count = length?.checked_mul(each)?;
+            (0..count)
+                .map(|_| Self::decode_nested(input, depth.checked_sub(1)?))
+                .collect::<Option<_>>()
+        };
+        Some(match (mark, &line[..]) {
+            (b'+', _) => Self::Simple(line),
+            (b'-', _) => Self::Error(line),
+            (b'(', _) => Self::BigNumber(line),
+            (b':', _) => Self::Integer(parse_integer(&line)?),
+            (b',', _) => Self::Double(str::from_utf8(&line).ok()?.parse().ok()?),
+            (b'#', b"t" | b"f") => Self::Boolean(line == "t"),
+            (b'_', b"") | (b'$', b"-1") => Self::Null,
+            (b'*', b"-1") => Self::NullArray,
+            (b'*', _) => Self::Array(items(1)?),
+            (b'~', _) => Self::Set(items(1)?),
+            (b'>', _) => Self::Push(items(1)?),
+            (b'%', _) => Self::Map(items(2)?),
+            (b'$' | b'=', _) if input.get(length?..)?.starts_with(b"\r\n") => {
+                let text = input.split_to(length?);
+                input.advance(2);
+                match (mark, &text[..]) {
+                    (b'$', _) => Self::Bulk(text),
+                    (_, [_, _, _, b':', ..]) => {
+                        Self::Verbatim(*text.first_chunk()?, text.slice(4..))
+                    }
+                    _ => return None,
+                }
+            }
+            _ => return None,
+        })
+    }
+}
+
+fn line(mark: u8, text: &[u8], out: &mut BytesMut) {
+    out.put_u8(mark);
+    out.extend(text.iter().map(|byte| {
+        if matches!(byte, b'\r' | b'\n') {
+            b' '
+        } else {
+            *byte
+        }
+    }));
+    out.put_slice(b"\r\n");
+}

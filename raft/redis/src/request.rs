@@ -1,0 +1,123 @@
+//! A command or a transaction, and its encoding in the log (`docs/formats/entry.md`).
+
+use bytes::{Buf, BufMut, Bytes};
+use kelp_wire::RespVersion;
+
+use crate::layout::{put_sized, put_varint, take_sized, take_varint};
+use crate::{Error, Result};
+
+const FLAG_RESP3: u8 = 1;
+const FLAG_TRANSACTION: u8 = 2;
+const FLAG_DISK_FULL: u8 = 4;
+
+/// What is executed atomically. Invariant: only a transaction has other than one command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    /// The protocol of the reply.
+    pub version: RespVersion,
+    /// Whether the reply is an array with the reply of each command.
+    pub is_transaction: bool,
+    /// Whether commands that add data are refused.
+    pub is_disk_full: bool,
+    /// Nothing is executed unless these keys are unchanged.
+    pub watches: Vec<Watch>,
+    /// The commands, each with its name first.
+    pub commands: Vec<Vec<Bytes>>,
+}
+
+/// A watched key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watch {
+    /// Its database.
+    pub database: u8,
+    /// The user key.
+    pub key: Bytes,
+    /// Its revision; 0 if it is absent.
+    pub revision: u64,
+}
+
+impl Request {
+    /// A single command.
+    pub fn command(arguments: Vec<Bytes>, version: RespVersion) -> Self {
+        Self {
+            version,
+            is_transaction: false,
+            is_disk_full: false,
+            watches: Vec::new(),
+            commands: vec![arguments],
+        }
+    }
+
+    /// The body of a log command.
+    pub fn encode(&self) -> Bytes {
+        let bytes: usize = self
+            .commands
+            .iter()
+            .flatten()
+            .map(|argument| argument.len() + 4)
+            .sum();
+        let mut out = Vec::with_capacity(bytes + 8);
+        let flags = [
+            (self.version == RespVersion::V3, FLAG_RESP3),
+            (self.is_transaction, FLAG_TRANSACTION),
+            (self.is_disk_full, FLAG_DISK_FULL),
+        ];
+        out.put_u8(
+            flags
+                .iter()
+                .map(|(is_set, flag)| u8::from(*is_set) * flag)
+                .sum(),
+        );
+        put_varint(&mut out, self.watches.len() as u64);
+        for watch in &self.watches {
+            out.put_u8(watch.database);
+            put_sized(&mut out, &watch.key);
+            out.put_u64(watch.revision);
+        }
+        for command in &self.commands {
+            put_varint(&mut out, command.len() as u64);
+            for argument in command {
+                put_sized(&mut out, argument);
+            }
+        }
+        out.into()
+    }
+
+    /// Reads the body of a log command. Arguments share its memory.
+    pub fn decode(mut body: Bytes) -> Result<Self> {
+        let flags = body.try_get_u8()?;
+        let watches = (0..take_varint(&mut body)?).map(|_| {
+            Ok(Watch {
+                database: body.try_get_u8()?,
+                key: take_sized(&mut body)?,
+                revision: body.try_get_u64()?,
+            })
+        });
+        let watches = watches.collect::<Result<_>>()?;
+        let mut commands = Vec::with_capacity(1);
+        while !body.is_empty() {
+            let arguments = (0..take_varint(&mut body)?).map(|_| take_sized(&mut body));
+            commands.push(arguments.collect::<Result<Vec<_>>>()?);
+        }
+        let is_transaction = flags & FLAG_TRANSACTION != 0;
+        let has_unknown_flag = flags & !(FLAG_RESP3 | FLAG_TRANSACTION | FLAG_DISK_FULL) != 0;
+        if has_unknown_flag
+            || commands.iter().any(Vec::is_empty)
+            || !(is_transaction || commands.len() == 1)
+        {
+            return Err(Error::Corrupt("request"));
+        }
+        let version = if flags & FLAG_RESP3 == 0 {
+            RespVersion::V2
+        } else {
+            RespVersion::V3
+        };
+        Ok(Self {
+            version,
+            is_transaction,
+            is_disk_full: flags & FLAG_DISK_FULL != 0,
+            watches,
+            commands,
+        })
+    }
+}

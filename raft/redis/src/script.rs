@@ -1,0 +1,7 @@
+//! Commands of the group scripting.
+
+use crate::table::commands;
+
+commands! {
+    "scripting":
+}

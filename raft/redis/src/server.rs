@@ -1,0 +1,7 @@
+//! Commands of the group server.
+
+use crate::table::commands;
+
+commands! {
+    "server":
+}

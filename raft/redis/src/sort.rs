@@ -1,0 +1,7 @@
+//! Commands of the group generic.
+
+use crate::table::commands;
+
+commands! {
+    "generic":
+}

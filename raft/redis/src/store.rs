@@ -1,0 +1,84 @@
+//! The ordered map that commands read.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::{Overlay, Result, Write};
+
+/// A key and its value.
+pub type Row = (Bytes, Bytes);
+
+/// Rows in key order or its reverse.
+pub type Rows<'a> = Box<dyn Iterator<Item = Result<Row>> + 'a>;
+
+/// A half-open range of keys.
+pub type Span = Range<Bytes>;
+
+/// The order of a scan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// Ascending.
+    Forward,
+    /// Descending.
+    Reverse,
+}
+
+impl Direction {
+    pub(crate) fn order<'a, T>(
+        self,
+        ascending: impl DoubleEndedIterator<Item = T> + 'a,
+    ) -> Box<dyn Iterator<Item = T> + 'a> {
+        match self {
+            Self::Forward => Box::new(ascending),
+            Self::Reverse => Box::new(ascending.rev()),
+        }
+    }
+}
+
+/// A state that does not change while a request runs. Its only error is `Error::Store`.
+pub trait Store {
+    /// The value of `key`.
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>>;
+
+    /// The rows of `span`, which is not empty.
+    fn scan(&self, span: Span, direction: Direction) -> Rows<'_>;
+}
+
+/// A store in memory, for tests and models.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemoryStore {
+    /// All rows.
+    pub rows: BTreeMap<Bytes, Bytes>,
+}
+
+impl MemoryStore {
+    /// Moves the writes of `overlay` into the store and returns their number.
+    pub fn commit(&mut self, overlay: &mut Overlay) -> usize {
+        let mut count = 0;
+        for write in overlay.drain() {
+            count += 1;
+            match write {
+                Write::Put(key, value) => drop(self.rows.insert(key, value)),
+                Write::Delete(key) => drop(self.rows.remove(&key)),
+                Write::DeleteSpan(span) => self.rows.extract_if(span, |_, _| true).for_each(drop),
+            }
+        }
+        count
+    }
+}
+
+impl Store for MemoryStore {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        Ok(self.rows.get(key).cloned())
+    }
+
+    fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        direction.order(
+            self.rows
+                .range(span)
+                .map(|(key, value)| Ok((key.clone(), value.clone()))),
+        )
+    }
+}

@@ -1,0 +1,289 @@
+//! The command table. Parsing, dispatch, COMMAND, metrics and the manual's list come from it.
+//!
+//! Each module lists its rows with `commands!`. A subcommand is a row named `parent|child`.
+
+use std::fmt::Write;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+
+use crate::arguments::{SHOWN_BYTES_MAX, shown};
+use crate::number::parse_integer;
+use crate::{Context, Error, Reply, Result, connection, keys, rdb, script, server, sort, types};
+
+const PARTS: &[&[Spec]] = &[
+    connection::COMMANDS,
+    keys::COMMANDS,
+    rdb::COMMANDS,
+    script::COMMANDS,
+    server::COMMANDS,
+    sort::COMMANDS,
+    types::bitmap::COMMANDS,
+    types::geo::COMMANDS,
+    types::hash::COMMANDS,
+    types::hyperloglog::COMMANDS,
+    types::list::COMMANDS,
+    types::set::COMMANDS,
+    types::sorted_set::COMMANDS,
+    types::stream::COMMANDS,
+    types::string::COMMANDS,
+];
+
+/// One row of the table.
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    /// The position in [`all`].
+    pub index: usize,
+    /// The name in lower case.
+    pub name: &'static str,
+    /// The number of arguments, including the name. A negative number is a minimum.
+    pub arity: i64,
+    /// Its properties.
+    pub flags: &'static [Flag],
+    /// Where its keys are.
+    pub keys: Keys,
+    /// Its group in the manual.
+    pub group: &'static str,
+    /// The Redis version that introduced it.
+    pub since: &'static str,
+    /// What it does.
+    pub summary: &'static str,
+    /// What executes it.
+    pub handler: Handler,
+}
+
+/// What executes a command.
+#[derive(Clone, Copy, Debug)]
+pub enum Handler {
+    /// A function of the state. It receives the name and the arguments.
+    Data(fn(&mut Context<'_>, &[Bytes]) -> Result<Reply>),
+    /// The node that holds the connection.
+    Node,
+    /// One of its subcommands.
+    Container,
+}
+
+/// A property of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flag {
+    /// It may change keys, so it goes through the log.
+    Write,
+    /// It reads keys and changes none.
+    ReadOnly,
+    /// It may add data, and is refused when the store is full.
+    DenyOom,
+    /// It is for operators.
+    Admin,
+    /// It belongs to pub/sub.
+    PubSub,
+    /// A script may not call it.
+    NoScript,
+    /// It may wait for a key.
+    Blocking,
+    /// It needs no state, so it works without a leader.
+    Loading,
+    /// Its cost does not depend on the size of a collection.
+    Fast,
+    /// It needs no login.
+    NoAuth,
+    /// It is tried on a read view, and goes through the log only if it writes there.
+    MayWrite,
+    /// It is in the ACL category of this name.
+    Dangerous,
+    /// Only nodes send it. Clients and scripts do not see it.
+    Internal,
+}
+
+/// Where a command's keys are. Position 0 is its name.
+#[derive(Clone, Copy, Debug)]
+pub enum Keys {
+    /// It has none.
+    NoKey,
+    /// At position 1.
+    OneKey,
+    /// First, last (from the end if negative) and step.
+    Range(usize, isize, usize),
+    /// Their number is at this position, and they follow it.
+    Counted(usize),
+    /// A destination at position 1, then like `Counted(2)`.
+    StoreCounted,
+    /// A function finds their positions.
+    Found(fn(&[Bytes]) -> Vec<usize>),
+}
+
+/// Defines `COMMANDS`: the group, then rows such as
+/// `"get" 2 [ReadOnly Fast] OneKey, Data(get), "1.0.0" "Returns the value of a key.";`.
+macro_rules! commands {
+    ($group:literal: $($name:literal $arity:literal [$($flag:ident)*] $keys:ident $(($($key:expr),*))?,
+        $handler:ident $(($function:expr))?, $since:literal $summary:literal;)*) => {
+        pub(crate) const COMMANDS: &[$crate::table::Spec] = &[$($crate::table::Spec {
+            index: 0,
+            name: $name,
+            arity: $arity,
+            flags: &[$($crate::table::Flag::$flag),*],
+            keys: $crate::table::Keys::$keys $(($($key),*))?,
+            group: $group,
+            since: $since,
+            summary: $summary,
+            handler: $crate::table::Handler::$handler $(($function))?,
+        }),*];
+    };
+}
+pub(crate) use commands;
+
+impl Spec {
+    /// Whether it has a flag.
+    pub fn has(&self, flag: Flag) -> bool {
+        self.flags.contains(&flag)
+    }
+
+    /// Checks the arity. `count` includes the name.
+    pub fn takes(&self, count: usize) -> bool {
+        let (count, least) = (count as u64, self.arity.unsigned_abs());
+        count == least || (self.arity < 0 && count > least)
+    }
+
+    /// The keys among the arguments.
+    pub fn keys_of<'a>(&self, arguments: &'a [Bytes]) -> Vec<&'a Bytes> {
+        let counted = |at: usize| {
+            let count = usize::try_from(parse_integer(arguments.get(at)?)?).ok()?;
+            arguments[at + 1..].get(..count)
+        };
+        match self.keys {
+            Keys::NoKey => Vec::new(),
+            Keys::OneKey => arguments.get(1).into_iter().collect(),
+            Keys::Range(first, last, step) => {
+                let last = usize::try_from(last)
+                    .unwrap_or_else(|_| arguments.len().saturating_add_signed(last));
+                arguments
+                    .get(first..=last)
+                    .unwrap_or_default()
+                    .iter()
+                    .step_by(step)
+                    .collect()
+            }
+            Keys::Counted(at) => counted(at).unwrap_or_default().iter().collect(),
+            Keys::StoreCounted => counted(2)
+                .into_iter()
+                .flat_map(|keys| arguments[1..2].iter().chain(keys))
+                .collect(),
+            Keys::Found(find) => find(arguments)
+                .into_iter()
+                .filter_map(|at| arguments.get(at))
+                .collect(),
+        }
+    }
+
+    /// Its subcommands.
+    pub fn children(&self) -> impl Iterator<Item = &'static Self> + use<> {
+        let name = self.name;
+        all()[self.index + 1..]
+            .iter()
+            .take_while(move |spec| spec.name.split('|').next() == Some(name))
+    }
+}
+
+/// All rows, sorted by name, each followed by its subcommands.
+pub fn all() -> &'static [Spec] {
+    static ALL: LazyLock<Vec<Spec>> = LazyLock::new(|| {
+        let mut all = PARTS.concat();
+        all.sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
+        all.into_iter()
+            .enumerate()
+            .map(|(index, spec)| Spec { index, ..spec })
+            .collect()
+    });
+    &ALL
+}
+
+/// Finds a row by its name in any case.
+pub fn find(name: &[u8]) -> Option<&'static Spec> {
+    /// Several times the number of rows, and longer than any name.
+    const BUCKET_COUNT: usize = 2_048;
+    fn bucket(name: &[u8]) -> usize {
+        name.iter().take(BUCKET_COUNT).fold(0, |hash, byte| {
+            (hash * 31 + usize::from(byte | 0x20)) % BUCKET_COUNT
+        })
+    }
+    static BUCKETS: LazyLock<Vec<Vec<&Spec>>> = LazyLock::new(|| {
+        let mut buckets = vec![Vec::new(); BUCKET_COUNT];
+        for spec in all() {
+            buckets[bucket(spec.name.as_bytes())].push(spec);
+        }
+        buckets
+    });
+    BUCKETS[bucket(name)]
+        .iter()
+        .copied()
+        .find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()))
+}
+
+/// Finds the command or subcommand that a client or script calls, and checks its arity.
+pub fn resolve(arguments: &[Bytes]) -> Result<&'static Spec> {
+    match resolve_any(arguments)? {
+        spec if spec.has(Flag::Internal) => Err(unknown(arguments)),
+        spec => Ok(spec),
+    }
+}
+
+/// Like `resolve`, including internal commands.
+pub(crate) fn resolve_any(arguments: &[Bytes]) -> Result<&'static Spec> {
+    let name = arguments.first().filter(|name| !name.contains(&b'|'));
+    let mut spec = name
+        .and_then(|name| find(name))
+        .ok_or_else(|| unknown(arguments))?;
+    if let (Handler::Container, Some(child)) = (spec.handler, arguments.get(1)) {
+        spec = find(&[spec.name.as_bytes(), b"|", child].concat()).ok_or_else(|| {
+            Error::new(format!(
+                "ERR unknown subcommand '{}'. Try {} HELP.",
+                shown(child),
+                spec.name.to_uppercase()
+            ))
+        })?;
+    }
+    if spec.takes(arguments.len()) {
+        Ok(spec)
+    } else {
+        Err(Error::arity(spec.name))
+    }
+}
+
+/// The handler of every HELP subcommand.
+pub(crate) fn help(_: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let parent = find(&arguments[0]).ok_or_else(|| unknown(arguments))?;
+    let title = format!(
+        "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+        parent.name.to_uppercase()
+    );
+    let lines = parent.children().flat_map(|spec| {
+        [
+            spec.name[parent.name.len() + 1..].to_uppercase(),
+            format!("    {}", spec.summary),
+        ]
+    });
+    Ok(Reply::Array(
+        [title]
+            .into_iter()
+            .chain(lines)
+            .map(|line| Reply::Simple(line.into()))
+            .collect(),
+    ))
+}
+
+fn unknown(arguments: &[Bytes]) -> Error {
+    let mut list = String::new();
+    for argument in arguments.iter().skip(1) {
+        if list.len() >= SHOWN_BYTES_MAX {
+            break;
+        }
+        let start = shown(&argument[..argument.len().min(SHOWN_BYTES_MAX - list.len())]);
+        write!(list, "'{start}' ").expect("a string takes all writes");
+    }
+    let name = arguments
+        .first()
+        .map(|name| shown(name))
+        .unwrap_or_default();
+    Error::new(format!(
+        "ERR unknown command '{name}', with args beginning with: {list}"
+    ))
+}

@@ -1,0 +1,294 @@
+//! A server in memory, and the comparison with recorded replies of redis-server.
+//!
+//! A transcript in `testdata/transcripts` holds a 16-bit hash of each reply, for RESP2 and then for
+//! RESP3. `KELP_REDIS_RECORD=PORT cargo test -p kelp-redis NAME` records it again from the
+//! redis-server on that loopback port, which is flushed, and prints each difference.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "transcripts are files, recorded from a real server"
+)]
+
+use std::cell::Cell;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::collection::Collection;
+use crate::layout::{owner_of, record_key};
+use crate::{
+    Context, Direction, Environment, MemoryStore, Outcome, Overlay, Reply, Request, Result, Rows,
+    Settings, Span, Store, Value,
+};
+
+/// Executes commands on a store in memory, and counts their reads and writes.
+pub(crate) struct Server {
+    pub(crate) store: MemoryStore,
+    pub(crate) environment: Environment,
+    pub(crate) version: RespVersion,
+    pub(crate) database: u8,
+    /// Reads and writes of the last request. A scan counts its rows, and at least one.
+    pub(crate) cost: (usize, usize),
+}
+
+impl Server {
+    pub(crate) fn new() -> Self {
+        let environment = Environment::new(1, 1_800_000_000_000);
+        Self {
+            store: MemoryStore::default(),
+            environment,
+            version: RespVersion::V2,
+            database: 0,
+            cost: (0, 0),
+        }
+    }
+
+    /// Runs a command line with the quoting of redis-cli. Line ends in the RESP reply become spaces.
+    pub(crate) fn run(&mut self, line: &str) -> String {
+        let reply = self.call(split(line)).reply.encode(self.version);
+        String::from_utf8_lossy(&reply)
+            .trim_end()
+            .replace("\r\n", " ")
+    }
+
+    pub(crate) fn call(&mut self, arguments: Vec<Bytes>) -> Outcome {
+        let request = Request::command(arguments, self.version);
+        self.with(|context| context.execute(&request))
+    }
+
+    /// Runs one request and commits its writes.
+    pub(crate) fn with(&mut self, run: impl FnOnce(Context<'_>) -> Result<Outcome>) -> Outcome {
+        self.environment.revision += 1;
+        self.environment.seed += 1;
+        self.environment.settings = Settings::load(&self.store).unwrap();
+        let (counted, mut overlay) = (Counted::new(&self.store), Overlay::default());
+        let outcome = run(Context::new(
+            &counted,
+            &mut overlay,
+            self.environment,
+            self.database,
+        ))
+        .unwrap();
+        self.cost = (counted.reads.get(), self.store.commit(&mut overlay));
+        outcome
+    }
+
+    pub(crate) fn pass_millis(&mut self, millis: u64) {
+        self.environment.clock += millis;
+        self.environment.asked_at += millis;
+    }
+
+    /// Asserts that each row belongs to a collection that exists.
+    pub(crate) fn assert_no_orphans(&self) {
+        for row in self.store.rows.keys() {
+            let Some((database, key, _)) = owner_of(row) else {
+                continue;
+            };
+            let record = self.store.rows.get(&record_key(database, &key));
+            let rows = record.and_then(|record| {
+                Collection::rows_of(database, &key, &Value::decode(record.clone()).unwrap())
+                    .unwrap()
+            });
+            assert!(
+                rows.is_some_and(|(prefix, _)| row.starts_with(&prefix)),
+                "orphan {row:?}"
+            );
+        }
+    }
+}
+
+/// Counts the reads of a store.
+pub(crate) struct Counted<'a> {
+    store: &'a dyn Store,
+    pub(crate) reads: Cell<usize>,
+}
+
+impl<'a> Counted<'a> {
+    pub(crate) fn new(store: &'a dyn Store) -> Self {
+        Self {
+            store,
+            reads: Cell::new(0),
+        }
+    }
+}
+
+impl Store for Counted<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        self.reads.update(|reads| reads + 1);
+        self.store.get(key)
+    }
+
+    fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        self.reads.update(|reads| reads + 1);
+        Box::new(
+            self.store
+                .scan(span, direction)
+                .enumerate()
+                .map(|(index, row)| {
+                    self.reads.update(|reads| reads + usize::from(index > 0));
+                    row
+                }),
+        )
+    }
+}
+
+/// Seeded random choices.
+pub(crate) struct Random(u64);
+
+impl Random {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(seed << 32)
+    }
+
+    pub(crate) fn below(&mut self, end: usize) -> usize {
+        self.0 += 1;
+        usize::try_from(xxh3_64(&self.0.to_be_bytes()) % end as u64).unwrap()
+    }
+
+    pub(crate) fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len())].clone()
+    }
+
+    /// Makes `count` command lines from templates. A word `a|b|` becomes one of its alternatives, and
+    /// a word named in `words` becomes one of that name's alternatives, which are templates again.
+    pub(crate) fn lines(
+        &mut self,
+        count: usize,
+        templates: &[&str],
+        words: &[(&str, &[&str])],
+    ) -> Vec<String> {
+        (0..count).map(|_| self.expand(templates, words)).collect()
+    }
+
+    fn expand(&mut self, templates: &[&str], words: &[(&str, &[&str])]) -> String {
+        let parts = self.pick(templates).split(' ').map(|word| {
+            let word = self.pick(&word.split('|').collect::<Vec<_>>());
+            match words.iter().find(|(name, _)| *name == word) {
+                Some((_, choices)) => self.expand(choices, words),
+                None => word.to_owned(),
+            }
+        });
+        parts.collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// Splits a command line with the quoting of redis-cli.
+pub(crate) fn split(line: &str) -> Vec<Bytes> {
+    let mut parser = RespParser::new(RespLimits {
+        inline_bytes_max: 64 << 20,
+        ..RespLimits::NODE
+    });
+    let line = format!("{line}\n");
+    let Ok(RespStep::Command { arguments, .. }) = parser.parse(line.as_bytes()) else {
+        panic!("malformed line {line}");
+    };
+    arguments.from(0).map(Bytes::copy_from_slice).collect()
+}
+
+/// Asserts that the replies to `lines` equal those of redis-server, in both protocols and both
+/// layouts. `normalize` receives each line and removes from its reply what Redis leaves unspecified.
+pub(crate) fn assert_as_recorded(
+    name: &str,
+    lines: &[String],
+    normalize: impl Fn(&str, &mut Reply),
+) {
+    let path = format!(
+        "{}/testdata/transcripts/{name}.bin",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let versions = [RespVersion::V2, RespVersion::V3];
+    let normal = |line: &str, encoded: Bytes, version| {
+        let reply = Reply::decode(&mut encoded.clone()).unwrap();
+        let mut changed = reply.clone();
+        normalize(line, &mut changed);
+        if changed == reply {
+            encoded
+        } else {
+            changed.encode(version).freeze()
+        }
+    };
+    let hash = |reply: &Bytes| xxh3_64(reply).to_be_bytes().into_iter().take(2);
+    let mut live = Vec::new();
+    if let Ok(port) = std::env::var("KELP_REDIS_RECORD") {
+        for version in versions {
+            live.extend(
+                record(&port, lines, version)
+                    .into_iter()
+                    .zip(lines)
+                    .map(|(reply, line)| normal(line, reply, version)),
+            );
+        }
+        std::fs::write(&path, live.iter().flat_map(hash).collect::<Vec<_>>()).unwrap();
+    }
+    let recorded = std::fs::read(&path).unwrap();
+    assert_eq!(recorded.len(), lines.len() * 4, "record {name} again");
+    for (round, inline_count_max) in [(0, 128), (1, 128), (0, 3), (1, 3)] {
+        let mut server = Server {
+            version: versions[round],
+            ..Server::new()
+        };
+        server.environment.inline_count_max = inline_count_max;
+        let mut differences = Vec::new();
+        for (at, line) in (round * lines.len()..).zip(lines) {
+            let reply = normal(
+                line,
+                server
+                    .call(split(line))
+                    .reply
+                    .encode(server.version)
+                    .freeze(),
+                server.version,
+            );
+            if !hash(&reply).eq(recorded[2 * at..][..2].iter().copied()) && differences.len() < 12 {
+                let (own, theirs) = (format!("{reply:?}"), format!("{:?}", live.get(at)));
+                differences.push(format!(
+                    "{at}: {line:.300}\n  kelp  {own:.300}\n  redis {theirs:.300}"
+                ));
+            }
+        }
+        assert!(
+            differences.is_empty(),
+            "inline up to {inline_count_max}:\n{}",
+            differences.join("\n")
+        );
+        server.assert_no_orphans();
+    }
+}
+
+/// Sorts the items of a reply in groups of `width`.
+pub(crate) fn sort_items(reply: &mut Reply, width: usize) {
+    if let Reply::Array(items) | Reply::Set(items) | Reply::Map(items) = reply {
+        let mut groups: Vec<_> = items.chunks(width).collect();
+        groups.sort_by_cached_key(|group| group[0].encode(RespVersion::V3));
+        *items = groups.concat();
+    }
+}
+
+fn record(port: &str, lines: &[String], version: RespVersion) -> Vec<Bytes> {
+    static SERVER: Mutex<()> = Mutex::new(());
+    let _alone = SERVER.lock();
+    let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).unwrap();
+    let hello = format!("hello {}", version.number());
+    let start = ["flushall", "script flush", "function flush", &hello];
+    for line in start
+        .into_iter()
+        .chain(lines.iter().map(String::as_str))
+        .chain(["quit"])
+    {
+        stream
+            .write_all(&Reply::bulks(split(line)).encode(version))
+            .unwrap();
+    }
+    let mut received = Vec::new();
+    stream.read_to_end(&mut received).unwrap();
+    let mut rest = Bytes::from(received);
+    let replies = std::iter::from_fn(|| {
+        let before = rest.clone();
+        Reply::decode(&mut rest)?;
+        Some(before.slice(..before.len() - rest.len()))
+    });
+    replies.skip(start.len()).take(lines.len()).collect()
+}

@@ -1,0 +1,7 @@
+//! Commands of the group bitmap.
+
+use crate::table::commands;
+
+commands! {
+    "bitmap":
+}

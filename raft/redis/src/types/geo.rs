@@ -1,0 +1,7 @@
+//! Commands of the group geo.
+
+use crate::table::commands;
+
+commands! {
+    "geo":
+}

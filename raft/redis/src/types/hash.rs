@@ -1,0 +1,7 @@
+//! Commands of the group hash.
+
+use crate::table::commands;
+
+commands! {
+    "hash":
+}

@@ -1,0 +1,7 @@
+//! Commands of the group hyperloglog.
+
+use crate::table::commands;
+
+commands! {
+    "hyperloglog":
+}

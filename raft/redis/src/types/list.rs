@@ -1,0 +1,7 @@
+//! Commands of the group list.
+
+use crate::table::commands;
+
+commands! {
+    "list":
+}

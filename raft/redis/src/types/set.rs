@@ -1,0 +1,7 @@
+//! Commands of the group set.
+
+use crate::table::commands;
+
+commands! {
+    "set":
+}

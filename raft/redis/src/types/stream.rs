@@ -1,0 +1,7 @@
+//! Commands of the group stream.
+
+use crate::table::commands;
+
+commands! {
+    "stream":
+}

@@ -1,0 +1,7 @@
+//! Commands of the group string.
+
+use crate::table::commands;
+
+commands! {
+    "string":
+}
