@@ -1,6 +1,7 @@
 //! A batch that its writer can read back before it is written.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
@@ -19,6 +20,8 @@ pub struct IndexedBatch {
     batch: WriteBatch,
     /// The position in `batch` of each key's latest operation. Built lazily; never iterated.
     latest: OnceLock<HashMap<Bytes, usize, KeyHashing>>,
+    /// The range deletes, with their positions in `batch`.
+    ranges: Vec<(usize, Range<Bytes>)>,
 }
 
 impl IndexedBatch {
@@ -41,23 +44,52 @@ impl IndexedBatch {
         self.batch.delete(key);
     }
 
+    /// Appends a delete of the keys in `start..end`, unless that is empty. Each later `get` checks it.
+    pub fn delete_range(&mut self, start: impl Into<Bytes>, end: impl Into<Bytes>) {
+        let range = start.into()..end.into();
+        if !range.is_empty() {
+            self.ranges.push((self.len(), range.clone()));
+            self.batch.delete_range(range.start, range.end);
+        }
+    }
+
+    /// The range deletes in order, each with its position among the operations.
+    pub fn deleted_ranges(&self) -> &[(usize, Range<Bytes>)] {
+        &self.ranges
+    }
+
     /// The latest operation on `key`: `Some(Some(value))` for a put, `Some(None)` for a delete.
     pub fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
         let latest = self.latest.get_or_init(|| self.index());
-        let position = *latest.get(key)?;
-        let (_, value) = point(&self.batch.operations[position]);
+        let position = latest.get(key).copied();
+        let mut later = self
+            .ranges
+            .iter()
+            .rev()
+            .take_while(|(at, _)| Some(*at) > position);
+        if later.any(|(_, range)| range.start[..] <= *key && *key < range.end[..]) {
+            return Some(None);
+        }
+        let (_, value) = point(&self.batch.operations[position?]);
         Some(value.cloned())
     }
 
     /// All operations in order, as key and value (`None` for a delete). Keys may repeat.
+    /// A range delete appears as a delete of its first key.
     pub fn operations(&self) -> impl ExactSizeIterator<Item = (&Bytes, Option<&Bytes>)> {
         let operations = self.batch.operations.iter();
         operations.map(point)
     }
 
+    /// One item of [`operations`](Self::operations).
+    pub fn operation(&self, position: usize) -> Option<(&Bytes, Option<&Bytes>)> {
+        self.batch.operations.get(position).map(point)
+    }
+
     /// Removes all but the first `length` operations.
     pub fn truncate(&mut self, length: usize) {
         self.batch.truncate(length);
+        self.ranges.retain(|(at, _)| *at < length);
         self.latest = OnceLock::new();
     }
 
@@ -97,7 +129,7 @@ impl IndexedBatch {
     }
 }
 
-/// The key and value. An indexed batch holds only plain puts and deletes.
+/// The key and value.
 fn point(operation: &Operation) -> (&Bytes, Option<&Bytes>) {
     match operation {
         Operation::Point { key, change } => match change {
@@ -105,6 +137,6 @@ fn point(operation: &Operation) -> (&Bytes, Option<&Bytes>) {
             Change::Delete => (key, None),
             Change::PutUntil(_) => unreachable!("nothing expires in an indexed batch"),
         },
-        Operation::DeleteRange { .. } => unreachable!("an indexed batch deletes no ranges"),
+        Operation::DeleteRange { start, .. } => (start, None),
     }
 }

@@ -83,3 +83,21 @@ fn operations_that_are_taken_back_leave_no_trace() {
     let (batch, before) = (batch.into_batch(), before.into_batch());
     assert_eq!(batch.key_bytes_longest(), before.key_bytes_longest());
 }
+
+#[test]
+fn a_range_delete_hides_earlier_puts_and_not_later_ones() {
+    let mut batch = IndexedBatch::new();
+    batch.put("b", "old");
+    batch.delete_range("a", "d");
+    batch.put("c", "new");
+    let found = [b"a", b"b", b"c", b"d"].map(|key| batch.get(key));
+    assert_eq!(
+        found,
+        [Some(None), Some(None), Some(Some("new".into())), None]
+    );
+    batch.truncate(1);
+    assert_eq!(
+        [b"a", b"b"].map(|key| batch.get(key)),
+        [None, Some(Some("old".into()))]
+    );
+}
