@@ -12,11 +12,12 @@
 
 mod chunk;
 mod job;
+mod large_replies;
 
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
 use kelp_seams::{Executor, JobHandle};
 use kelp_storage::{Keyspace, StagedVersion, StorageError};
@@ -26,8 +27,8 @@ use crate::apply::EntryApplier;
 use crate::changes::Changes;
 use crate::features::KnownFeatures;
 use crate::integrity::Integrity;
-use crate::model::{ChainHash, LogIndex, NodeId, ReplicatedTime};
-use crate::observer::ApplyObserver;
+use crate::model::{ChainHash, LogIndex, NodeId, ReplicatedTime, Revision};
+use crate::observer::{ApplyObserver, ChangeListener};
 use crate::state::StateError;
 
 pub(crate) use chunk::Chunk;
@@ -44,6 +45,7 @@ pub(crate) struct Progress {
     pub(crate) features: u32,
     /// The hash over everything up to `applied`.
     pub(crate) chain: ChainHash,
+    pub(crate) redis_settings: kelp_redis::Settings,
 }
 
 /// Decides whether the observer is notified of a chunk.
@@ -76,6 +78,7 @@ struct Inbox {
     installed: Option<Result<(), StorageError>>,
     /// The job has stopped; new work is dropped.
     closed: bool,
+    large_replies: large_replies::LargeReplies,
 }
 
 /// The inbox with the job that it belongs to.
@@ -85,6 +88,7 @@ struct Mailbox {
     /// Whether a callback for the end of the write stall is registered.
     waits_for_stall_end: AtomicBool,
     job: OnceLock<JobHandle>,
+    listener: OnceLock<Weak<dyn ChangeListener>>,
 }
 
 impl Mailbox {
@@ -92,6 +96,10 @@ impl Mailbox {
         self.inbox
             .lock()
             .expect("nothing panics while it holds this lock")
+    }
+
+    fn listener(&self) -> Option<Arc<dyn ChangeListener>> {
+        self.listener.get()?.upgrade()
     }
 
     fn notify(&self) {
@@ -248,6 +256,17 @@ impl Applier {
         if let Some(job) = self.mailbox.job.get() {
             job.step_inline();
         }
+    }
+
+    pub(crate) fn listen(&self, listener: Weak<dyn ChangeListener>) {
+        assert!(
+            self.mailbox.listener.set(listener).is_ok(),
+            "a replica has one listener"
+        );
+    }
+
+    pub(crate) fn take_large_reply(&self, revision: Revision) -> Option<bytes::Bytes> {
+        self.mailbox.lock().large_replies.take(revision)
     }
 
     pub(crate) fn progress(&self) -> watch::Receiver<Progress> {

@@ -38,11 +38,14 @@ use crate::model::{
 use crate::payload;
 use crate::state::{
     AppliedRecord, ChainRecord, Limits, MembershipRecord, MetaKey, NodeProgress, RECORD_HEAD_BYTES,
-    StateError, StateKey, StateView, decode_revision_base, encode_newest_node,
+    StateError, StateKey, StateView, decode_revision_base, encode_newest_node, load_settings,
 };
 use chain::ChainHasher;
 use deduplicate::Admission;
 use execute::Execution;
+pub(crate) use execute::redis::RedisEffects;
+use execute::redis::RedisExecution;
+pub use execute::redis::is_digest;
 use sessions::Sessions;
 
 /// A fatal apply error. The batch must not be written, and the node must stop.
@@ -150,6 +153,7 @@ pub struct EntryApplier {
     newest_node: NodeId,
     nodes: BTreeMap<NodeId, NodeProgress>,
     sessions: Sessions,
+    pub(crate) redis_settings: kelp_redis::Settings,
 }
 
 impl EntryApplier {
@@ -171,6 +175,7 @@ impl EntryApplier {
                 load_nodes(view)?
             },
             sessions: Sessions::load(view)?,
+            redis_settings: load_settings(view)?,
         })
     }
 
@@ -219,6 +224,18 @@ impl EntryApplier {
         view: &ReadView,
         batch: &mut IndexedBatch,
     ) -> Result<AppliedEntry, ApplyError> {
+        self.apply_with_effects(position, payload, view, batch, &mut RedisEffects::default())
+    }
+
+    /// Like `apply`, and sets `effects`.
+    pub(crate) fn apply_with_effects(
+        &mut self,
+        position: LogPosition,
+        payload: &Bytes,
+        view: &ReadView,
+        batch: &mut IndexedBatch,
+        effects: &mut RedisEffects,
+    ) -> Result<AppliedEntry, ApplyError> {
         let index = position.index;
         self.check_order(index)?;
         let entry =
@@ -247,6 +264,8 @@ impl EntryApplier {
         if let Some(entry) = entry {
             let first_revision = self.first_revision(index)?;
             let mut execution = Execution {
+                batch_start: batch.len(),
+                redis: RedisExecution::new(self.redis_settings),
                 view,
                 batch,
                 arena: BytesMut::with_capacity(arena_bytes(payload, &entry)),
@@ -273,6 +292,8 @@ impl EntryApplier {
                     last_revision: Revision::new(execution.next_revision.get().saturating_sub(1)),
                 });
             }
+            *effects = execution.redis.effects;
+            self.redis_settings = execution.redis.settings;
             changes = execution.changes;
             hash_range = execution.hash_range;
             self.applied = Some(execution.applied);

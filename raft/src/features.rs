@@ -12,6 +12,7 @@
 //! | 4 | the peer message `confirm leader` |
 //! | 5 | deadlines that are dates, and machine clock records |
 //! | 6 | the peer message about durable log ends; sent to any peer that supports it |
+//! | 7 | the opcode `redis`, collections, and the peer message of the Redis port |
 
 use kelp_storage::SstableFormat;
 
@@ -69,6 +70,7 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
         CommandOpcode::SWEEP_DATES
         | CommandOpcode::SET_UNIX_OFFSET
         | CommandOpcode::NOTE_MACHINE => DATES,
+        CommandOpcode::REDIS => REDIS_FEATURES,
         _ => FIRST,
     }
 }
@@ -76,6 +78,9 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
 /// Adds deadlines that are dates and follow wall clock changes. Below this version, dates are
 /// compared with the replicated clock.
 pub(crate) const DATES: u32 = 5;
+
+/// The feature version that adds the commands of `kelp-redis` to the log.
+pub const REDIS_FEATURES: u32 = 7;
 
 /// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {

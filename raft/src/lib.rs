@@ -75,11 +75,11 @@ mod testing_state;
 
 #[doc(hidden)]
 pub use apply::reference;
-pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange};
+pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
 pub use changes::{Change, Changed, Changes, Trimmed, Watched};
 pub use error::{ProposeError, RaftError, ReadError, StartError};
-pub use features::{KnownFeatures, UnknownFeatures, sstable_format};
+pub use features::{KnownFeatures, REDIS_FEATURES, UnknownFeatures, sstable_format};
 pub use inspect::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
     InspectedVote, InspectedWork, Inspection,
@@ -98,7 +98,7 @@ pub use model::{
     SubBatchId, SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
     TransactionRef, VALUE_BYTES_MAX, decode_replies, encode_replies,
 };
-pub use observer::{ApplyObserver, OwnSubBatch};
+pub use observer::{ApplyObserver, ChangeListener, OwnSubBatch};
 pub use options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts, Timing};
 pub use raft::{
     FormerLeader, PinError, PinnedState, Proposal, Raft, RaftStatus, Role, SnapshotStatus,
@@ -110,8 +110,8 @@ pub use retention::LogRetention;
 pub use snapshot::{SNAPSHOT_BYTES_PER_SECOND, SnapshotTransfer};
 pub use state::{
     AppliedRecord, CachedRecord, ChainRecord, HashPass, Limits, MembershipRecord, MetaKey,
-    NodeProgress, Page, PageLimits, Record, Scan, ScanRange, ScanStep, ScanSteps, SessionRecord,
-    StateError, StateKey, StateReader, StateView,
+    NodeProgress, Page, PageLimits, Record, RedisView, Scan, ScanRange, ScanStep, ScanSteps,
+    SessionRecord, StateError, StateKey, StateReader, StateView,
 };
 pub use survivor::{RecoverError, Survivor, recover, survivor};
 

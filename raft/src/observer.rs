@@ -2,6 +2,7 @@
 
 use kelp_storage::{Boot, LogIndex};
 
+use crate::changes::Change;
 use crate::model::{BatchNumber, SubBatchOutcome};
 use crate::state::StateView;
 
@@ -34,4 +35,16 @@ pub trait ApplyObserver: Send + Sync {
     /// state; no view will be delivered for it or earlier ones. Propose them again for their
     /// outcomes.
     fn installed(&self, index: LogIndex, own_last: Option<(Boot, BatchNumber)>);
+}
+
+/// Receives the effects of all entries, in log order, on the applier's thread.
+///
+/// A call comes after the entry is visible to readers and before it counts as applied. It must not
+/// block.
+pub trait ChangeListener: Send + Sync {
+    /// An entry has changed these keys and raised these other events.
+    fn applied(&self, changes: &[Change], events: &[kelp_redis::Event]);
+
+    /// A snapshot was installed, so changes and events were skipped.
+    fn skipped(&self);
 }

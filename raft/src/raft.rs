@@ -6,6 +6,7 @@ mod inspect;
 mod integrity;
 mod members;
 mod propose;
+mod redis;
 mod start;
 mod status;
 mod sync;

@@ -11,6 +11,7 @@ mod key;
 mod meta;
 mod progress;
 mod record;
+mod redis;
 mod scan;
 mod session;
 mod transaction;
@@ -34,18 +35,24 @@ pub(crate) use meta::{
 pub use progress::NodeProgress;
 pub use record::Record;
 pub(crate) use record::{RECORD_HEAD_BYTES, put_record_head};
+pub use redis::RedisView;
+pub(crate) use redis::{EngineStore, load_settings, run_contained};
 pub use scan::{Page, PageLimits, Scan, ScanRange, ScanStep, ScanSteps};
 pub use session::SessionRecord;
 pub(crate) use transaction::reply_of;
 pub use view::{CachedRecord, StateReader, StateView};
 
-/// A read of the state that cannot be answered. The node must stop: its copy is broken.
+/// A read of the state that cannot be answered. Except for `WrongType`, the node must stop: its
+/// copy is broken.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
     /// The engine failed.
     #[error("the engine failed to read the state")]
     Storage(#[from] StorageError),
+    /// A plain value was asked for, and the key holds a Redis collection.
+    #[error("the key holds a {}", .0.name())]
+    WrongType(kelp_redis::Kind),
     /// A key or value is malformed.
     #[error("the state is corrupt at key {key:?}")]
     Corrupt {

@@ -20,7 +20,7 @@ pub enum Error {
     /// The store could not be read. It keeps the cause.
     #[error("the store cannot be read")]
     Store,
-    /// The named part of the stored data is malformed. This stops the node.
+    /// The named part of the stored data is malformed.
     #[error("malformed {0}")]
     Corrupt(&'static str),
 }

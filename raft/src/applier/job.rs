@@ -4,18 +4,19 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use kelp_redis::Event;
 use kelp_seams::{Completion, Job, Next, Step};
 use kelp_storage::{IndexedBatch, Keyspace, StagedVersion, StorageError};
 use openraft::storage::ApplyResponder;
 use tokio::sync::watch;
 
 use super::{ApplyMode, Chunk, Mailbox, Progress, Task, Ticket, Unflushed, Work};
-use crate::apply::{AppliedEntry, ApplyError, EntryApplier};
+use crate::apply::{AppliedEntry, ApplyError, EntryApplier, RedisEffects};
 use crate::changes::Changes;
 use crate::error::chain;
 use crate::features::{KnownFeatures, UnknownFeatures};
 use crate::integrity::Integrity;
-use crate::model::NodeId;
+use crate::model::{NodeId, Revision};
 use crate::observer::{ApplyObserver, OwnSubBatch};
 use crate::payload;
 use crate::state::{StateError, StateView};
@@ -27,6 +28,9 @@ const BATCH_BYTES_MAX: usize = 64 << 20;
 
 /// The largest chunk that is applied on the submitting thread: about a tenth of a millisecond.
 const INLINE_BYTES_MAX: usize = 16 << 10;
+
+/// The Redis work that takes as long to replay as a byte of plain writes, roughly.
+const WORK_PER_LOG_BYTE: u64 = 32;
 
 pub(super) struct ApplierJob {
     pub(super) mailbox: Arc<Mailbox>,
@@ -63,6 +67,7 @@ enum TaskError {
 /// An applied entry, with read views for this node's sub-batches.
 struct Done {
     applied: AppliedEntry,
+    effects: RedisEffects,
     own: Vec<(usize, StateView)>,
     responder: Option<ApplyResponder<TypeConfig>>,
 }
@@ -179,10 +184,13 @@ impl ApplierJob {
         let progress = Arc::clone(&self.progress);
         let observer = Arc::clone(&self.observer);
         let (changes, through) = (self.changes.clone(), self.entries.last_revision());
-        let integrity = self.integrity.clone();
+        let (integrity, listener) = (self.integrity.clone(), self.mailbox.listener());
         Box::new(move || {
             integrity.restarted(now.applied, now.chain);
             changes.restart(through);
+            if let Some(listener) = listener {
+                listener.skipped();
+            }
             progress.send_replace(now);
             if let Some(index) = now.applied {
                 observer.installed(index, own_last);
@@ -218,18 +226,30 @@ impl ApplierJob {
             let position = position_of(&entry.log_id);
             let bytes = payload::encode(&entry.payload);
             applied_bytes += bytes.len();
-            applied.push((
-                self.entries.apply(position, &bytes, &before, &mut batch)?,
-                responder,
-            ));
+            let mut effects = RedisEffects::default();
+            let entry = self.entries.apply_with_effects(
+                position,
+                &bytes,
+                &before,
+                &mut batch,
+                &mut effects,
+            )?;
+            // Each Redis entry would sort the batch again. Its work also counts towards the next flush,
+            // because a restart repeats it.
+            let has_redis = effects.work > 0;
+            applied_bytes +=
+                usize::try_from(effects.work / WORK_PER_LOG_BYTE).unwrap_or(usize::MAX);
+            applied.push((entry, effects, responder));
             // A command may write far more than its own size, so the chunk size is no bound.
-            if batch.bytes() >= BATCH_BYTES_MAX {
+            if has_redis || batch.bytes() >= BATCH_BYTES_MAX {
                 let (batch, applied) = (std::mem::take(&mut batch), std::mem::take(&mut applied));
                 self.write(batch, applied, apply_mode, &mut done)?;
                 before = self.keyspace.view();
             }
         }
-        self.write(batch, applied, apply_mode, &mut done)?;
+        if !applied.is_empty() {
+            self.write(batch, applied, apply_mode, &mut done)?;
+        }
         if self.unflushed.applied(applied_bytes) {
             self.keyspace.flush();
         }
@@ -240,13 +260,17 @@ impl ApplierJob {
     fn write(
         &self,
         batch: IndexedBatch,
-        applied: Vec<(AppliedEntry, Option<ApplyResponder<TypeConfig>>)>,
+        applied: Vec<(
+            AppliedEntry,
+            RedisEffects,
+            Option<ApplyResponder<TypeConfig>>,
+        )>,
         apply_mode: ApplyMode,
         done: &mut Vec<Done>,
     ) -> Result<(), TaskError> {
         self.known.check(self.entries.features())?;
         let written = self.keyspace.write(batch.into_batch())?;
-        for (entry, _) in &applied {
+        for (entry, ..) in &applied {
             if let Some(range) = &entry.hash_range {
                 let index = entry.outcome.index;
                 self.integrity
@@ -255,7 +279,12 @@ impl ApplierJob {
         }
         let last = self.entries.applied().map(|position| position.index);
         self.unflushed.written(last);
-        for (applied, responder) in applied {
+        for (applied, mut effects, responder) in applied {
+            for (node, revision, reply) in effects.large_replies.drain(..) {
+                if node == self.node && apply_mode == ApplyMode::Running {
+                    self.mailbox.lock().large_replies.keep(revision, reply);
+                }
+            }
             let mut own = Vec::new();
             if apply_mode == ApplyMode::Running {
                 for (position, sub_batch) in applied.sub_batches.iter().enumerate() {
@@ -266,6 +295,7 @@ impl ApplierJob {
             }
             done.push(Done {
                 applied,
+                effects,
                 own,
                 responder,
             });
@@ -279,18 +309,23 @@ impl ApplierJob {
         let progress = Arc::clone(&self.progress);
         let observer = Arc::clone(&self.observer);
         let (changes, through) = (self.changes.clone(), self.entries.last_revision());
-        let integrity = self.integrity.clone();
+        let (integrity, listener) = (self.integrity.clone(), self.mailbox.listener());
         Box::new(move || {
             // Publish hashes and changes before waking waiters.
             let chains = done.iter().map(|done| &done.applied);
             integrity.applied(chains.map(|applied| (applied.outcome.index, applied.chain)));
-            let applied = done.iter_mut().map(|done| &mut done.applied.changes);
-            changes.push(applied.flat_map(std::mem::take).collect(), through);
+            if let Some(listener) = listener {
+                for done in &done {
+                    listener.applied(&done.applied.changes, &done.effects.events);
+                }
+            }
+            publish_changes(&changes, &mut done, through);
             progress.send_replace(now);
             for Done {
                 applied,
                 own,
                 responder,
+                ..
             } in done
             {
                 notify_observer(&*observer, &applied, own, responder.is_some());
@@ -302,6 +337,19 @@ impl ApplierJob {
             drop(ticket.send(Ok(())));
         })
     }
+}
+
+/// After a flush that does not list its keys, watchers must scan again.
+fn publish_changes(changes: &Changes, done: &mut [Done], through: Revision) {
+    let unlisted = Event::Flushed { lists_keys: false };
+    if done
+        .iter()
+        .any(|done| done.effects.events.contains(&unlisted))
+    {
+        return changes.restart(through);
+    }
+    let applied = done.iter_mut().map(|done| &mut done.applied.changes);
+    changes.push(applied.flat_map(std::mem::take).collect(), through);
 }
 
 fn notify_observer(
@@ -337,5 +385,6 @@ pub(super) fn progress_of(entries: &EntryApplier) -> Progress {
         time: entries.time(),
         features: entries.features(),
         chain: entries.chain_hash(),
+        redis_settings: entries.redis_settings,
     }
 }

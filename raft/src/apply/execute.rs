@@ -8,17 +8,20 @@ mod change;
 mod expiry;
 mod live_keys;
 mod once;
+mod pending;
 mod range;
+pub(super) mod redis;
 mod transaction;
 
 use bytes::{Bytes, BytesMut};
+use kelp_redis::{Kind, Settings};
 use kelp_seams::mutant;
 use kelp_storage::{Cached, DatabaseId, IndexedBatch, ReadView};
 
 use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
 use crate::changes::Change;
-use crate::features::needed_by;
+use crate::features::{REDIS_FEATURES, needed_by};
 use crate::model::{
     CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
@@ -55,6 +58,9 @@ pub(super) struct Execution<'a> {
     pub(super) features: u32,
     /// The range that is to be hashed once the entry is executed.
     pub(super) hash_range: Option<HashRange>,
+    /// The length of the batch before this entry's commands.
+    pub(super) batch_start: usize,
+    pub(super) redis: redis::RedisExecution,
 }
 
 impl Execution<'_> {
@@ -81,6 +87,7 @@ impl Execution<'_> {
                 Err(_) => CommandReply::of(ReplyStatus::Malformed),
             });
         }
+        self.store_overlay();
         replies.resize(count, CommandReply::of(ReplyStatus::Malformed));
         self.skip(sub_batch);
         Ok(replies)
@@ -123,7 +130,15 @@ impl Execution<'_> {
         if let Some(status) = self.check_limits(&operation) {
             return Ok(CommandReply::of(status));
         }
-        self.execute(node, command.head.database, operation, revision)
+        if !matches!(operation, OperationRef::Redis { .. }) {
+            self.store_overlay();
+        }
+        let first_change = self.changes.len();
+        let reply = self.execute(node, command.head.database, operation, revision)?;
+        if self.redis.settings != Settings::default() {
+            self.notify_keyspace(&operation, first_change);
+        }
+        Ok(reply)
     }
 
     /// Executes an operation whose limits have been checked.
@@ -134,7 +149,7 @@ impl Execution<'_> {
         operation: OperationRef<'_>,
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
-        match operation {
+        let reply = match operation {
             OperationRef::Put { key, value, expiry } => {
                 self.put(database, (key, value), expiry, revision)
             }
@@ -157,6 +172,7 @@ impl Execution<'_> {
                 first,
                 end,
             } => self.delete_range(database, count_max, (first, end), revision),
+            OperationRef::Redis { request } => self.redis(node, database, request),
             OperationRef::Get { key } => self.get(database, key),
             OperationRef::Transaction(transaction) => {
                 self.transaction(node, database, transaction, revision)
@@ -175,6 +191,10 @@ impl Execution<'_> {
                 self.batch.put(key, encode_machine(clock));
                 Ok(CommandReply::done(revision))
             }
+        };
+        match reply {
+            Err(StateError::WrongType(_)) => Ok(CommandReply::of(ReplyStatus::WrongType)),
+            reply => reply,
         }
     }
 
@@ -189,7 +209,7 @@ impl Execution<'_> {
         let kept = match expiry {
             Expiry::Keep => self
                 .read_live(&engine_key)?
-                .and_then(|found| found.expire_at),
+                .and_then(|(_, found)| found.expire_at),
             _ => None,
         };
         let expire_at = self.deadline(expiry, kept);
@@ -210,10 +230,10 @@ impl Execution<'_> {
         let Some(value) = self.read(&key)? else {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         };
-        let record =
-            Record::decode_owned(value).map_err(|source| StateError::corrupt(&key, source))?;
+        let (kind, record) =
+            Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
         let dead = record.is_dead_at(self.now());
-        self.remove(key);
+        self.remove_typed(key, kind, record)?;
         if dead {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         }
@@ -280,13 +300,31 @@ impl Execution<'_> {
     }
 
     /// Reads the record of the engine's `key`, unless it has expired.
-    fn read_live(&self, key: &[u8]) -> Result<Option<Record>, StateError> {
+    fn read_live(&self, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
         let Some(value) = self.read(key)? else {
             return Ok(None);
         };
-        let record =
-            Record::decode_owned(value).map_err(|source| StateError::corrupt(key, source))?;
-        Ok((!record.is_dead_at(self.now())).then_some(record))
+        let (kind, record) =
+            Record::decode_typed(value).map_err(|source| StateError::corrupt(key, source))?;
+        Ok((!record.is_dead_at(self.now())).then_some((kind, record)))
+    }
+
+    /// Like `read_live`; a collection is `StateError::WrongType`, which `execute` turns into a reply.
+    fn read_plain(&self, key: &[u8]) -> Result<Option<Record>, StateError> {
+        match self.read_live(key)? {
+            Some((kind, _)) if kind != Kind::String => Err(StateError::WrongType(kind)),
+            found => Ok(found.map(|(_, record)| record)),
+        }
+    }
+
+    /// The work of a pass over the batch. Replicas differ in how many entries share a batch, so only
+    /// this entry's operations may count. Older feature versions count all.
+    fn batch_work(&self) -> usize {
+        if self.features < REDIS_FEATURES {
+            self.batch.len()
+        } else {
+            self.batch.len() - self.batch_start
+        }
     }
 
     /// Checks key and value sizes; returns the refusal, if any.
@@ -312,6 +350,7 @@ impl Execution<'_> {
                     .or_else(|| operations.find_map(|part| self.check_limits(&part)))
             }
             OperationRef::DeleteRange { .. }
+            | OperationRef::Redis { .. }
             | OperationRef::Sweep { .. }
             | OperationRef::HashAt { .. }
             | OperationRef::RaiseFeatures { .. }
@@ -339,7 +378,16 @@ impl Execution<'_> {
 
     /// Writes the record of the engine's `key`.
     fn store(&mut self, key: Bytes, record: Bytes) {
-        self.note(&key, Some(record.slice(RECORD_HEAD_BYTES..)));
+        match Kind::from_number(record[0]) {
+            Some(kind) if kind != Kind::String => {
+                self.redis
+                    .effects
+                    .collections
+                    .push((self.changes.len(), kind));
+                self.note(&key, None);
+            }
+            _ => self.note(&key, Some(record.slice(RECORD_HEAD_BYTES..))),
+        }
         self.batch.put(key, record);
     }
 

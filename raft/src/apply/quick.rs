@@ -3,13 +3,18 @@
 //! The answer only selects the thread that applies an entry, never its result.
 
 use bytes::Bytes;
+use kelp_redis::Request;
+use kelp_redis::table::{self, Flag};
 
 use super::{EntryApplier, deduplicate};
-use crate::model::{CommandRef, Commands, Entry, Expiry, OperationRef};
+use crate::model::{CommandOpcode, CommandRef, Commands, Entry, Expiry, OperationRef};
 use crate::state::{CachedRecord, StateView};
 
 /// Looking up the keys of more commands in advance costs more than a thread switch.
 const LOOKUPS_MAX: u64 = 64;
+
+/// The same for running Redis commands in advance.
+const TRIALS_MAX: u64 = 8;
 
 impl EntryApplier {
     /// Whether the entry in `payload` can be applied on top of `state` from memory. A cached record
@@ -17,13 +22,17 @@ impl EntryApplier {
     pub(crate) fn is_quick(&self, payload: &Bytes, state: &StateView) -> bool {
         Entry::decode(payload).is_ok_and(|entry| {
             let state = (entry.command_count() <= LOOKUPS_MAX).then_some(state);
+            let may_try = entry.command_count() <= TRIALS_MAX;
             entry.sub_batches.iter().all(|sub_batch| {
                 let admission =
                     deduplicate::admit(self.nodes.get(&sub_batch.id.node), sub_batch.id);
                 let mut commands = Commands::new(&sub_batch.commands);
                 admission != deduplicate::Admission::Stored
                     && commands.all(|command| {
-                        command.is_ok_and(|command| self.is_quick_command(&command, state))
+                        command.is_ok_and(|command| {
+                            (may_try || command.head.opcode != CommandOpcode::REDIS)
+                                && self.is_quick_command(&command, state)
+                        })
                     })
             })
         })
@@ -52,6 +61,18 @@ fn is_quick(operation: &OperationRef<'_>, database: u8, state: Option<&StateView
             matches!(state.get_cached(database, key), Ok(CachedRecord::Hit(_)))
         }),
         OperationRef::Batch(batch) => batch.parts().all(|part| is_quick(&part, database, state)),
+        OperationRef::Redis { request } => {
+            state.is_some_and(|state| is_quick_request(request, database, state))
+        }
         _ => false,
     }
+}
+
+/// Tries a command of constant cost on the cached state.
+fn is_quick_request(request: &[u8], database: u8, state: &StateView) -> bool {
+    Request::decode(Bytes::copy_from_slice(request)).is_ok_and(|request| {
+        let is_fast =
+            |command: &Vec<Bytes>| table::resolve(command).is_ok_and(|spec| spec.has(Flag::Fast));
+        request.commands.iter().all(is_fast) && state.redis_cached(0, database, &request).is_some()
+    })
 }

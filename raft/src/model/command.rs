@@ -61,9 +61,9 @@ opcodes! {
     RENAME = 0x0C, "rename";
     /// Reads a key, in a transaction.
     GET = 0x0D, "get";
-    /// One Redis command that is not one of the above, by its name and arguments.
+    /// A Redis command that is not one of the above, or a Redis transaction.
     REDIS = 0x20, "redis";
-    /// The commands between MULTI and EXEC and the watched revisions.
+    /// Not used: `redis` also carries transactions.
     REDIS_TRANSACTION = 0x21, "redis_txn";
     /// Deletes a bounded number of keys whose deadline has passed.
     SWEEP = 0x41, "sweep";

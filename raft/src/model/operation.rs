@@ -108,6 +108,11 @@ pub enum Operation {
     },
     /// Compares keys and atomically executes one of two lists of operations.
     Transaction(Transaction),
+    /// Executes a Redis command or transaction.
+    Redis {
+        /// An encoded `kelp_redis::Request`.
+        request: Bytes,
+    },
     /// Removes keys whose deadline has passed, of one of the two time scales.
     Sweep {
         /// The deadline to start at.
@@ -209,6 +214,7 @@ impl Operation {
                 from,
             },
             Self::RaiseFeatures { version } => OperationRef::RaiseFeatures { version: *version },
+            Self::Redis { request } => OperationRef::Redis { request },
             Self::OpenSession => OperationRef::OpenSession,
             Self::CloseSession { session } => OperationRef::CloseSession { session: *session },
             Self::Announce { directory } => OperationRef::Announce {
@@ -291,6 +297,9 @@ impl Operation {
                 from: shared(body, from),
             },
             OperationRef::RaiseFeatures { version } => Self::RaiseFeatures { version },
+            OperationRef::Redis { .. } => Self::Redis {
+                request: body.clone(),
+            },
             OperationRef::OpenSession => Self::OpenSession,
             OperationRef::CloseSession { session } => Self::CloseSession { session },
             OperationRef::Announce { directory } => Self::Announce { directory },
@@ -370,6 +379,11 @@ pub enum OperationRef<'a> {
     },
     /// Compares keys and atomically executes one of two lists of operations.
     Transaction(TransactionRef<'a>),
+    /// Executes a Redis command or transaction.
+    Redis {
+        /// An encoded `kelp_redis::Request`.
+        request: &'a [u8],
+    },
     /// Removes keys whose deadline has passed, of one of the two time scales.
     Sweep {
         /// The deadline to start at.
@@ -415,7 +429,7 @@ pub enum OperationRef<'a> {
 
 impl<'a> OperationRef<'a> {
     /// Whether the operation may add data and must be refused on a full disk. Opening a session is
-    /// allowed, because deletes may need one.
+    /// allowed, because deletes may need one. A Redis request carries the disk state to apply.
     pub fn may_add_data(&self) -> bool {
         match self {
             Self::Put { .. }

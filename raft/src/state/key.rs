@@ -25,6 +25,7 @@ const EXECUTED_SESSIONS: u8 = 0x02;
 const HISTORY: u8 = 0x04;
 const ELEMENT: u8 = 0x05;
 const EXPIRY_DATE: u8 = 0x06;
+const REDIS: u8 = 0x07;
 
 /// The keys of a group's metadata records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -143,7 +144,12 @@ pub enum StateKey {
         /// When it happened.
         revision: Revision,
     },
-    /// An element of a Redis collection; reserved, the layout is not defined yet.
+    /// A Redis row without a user key, such as a script.
+    Redis {
+        /// The bytes after the prefix.
+        rest: Bytes,
+    },
+    /// A row of a Redis collection; see `docs/formats/redis.md`.
     Element {
         /// The bytes after the prefix.
         rest: Bytes,
@@ -182,6 +188,10 @@ impl StateKey {
             Self::History { revision } => {
                 out.put_u8(HISTORY);
                 out.put_u64(revision.get());
+            }
+            Self::Redis { rest } => {
+                out.put_u8(REDIS);
+                out.put_slice(rest);
             }
             Self::Element { rest } => {
                 out.put_u8(ELEMENT);
@@ -230,6 +240,9 @@ impl StateKey {
             },
             HISTORY => Self::History {
                 revision: Revision::new(reader.u64()?),
+            },
+            REDIS => Self::Redis {
+                rest: rest_of(&mut reader),
             },
             ELEMENT => Self::Element {
                 rest: rest_of(&mut reader),

@@ -1,14 +1,12 @@
 //! The value of a user's key as the engine holds it: kind, flags, revision, deadline, bytes.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kelp_redis::Kind;
 
 use crate::model::{Deadline, DecodeError, ReplicatedTime, Revision, SliceReader, StampMillis};
 
 /// Kind, flags, revision and deadline.
 pub(crate) const RECORD_HEAD_BYTES: usize = 1 + 1 + 8 + 8;
-
-/// A plain value. The kinds 2 to 6 are kept for hashes, lists, sets, sorted sets and streams.
-const KIND_PLAIN: u8 = 1;
 
 /// Set in the flags when the deadline is a date.
 const FLAG_DATE: u8 = 0x01;
@@ -35,13 +33,16 @@ impl Record {
         out.freeze()
     }
 
-    /// Reads a record; the value shares the memory of `bytes`.
+    /// Reads the record of a plain value; the value shares the memory of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        Self::decode_owned(bytes.clone())
+        match Self::decode_typed(bytes.clone())? {
+            (Kind::String, record) => Ok(record),
+            _ => Err(DecodeError::malformed("record")),
+        }
     }
 
-    /// Like `decode`, without the reference counting of a second handle.
-    pub(crate) fn decode_owned(mut bytes: Bytes) -> Result<Self, DecodeError> {
+    /// Reads a record of any type. The value of a collection is its encoded body.
+    pub(crate) fn decode_typed(mut bytes: Bytes) -> Result<(Kind, Self), DecodeError> {
         let mut reader = SliceReader::new(&bytes, "record");
         let [kind, flags] = reader.array()?;
         let revision = Revision::new(reader.u64()?);
@@ -52,15 +53,16 @@ impl Record {
             (FLAG_DATE, date) => Some(Deadline::Date(date)),
             _ => return Err(reader.malformed()),
         };
-        if kind != KIND_PLAIN {
-            return Err(reader.malformed());
-        }
+        let kind = Kind::from_number(kind).ok_or(reader.malformed())?;
         bytes.advance(RECORD_HEAD_BYTES);
-        Ok(Self {
-            revision,
-            expire_at,
-            value: bytes,
-        })
+        Ok((
+            kind,
+            Self {
+                revision,
+                expire_at,
+                value: bytes,
+            },
+        ))
     }
 
     /// Whether the record has expired at `now`.
@@ -73,7 +75,7 @@ impl Record {
 /// Appends the head of a plain record; the value is to follow.
 pub(crate) fn put_record_head(revision: Revision, expire_at: Option<Deadline>, out: &mut BytesMut) {
     let mut head = [0; RECORD_HEAD_BYTES];
-    head[0] = KIND_PLAIN;
+    head[0] = Kind::String as u8;
     if let Some(Deadline::Date(_)) = expire_at {
         head[1] = FLAG_DATE;
     }

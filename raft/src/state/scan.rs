@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use kelp_redis::Kind;
 use kelp_storage::{Direction, RangeIterator, StorageError};
 
 use super::StateError;
@@ -64,11 +65,14 @@ impl ScanRange {
 
 /// An iterator over the live records of a range, each with its user key.
 ///
-/// It reads ahead a little, may touch the disk, and ends after the first error.
+/// It reads ahead a little, may touch the disk, and ends after the first error. Collections are
+/// passed over like expired records, unless [`Scan::with_collections`] is called.
 pub struct Scan {
     view: StateView,
     /// `None` when there is nothing more to read.
     entries: Option<RangeIterator>,
+    has_collections: bool,
+    kind: Kind,
 }
 
 impl Scan {
@@ -80,12 +84,36 @@ impl Scan {
         };
         let entries =
             (!range.is_empty()).then(|| view.engine().range(range.into_engine_bounds(), direction));
-        Self { view, entries }
+        Self {
+            view,
+            entries,
+            has_collections: false,
+            kind: Kind::String,
+        }
+    }
+
+    /// Also yields collections. The value of one is its encoded body.
+    #[must_use]
+    pub fn with_collections(self) -> Self {
+        Self {
+            has_collections: true,
+            ..self
+        }
+    }
+
+    /// The type of the record that was returned last.
+    pub fn kind(&self) -> Kind {
+        self.kind
     }
 
     /// Decodes an engine entry into user key and record; `None` if it has expired.
-    fn read(&self, key: &Bytes, value: &Bytes) -> Result<Option<(Bytes, Record)>, StateError> {
-        let record = Record::decode(value).map_err(|source| StateError::corrupt(key, source))?;
+    fn read(&mut self, key: &Bytes, value: &Bytes) -> Result<Option<(Bytes, Record)>, StateError> {
+        let (kind, record) = Record::decode_typed(value.clone())
+            .map_err(|source| StateError::corrupt(key, source))?;
+        if kind != Kind::String && !self.has_collections {
+            return Ok(None);
+        }
+        self.kind = kind;
         if key.len() < 2 {
             return Err(StateError::corrupt(
                 key,
@@ -147,6 +175,13 @@ impl Scan {
             passed_max: passed_max.max(1),
             expired: 0,
         }
+    }
+}
+
+impl ScanSteps {
+    /// The type of the record that was returned last.
+    pub fn kind(&self) -> Kind {
+        self.scan.kind
     }
 }
 

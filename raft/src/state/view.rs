@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_redis::Kind;
 use kelp_storage::{
     Cached, Database, DatabaseId, Direction, Keyspace, LogPosition, ReadView, StorageError,
 };
@@ -80,7 +81,7 @@ pub struct StateView {
     /// The position and clock, read on first use.
     applied: OnceLock<Option<AppliedRecord>>,
     /// The replicated time of the read request, if known.
-    asked_at: StampMillis,
+    pub(super) asked_at: StampMillis,
     /// The last revision before this view, if it ends within an entry.
     ends_at: Option<Revision>,
 }
@@ -126,15 +127,16 @@ impl StateView {
     }
 
     /// Reads `key`; `None` if it is absent or has expired by the replicated clock.
+    /// A collection is [`StateError::WrongType`].
     pub fn get(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
         let mut buffer = [0; SHORT_KEY_BYTES];
         let key = record_key_in(&mut buffer, database, key);
         let Some(value) = self.view.get(&key)? else {
             return Ok(None);
         };
-        let record =
-            Record::decode_owned(value).map_err(|source| StateError::corrupt(&key, source))?;
-        Ok(self.is_live(&record)?.then_some(record))
+        let (kind, record) =
+            Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
+        self.plain(kind, record)
     }
 
     /// As [`StateView::get`], but from memory alone.
@@ -147,13 +149,20 @@ impl StateView {
         let Some(value) = value else {
             return Ok(CachedRecord::Hit(None));
         };
-        let record =
-            Record::decode_owned(value).map_err(|source| StateError::corrupt(&key, source))?;
+        let (kind, record) =
+            Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
         if record.expire_at.is_some() && !self.knows_clock() {
             return Ok(CachedRecord::NeedsDisk);
         }
-        let is_live = self.is_live(&record)?;
-        Ok(CachedRecord::Hit(is_live.then_some(record)))
+        self.plain(kind, record).map(CachedRecord::Hit)
+    }
+
+    fn plain(&self, kind: Kind, record: Record) -> Result<Option<Record>, StateError> {
+        match kind {
+            _ if !self.is_live(&record)? => Ok(None),
+            Kind::String => Ok(Some(record)),
+            kind => Err(StateError::WrongType(kind)),
+        }
     }
 
     /// Whether all of this view's data is in memory.
@@ -313,7 +322,7 @@ impl StateView {
     }
 
     /// Whether the replicated clock can be read from memory.
-    fn knows_clock(&self) -> bool {
+    pub(super) fn knows_clock(&self) -> bool {
         self.applied.get().is_some()
             || matches!(
                 self.view.get_cached(&MetaKey::Applied.encode()),

@@ -17,7 +17,10 @@ impl Execution<'_> {
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let engine_key = self.record_key(database, key);
-        let found = self.read_live(&engine_key)?;
+        let found = match condition {
+            ConditionRef::Value(_) => self.read_plain(&engine_key)?,
+            _ => self.read_live(&engine_key)?.map(|(_, record)| record),
+        };
         let found = found
             .as_ref()
             .map(|record| (record.revision, &record.value[..]));
@@ -42,7 +45,7 @@ impl Execution<'_> {
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
-        let found = self.read_live(&key)?;
+        let found = self.read_plain(&key)?;
         let number = found
             .as_ref()
             .map_or(Some(0), |record| decimal(&record.value));
@@ -77,7 +80,7 @@ impl Execution<'_> {
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let engine_key = self.record_key(database, key);
-        let found = self.read_live(&engine_key)?;
+        let found = self.read_plain(&engine_key)?;
         let (before, expire_at) = found.as_ref().map_or((&[][..], None), |record| {
             (&record.value[..], record.expire_at)
         });

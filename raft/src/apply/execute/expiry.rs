@@ -10,6 +10,7 @@
 use std::ops::Bound;
 
 use bytes::{BufMut, Bytes};
+use kelp_redis::{Class, Kind};
 use kelp_seams::mutant;
 
 use super::Execution;
@@ -73,7 +74,7 @@ impl Execution<'_> {
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
-        let Some(found) = self.read_live(&key)? else {
+        let Some((kind, found)) = self.read_live(&key)? else {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         };
         let expire_at = self.deadline(expiry, found.expire_at);
@@ -84,6 +85,7 @@ impl Execution<'_> {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         put_record_head(revision, expire_at, &mut self.arena);
+        self.arena[0] = kind as u8;
         self.arena.extend_from_slice(&found.value);
         let record = self.cut();
         self.write(key, record, expire_at, found.expire_at);
@@ -99,7 +101,7 @@ impl Execution<'_> {
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
         // Scanning the batch counts as work too.
-        if !self.may_work(self.batch.len()) {
+        if !self.may_work(self.batch_work()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         let now = self.now().on_scale_of(from).millis();
@@ -119,22 +121,14 @@ impl Execution<'_> {
                 return Err(corrupt(DecodeError::malformed("expiry key")));
             };
             let is_full = seen >= count_max.min(SWEEP_KEYS_MAX) || bytes >= DELETE_RANGE_BYTES_MAX;
+            let is_full = is_full || (seen > 0 && !self.has_redis_budget());
             if is_full || !self.may_work(entry.len()) {
                 left_from = at;
                 break;
             }
             seen += 1;
             bytes += entry.len();
-            let key = self.record_key(database, &key);
-            let record = self.read(&key)?;
-            let record = record.as_ref().map(Record::decode).transpose();
-            let record = record.map_err(|source| StateError::corrupt(&key, source))?;
-            let is_dead =
-                |record: Record| record.expire_at == Some(at) || mutant!("sweep_without_looking");
-            if record.is_some_and(is_dead) {
-                self.remove(key);
-                removed += 1;
-            }
+            removed += u32::from(self.sweep_key(at, database, &key)?);
             self.batch.delete(entry);
         }
         self.arena.put_u32(removed);
@@ -143,5 +137,32 @@ impl Execution<'_> {
             value: self.cut(),
             ..CommandReply::done(revision)
         })
+    }
+
+    /// Removes a key if `at` is still its deadline, and returns whether it did. For a hash, `at` may
+    /// be the deadline of a field.
+    fn sweep_key(
+        &mut self,
+        at: Deadline,
+        database: u8,
+        user_key: &[u8],
+    ) -> Result<bool, StateError> {
+        let key = self.record_key(database, user_key);
+        let found = self.read(&key)?.map(Record::decode_typed).transpose();
+        match found.map_err(|source| StateError::corrupt(&key, source))? {
+            Some((kind, record))
+                if record.expire_at == Some(at) || mutant!("sweep_without_looking") =>
+            {
+                self.remove_typed(key, kind, record)?;
+                let events = &mut self.redis.effects.events;
+                self.redis
+                    .settings
+                    .notify(Class::Expired, "expired", database, user_key, events);
+                return Ok(true);
+            }
+            Some((Kind::Hash, _)) => self.maintain(database, |context| context.sweep(user_key))?,
+            _ => {}
+        }
+        Ok(false)
     }
 }

@@ -5,13 +5,15 @@ use std::iter::Peekable;
 use std::ops::{Bound, RangeBounds};
 
 use bytes::Bytes;
-use kelp_storage::{Direction, IndexedBatch, RangeIterator, ReadView};
+use kelp_storage::{Direction, IndexedBatch, ReadView, StorageError};
 
 use crate::state::StateError;
 
+type Written = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StorageError>>>;
+
 /// Merges a range of the view with the batch, yielding existing engine keys and values in order.
 pub(super) struct LiveKeys {
-    written: Peekable<RangeIterator>,
+    written: Peekable<Written>,
     /// The batch's writes within the range; `None` is a delete.
     pending: BTreeMap<Bytes, Option<Bytes>>,
 }
@@ -23,14 +25,27 @@ impl LiveKeys {
         view: &ReadView,
         bounds: (Bound<Bytes>, Bound<Bytes>),
     ) -> Self {
+        let deleted = batch.deleted_ranges().to_vec();
         let pending = batch
             .operations()
             .filter(|(key, _)| bounds.contains(*key))
-            .map(|(key, value)| (key.clone(), value.cloned()))
+            .map(|(key, value)| {
+                let value = if deleted.is_empty() {
+                    value.cloned()
+                } else {
+                    batch.get(key).flatten()
+                };
+                (key.clone(), value)
+            })
             .collect();
+        let written: Written =
+            Box::new(view.range(bounds, Direction::Forward).filter(move |row| {
+                !row.as_ref()
+                    .is_ok_and(|(key, _)| deleted.iter().any(|(_, range)| range.contains(key)))
+            }));
         Self {
             pending,
-            written: view.range(bounds, Direction::Forward).peekable(),
+            written: written.peekable(),
         }
     }
 

@@ -52,7 +52,7 @@ impl Execution<'_> {
         revision: Revision,
     ) -> Result<CommandReply, StateError> {
         // Scanning the batch counts as work too.
-        if !self.may_work(self.batch.len()) {
+        if !self.may_work(self.batch_work()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         let count_max = usize::try_from(count_max).map_or(DELETE_RANGE_KEYS_MAX, |count_max| {
@@ -68,8 +68,8 @@ impl Execution<'_> {
         let (mut count, mut bytes) = (0_u32, 0);
         let mut next = None;
         while let Some((key, value)) = keys.next()? {
-            let record =
-                Record::decode(&value).map_err(|source| StateError::corrupt(&key, source))?;
+            let (kind, record) =
+                Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
             // Expired keys count as absent; the sweep removes them.
             if record.is_dead_at(self.now()) && self.may_work(key.len()) {
                 continue;
@@ -83,7 +83,7 @@ impl Execution<'_> {
             }
             count += 1;
             bytes += key.len();
-            self.remove(key);
+            self.remove_typed(key, kind, record)?;
         }
         self.arena.put_u32(count);
         // Skip the kind and database bytes.

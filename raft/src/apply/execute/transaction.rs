@@ -10,7 +10,7 @@ use crate::state::{StateError, reply_of};
 impl Execution<'_> {
     pub(super) fn get(&mut self, database: u8, key: &[u8]) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
-        let found = self.read_live(&key)?;
+        let found = self.read_plain(&key)?;
         let bytes = found.as_ref().map_or(0, |record| record.value.len());
         if !self.may_work(bytes) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
@@ -51,9 +51,10 @@ impl Execution<'_> {
                 other => other,
             };
             // Truncation forces a rebuild of the batch's index.
-            self.work += self.batch.len();
+            self.work += self.batch_work();
             self.batch.truncate(start.0);
             self.changes.truncate(start.1);
+            self.redis.truncate(start.1);
             return Ok(CommandReply::of(status));
         }
         Ok(CommandReply {

@@ -38,6 +38,7 @@ impl<'a> OperationRef<'a> {
             },
             Self::HashAt { .. } => CommandOpcode::HASH_AT,
             Self::RaiseFeatures { .. } => CommandOpcode::RAISE_FEATURES,
+            Self::Redis { .. } => CommandOpcode::REDIS,
             Self::OpenSession => CommandOpcode::OPEN_SESSION,
             Self::CloseSession { .. } => CommandOpcode::CLOSE_SESSION,
             Self::Announce { .. } => CommandOpcode::ANNOUNCE,
@@ -89,6 +90,7 @@ impl<'a> OperationRef<'a> {
             Self::Sweep { .. } => size_of::<u64>() + size_of::<u32>(),
             Self::HashAt { from, .. } => size_of::<u32>() + from.len(),
             Self::RaiseFeatures { .. } => size_of::<u32>(),
+            Self::Redis { request } => request.len(),
             Self::OpenSession => 0,
             Self::CloseSession { .. } | Self::SetUnixOffset { .. } => size_of::<u64>(),
             Self::Announce { directory } => directory.as_bytes().len(),
@@ -151,6 +153,7 @@ impl<'a> OperationRef<'a> {
                 out.put_slice(from);
             }
             Self::RaiseFeatures { version } => out.put_u32(*version),
+            Self::Redis { request } => out.put_slice(request),
             Self::OpenSession => {}
             Self::CloseSession { session } => out.put_u64(session.get()),
             Self::Announce { directory } => out.put_slice(directory.as_bytes()),
@@ -189,6 +192,7 @@ impl<'a> OperationRef<'a> {
             CommandOpcode::BATCH => Self::Batch(BatchRef::decode(body)?),
             CommandOpcode::APPEND => read_append(body)?,
             CommandOpcode::DELETE_RANGE => read_delete_range(body)?,
+            CommandOpcode::REDIS => Self::Redis { request: body },
             CommandOpcode::GET => Self::Get { key: body },
             CommandOpcode::TRANSACTION => Self::Transaction(TransactionRef::decode(body)?),
             CommandOpcode::SWEEP => read_sweep(Deadline::Clock(StampMillis::default()), body)?,

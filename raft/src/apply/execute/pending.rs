@@ -1,0 +1,65 @@
+//! The state with the batch on top, as a store of `kelp-redis`.
+
+use std::cell::OnceCell;
+
+use bytes::Bytes;
+use kelp_redis::{Direction, Overlay, Result, Rows, Span, Store};
+use kelp_storage::IndexedBatch;
+
+use crate::state::EngineStore;
+
+pub(super) struct PendingStore<'a> {
+    pub(super) engine: EngineStore<'a>,
+    pub(super) batch: &'a IndexedBatch,
+    /// Built by the first read that needs it.
+    pub(super) sorted: &'a OnceCell<SortedBatch>,
+}
+
+/// The first `length` operations of the batch in key order.
+#[derive(Default)]
+pub(super) struct SortedBatch {
+    overlay: Overlay,
+    length: usize,
+}
+
+impl SortedBatch {
+    pub(super) fn catch_up(&mut self, batch: &IndexedBatch) {
+        let ranges = batch.deleted_ranges();
+        for position in self.length..batch.len() {
+            if let Ok(at) = ranges.binary_search_by_key(&position, |(at, _)| *at) {
+                self.overlay.delete_span(ranges[at].1.clone());
+            } else if let Some((key, value)) = batch.operation(position) {
+                self.overlay.set(key.clone(), value.cloned());
+            }
+            self.overlay.begin();
+        }
+        self.length = batch.len();
+    }
+}
+
+impl PendingStore<'_> {
+    fn sorted(&self) -> &Overlay {
+        let sorted = self.sorted.get_or_init(|| {
+            let mut sorted = SortedBatch::default();
+            sorted.catch_up(self.batch);
+            sorted
+        });
+        &sorted.overlay
+    }
+}
+
+impl Store for PendingStore<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        if self.batch.deleted_ranges().is_empty() {
+            self.batch.get(key).map_or_else(|| self.engine.get(key), Ok)
+        } else {
+            self.sorted().get(&self.engine, key)
+        }
+    }
+
+    /// Charges nothing: replicas differ in how many entries share a batch.
+    fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        self.sorted()
+            .scan(&self.engine, span, direction, |_| Ok(()))
+    }
+}

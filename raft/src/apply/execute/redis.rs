@@ -1,0 +1,267 @@
+//! Runs `kelp-redis` within an entry.
+//!
+//! Consecutive Redis requests of a sub-batch share an overlay, so each row is written once.
+//! Invariant: the overlay is empty whenever another command runs and when a sub-batch ends.
+
+use std::cell::OnceCell;
+
+use bytes::Bytes;
+use kelp_redis::{
+    Class, Context, Environment, Event, Kind, Outcome, Overlay, Reply, Request, Settings, Value,
+    WORK_MAX, Write,
+};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Execution;
+use super::pending::{PendingStore, SortedBatch};
+use crate::changes::Change;
+use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
+use crate::state::{EngineStore, Record, StateError, run_contained};
+
+/// No request starts once an entry has done this much work. With one more request, its new rows stay
+/// below the engine's batch limit of 1 GiB.
+const ENTRY_REDIS_WORK_MAX: u64 = 2 * WORK_MAX;
+
+/// A longer reply is neither stored nor sent by the leader; its node takes it from its own apply.
+const REPLY_BYTES_MAX: usize = 64 << 10;
+/// The same holds for all but short replies once an entry has this many bytes of them, so that the
+/// outcome of a sub-batch fits a peer frame.
+const ENTRY_REPLY_BYTES_MAX: usize = 4 << 20;
+const SHORT_REPLY_BYTES: usize = 64;
+
+/// Starts a digest. No RESP value starts with it.
+const DIGEST: u8 = 0;
+
+/// Whether the reply to a Redis request is only a digest; see `Raft::whole_reply`.
+pub fn is_digest(reply: &CommandReply) -> bool {
+    reply.value.first() == Some(&DIGEST)
+}
+
+/// The results of an entry that only the Redis port uses.
+#[derive(Debug, Default)]
+pub(crate) struct RedisEffects {
+    /// All events except changes of keys.
+    pub(crate) events: Vec<Event>,
+    /// The positions of the changes that leave a collection, whose `value` is `None`.
+    pub(crate) collections: Vec<(usize, Kind)>,
+    /// The replies whose outcome has only a digest, with the node that sent the request.
+    pub(crate) large_replies: Vec<(NodeId, Revision, Bytes)>,
+    pub(crate) work: u64,
+}
+
+/// The Redis part of an entry's execution.
+#[derive(Default)]
+pub(in crate::apply) struct RedisExecution {
+    pub(in crate::apply) settings: Settings,
+    pub(in crate::apply) effects: RedisEffects,
+    overlay: Overlay,
+    sorted: OnceCell<SortedBatch>,
+    reply_bytes: usize,
+}
+
+impl RedisExecution {
+    pub(in crate::apply) fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            ..Self::default()
+        }
+    }
+
+    /// Follows a rollback of the batch, which leaves `change_count` changes.
+    pub(super) fn truncate(&mut self, change_count: usize) {
+        self.sorted.take();
+        self.effects
+            .collections
+            .retain(|(at, _)| *at < change_count);
+    }
+}
+
+impl Execution<'_> {
+    /// The value of the reply is RESP. The status is `NotFound` if the command would block.
+    pub(super) fn redis(
+        &mut self,
+        node: NodeId,
+        database: u8,
+        request: &[u8],
+    ) -> Result<CommandReply, StateError> {
+        let Ok(request) = Request::decode(Bytes::copy_from_slice(request)) else {
+            return Ok(CommandReply::of(ReplyStatus::Malformed));
+        };
+        if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX {
+            return Ok(CommandReply::of(ReplyStatus::TryAgain));
+        }
+        let outcome = self.run_redis(database, |context| context.execute(&request))?;
+        let mut value = outcome.reply.encode(request.version).freeze();
+        self.redis.reply_bytes += value.len();
+        let is_entry_full = self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX;
+        if value.len()
+            > if is_entry_full {
+                SHORT_REPLY_BYTES
+            } else {
+                REPLY_BYTES_MAX
+            }
+        {
+            let digest = [&[DIGEST][..], &xxh3_64(&value).to_be_bytes()].concat();
+            let whole = std::mem::replace(&mut value, digest.into());
+            self.redis.effects.work += 4 * whole.len() as u64;
+            self.redis
+                .effects
+                .large_replies
+                .push((node, self.revision, whole));
+        }
+        let status = match outcome.blocked {
+            Some(_) => ReplyStatus::NotFound,
+            None if outcome.is_over_budget => ReplyStatus::TransactionTooLarge,
+            None => ReplyStatus::Ok,
+        };
+        Ok(CommandReply {
+            status,
+            revision: self.revision,
+            value,
+        })
+    }
+
+    /// Moves the overlay into the batch.
+    pub(super) fn store_overlay(&mut self) {
+        if self.redis.overlay.is_empty() {
+            return;
+        }
+        for write in self.redis.overlay.drain() {
+            match write {
+                Write::Put(key, value) => self.batch.put(key, value),
+                Write::Delete(key) => self.batch.delete(key),
+                Write::DeleteSpan(span) => self.batch.delete_range(span.start, span.end),
+            }
+        }
+    }
+
+    /// Removes the record of the engine's `key`, with the rows of a collection. Beyond the entry's
+    /// work limit the rows stay, and the leader reclaims them later.
+    pub(super) fn remove_typed(
+        &mut self,
+        key: Bytes,
+        kind: Kind,
+        record: Record,
+    ) -> Result<(), StateError> {
+        if kind != Kind::String && self.has_redis_budget() {
+            let value = Value {
+                kind,
+                revision: record.revision.get(),
+                deadline: None,
+                body: record.value,
+            };
+            self.maintain(key[1], |context| {
+                context.discard_elements(&key[2..], &value)
+            })?;
+        }
+        self.remove(key);
+        Ok(())
+    }
+
+    pub(super) fn has_redis_budget(&self) -> bool {
+        self.redis.effects.work < WORK_MAX / 8
+    }
+
+    /// Runs a step of `kelp-redis` for a command of another opcode.
+    pub(super) fn maintain(
+        &mut self,
+        database: u8,
+        step: impl FnOnce(&mut Context<'_>) -> kelp_redis::Result<()>,
+    ) -> Result<(), StateError> {
+        self.run_redis(database, |context| {
+            context.run(|context| step(context).map(|()| Reply::Null))
+        })?;
+        self.store_overlay();
+        Ok(())
+    }
+
+    /// Adds the keyspace notifications of an operation whose changes start at `first`.
+    pub(super) fn notify_keyspace(&mut self, operation: &OperationRef<'_>, first: usize) {
+        let RedisExecution {
+            settings, effects, ..
+        } = &mut self.redis;
+        for (at, change) in (first..).zip(&self.changes[first..]) {
+            let is_gone = change.value.is_none()
+                && effects
+                    .collections
+                    .binary_search_by_key(&at, |(at, _)| *at)
+                    .is_err();
+            let (class, name) = match operation {
+                OperationRef::Redis { .. } | OperationRef::Sweep { .. } => return,
+                _ if is_gone => (Class::Generic, "del"),
+                OperationRef::Increment { .. } => (Class::String, "incrby"),
+                OperationRef::Append { .. } => (Class::String, "append"),
+                OperationRef::Expire {
+                    expiry: Expiry::Never,
+                    ..
+                } => (Class::Generic, "persist"),
+                OperationRef::Expire { .. } => (Class::Generic, "expire"),
+                _ => (Class::String, "set"),
+            };
+            settings.notify(
+                class,
+                name,
+                change.database,
+                &change.key,
+                &mut effects.events,
+            );
+        }
+    }
+
+    fn run_redis(
+        &mut self,
+        database: u8,
+        run: impl FnOnce(Context<'_>) -> kelp_redis::Result<Outcome>,
+    ) -> Result<Outcome, StateError> {
+        let environment = Environment {
+            unix_offset: self.now().unix_offset,
+            key_bytes_max: self.limits.key_bytes_max as usize,
+            value_bytes_max: self.limits.value_bytes_max as usize,
+            settings: self.redis.settings,
+            ..Environment::new(self.revision.get(), self.now().clock.get())
+        };
+        let RedisExecution {
+            settings,
+            effects,
+            overlay,
+            sorted,
+            ..
+        } = &mut self.redis;
+        if let Some(sorted) = sorted.get_mut() {
+            sorted.catch_up(self.batch);
+        }
+        let store = PendingStore {
+            engine: EngineStore::new(self.view),
+            batch: self.batch,
+            sorted,
+        };
+        let outcome = run_contained(&store, overlay, environment, database, run);
+        let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;
+        effects.work += outcome.work;
+        for event in outcome.events.drain(..) {
+            match event {
+                Event::Changed {
+                    database,
+                    key,
+                    mut value,
+                } => {
+                    if let Some(collection) = value.take_if(|value| value.kind != Kind::String) {
+                        effects
+                            .collections
+                            .push((self.changes.len(), collection.kind));
+                    }
+                    let value = value.map(|value| value.body);
+                    self.changes.push(Change {
+                        revision: self.revision,
+                        database,
+                        key,
+                        value,
+                    });
+                }
+                Event::Configured(new) => *settings = new,
+                other => effects.events.push(other),
+            }
+        }
+        Ok(outcome)
+    }
+}

@@ -1,0 +1,50 @@
+//! What the Redis port needs from a replica besides reads and writes.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_redis::Settings;
+
+use super::Raft;
+use crate::apply::is_digest;
+use crate::features::REDIS_FEATURES;
+use crate::model::{CommandReply, LogIndex};
+use crate::observer::ChangeListener;
+
+/// How long a node may take to apply an entry that the leader has applied. An entry takes seconds at
+/// most, and a node that is further behind should not keep its client waiting.
+const APPLY_TIME_MAX: Duration = Duration::from_secs(10);
+
+impl Raft {
+    /// Sets the receiver of all later changes and events.
+    ///
+    /// # Panics
+    /// If one was set before.
+    pub fn listen(&self, listener: Weak<dyn ChangeListener>) {
+        self.inner.applier.listen(listener);
+    }
+
+    /// The applied Redis settings; `None` while the feature version has no Redis requests.
+    pub fn redis_settings(&self) -> Option<Settings> {
+        let progress = self.inner.progress.borrow();
+        (progress.features >= REDIS_FEATURES).then_some(progress.redis_settings)
+    }
+
+    /// Waits up to `deadline` for the feature version of Redis requests, and returns whether it came.
+    pub async fn wait_for_redis(&self, deadline: Duration) -> bool {
+        let mut progress = self.inner.progress.clone();
+        let raised = progress.wait_for(|progress| progress.features >= REDIS_FEATURES);
+        matches!(tokio::time::timeout(deadline, raised).await, Ok(Ok(_)))
+    }
+
+    /// The RESP reply to a Redis request that this node sent and the entry at `index` answered.
+    /// A large one can be taken once, and is `None` if this node did not apply the entry in time.
+    pub async fn whole_reply(&self, reply: &CommandReply, index: LogIndex) -> Option<Bytes> {
+        if !is_digest(reply) {
+            return Some(reply.value.clone());
+        }
+        self.wait_applied(index, APPLY_TIME_MAX).await.ok()?;
+        self.inner.applier.take_large_reply(reply.revision)
+    }
+}

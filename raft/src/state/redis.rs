@@ -1,0 +1,187 @@
+//! The state as a store of `kelp-redis`, and Redis requests on a read view.
+
+use std::cell::Cell;
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use kelp_redis::{
+    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, Settings, Span, Store,
+};
+use kelp_storage::{Cached, ReadView, StorageError};
+
+use super::{StateError, StateView};
+use crate::model::DecodeError;
+
+/// The work budget of a read on a connection's task: about a thousand lookups.
+const CACHED_WORK_MAX: u64 = 512 << 10;
+
+/// A read view on which Redis requests run. Later ones see the writes of earlier ones, which are
+/// never stored.
+pub struct RedisView<'a> {
+    store: EngineStore<'a>,
+    overlay: Overlay,
+    environment: Environment,
+}
+
+impl StateView {
+    /// Prepares Redis requests, which may read the disk. `seed` decides their random choices.
+    pub fn redis(&self, seed: u64) -> Result<RedisView<'_>, StateError> {
+        let time = self.time()?;
+        let environment = Environment {
+            seed,
+            asked_at: time.clock.max(self.asked_at).get(),
+            unix_offset: time.unix_offset,
+            is_replicated: false,
+            ..Environment::new(u64::MAX, time.clock.get())
+        };
+        Ok(RedisView {
+            store: EngineStore::new(self.engine()),
+            overlay: Overlay::default(),
+            environment,
+        })
+    }
+
+    /// Runs a request if it is small and needs only point reads from memory.
+    pub fn redis_cached(&self, seed: u64, database: u8, request: &Request) -> Option<Outcome> {
+        let mut view = self.knows_clock().then(|| self.redis(seed))?.ok()?;
+        view.store.is_cached_only = true;
+        view.environment.work_max = CACHED_WORK_MAX;
+        let outcome = run_contained(
+            &view.store,
+            &mut view.overlay,
+            view.environment,
+            database,
+            |context| context.execute(request),
+        );
+        outcome.ok().filter(|outcome| !outcome.is_over_budget)
+    }
+}
+
+impl RedisView<'_> {
+    /// Runs a request.
+    pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
+        let outcome = run_contained(
+            &self.store,
+            &mut self.overlay,
+            self.environment,
+            database,
+            |context| context.execute(request),
+        );
+        outcome.map_err(|error| self.store.cause_of(&error))
+    }
+
+    /// The record of a key; `None` if it is absent or cannot be read within a request's budget.
+    pub fn lookup(
+        &mut self,
+        database: u8,
+        key: &[u8],
+    ) -> Result<Option<kelp_redis::Value>, StateError> {
+        match Context::new(&self.store, &mut self.overlay, self.environment, database).lookup(key) {
+            Err(Error::OverBudget) => Ok(None),
+            found => found.map_err(|error| self.store.cause_of(&error)),
+        }
+    }
+
+    /// Reads rows, without the writes of earlier requests.
+    pub fn read<T>(
+        &self,
+        read: impl FnOnce(&dyn Store) -> kelp_redis::Result<T>,
+    ) -> Result<T, StateError> {
+        read(&self.store).map_err(|error| self.store.cause_of(&error))
+    }
+}
+
+/// Runs a request, and turns a panic or a malformed row into a rollback and an error reply.
+///
+/// A bug in a command would otherwise stop all replicas at the same entry, and again at each restart.
+/// If only this replica is damaged, its chain hash now differs and it is quarantined.
+pub(crate) fn run_contained(
+    store: &dyn Store,
+    overlay: &mut Overlay,
+    environment: Environment,
+    database: u8,
+    run: impl FnOnce(Context<'_>) -> kelp_redis::Result<Outcome>,
+) -> kelp_redis::Result<Outcome> {
+    let cause = match catch_unwind(AssertUnwindSafe(|| {
+        run(Context::new(store, overlay, environment, database))
+    })) {
+        Ok(Err(Error::Corrupt(part))) => part,
+        Ok(result) => return result,
+        Err(_) => "panic",
+    };
+    tracing::error!(
+        cause,
+        "a Redis command failed internally and was rolled back"
+    );
+    overlay.roll_back();
+    let error = Error::of("ERR internal error; nothing was changed, see the node's log");
+    Context::new(store, overlay, environment, database).run(|_| Err(error))
+}
+
+pub(crate) fn load_settings(view: &ReadView) -> Result<Settings, StateError> {
+    let store = EngineStore::new(view);
+    Settings::load(&store).map_err(|error| store.cause_of(&error))
+}
+
+/// A read view of the engine, which keeps the cause of a failed read.
+pub(crate) struct EngineStore<'a> {
+    view: &'a ReadView,
+    /// Whether whatever may block is an error.
+    is_cached_only: bool,
+    failure: Cell<Option<StorageError>>,
+}
+
+impl<'a> EngineStore<'a> {
+    pub(crate) fn new(view: &'a ReadView) -> Self {
+        Self {
+            view,
+            is_cached_only: false,
+            failure: Cell::new(None),
+        }
+    }
+
+    pub(crate) fn cause_of(&self, error: &Error) -> StateError {
+        let part = if let Error::Corrupt(part) = error {
+            part
+        } else {
+            "Redis row"
+        };
+        self.failure.take().map_or_else(
+            || StateError::corrupt(&[], DecodeError::malformed(part)),
+            StateError::from,
+        )
+    }
+
+    fn fail(&self, error: StorageError) -> Error {
+        self.failure.set(Some(error));
+        Error::Store
+    }
+}
+
+impl Store for EngineStore<'_> {
+    fn get(&self, key: &[u8]) -> kelp_redis::Result<Option<Bytes>> {
+        if !self.is_cached_only {
+            return self.view.get(key).map_err(|error| self.fail(error));
+        }
+        match self.view.get_cached(key) {
+            Cached::Hit(value) => Ok(value),
+            Cached::NeedsDisk => Err(Error::Store),
+        }
+    }
+
+    fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        if self.is_cached_only {
+            return Box::new(std::iter::once(Err(Error::Store)));
+        }
+        let direction = match direction {
+            Direction::Forward => kelp_storage::Direction::Forward,
+            Direction::Reverse => kelp_storage::Direction::Reverse,
+        };
+        let rows = self.view.range(
+            (Bound::Included(span.start), Bound::Excluded(span.end)),
+            direction,
+        );
+        Box::new(rows.map(|row| row.map_err(|error| self.fail(error))))
+    }
+}
