@@ -1,0 +1,165 @@
+//! Reads the numbers and strings that all parts of the format consist of.
+//!
+//! Memory grows with the bytes that arrive, never with a length that the input only claims.
+
+use std::io::{self, Read};
+
+use bytes::Bytes;
+
+use super::checksum::crc64;
+use super::lzf;
+
+/// The longest string: Redis keeps each packed node below this size.
+const STRING_BYTES_MAX: u64 = 1 << 30;
+/// What is reserved for a string before its bytes have arrived.
+const RESERVED_BYTES_MAX: usize = 64 << 10;
+/// The newest known version of Redis' format.
+const REDIS_VERSION_MAX: u16 = 12;
+/// The first version of Valkey's own, in which type 22 has another meaning.
+pub(super) const VALKEY_VERSION: u16 = 80;
+
+pub(super) type Result<T> = std::result::Result<T, RdbError>;
+
+/// Why RDB data cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RdbError {
+    /// The input failed.
+    #[error(transparent)]
+    Io(io::Error),
+    /// The input ends too early.
+    #[error("the data is cut off")]
+    Truncated,
+    /// The named part is not valid.
+    #[error("invalid {0}")]
+    Malformed(&'static str),
+    /// The named part is unknown to Kelp.
+    #[error("{0} is not supported")]
+    Unsupported(String),
+    /// A string or all strings together are over their limit.
+    #[error("a value is too large")]
+    TooLarge,
+}
+
+impl From<io::Error> for RdbError {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::UnexpectedEof => Self::Truncated,
+            _ => Self::Io(error),
+        }
+    }
+}
+
+/// Reads from an input, and never beyond the requested item.
+#[derive(Debug)]
+pub struct Decoder<R> {
+    input: R,
+    pub(super) checksum: u64,
+    pub(super) offset: u64,
+    /// Bytes of strings that may still be returned.
+    allowance: u64,
+}
+
+impl Decoder<&[u8]> {
+    /// Whether all input was read.
+    pub fn is_empty(&self) -> bool {
+        self.input.is_empty()
+    }
+}
+
+impl<R: Read> Decoder<R> {
+    /// Starts to read. All strings together may have `bytes_max` bytes after decompression.
+    pub fn new(input: R, bytes_max: u64) -> Self {
+        Self {
+            input,
+            checksum: 0,
+            offset: 0,
+            allowance: bytes_max,
+        }
+    }
+
+    /// A type or an opcode.
+    pub fn byte(&mut self) -> Result<u8> {
+        self.array().map(u8::from_le_bytes)
+    }
+
+    /// A length or another unsigned number.
+    pub fn length(&mut self) -> Result<u64> {
+        let first = self.byte()?;
+        self.length_after(first)
+    }
+
+    /// A plain, integer or compressed string.
+    pub fn string(&mut self) -> Result<Bytes> {
+        let number: i32 = match self.byte()? {
+            0xC0 => i8::from_le_bytes(self.array()?).into(),
+            0xC1 => i16::from_le_bytes(self.array()?).into(),
+            0xC2 => i32::from_le_bytes(self.array()?),
+            0xC3 => {
+                let (packed, length) = (self.length()?, self.length()?);
+                let text = lzf::decompress(&self.bytes(packed)?, self.reserve(length)?);
+                return Ok(text.ok_or(RdbError::Malformed("compressed string"))?.into());
+            }
+            first => {
+                return self
+                    .length_after(first)
+                    .and_then(|length| self.bytes(length));
+            }
+        };
+        Ok(number.to_string().into())
+    }
+
+    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+        let mut bytes = [0; N];
+        self.input.read_exact(&mut bytes)?;
+        self.count(&bytes);
+        Ok(bytes)
+    }
+
+    pub(super) fn bytes(&mut self, length: u64) -> Result<Bytes> {
+        let expected = self.reserve(length)?;
+        let mut bytes = Vec::with_capacity(expected.min(RESERVED_BYTES_MAX));
+        self.input.by_ref().take(length).read_to_end(&mut bytes)?;
+        self.count(&bytes);
+        if bytes.len() < expected {
+            return Err(RdbError::Truncated);
+        }
+        Ok(bytes.into())
+    }
+
+    fn length_after(&mut self, first: u8) -> Result<u64> {
+        Ok(match first {
+            0..0x40 => first.into(),
+            0x40..0x80 => u16::from_be_bytes([first & 0x3F, self.byte()?]).into(),
+            0x80 => u32::from_be_bytes(self.array()?).into(),
+            0x81 => u64::from_be_bytes(self.array()?),
+            _ => return Err(RdbError::Malformed("length")),
+        })
+    }
+
+    fn reserve(&mut self, length: u64) -> Result<usize> {
+        if length > self.allowance.min(STRING_BYTES_MAX) {
+            return Err(RdbError::TooLarge);
+        }
+        self.allowance -= length;
+        usize::try_from(length).map_err(|_| RdbError::TooLarge)
+    }
+
+    fn count(&mut self, bytes: &[u8]) {
+        self.checksum = crc64(self.checksum, bytes);
+        self.offset += bytes.len() as u64;
+    }
+}
+
+/// The body and version of a DUMP payload; `None` for an unknown version or a wrong checksum.
+pub fn unseal(payload: &[u8]) -> Option<(&[u8], u16)> {
+    let (covered, checksum) = payload.split_last_chunk()?;
+    let (body, version) = covered.split_last_chunk()?;
+    let version = u16::from_le_bytes(*version);
+    (is_known(version) && crc64(0, covered) == u64::from_le_bytes(*checksum))
+        .then_some((body, version))
+}
+
+pub(super) fn is_known(version: u16) -> bool {
+    version <= REDIS_VERSION_MAX || version == VALKEY_VERSION
+}
