@@ -1,5 +1,7 @@
 //! Numbers as Redis reads and writes them, independent of the platform.
 
+pub(crate) mod long_double;
+
 /// An integer without plus sign, leading zero or surrounding text.
 pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
     match text {

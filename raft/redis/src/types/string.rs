@@ -1,7 +1,172 @@
-//! Commands of the group string.
+//! Strings: the table of commands, and those that read or change a value in place.
 
+mod replace;
+mod subsequence;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::arguments::integer;
+use crate::number::long_double::LongDouble;
 use crate::table::commands;
+use crate::{Class, Context, Error, Kind, Reply, Result, Value};
 
 commands! {
     "string":
+    "append" 3 [Write DenyOom Fast] OneKey, Data(append), "2.0.0" "Adds bytes to the end of a string.";
+    "decr" 2 [Write DenyOom Fast] OneKey, Data(decr), "1.0.0" "Subtracts one from an integer.";
+    "decrby" 3 [Write DenyOom Fast] OneKey, Data(decrby), "1.0.0" "Subtracts from an integer.";
+    "delex" -2 [Write Fast] OneKey, Data(replace::delex), "8.4.0" "Removes a key if its value meets a condition.";
+    "digest" 2 [ReadOnly Fast] OneKey, Data(digest), "8.4.0" "Returns the XXH3 hash of a string.";
+    "get" 2 [ReadOnly Fast] OneKey, Data(get), "1.0.0" "Returns a string.";
+    "getdel" 2 [Write Fast] OneKey, Data(replace::getdel), "6.2.0" "Returns a string and removes it.";
+    "getex" -2 [Write Fast] OneKey, Data(replace::getex), "6.2.0" "Returns a string and changes its TTL.";
+    "getrange" 4 [ReadOnly] OneKey, Data(getrange), "2.4.0" "Returns a part of a string.";
+    "getset" 3 [Write DenyOom Fast] OneKey, Data(replace::getset), "1.0.0" "Stores a string and returns the old one.";
+    "incr" 2 [Write DenyOom Fast] OneKey, Data(incr), "1.0.0" "Adds one to an integer.";
+    "incrby" 3 [Write DenyOom Fast] OneKey, Data(incrby), "1.0.0" "Adds to an integer.";
+    "incrbyfloat" 3 [Write DenyOom Fast] OneKey, Data(incrbyfloat), "2.6.0" "Adds to a floating-point number.";
+    "lcs" -3 [ReadOnly] Range(1, 2, 1), Data(subsequence::lcs), "7.0.0" "Returns the longest common subsequence of two strings.";
+    "mget" -2 [ReadOnly Fast] Range(1, -1, 1), Data(mget), "1.0.0" "Returns several strings.";
+    "mset" -3 [Write DenyOom] Range(1, -1, 2), Data(replace::mset), "1.0.1" "Stores several strings.";
+    "msetnx" -3 [Write DenyOom] Range(1, -1, 2), Data(replace::msetnx), "1.0.1" "Stores several strings if all keys are absent.";
+    "psetex" 4 [Write DenyOom] OneKey, Data(replace::psetex), "2.6.0" "Stores a string with a TTL in milliseconds.";
+    "set" -3 [Write DenyOom] OneKey, Data(replace::set), "1.0.0" "Stores a string, with an optional condition and TTL.";
+    "setex" 4 [Write DenyOom] OneKey, Data(replace::setex), "2.0.0" "Stores a string with a TTL in seconds.";
+    "setnx" 3 [Write DenyOom Fast] OneKey, Data(replace::msetnx), "1.0.0" "Stores a string if the key is absent.";
+    "setrange" 4 [Write DenyOom] OneKey, Data(setrange), "2.2.0" "Writes bytes at an offset of a string.";
+    "strlen" 2 [ReadOnly Fast] OneKey, Data(strlen), "2.2.0" "Returns the bytes in a string.";
+    "substr" 4 [ReadOnly] OneKey, Data(getrange), "1.0.0" "The old name of GETRANGE.";
+}
+
+fn get(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    context.lookup_as(&arguments[1], Kind::String).map(reply_of)
+}
+
+fn mget(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let replies = arguments[1..]
+        .iter()
+        .map(|key| context.lookup(key).map(reply_of));
+    replies.collect::<Result<_>>().map(Reply::Array)
+}
+
+fn strlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let found = context.lookup_as(&arguments[1], Kind::String)?;
+    Ok(Reply::count(text_of(found.as_ref()).len()))
+}
+
+fn digest(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let found = context.lookup_as(&arguments[1], Kind::String)?;
+    Ok(Reply::optional(found.map(|value| digest_of(&value.body))))
+}
+
+fn getrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (start, stop) = (integer(&arguments[2])?, integer(&arguments[3])?);
+    let found = context.lookup_as(&arguments[1], Kind::String)?;
+    let text = text_of(found.as_ref());
+    // Unlike in lists, a stop before the first byte means the first byte.
+    let position = |index: i64| {
+        let distance = usize::try_from(index.unsigned_abs()).unwrap_or(usize::MAX);
+        if index < 0 {
+            text.len().saturating_sub(distance)
+        } else {
+            distance.min(text.len())
+        }
+    };
+    let range = position(start)..text.len().min(position(stop) + 1);
+    let is_empty = range.is_empty() || (stop < start && start < 0);
+    Ok(Reply::Bulk(text.slice(if is_empty { 0..0 } else { range })))
+}
+
+fn append(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let old = context.lookup_as(&arguments[1], Kind::String)?;
+    let text = [&text_of(old.as_ref())[..], &arguments[2]].concat();
+    update(context, &arguments[1], old.as_ref(), &text, "append")?;
+    Ok(Reply::count(text.len()))
+}
+
+fn setrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (key, patch) = (&arguments[1], &arguments[3]);
+    let offset = u64::try_from(integer(&arguments[2])?)
+        .map_err(|_| Error::of("ERR offset is out of range"))?;
+    let old = context.lookup_as(key, Kind::String)?;
+    let mut text = text_of(old.as_ref()).to_vec();
+    if !patch.is_empty() {
+        let end = context.check_string_length(offset + patch.len() as u64)?;
+        text.resize(text.len().max(end), 0);
+        text[end - patch.len()..end].copy_from_slice(patch);
+        update(context, key, old.as_ref(), &text, "setrange")?;
+    }
+    Ok(Reply::count(text.len()))
+}
+
+fn incr(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    add(context, &arguments[1], 1)
+}
+
+fn decr(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    add(context, &arguments[1], -1)
+}
+
+fn incrby(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    add(context, &arguments[1], integer(&arguments[2])?)
+}
+
+fn decrby(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let step = integer(&arguments[2])?
+        .checked_neg()
+        .ok_or(Error::of("ERR decrement would overflow"))?;
+    add(context, &arguments[1], step)
+}
+
+fn add(context: &mut Context<'_>, key: &[u8], step: i64) -> Result<Reply> {
+    let old = context.lookup_as(key, Kind::String)?;
+    let number = old.as_ref().map_or(Ok(0), |old| integer(&old.body))?;
+    let sum = number
+        .checked_add(step)
+        .ok_or(Error::of("ERR increment or decrement would overflow"))?;
+    update(
+        context,
+        key,
+        old.as_ref(),
+        sum.to_string().as_bytes(),
+        "incrby",
+    )?;
+    Ok(Reply::Integer(sum))
+}
+
+fn incrbyfloat(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let old = context.lookup_as(&arguments[1], Kind::String)?;
+    let parse = |text: &[u8]| LongDouble::parse(context, text)?.ok_or_else(Error::not_float);
+    let number = parse(old.as_ref().map_or(b"0", |old| &old.body))?;
+    let sum = number.sum_text(context, parse(&arguments[2])?)?;
+    update(context, &arguments[1], old.as_ref(), &sum, "incrbyfloat")?;
+    Ok(Reply::Bulk(sum))
+}
+
+/// Writes a string and keeps its deadline.
+fn update(
+    context: &mut Context<'_>,
+    key: &[u8],
+    old: Option<&Value>,
+    text: &[u8],
+    event: &'static str,
+) -> Result<()> {
+    context.set_string(key, old, text, old.and_then(|old| old.deadline))?;
+    context.notify(Class::String, event, key);
+    Ok(())
+}
+
+/// The string, or null for an absent key or another type.
+fn reply_of(found: Option<Value>) -> Reply {
+    let string = found.filter(|value| value.kind == Kind::String);
+    Reply::optional(string.map(|value| value.body))
+}
+
+fn text_of(found: Option<&Value>) -> Bytes {
+    found.map(|value| value.body.clone()).unwrap_or_default()
+}
+
+fn digest_of(text: &[u8]) -> Bytes {
+    format!("{:016x}", xxh3_64(text)).into()
 }

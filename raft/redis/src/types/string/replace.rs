@@ -1,0 +1,250 @@
+//! SET and the other commands that replace or remove a whole string, or change its TTL.
+
+use bytes::Bytes;
+
+use super::{digest_of, reply_of};
+use crate::arguments::{is, keyword, next};
+use crate::keys::expiry::{TimeForm, change_deadline};
+use crate::keys::{del, delete};
+use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Value};
+
+pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let options = Options::parse(&arguments[3..], "keepttl")?;
+    options.store(context, arguments, &arguments[2])
+}
+
+pub(super) fn setex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    Options::timed(TimeForm::Seconds, &arguments[2]).store(context, arguments, &arguments[3])
+}
+
+pub(super) fn psetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    Options::timed(TimeForm::Millis, &arguments[2]).store(context, arguments, &arguments[3])
+}
+
+pub(super) fn getset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let options = Options {
+        returns_old: true,
+        ..Options::default()
+    };
+    options.store(context, arguments, &arguments[2])
+}
+
+pub(super) fn mset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    for [key, text] in pairs(context, arguments, "mset")? {
+        let old = context.lookup(key)?;
+        context.set_string(key, old.as_ref(), text, None)?;
+        context.notify(Class::String, "set", key);
+    }
+    Ok(Reply::ok())
+}
+
+pub(super) fn msetnx(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    for [key, _] in pairs(context, arguments, "msetnx")? {
+        if context.lookup(key)?.is_some() {
+            return Ok(Reply::Integer(0));
+        }
+    }
+    mset(context, arguments).map(|_| Reply::Integer(1))
+}
+
+pub(super) fn getdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let found = context.lookup_as(&arguments[1], Kind::String)?;
+    if let Some(value) = &found {
+        delete(context, &arguments[1], value)?;
+    }
+    Ok(reply_of(found))
+}
+
+pub(super) fn getex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let options = Options::parse(&arguments[2..], "persist")?;
+    if options.condition.is_some() || options.returns_old {
+        return Err(Error::syntax());
+    }
+    let found = context.lookup_as(&arguments[1], Kind::String)?;
+    if let Some(value) = &found {
+        let deadline = options.deadline(context, &arguments[0])?;
+        if deadline.is_some() || (options.has_ttl_word && value.deadline.is_some()) {
+            change_deadline(context, &arguments[1], value, deadline)?;
+        }
+    }
+    Ok(reply_of(found))
+}
+
+pub(super) fn delex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (key, word, operand) = match arguments {
+        [_, _] => return del(context, arguments),
+        [_, key, word, operand] => (key, word, operand),
+        _ => return Err(Error::arity("delex")),
+    };
+    let Some(value) = context.lookup(key)? else {
+        return Ok(Reply::Integer(0));
+    };
+    if value.kind != Kind::String {
+        return Err(Error::of(
+            "ERR Key should be of string type if conditions are specified",
+        ));
+    }
+    let condition = Condition::named(word)
+        .filter(|condition| condition.has_operand())
+        .ok_or(Error::of(
+            "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE",
+        ))?;
+    let holds = condition.holds(Some(&value), operand)?;
+    if holds {
+        delete(context, key, &value)?;
+    }
+    Ok(Reply::count(holds))
+}
+
+/// The keys and values of MSET, all of which fit.
+fn pairs<'a>(
+    context: &Context<'_>,
+    arguments: &'a [Bytes],
+    command: &str,
+) -> Result<&'a [[Bytes; 2]]> {
+    let (pairs, []) = arguments[1..].as_chunks() else {
+        return Err(Error::arity(command));
+    };
+    for [_, text] in pairs {
+        context.check_string_length(text.len() as u64)?;
+    }
+    Ok(pairs)
+}
+
+/// The options of SET and GETEX.
+#[derive(Default)]
+struct Options<'a> {
+    condition: Option<(Condition, &'a [u8])>,
+    time: Option<(TimeForm, &'a [u8])>,
+    /// KEEPTTL for SET, PERSIST for GETEX.
+    has_ttl_word: bool,
+    returns_old: bool,
+}
+
+impl<'a> Options<'a> {
+    fn parse(words: &'a [Bytes], ttl_word: &str) -> Result<Self> {
+        let (mut options, mut rest) = (Self::default(), words.iter());
+        while let Some(word) = rest.next() {
+            if let Some(form) = TimeForm::named(word) {
+                choose(&mut options.time, form, next(&mut rest)?)?;
+            } else if let Some(condition) = Condition::named(word) {
+                let operand: &[u8] = if condition.has_operand() {
+                    next(&mut rest)?
+                } else {
+                    &[]
+                };
+                choose(&mut options.condition, condition, operand)?;
+            } else if is(word, "get") {
+                options.returns_old = true;
+            } else if is(word, ttl_word) {
+                options.has_ttl_word = true;
+            } else {
+                return Err(Error::syntax());
+            }
+        }
+        if options.has_ttl_word && options.time.is_some() {
+            return Err(Error::syntax());
+        }
+        Ok(options)
+    }
+
+    fn timed(form: TimeForm, time: &'a [u8]) -> Self {
+        Self {
+            time: Some((form, time)),
+            ..Self::default()
+        }
+    }
+
+    fn deadline(&self, context: &Context<'_>, command: &[u8]) -> Result<Option<Deadline>> {
+        self.time
+            .map(|(form, time)| form.deadline(context, command, time, 1))
+            .transpose()
+    }
+
+    fn store(&self, context: &mut Context<'_>, arguments: &[Bytes], text: &[u8]) -> Result<Reply> {
+        let (key, deadline) = (&arguments[1], self.deadline(context, &arguments[0])?);
+        let old = if self.returns_old {
+            context.lookup_as(key, Kind::String)?
+        } else {
+            context.lookup(key)?
+        };
+        let holds = self.condition.map_or(Ok(true), |(condition, operand)| {
+            condition.holds(old.as_ref(), operand)
+        })?;
+        if holds {
+            let kept = old
+                .as_ref()
+                .and_then(|old| old.deadline)
+                .filter(|_| self.has_ttl_word);
+            context.set_string(key, old.as_ref(), text, deadline.or(kept))?;
+            context.notify(Class::String, "set", key);
+            if let Some(deadline) = deadline {
+                context.notify(Class::Generic, "expire", key);
+                if context.has_passed(deadline) {
+                    context.notify(Class::Expired, "expired", key);
+                }
+            }
+        }
+        Ok(match (self.returns_old, holds) {
+            (true, _) => reply_of(old),
+            (false, true) => Reply::ok(),
+            (false, false) => Reply::Null,
+        })
+    }
+}
+
+/// Takes one of several options that exclude each other. The same option may be repeated.
+fn choose<'a, T: Copy + PartialEq>(
+    chosen: &mut Option<(T, &'a [u8])>,
+    option: T,
+    operand: &'a [u8],
+) -> Result<()> {
+    match chosen.replace((option, operand)) {
+        Some((earlier, _)) if earlier != option => Err(Error::syntax()),
+        _ => Ok(()),
+    }
+}
+
+/// A test of the current value, with the result that it must have.
+#[derive(Clone, Copy, PartialEq)]
+enum Condition {
+    Exists(bool),
+    Equals(bool),
+    DigestEquals(bool),
+}
+
+impl Condition {
+    fn named(word: &[u8]) -> Option<Self> {
+        Some(match &keyword(word)[..] {
+            b"xx" => Self::Exists(true),
+            b"nx" => Self::Exists(false),
+            b"ifeq" => Self::Equals(true),
+            b"ifne" => Self::Equals(false),
+            b"ifdeq" => Self::DigestEquals(true),
+            b"ifdne" => Self::DigestEquals(false),
+            _ => return None,
+        })
+    }
+
+    fn has_operand(self) -> bool {
+        !matches!(self, Self::Exists(_))
+    }
+
+    fn holds(self, found: Option<&Value>, operand: &[u8]) -> Result<bool> {
+        let (Self::Exists(wanted) | Self::Equals(wanted) | Self::DigestEquals(wanted)) = self;
+        let Some(value) = found else {
+            return Ok(!wanted);
+        };
+        match self {
+            Self::Exists(_) => Ok(wanted),
+            _ if value.kind != Kind::String => Err(Error::wrong_type()),
+            Self::Equals(_) => Ok((value.body == operand) == wanted),
+            Self::DigestEquals(_) if operand.len() != 16 => {
+                Err(Error::of("ERR must be exactly 16 hexadecimal characters"))
+            }
+            Self::DigestEquals(_) => {
+                Ok(digest_of(&value.body).eq_ignore_ascii_case(operand) == wanted)
+            }
+        }
+    }
+}
