@@ -1,7 +1,215 @@
-//! Commands of the group list.
+//! The list commands. `sequence` hides the two layouts from them, and `pop` has those that may block.
 
+mod holes;
+mod pop;
+mod rows;
+mod sequence;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+
+use crate::arguments::{at_least, index_range, integer, keyword};
+use crate::collection::Collection;
 use crate::table::commands;
+use crate::{Class, Context, Error, Reply, Result};
+use sequence::{End, List};
 
 commands! {
     "list":
+    "blmove" 6 [Write DenyOom Blocking] Range(1, 2, 1), Data(pop::blmove), "6.2.0" "Like LMOVE, but waits for an element.";
+    "blmpop" -5 [Write Blocking] Counted(2), Data(pop::blmpop), "7.0.0" "Like LMPOP, but waits for an element.";
+    "blpop" -3 [Write Blocking] Range(1, -2, 1), Data(pop::blocking), "2.0.0" "Takes the first element of one of several lists, or waits for it.";
+    "brpop" -3 [Write Blocking] Range(1, -2, 1), Data(pop::blocking), "2.0.0" "Takes the last element of one of several lists, or waits for it.";
+    "brpoplpush" 4 [Write DenyOom Blocking] Range(1, 2, 1), Data(pop::brpoplpush), "2.2.0" "Like RPOPLPUSH, but waits for an element.";
+    "lindex" 3 [ReadOnly] OneKey, Data(lindex), "1.0.0" "Returns the element at an index.";
+    "linsert" 5 [Write DenyOom] OneKey, Data(linsert), "2.2.0" "Adds an element next to the first one with a given value.";
+    "llen" 2 [ReadOnly Fast] OneKey, Data(llen), "1.0.0" "Counts the elements of a list.";
+    "lmove" 5 [Write DenyOom] Range(1, 2, 1), Data(pop::lmove), "6.2.0" "Moves an element from an end of one list to an end of another.";
+    "lmpop" -4 [Write] Counted(1), Data(pop::lmpop), "7.0.0" "Takes elements from the first of several lists that exists.";
+    "lpop" -2 [Write Fast] OneKey, Data(pop::plain), "1.0.0" "Takes elements from the head of a list.";
+    "lpos" -3 [ReadOnly] OneKey, Data(lpos), "6.0.6" "Finds the indexes at which a value occurs.";
+    "lpush" -3 [Write DenyOom Fast] OneKey, Data(push), "1.0.0" "Adds elements at the head of a list.";
+    "lpushx" -3 [Write DenyOom Fast] OneKey, Data(push), "2.2.0" "Like LPUSH, but does not create the list.";
+    "lrange" 4 [ReadOnly] OneKey, Data(lrange), "1.0.0" "Returns the elements between two indexes.";
+    "lrem" 4 [Write] OneKey, Data(lrem), "1.0.0" "Removes elements that have a given value.";
+    "lset" 4 [Write DenyOom] OneKey, Data(lset), "1.0.0" "Replaces the element at an index.";
+    "ltrim" 4 [Write] OneKey, Data(ltrim), "1.0.0" "Keeps only the elements between two indexes.";
+    "rpop" -2 [Write Fast] OneKey, Data(pop::plain), "1.0.0" "Takes elements from the tail of a list.";
+    "rpoplpush" 3 [Write DenyOom] Range(1, 2, 1), Data(pop::rpoplpush), "1.2.0" "Moves an element from the tail of one list to the head of another.";
+    "rpush" -3 [Write DenyOom Fast] OneKey, Data(push), "1.0.0" "Adds elements at the tail of a list.";
+    "rpushx" -3 [Write DenyOom Fast] OneKey, Data(push), "2.2.0" "Like RPUSH, but does not create the list.";
+}
+
+/// The name for OBJECT ENCODING.
+pub(crate) fn encoding(collection: &Collection) -> &'static str {
+    if collection.flags & sequence::FLAG_QUICKLIST == 0 {
+        "listpack"
+    } else {
+        "quicklist"
+    }
+}
+
+/// All elements, from head to tail.
+pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Bytes>> {
+    List::new(collection.clone())?.read(context, 0..collection.count)
+}
+
+/// Adds elements to an empty list. The caller saves it.
+pub(crate) fn fill(
+    context: &mut Context<'_>,
+    collection: &mut Collection,
+    items: Vec<Bytes>,
+) -> Result<()> {
+    let mut list = List::new(collection.clone())?;
+    list.push(context, End::Tail, items)?;
+    *collection = list.into_collection();
+    Ok(())
+}
+
+fn push(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let end = End::of_letter(arguments[0][0]);
+    let must_exist = matches!(arguments[0].last(), Some(b'x' | b'X'));
+    let mut list = List::open(context, &arguments[1])?;
+    if must_exist && list.is_empty() {
+        return Ok(Reply::Integer(0));
+    }
+    list.push(context, end, arguments[2..].iter().cloned())?;
+    let count = list.count();
+    list.save(context, end.push_event())?;
+    Ok(Reply::count(count))
+}
+
+fn llen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    Ok(Reply::count(List::open(context, &arguments[1])?.count()))
+}
+
+fn lindex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let list = List::open(context, &arguments[1])?;
+    if list.is_empty() {
+        return Ok(Reply::Null);
+    }
+    let index = integer(&arguments[2])?;
+    let indexes = index_range(index, index, list.count());
+    Ok(Reply::optional(list.read(context, indexes)?.pop()))
+}
+
+fn lset(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let mut list = List::open(context, &arguments[1])?;
+    if list.is_empty() {
+        return Err(Error::no_such_key());
+    }
+    let index = integer(&arguments[2])?;
+    let index = index_range(index, index, list.count()).next();
+    list.set(
+        context,
+        index.ok_or(Error::of("ERR index out of range"))?,
+        arguments[3].clone(),
+    )?;
+    list.save(context, "lset")?;
+    Ok(Reply::ok())
+}
+
+fn lrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (start, stop) = (integer(&arguments[2])?, integer(&arguments[3])?);
+    let list = List::open(context, &arguments[1])?;
+    list.read(context, index_range(start, stop, list.count()))
+        .map(Reply::bulks)
+}
+
+fn ltrim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (start, stop) = (integer(&arguments[2])?, integer(&arguments[3])?);
+    let mut list = List::open(context, &arguments[1])?;
+    let kept = index_range(start, stop, list.count());
+    if kept != (0..list.count()) {
+        list.trim(context, End::Tail, list.count() - kept.end)?;
+        list.trim(context, End::Head, kept.start)?;
+        list.save(context, "ltrim")?;
+    } else if !list.is_empty() {
+        context.notify(Class::List, "ltrim", &arguments[1]);
+    }
+    Ok(Reply::ok())
+}
+
+fn linsert(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let offset = match &keyword(&arguments[2])[..] {
+        b"before" => 0,
+        b"after" => 1,
+        _ => return Err(Error::syntax()),
+    };
+    let mut list = List::open(context, &arguments[1])?;
+    if list.is_empty() {
+        return Ok(Reply::Integer(0));
+    }
+    let Some(pivot) = list
+        .find(context, &arguments[3], End::Head, 1, u64::MAX)?
+        .pop()
+    else {
+        return Ok(Reply::Integer(-1));
+    };
+    list.insert(context, pivot.index + offset, arguments[4].clone())?;
+    let count = list.count();
+    list.save(context, "linsert")?;
+    Ok(Reply::count(count))
+}
+
+fn lrem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (from, count) = End::of_sign(integer(&arguments[2])?);
+    let mut list = List::open(context, &arguments[1])?;
+    let mut found = list.find(context, &arguments[3], from, limit(count), u64::MAX)?;
+    if from == End::Tail {
+        found.reverse();
+    }
+    if !found.is_empty() {
+        list.remove(context, &found)?;
+        list.save(context, "lrem")?;
+    }
+    Ok(Reply::count(found.len()))
+}
+
+fn lpos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (mut rank, mut count, mut compared_max) = (1, None, 0);
+    for option in arguments[3..].chunks(2) {
+        match (&keyword(&option[0])[..], option.get(1)) {
+            (b"rank", Some(value)) => rank = parse_rank(value)?,
+            (b"count", Some(value)) => {
+                count = Some(at_least(value, 0, "ERR COUNT can't be negative")?);
+            }
+            (b"maxlen", Some(value)) => {
+                compared_max = at_least(value, 0, "ERR MAXLEN can't be negative")?;
+            }
+            _ => return Err(Error::syntax()),
+        }
+    }
+    let (from, rank) = End::of_sign(rank);
+    let found_max = count.map_or(1, limit).saturating_add(rank - 1);
+    let list = List::open(context, &arguments[1])?;
+    let found = list.find(context, &arguments[2], from, found_max, limit(compared_max))?;
+    let mut indexes = (1..)
+        .zip(found)
+        .filter(|(number, _)| *number >= rank)
+        .map(|(_, found)| Reply::count(found.index));
+    Ok(match count {
+        Some(_) => Reply::Array(indexes.collect()),
+        None => indexes.next().unwrap_or(Reply::Null),
+    })
+}
+
+fn parse_rank(argument: &[u8]) -> Result<i64> {
+    match integer(argument)? {
+        0 => Err(Error::of(
+            "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
+             or use negative to start from the end of the list",
+        )),
+        i64::MIN => Err(Error::new(format!(
+            "ERR value is out of range, value must between -{0} and {0}",
+            i64::MAX
+        ))),
+        rank => Ok(rank),
+    }
+}
+
+/// A count in which zero means no limit.
+fn limit(count: u64) -> u64 {
+    if count == 0 { u64::MAX } else { count }
 }

@@ -1,0 +1,306 @@
+//! A list in either layout. An *index* counts elements from the head, starting at 0.
+//!
+//! Inline elements are handled here, and `rows` handles a list that is apart.
+
+use std::ops::Range;
+
+use bytes::{Buf, Bytes};
+
+use crate::arguments::keyword;
+use crate::collection::Collection;
+use crate::context::ROW_WORK;
+use crate::{Class, Context, Direction, Error, Kind, Result};
+
+/// Set while the list is estimated to be too large for one listpack of Redis.
+pub(super) const FLAG_QUICKLIST: u8 = 1;
+/// The default size of such a listpack.
+const LISTPACK_BYTES_MAX: u64 = 8 << 10;
+/// The middle of all positions. A push moves an end by one, so neither end can overflow.
+pub(super) const FIRST_POSITION: u64 = 1 << 63;
+
+/// An open list. An absent key is an empty list.
+///
+/// Invariants, while it is apart:
+/// - All rows are within `positions`, whose first and last position hold elements.
+/// - Exactly the other positions without an element are marked as holes.
+pub(super) struct List {
+    pub(super) collection: Collection,
+    pub(super) positions: Range<u64>,
+    /// The length of the longest element that was ever written as a row.
+    pub(super) element_bytes_max: u64,
+}
+
+impl List {
+    pub(super) fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Self> {
+        Self::new(Collection::open_or_new(context, key, Kind::List)?)
+    }
+
+    pub(super) fn new(collection: Collection) -> Result<Self> {
+        let (mut positions, mut element_bytes_max) = (FIRST_POSITION..FIRST_POSITION, 0);
+        if !collection.is_inline() {
+            let mut header = &collection.header[..];
+            positions = header.try_get_u64()?..header.try_get_u64()?;
+            element_bytes_max = header.try_get_u64()?;
+            if positions.end.checked_sub(positions.start) < Some(collection.count) {
+                return Err(Error::Corrupt("list header"));
+            }
+        }
+        Ok(Self {
+            collection,
+            positions,
+            element_bytes_max,
+        })
+    }
+
+    pub(super) fn into_collection(mut self) -> Collection {
+        if !self.collection.is_inline() {
+            let fields = [
+                self.positions.start,
+                self.positions.end,
+                self.element_bytes_max,
+            ];
+            self.collection.header = fields.map(u64::to_be_bytes).concat().into();
+            let bytes = self.count().saturating_mul(self.element_bytes_max + 2);
+            self.collection.flags = u8::from(bytes > LISTPACK_BYTES_MAX) * FLAG_QUICKLIST;
+        }
+        self.collection
+    }
+
+    pub(super) fn save(self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
+        self.into_collection()
+            .save(context, Some((Class::List, event)))
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.collection.count
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.count() == 0
+    }
+
+    /// The elements at `indexes`, which exist.
+    pub(super) fn read(&self, context: &Context<'_>, indexes: Range<u64>) -> Result<Vec<Bytes>> {
+        if indexes.is_empty() {
+            return Ok(Vec::new());
+        }
+        context.charge(ROW_WORK.saturating_mul(indexes.end - indexes.start))?;
+        if !self.collection.is_inline() {
+            return self.read_rows(context, indexes);
+        }
+        let items = &self.collection.inline[slot(indexes.start)..slot(indexes.end)];
+        Ok(items.iter().map(|(item, _)| item.clone()).collect())
+    }
+
+    /// Up to `found_max` occurrences of `value` within `compared_max` elements from an end.
+    pub(super) fn find(
+        &self,
+        context: &Context<'_>,
+        value: &[u8],
+        from: End,
+        found_max: u64,
+        compared_max: u64,
+    ) -> Result<Vec<Found>> {
+        let items = if self.collection.is_inline() {
+            let items = self.collection.inline.iter().enumerate();
+            from.inward()
+                .order(items.map(|(at, (item, _))| Ok((at as u64, item.clone()))))
+        } else {
+            self.scan(
+                context,
+                super::rows::ELEMENTS,
+                &self.positions,
+                from.inward(),
+            )
+        };
+        let mut found = Vec::new();
+        for (distance, item) in (0..self.count().min(compared_max)).zip(items) {
+            let (position, item) = item?;
+            if item == value {
+                found.push(Found {
+                    index: from.at(&(0..self.count()), distance),
+                    position,
+                });
+                if found.len() as u64 == found_max {
+                    break;
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    pub(super) fn push(
+        &mut self,
+        context: &mut Context<'_>,
+        end: End,
+        items: impl IntoIterator<Item = Bytes>,
+    ) -> Result<()> {
+        items.into_iter().try_for_each(|item| {
+            let index = if end == End::Head { 0 } else { self.count() };
+            self.insert(context, index, item)
+        })
+    }
+
+    /// Adds an element so that it has `index`, which is at most the count.
+    pub(super) fn insert(
+        &mut self,
+        context: &mut Context<'_>,
+        index: u64,
+        item: Bytes,
+    ) -> Result<()> {
+        if self.collection.is_inline() {
+            self.collection
+                .inline
+                .insert(slot(index), (item, Bytes::new()));
+        } else {
+            let position = self.free_position(context, index)?;
+            self.put_row(context, position, item)?;
+        }
+        self.collection.count += 1;
+        self.go_apart_if_overfull(context)
+    }
+
+    /// Replaces the element at `index`, which exists.
+    pub(super) fn set(&mut self, context: &mut Context<'_>, index: u64, item: Bytes) -> Result<()> {
+        if self.collection.is_inline() {
+            self.collection.inline[slot(index)].0 = item;
+            return self.go_apart_if_overfull(context);
+        }
+        let position = self.position_of(context, index)?;
+        self.put_row(context, position, item)
+    }
+
+    /// Takes up to `count` elements, the outermost first.
+    pub(super) fn pop(
+        &mut self,
+        context: &mut Context<'_>,
+        end: End,
+        count: u64,
+    ) -> Result<Vec<Bytes>> {
+        let count = count.min(self.count());
+        let mut items = self.read(context, end.split(&(0..self.count()), count).0)?;
+        if end == End::Tail {
+            items.reverse();
+        }
+        self.trim(context, end, count)?;
+        Ok(items)
+    }
+
+    /// Removes `count` elements, which exist, without reading them.
+    pub(super) fn trim(&mut self, context: &mut Context<'_>, end: End, count: u64) -> Result<()> {
+        if self.collection.is_inline() {
+            let (removed, _) = end.split(&(0..self.count()), count);
+            self.collection
+                .inline
+                .drain(slot(removed.start)..slot(removed.end));
+        } else if count > 0 {
+            self.trim_rows(context, end, count)?;
+        }
+        self.collection.count -= count;
+        Ok(())
+    }
+
+    /// Removes elements, given in ascending order.
+    pub(super) fn remove(&mut self, context: &mut Context<'_>, found: &[Found]) -> Result<()> {
+        if !self.collection.is_inline() {
+            return self.remove_rows(context, found);
+        }
+        for found in found.iter().rev() {
+            self.collection.inline.remove(slot(found.index));
+            self.collection.count -= 1;
+        }
+        Ok(())
+    }
+
+    fn go_apart_if_overfull(&mut self, context: &mut Context<'_>) -> Result<()> {
+        if self.collection.is_overfull(context) {
+            for (item, _) in self.collection.go_apart(context) {
+                let position = self.extend(End::Tail);
+                self.put_row(context, position, item)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn slot(index: u64) -> usize {
+    usize::try_from(index).expect("an inline list is short")
+}
+
+/// An element that a search found.
+pub(super) struct Found {
+    pub(super) index: u64,
+    pub(super) position: u64,
+}
+
+/// An end of a list, or of a range of its indexes or positions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    Head,
+    Tail,
+}
+
+impl End {
+    pub(super) fn parse(argument: &[u8]) -> Result<Self> {
+        match &keyword(argument)[..] {
+            b"left" => Ok(Self::Head),
+            b"right" => Ok(Self::Tail),
+            _ => Err(Error::syntax()),
+        }
+    }
+
+    /// The end that the L or R in the name of a command stands for.
+    pub(super) fn of_letter(letter: u8) -> Self {
+        if matches!(letter, b'l' | b'L') {
+            Self::Head
+        } else {
+            Self::Tail
+        }
+    }
+
+    /// The end and magnitude of a number that counts from the tail if it is negative.
+    pub(super) fn of_sign(number: i64) -> (Self, u64) {
+        (
+            if number < 0 { Self::Tail } else { Self::Head },
+            number.unsigned_abs(),
+        )
+    }
+
+    pub(super) fn push_event(self) -> &'static str {
+        if self == Self::Head { "lpush" } else { "rpush" }
+    }
+
+    pub(super) fn pop_event(self) -> &'static str {
+        if self == Self::Head { "lpop" } else { "rpop" }
+    }
+
+    /// The direction of a scan that starts here.
+    pub(super) fn inward(self) -> Direction {
+        match self {
+            Self::Head => Direction::Forward,
+            Self::Tail => Direction::Reverse,
+        }
+    }
+
+    /// The number in `range` at `distance` from this end.
+    pub(super) fn at(self, range: &Range<u64>, distance: u64) -> u64 {
+        match self {
+            Self::Head => range.start + distance,
+            Self::Tail => range.end - 1 - distance,
+        }
+    }
+
+    /// The inverse of `at`.
+    pub(super) fn distance(self, range: &Range<u64>, number: u64) -> u64 {
+        self.at(range, 0).abs_diff(number)
+    }
+
+    /// The `count` numbers at this end of `range`, and the others.
+    pub(super) fn split(self, range: &Range<u64>, count: u64) -> (Range<u64>, Range<u64>) {
+        let Range { start, end } = *range;
+        match self {
+            Self::Head => (start..start + count, start + count..end),
+            Self::Tail => (end - count..end, start..end - count),
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! Lists against recorded replies, a vector, and their documented costs and format.
+
+use std::time::Duration;
+
+use super::sequence::FIRST_POSITION;
+use super::*;
+use crate::testing::{Random, Server, assert_as_recorded, split};
+use crate::{Deadline, Event, Kind};
+
+static KEY: Bytes = Bytes::from_static(b"k");
+
+fn prepare(server: &mut Server, work: impl FnOnce(&mut Context<'_>) -> Result<()>) {
+    let outcome = server.with(|context| context.run(|context| work(context).map(|()| Reply::ok())));
+    assert_eq!(outcome.reply, Reply::ok());
+}
+
+fn server_with_rows() -> Server {
+    let mut server = Server::new();
+    server.environment.inline_count_max = 0;
+    server
+}
+
+/// The list of the numbers below `count`. Only the rows near the ends and the middle are stored.
+fn numbers(count: u64) -> Server {
+    let mut server = Server::new();
+    prepare(&mut server, |context| {
+        let mut list = List::open(context, &KEY)?;
+        list.push(
+            context,
+            End::Tail,
+            (0..count.min(200)).map(|index| index.to_string().into()),
+        )?;
+        if count > 200 {
+            (list.collection.count, list.positions.end) = (count, FIRST_POSITION + count);
+            for index in (count - 200..count).chain(count / 2..count / 2 + 9) {
+                list.set(context, index, index.to_string().into())?;
+            }
+        }
+        list.save(context, "rpush")
+    });
+    server
+}
+
+#[test]
+fn replies_equal_those_of_redis() {
+    let templates = [
+        "lpush|RPUSH|LPUSHX|rpushx K V V| V| V|",
+        "LPUSH|rpush K V V V V V V",
+        "lpop|RPOP K N|| ||||||||1",
+        "llen K",
+        "lindex K N",
+        "lset K N V",
+        "lrange K 0 -1",
+        "lrange|lrange|lrange|ltrim K N N",
+        "ltrim K 0|1|2 -1|-2|-3",
+        "lrem K N V",
+        "linsert K before|AFTER|before|after|x V V",
+        "lpos K V O| O| O|",
+        "lmove K K E E",
+        "rpoplpush K K",
+        "lmpop 2|2|2|N K K E C",
+    ];
+    let extremes = "x|1.5|9223372036854775807|-9223372036854775807|100|-100";
+    let words: &[(&str, &[&str])] = &[
+        ("K", &["a|b|c"]),
+        ("V", &["p|q|r|s|1|01|\"\""]),
+        ("N", &["0|1|2|3|7", "0|1|2|5", "-1|-2|-3|-9", extremes]),
+        ("E", &["left|RIGHT", "LEFT|right|left|right|up"]),
+        (
+            "O",
+            &[
+                "rank|COUNT|maxlen N",
+                "rank|count 1|2|-1|0|-9223372036854775808|",
+            ],
+        ),
+        ("C", &["", "", "count N", "count|x 0|1| |count"]),
+        ("T", &["0|0.5|1|1|-1|x|1e300"]),
+    ];
+    let mut random = Random::new(1);
+    let mut lines = random.lines(3_000, &templates, words);
+    // Redis overflows on the largest number of keys, and cuts the index of LSET to 32 bits.
+    lines.retain(|line| !line.starts_with("lmpop 9"));
+    lines.retain(|line| !(line.starts_with("lset") && line.contains("922")));
+    let blocking = [
+        "blpop|BRPOP none| K| a T",
+        "blmove a K E E T",
+        "brpoplpush a K T",
+        "blmpop T 2|2|0|3 none|K a E C",
+    ];
+    for line in random.lines(200, &blocking, words) {
+        lines.extend(random.lines(1, &["rpush a V"], words));
+        lines.push(line);
+    }
+    assert_as_recorded("list", &lines, |_, _| {});
+}
+
+#[test]
+fn long_list_with_holes_agrees_with_a_vector() {
+    let (mut server, mut random, mut model) = (Server::new(), Random::new(2), Vec::<Bytes>::new());
+    for step in 0..300 {
+        while model.len() < 2_500 {
+            let (end, value) = (random.pick(&[End::Head, End::Tail]), random.below(400));
+            let spread = random.pick(&[1, 30, 400]);
+            let items: Vec<Bytes> = (0..random.below(1_300) + 9)
+                .map(|_| (value + random.below(spread)).to_string().into())
+                .collect();
+            server.call([vec![end.push_event().into(), KEY.clone()], items.clone()].concat());
+            match end {
+                End::Head => drop(model.splice(..0, items.into_iter().rev())),
+                End::Tail => model.extend(items),
+            }
+        }
+        let (value, count) = (random.pick(&model), random.pick(&[1, 2, 40, 1_100]));
+        let text = value.escape_ascii();
+        let line = match random.below(8) {
+            0 => {
+                model = model[count..model.len() - count].to_vec();
+                format!("ltrim k {count} -{}", count + 1)
+            }
+            1 => {
+                model.truncate(model.len() - count);
+                format!("rpop k {count}")
+            }
+            2..5 => {
+                model.retain(|item| *item != value);
+                format!("lrem k 0 {text}")
+            }
+            _ => {
+                let pivot = model.iter().position(|item| *item == value).unwrap();
+                model.insert(pivot + 1, format!("n{step}").into());
+                format!("linsert k after {text} n{step}")
+            }
+        };
+        server.run(&line);
+        for length in [1, 2, 5, if step % 10 == 0 { 9_000 } else { 50 }] {
+            let start = random.below(model.len() + 1).saturating_sub(length);
+            let found = server.call(split(&format!("lrange k {start} {}", start + length - 1)));
+            assert!(
+                found.reply == Reply::bulks(model[start..].iter().take(length).cloned()),
+                "step {step}: {line}"
+            );
+        }
+    }
+    server.run("ltrim k 1 0");
+    assert!(server.store.rows.is_empty());
+}
+
+#[test]
+fn costs_do_not_grow_with_the_length() {
+    let (mut small, mut large) = (numbers(100), numbers(10_000_000));
+    for (line, cost) in [
+        ("lpush k x", (1, 2)),
+        ("lpop k", (2, 2)),
+        ("rpop k 3", (4, 4)),
+        ("llen k", (1, 0)),
+        ("lindex k 5000000", (2, 0)),
+        ("lset k -2 x", (1, 2)),
+        ("lrange k 0 9", (11, 0)),
+        ("linsert k before 2 x", (6, 4)),
+        ("lrem k 1 9", (12, 3)),
+        ("lindex k 20", (4, 0)),
+        ("rpop k", (3, 2)),
+        ("linsert k after 8 x", (16, 3)),
+        ("ltrim k 0 -1", (1, 0)),
+        ("lpop k 0", (1, 0)),
+        ("ltrim k 0 9", (1, 2)),
+    ] {
+        small.run(line);
+        large.run(line);
+        assert_eq!(
+            (small.cost, large.cost),
+            ((1, cost.1.min(1)), cost),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn reading_too_many_elements_fails_before_the_first() {
+    let mut server = numbers(10_000_000);
+    for line in ["lrange k 0 -1", "rpop k 9999999"] {
+        assert!(server.call(split(line)).is_over_budget);
+        assert_eq!(server.cost, (1, 0));
+    }
+}
+
+#[test]
+fn element_that_stays_does_not_accumulate_holes() {
+    let mut server = server_with_rows();
+    server.run("lpush k stays 0");
+    for job in 1..=3_000 {
+        server.run(&format!("lpush k {job}"));
+        server.run(&format!("lrem k -1 {}", job - 1));
+    }
+    prepare(&mut server, |context| {
+        let list = List::open(context, &KEY)?;
+        assert!(list.hole_count() < 1_024);
+        assert_eq!(read_all(context, &list.collection)?, ["3000", "stays"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn blocking_commands_wait_for_their_sources() {
+    for (line, keys) in [
+        ("brpop a b 2", "a b"),
+        ("blmpop 2 2 a b left", "a b"),
+        ("blmove a b left left 2", "a"),
+        ("brpoplpush a b 2", "a"),
+    ] {
+        let outcome = Server::new().call(split(line));
+        assert_eq!(
+            (outcome.reply, outcome.needs_log),
+            (Reply::NullArray, false)
+        );
+        let blocked = outcome.blocked.unwrap();
+        assert_eq!(
+            (blocked.keys, blocked.timeout),
+            (split(keys), Some(Duration::from_secs(2)))
+        );
+    }
+}
+
+#[test]
+fn move_checks_the_type_first_keeps_the_deadline_and_notifies_in_order() {
+    let (mut server, deadline) = (server_with_rows(), Some(Deadline::Date(1 << 50)));
+    prepare(&mut server, |context| {
+        let mut settings = context.environment.settings;
+        settings.set(b"notify-keyspace-events", b"KA")?;
+        settings.save(context)?;
+        context.set_string(b"text", None, b"x", None)?;
+        let mut collection = Collection::replacing(context, &KEY, Kind::List)?;
+        fill(context, &mut collection, vec![vec![0; 8_192].into()])?;
+        assert_eq!(encoding(&collection), "quicklist");
+        collection.deadline = deadline;
+        collection.save(context, None)
+    });
+    assert!(server.run("rpoplpush k text").starts_with("-WRONGTYPE"));
+    for (line, expected) in [
+        ("rpoplpush k k", "lpush rpop"),
+        ("lmove k b left right", "rpush lpop del"),
+    ] {
+        let mut names = Vec::new();
+        for event in server.call(split(line)).events {
+            match event {
+                Event::Message { payload, .. } => names.push(payload),
+                Event::Changed {
+                    key,
+                    value: Some(value),
+                    ..
+                } if key == KEY => assert_eq!(value.deadline, deadline),
+                _ => {}
+            }
+        }
+        assert_eq!(names, split(expected));
+    }
+}
+
+#[test]
+fn rows_have_the_documented_format() {
+    let mut server = server_with_rows();
+    server.run("rpush k a bb c");
+    server.run("lrem k 1 bb");
+    let rows: Vec<_> = server.store.rows.iter().collect();
+    assert_eq!(
+        &rows[0].1[18..],
+        b"\x02\x02\0\x18\x80\0\0\0\0\0\0\0\x80\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x02"
+    );
+    let holes = [&[2][..], &[0; 127]].concat();
+    let expected: [(&[u8], &[u8]); 3] = [
+        (b"\x03\x80\0\0\0\0\0\0\0", b"a"),
+        (b"\x03\x80\0\0\0\0\0\0\x02", b"c"),
+        (b"\x04\0\x20\0\0\0\0\0\0", &holes),
+    ];
+    assert!(
+        rows[1..]
+            .iter()
+            .map(|(key, value)| (&key[13..], &value[..]))
+            .eq(expected)
+    );
+}
