@@ -1,5 +1,7 @@
 //! Commands of the group stream.
 
+pub(crate) mod image;
+
 use crate::table::commands;
 
 commands! {
