@@ -6,6 +6,7 @@
 
 mod cpu;
 mod figures;
+mod loads;
 mod options;
 mod servers;
 
@@ -14,9 +15,6 @@ use options::Options;
 use servers::Server;
 
 pub(crate) const HELP: &str = "compare Kelp with Redis by redis-benchmark";
-
-/// The `redis-benchmark` tests. GET reads what SET wrote.
-const COMMANDS: [&str; 4] = ["set", "get", "incr", "mset"];
 
 /// Runs the comparison and prints its table.
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
@@ -35,7 +33,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
                 server.set_sync_mode(sync)?;
             }
             for &pipeline in &options.pipelines {
-                for command in COMMANDS {
+                for &command in &options.commands {
                     for place in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
                         let sample = servers[place].load(&options, command, pipeline)?;
                         figures.add(

@@ -4,8 +4,12 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 
+use super::loads::{BULLMQ, COMMANDS, PREREQUISITES};
+
 pub(super) const USAGE: &str = "\
 usage: scripts/bench-redis [options]
+  --commands A,B     rows: set, get, incr, mset, hset, lpush, lpop, sadd, zadd, eval (a token
+                     bucket), bullmq (jobs; needs npm) [default: all but bullmq]
   --clients N        connections [default: 50]
   --pipelines A,B    commands in flight on each connection [default: 1,16]
   --sync A,B         appendfsync modes: always, everysec, no [default: always,everysec]
@@ -21,6 +25,7 @@ usage: scripts/bench-redis [options]
 /// The options, read and checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Options {
+    pub(super) commands: Vec<&'static str>,
     pub(super) clients: u32,
     pub(super) pipelines: Vec<u32>,
     pub(super) sync_modes: Vec<String>,
@@ -35,6 +40,7 @@ pub(super) struct Options {
 impl Default for Options {
     fn default() -> Self {
         Self {
+            commands: COMMANDS.to_vec(),
             clients: 50,
             pipelines: vec![1, 16],
             sync_modes: vec!["always".to_owned(), "everysec".to_owned()],
@@ -68,6 +74,7 @@ impl Options {
                 Ok(number)
             };
             match name.as_str() {
+                "--commands" => options.commands = commands(value)?,
                 "--clients" => options.clients = number()?,
                 "--requests" => options.requests = number()?,
                 "--rounds" => options.rounds = usize::try_from(number()?)?,
@@ -86,6 +93,23 @@ impl Options {
         }
         Ok(Some(options))
     }
+}
+
+/// The loads that `list` names, in the order in which they must run.
+fn commands(list: &str) -> anyhow::Result<Vec<&'static str>> {
+    let names: Vec<&str> = list.split(',').collect();
+    let known = COMMANDS.into_iter().chain([BULLMQ]);
+    let chosen: Vec<_> = known.filter(|name| names.contains(name)).collect();
+    for name in &names {
+        ensure!(chosen.contains(name), "--commands: {name} is unknown");
+    }
+    for (reader, writer) in PREREQUISITES {
+        ensure!(
+            !chosen.contains(&reader) || chosen.contains(&writer),
+            "--commands: {reader} needs {writer}"
+        );
+    }
+    Ok(chosen)
 }
 
 #[cfg(test)]
@@ -110,6 +134,12 @@ mod tests {
     }
 
     #[test]
+    fn chosen_commands_write_before_they_read() {
+        let options = read("--commands bullmq,lpop,lpush").unwrap().unwrap();
+        assert_eq!(options.commands, ["lpush", "lpop", "bullmq"]);
+    }
+
+    #[test]
     fn wrong_options_are_refused() {
         for line in [
             "--clients",
@@ -117,6 +147,8 @@ mod tests {
             "--rounds 0",
             "--pipelines 0",
             "--what 1",
+            "--commands what",
+            "--commands lpop",
         ] {
             assert!(read(line).is_err(), "{line}");
         }

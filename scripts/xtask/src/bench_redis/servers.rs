@@ -11,6 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use super::cpu;
 use super::figures::{self, Sample};
+use super::loads;
 use super::options::Options;
 
 /// Time for a server to answer; both need far less.
@@ -101,28 +102,18 @@ impl Server {
         Ok(())
     }
 
-    /// Runs one test of `redis-benchmark`.
+    /// Runs one load.
     pub(super) fn load(&self, options: &Options, name: &str, pipeline: u32) -> Result<Sample> {
-        let requests = options.requests.saturating_mul(pipeline);
-        let mut command = Command::new("redis-benchmark");
-        command.args(["-t", name, "--csv"]);
-        for (flag, number) in [
-            ("-p", u32::from(self.port)),
-            ("-c", options.clients),
-            ("-n", requests),
-            ("-P", pipeline),
-            ("-d", options.value_bytes),
-            ("-r", options.keys),
-        ] {
-            command.arg(flag).arg(number.to_string());
-        }
+        let (mut command, requests) = loads::generator(options, name, pipeline, self.port);
         let before = self.cpu_when_idle()?;
-        let output = command.output().context("redis-benchmark")?;
+        let output = command
+            .output()
+            .with_context(|| command.get_program().display().to_string())?;
         let text = String::from_utf8_lossy(&output.stdout);
         let rates = figures::parse(&text);
         ensure!(
             output.status.success() && rates.len() == 1,
-            "redis-benchmark against {} gave:\n{text}{}",
+            "{name} against {} gave:\n{text}{}",
             self.name,
             String::from_utf8_lossy(&output.stderr)
         );
