@@ -16,7 +16,7 @@ use crate::{
     Class, Deadline, Error, Event, Kind, Overlay, Reply, Request, Result, Settings, Store, Value,
 };
 
-pub(crate) use rows::ROW_WORK;
+pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK};
 
 /// The work budget of a request. A unit is at most a byte of memory and a few nanoseconds, so this
 /// reads about 4 million small elements or writes 1 million, in a second or two.

@@ -14,7 +14,7 @@ const SEEK_WORK: u64 = 1_024;
 /// A byte that enlarges the pending writes is also flushed and compacted.
 const NEW_BYTE_WORK: u64 = 3;
 /// Up to this many rows are deleted one by one, so that range tombstones stay few.
-const POINT_DELETES_MAX: u64 = 64;
+pub(crate) const POINT_DELETES_MAX: u64 = 64;
 
 impl Context<'_> {
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {

@@ -1,0 +1,132 @@
+//! Reads the bounds of a range of ranks, scores or names, and turns them into positions.
+
+use bytes::Bytes;
+
+use super::SortedSet;
+use super::position::{ALL, NONE, SCORE_BYTES, after, after_score, before_score};
+use crate::arguments::{index_range, integer};
+use crate::collection::members::short_name;
+use crate::layout::join;
+use crate::number::parse_float_lenient;
+use crate::{Context, Direction, Error, Result, Span};
+
+/// What the bounds of a range are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum By {
+    Rank,
+    Score,
+    Name,
+}
+
+/// A range as the client gave it.
+pub(super) enum Bounds {
+    /// Inclusive, and counted in the direction of the read.
+    Ranks(i64, i64),
+    Scores(Span),
+    /// Half-open short names. `None` is above all names.
+    Names(Option<Bytes>, Option<Bytes>),
+}
+
+impl Bounds {
+    pub(super) fn parse(by: By, low: &[u8], high: &[u8]) -> Result<Self> {
+        Ok(match by {
+            By::Rank => Self::Ranks(integer(low)?, integer(high)?),
+            By::Score => Self::Scores(score_bound(low, false)?..score_bound(high, true)?),
+            By::Name => Self::Names(name_bound(low, false)?, name_bound(high, true)?),
+        })
+    }
+
+    /// The positions to read in `direction`, and how many members to take there at most.
+    pub(super) fn locate(
+        self,
+        context: &Context<'_>,
+        set: &SortedSet,
+        direction: Direction,
+    ) -> Result<(Span, u64)> {
+        let span = match self {
+            _ if set.count() == 0 => NONE,
+            Self::Scores(span) => span,
+            Self::Names(low, high) => {
+                locate_name(context, set, low)?..locate_name(context, set, high)?
+            }
+            Self::Ranks(start, stop) => {
+                let ranks = index_range(start, stop, set.count());
+                return Ok((
+                    skip(context, set, ALL, direction, ranks.start)?,
+                    ranks.end - ranks.start,
+                ));
+            }
+        };
+        Ok((span, u64::MAX))
+    }
+}
+
+/// What remains of `span` without its first `count` members in `direction`. They are not read.
+pub(super) fn skip(
+    context: &Context<'_>,
+    set: &SortedSet,
+    span: Span,
+    direction: Direction,
+    count: u64,
+) -> Result<Span> {
+    Ok(match direction {
+        _ if count == 0 => span,
+        Direction::Forward => {
+            let rank = set.rank(context, &span.start)?.saturating_add(count);
+            set.position_at(context, rank)?..span.end
+        }
+        Direction::Reverse => {
+            let rank = set.rank(context, &span.end)?.saturating_sub(count);
+            span.start..set.position_at(context, rank)?
+        }
+    })
+}
+
+/// The position where names reach `name`. As in Redis, names must ascend with the scores.
+fn locate_name(context: &Context<'_>, set: &SortedSet, name: Option<Bytes>) -> Result<Bytes> {
+    let name = match name {
+        None => return Ok(ALL.end),
+        Some(name) if name.is_empty() => return Ok(ALL.start),
+        Some(name) => name,
+    };
+    let score = set.position_at(context, 0)?.slice(..SCORE_BYTES);
+    if set
+        .position_at(context, set.count() - 1)?
+        .starts_with(&score)
+    {
+        return Ok(join(&[&score, &name]));
+    }
+    let (mut low, mut high) = (0, set.count());
+    while low < high {
+        let middle = u64::midpoint(low, high);
+        if set.position_at(context, middle)?[SCORE_BYTES..] < name[..] {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    set.position_at(context, low)
+}
+
+fn score_bound(text: &[u8], is_high: bool) -> Result<Bytes> {
+    let exclusive = text.strip_prefix(b"(");
+    let score = parse_float_lenient(exclusive.unwrap_or(text))
+        .ok_or(Error::of("ERR min or max is not a float"))?;
+    Ok(if exclusive.is_some() == is_high {
+        before_score(score)
+    } else {
+        after_score(score)
+    })
+}
+
+fn name_bound(text: &[u8], is_high: bool) -> Result<Option<Bytes>> {
+    match (text, is_high) {
+        (b"-", _) => Ok(Some(Bytes::new())),
+        (b"+", _) => Ok(None),
+        ([b'[', name @ ..], false) | ([b'(', name @ ..], true) => {
+            Ok(Some(join(&[&short_name(name)])))
+        }
+        ([b'[' | b'(', name @ ..], _) => Ok(Some(after(&short_name(name)))),
+        _ => Err(Error::of("ERR min or max not valid string range item")),
+    }
+}

@@ -1,0 +1,287 @@
+//! Union, intersection and difference. An input may be a plain set, whose members have the score 1.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::position::{ALL, ordered};
+use super::{Item, SortedSet, charge_sort, items_reply, store};
+use crate::arguments::{at_least, integer, keyword, next, shown};
+use crate::collection::Collection;
+use crate::context::ROW_WORK;
+use crate::number::parse_float;
+use crate::{Context, Direction, Error, Kind, Reply, Result};
+
+pub(super) fn zunion(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    combine(context, arguments, Operation::Union, Output::Members)
+}
+
+pub(super) fn zunionstore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    combine(
+        context,
+        arguments,
+        Operation::Union,
+        Output::Store("zunionstore"),
+    )
+}
+
+pub(super) fn zinter(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    combine(context, arguments, Operation::Intersection, Output::Members)
+}
+
+pub(super) fn zinterstore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    combine(
+        context,
+        arguments,
+        Operation::Intersection,
+        Output::Store("zinterstore"),
+    )
+}
+
+pub(super) fn zdiff(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    combine(context, arguments, Operation::Difference, Output::Members)
+}
+
+pub(super) fn zdiffstore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    combine(
+        context,
+        arguments,
+        Operation::Difference,
+        Output::Store("zdiffstore"),
+    )
+}
+
+pub(super) fn zintercard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    combine(context, arguments, Operation::Intersection, Output::Count)
+}
+
+fn combine(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    operation: Operation,
+    output: Output,
+) -> Result<Reply> {
+    let count_at = if matches!(output, Output::Store(_)) {
+        2
+    } else {
+        1
+    };
+    let Ok(key_count @ 1..) = usize::try_from(integer(&arguments[count_at])?) else {
+        let name = shown(&arguments[0]).to_ascii_lowercase();
+        return Err(Error::new(format!(
+            "ERR at least 1 input key is needed for '{name}' command"
+        )));
+    };
+    let (keys, options) = arguments[count_at + 1..]
+        .split_at_checked(key_count)
+        .ok_or_else(Error::syntax)?;
+    let inputs = keys
+        .iter()
+        .map(|key| Ok((Input::open(context, key)?, 1.0)))
+        .collect::<Result<_>>()?;
+    let mut query = Query {
+        inputs,
+        aggregate: Aggregate::Sum,
+        limit: 0,
+        with_scores: false,
+    };
+    query.read_options(options, operation, output)?;
+    if operation != Operation::Difference {
+        // This is also the order in which Redis adds scores, which decides their rounding.
+        query.inputs.sort_by_key(|(input, _)| input.count());
+    }
+    let mut items = match operation {
+        Operation::Union => query.union(context)?,
+        Operation::Intersection | Operation::Difference => {
+            query.filter_first(context, operation)?
+        }
+    };
+    match output {
+        Output::Count => Ok(Reply::count(items.len())),
+        Output::Store(event) => store(context, &arguments[1], items, event),
+        Output::Members => {
+            charge_sort(context, items.len())?;
+            items.sort_unstable_by(|one, other| {
+                (ordered(one.1), &one.0).cmp(&(ordered(other.1), &other.0))
+            });
+            Ok(items_reply(context, items, query.with_scores))
+        }
+    }
+}
+
+struct Query {
+    /// At least one, each with its weight.
+    inputs: Vec<(Input, f64)>,
+    aggregate: Aggregate,
+    /// The most members to find, or 0 for all.
+    limit: u64,
+    with_scores: bool,
+}
+
+impl Query {
+    fn read_options(
+        &mut self,
+        options: &[Bytes],
+        operation: Operation,
+        output: Output,
+    ) -> Result<()> {
+        let has_weights = operation != Operation::Difference && output != Output::Count;
+        let mut rest = options.iter();
+        while let Some(option) = rest.next() {
+            match &keyword(option)[..] {
+                b"weights" if has_weights && rest.len() >= self.inputs.len() => {
+                    for (_, weight) in &mut self.inputs {
+                        *weight = parse_float(next(&mut rest)?)
+                            .ok_or(Error::of("ERR weight value is not a float"))?;
+                    }
+                }
+                b"aggregate" if has_weights => {
+                    self.aggregate = match &keyword(next(&mut rest)?)[..] {
+                        b"sum" => Aggregate::Sum,
+                        b"min" => Aggregate::Min,
+                        b"max" => Aggregate::Max,
+                        _ => return Err(Error::syntax()),
+                    };
+                }
+                b"withscores" if output == Output::Members => self.with_scores = true,
+                b"limit" if output == Output::Count => {
+                    self.limit = at_least(next(&mut rest)?, 0, "ERR LIMIT can't be negative")?;
+                }
+                _ => return Err(Error::syntax()),
+            }
+        }
+        Ok(())
+    }
+
+    fn union(&self, context: &Context<'_>) -> Result<Vec<Item>> {
+        let mut totals = BTreeMap::new();
+        for (input, weight) in &self.inputs {
+            for item in input.items(context) {
+                let (name, score) = item?;
+                context.charge(2 * ROW_WORK)?;
+                let score = zero_if_nan(score * weight);
+                totals
+                    .entry(name)
+                    .and_modify(|total| *total = self.aggregate.apply(*total, score))
+                    .or_insert(score);
+            }
+        }
+        Ok(totals.into_iter().collect())
+    }
+
+    /// The members of the first input that are in all others, or for a difference in none.
+    fn filter_first(&self, context: &Context<'_>, operation: Operation) -> Result<Vec<Item>> {
+        /// Also a lookup in an absent key takes time.
+        const LOOKUP_WORK: u64 = 8;
+        let (first, weight) = &self.inputs[0];
+        let mut items = Vec::new();
+        'members: for item in first.items(context) {
+            let (name, score) = item?;
+            let mut total = zero_if_nan(score * weight);
+            for (other, weight) in &self.inputs[1..] {
+                context.charge(LOOKUP_WORK)?;
+                match (other.score(context, &name)?, operation) {
+                    (Some(score), Operation::Intersection) => {
+                        total = self.aggregate.apply(total, score * weight);
+                    }
+                    (None, Operation::Difference) => {}
+                    _ => continue 'members,
+                }
+            }
+            items.push((name, total));
+            if items.len() as u64 == self.limit {
+                break;
+            }
+        }
+        Ok(items)
+    }
+}
+
+enum Input {
+    Absent,
+    Plain(Collection),
+    Sorted(SortedSet),
+}
+
+impl Input {
+    fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Self> {
+        let Some(value) = context.lookup(key)? else {
+            return Ok(Self::Absent);
+        };
+        if !matches!(value.kind, Kind::Set | Kind::SortedSet) {
+            return Err(Error::wrong_type());
+        }
+        let collection = Collection::decode(context, key, value)?;
+        // All inputs are in memory at once.
+        context.charge(ROW_WORK * collection.inline.len() as u64)?;
+        match collection.kind {
+            Kind::Set => Ok(Self::Plain(collection)),
+            _ => SortedSet::new(collection).map(Self::Sorted),
+        }
+    }
+
+    fn count(&self) -> u64 {
+        match self {
+            Self::Absent => 0,
+            Self::Plain(set) => set.count,
+            Self::Sorted(set) => set.count(),
+        }
+    }
+
+    fn score(&self, context: &Context<'_>, name: &[u8]) -> Result<Option<f64>> {
+        match self {
+            Self::Absent => Ok(None),
+            Self::Plain(set) => Ok(set.member(context, name)?.map(|_| 1.0)),
+            Self::Sorted(set) => set.score(context, name),
+        }
+    }
+
+    fn items<'a>(
+        &'a self,
+        context: &'a Context<'_>,
+    ) -> Box<dyn Iterator<Item = Result<Item>> + 'a> {
+        match self {
+            Self::Absent => Box::new(std::iter::empty()),
+            Self::Plain(set) => Box::new(set.members(context).map(|row| Ok((row?.0, 1.0)))),
+            Self::Sorted(set) => set.items(context, ALL, Direction::Forward),
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Operation {
+    Union,
+    Intersection,
+    Difference,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Output {
+    Members,
+    Count,
+    /// With the name of the notification.
+    Store(&'static str),
+}
+
+#[derive(Clone, Copy)]
+enum Aggregate {
+    Sum,
+    Min,
+    Max,
+}
+
+impl Aggregate {
+    /// `f64::min` and `max` are avoided: which of two zeros they return depends on the platform.
+    fn apply(self, total: f64, score: f64) -> f64 {
+        match self {
+            Self::Sum => zero_if_nan(total + score),
+            Self::Min if score < total => score,
+            Self::Max if score > total => score,
+            Self::Min | Self::Max => total,
+        }
+    }
+}
+
+fn zero_if_nan(score: f64) -> f64 {
+    if score.is_nan() { 0.0 } else { score }
+}

@@ -1,0 +1,403 @@
+//! Order and rank of a sorted set that is apart.
+//!
+//! Each member has an order row at its position. About one position in 256 is also a *post* of
+//! level 0, and one in 65,536 a post of both levels. A post counts the members from itself up to the
+//! next post of its level. A hash chooses the posts, so they need no balancing.
+//!
+//! ```text
+//! level 1   (3)      5
+//! level 0   (1) 2    3        2          (n) is in the header
+//! members    a  b c  d  e  f  g  h
+//! ```
+
+use bytes::Bytes;
+
+use super::position::{self, ALL, SCORE_BYTES, after};
+use crate::collection::Collection;
+use crate::collection::members::{NAME_BYTES_MAX, hash_of};
+use crate::context::POINT_DELETES_MAX;
+use crate::layout::{put_sized, put_varint, take_sized, take_varint};
+use crate::{Context, Direction, Error, Result, Row, Span};
+
+pub(super) const ORDER: u8 = 2;
+/// The table of each level of posts.
+pub(super) const POSTS: [u8; LEVEL_COUNT] = [3, 4];
+const LEVEL_COUNT: usize = 2;
+
+/// Reading this many members is cheaper than finding a rank through the posts.
+pub(super) const WALK_COUNT_MAX: u64 = 256;
+
+const BAD_COUNT: Error = Error::Corrupt("count in a sorted set");
+
+/// The header of the record. Its methods take the collection for the keys of the rows.
+///
+/// Invariants:
+/// - Unless it was emptied, `lowest` and `highest` are positions of members. No scan leaves these
+///   bounds, so none passes the tombstones of a set that is trimmed at an end.
+/// - On each level, `leading` and the counts of all posts add up to `count`.
+#[derive(Debug)]
+pub(super) struct Index {
+    pub(super) count: u64,
+    /// The members before the first post of each level.
+    pub(super) leading: [u64; LEVEL_COUNT],
+    pub(super) lowest: Bytes,
+    pub(super) highest: Bytes,
+}
+
+impl Index {
+    /// Writes the posts of a new set. The positions ascend, and there is at least one.
+    pub(super) fn build(
+        context: &mut Context<'_>,
+        set: &Collection,
+        positions: &[Bytes],
+    ) -> Result<Self> {
+        let mut leading = [0; LEVEL_COUNT];
+        for position in positions.iter().rev() {
+            for (level, count) in leading.iter_mut().enumerate() {
+                *count += 1;
+                if is_post(position, level) {
+                    put_post(context, set, level, position, std::mem::take(count))?;
+                }
+            }
+        }
+        Ok(Self {
+            count: positions.len() as u64,
+            leading,
+            lowest: positions[0].clone(),
+            highest: positions[positions.len() - 1].clone(),
+        })
+    }
+
+    pub(super) fn decode(set: &Collection) -> Result<Self> {
+        let header = &mut set.header.clone();
+        Ok(Self {
+            count: set.count,
+            leading: [take_varint(header)?, take_varint(header)?],
+            lowest: position::checked(take_sized(header)?)?,
+            highest: position::checked(take_sized(header)?)?,
+        })
+    }
+
+    pub(super) fn encode_into(&self, set: &mut Collection) {
+        let mut header = Vec::with_capacity(12 + self.lowest.len() + self.highest.len());
+        for count in self.leading {
+            put_varint(&mut header, count);
+        }
+        put_sized(&mut header, &self.lowest);
+        put_sized(&mut header, &self.highest);
+        (set.header, set.count) = (header.into(), self.count);
+    }
+
+    /// Positions and values of the order rows in `span`. A first row that is an end of the set comes
+    /// from the header, so looking at the head of a queue needs no scan.
+    pub(super) fn rows<'a>(
+        &self,
+        context: &'a Context<'_>,
+        set: &'a Collection,
+        mut span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Row>> + use<'a> {
+        let end = match direction {
+            Direction::Forward if span.start == self.highest => &self.highest,
+            Direction::Forward => &self.lowest,
+            Direction::Reverse => &self.highest,
+        };
+        let is_known = span.contains(end) && end.len() <= SCORE_BYTES + NAME_BYTES_MAX;
+        let first = is_known.then(|| {
+            match direction {
+                Direction::Forward => span.start = after(end),
+                Direction::Reverse => span.end = end.clone(),
+            }
+            Ok((end.clone(), Bytes::new()))
+        });
+        first
+            .into_iter()
+            .chain(self.scan(context, set, ORDER, span, direction))
+    }
+
+    /// The number of members below `position`.
+    pub(super) fn rank(
+        &self,
+        context: &Context<'_>,
+        set: &Collection,
+        position: &Bytes,
+    ) -> Result<u64> {
+        if *position >= self.highest {
+            return Ok(self.count - u64::from(*position == self.highest));
+        }
+        let (start, rank) = self.descend(context, set, position, self.count - 1)?;
+        Ok(rank + self.sum(context, set, ORDER, start..position.clone())?)
+    }
+
+    /// The position of the member with a rank below `count`.
+    pub(super) fn position_at(
+        &self,
+        context: &Context<'_>,
+        set: &Collection,
+        rank: u64,
+    ) -> Result<Bytes> {
+        let above = self.count - 1 - rank;
+        if above < rank.min(WALK_COUNT_MAX) {
+            return nth(self.rows(context, set, ALL, Direction::Reverse), above);
+        }
+        let (start, passed) = self.descend(context, set, &ALL.end, rank)?;
+        nth(
+            self.rows(context, set, start..ALL.end, Direction::Forward),
+            rank - passed,
+        )
+    }
+
+    /// Counts new members, whose order rows are written. The positions ascend.
+    pub(super) fn insert(
+        &mut self,
+        context: &mut Context<'_>,
+        set: &Collection,
+        positions: &[Bytes],
+    ) -> Result<()> {
+        let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
+            return Ok(());
+        };
+        let changes: Vec<_> = positions.iter().map(|position| (position, 1)).collect();
+        for level in 0..LEVEL_COUNT {
+            self.adjust(context, set, level, &changes)?;
+        }
+        self.count += positions.len() as u64;
+        self.lowest = first.min(&self.lowest).clone();
+        self.highest = last.max(&self.highest).clone();
+        for level in 0..LEVEL_COUNT {
+            for position in positions.iter().filter(|position| is_post(position, level)) {
+                self.add_post(context, set, level, position)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the order rows and posts of members. The positions ascend;
+    /// `is_run` says that no other member lies between them.
+    pub(super) fn remove(
+        &mut self,
+        context: &mut Context<'_>,
+        set: &Collection,
+        positions: &[Bytes],
+        is_run: bool,
+    ) -> Result<()> {
+        let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
+            return Ok(());
+        };
+        if is_run && positions.len() as u64 > POINT_DELETES_MAX {
+            let rows = set.row_key(ORDER, first)..set.row_key(ORDER, &after(last));
+            context.delete_span(rows, positions.len() as u64)?;
+        } else {
+            for position in positions {
+                context.delete(set.row_key(ORDER, position))?;
+            }
+        }
+        for level in 0..LEVEL_COUNT {
+            // The preceding post takes over the members of a removed one.
+            let mut changes = Vec::new();
+            for position in positions {
+                let change = take_post(context, set, level, position)?.cast_signed() - 1;
+                match changes.last_mut() {
+                    Some((_, sum)) if is_run => *sum += change,
+                    _ => changes.push((position, change)),
+                }
+            }
+            self.adjust(context, set, level, &changes)?;
+        }
+        self.count -= positions.len() as u64;
+        if self.count == 0 {
+            return Ok(());
+        }
+        if *first == self.lowest {
+            let rest = after(if is_run { last } else { first })..ALL.end;
+            self.lowest = nth(self.rows(context, set, rest, Direction::Forward), 0)?;
+        }
+        if *last == self.highest {
+            let rest = ALL.start..if is_run { first } else { last }.clone();
+            self.highest = nth(self.rows(context, set, rest, Direction::Reverse), 0)?;
+        }
+        Ok(())
+    }
+
+    /// Adds each change to the post before its position, with one seek and one write per post.
+    fn adjust(
+        &mut self,
+        context: &mut Context<'_>,
+        set: &Collection,
+        level: usize,
+        mut changes: &[(&Bytes, i64)],
+    ) -> Result<()> {
+        while let Some((last, _)) = changes.last() {
+            let (post, count) = self.post_before(context, set, level, last)?;
+            let start = changes.partition_point(|(position, _)| Some(*position) < post.as_ref());
+            let change = changes[start..].iter().map(|(_, change)| change).sum();
+            let count = count.checked_add_signed(change).ok_or(BAD_COUNT)?;
+            self.set_count(context, set, level, post, count)?;
+            changes = &changes[..start];
+        }
+        Ok(())
+    }
+
+    /// Makes a counted member a post. The level below must be complete.
+    fn add_post(
+        &mut self,
+        context: &mut Context<'_>,
+        set: &Collection,
+        level: usize,
+        position: &Bytes,
+    ) -> Result<()> {
+        let (post, count) = self.post_before(context, set, level, position)?;
+        let between = post.clone().unwrap_or(ALL.start)..position.clone();
+        let kept = match level.checked_sub(1) {
+            _ if *position == self.highest => count.checked_sub(1).ok_or(BAD_COUNT)?,
+            None => self.sum(context, set, ORDER, between)?,
+            Some(below) if post.is_some() => self.sum(context, set, POSTS[below], between)?,
+            Some(below) => self.leading[below] + self.sum(context, set, POSTS[below], between)?,
+        };
+        self.set_count(context, set, level, post, kept)?;
+        put_post(
+            context,
+            set,
+            level,
+            position,
+            count.checked_sub(kept).ok_or(BAD_COUNT)?,
+        )
+    }
+
+    /// The last post below `position` and its count, or else the leading count.
+    fn post_before(
+        &self,
+        context: &Context<'_>,
+        set: &Collection,
+        level: usize,
+        position: &Bytes,
+    ) -> Result<(Option<Bytes>, u64)> {
+        if self.leading[level] < self.count {
+            let below = ALL.start..position.clone();
+            if let Some(row) = self
+                .scan(context, set, POSTS[level], below, Direction::Reverse)
+                .next()
+            {
+                let (post, mut value) = row?;
+                return Ok((Some(post), take_varint(&mut value)?));
+            }
+        }
+        Ok((None, self.leading[level]))
+    }
+
+    fn set_count(
+        &mut self,
+        context: &mut Context<'_>,
+        set: &Collection,
+        level: usize,
+        post: Option<Bytes>,
+        count: u64,
+    ) -> Result<()> {
+        match post {
+            Some(post) => put_post(context, set, level, &post, count)?,
+            None => self.leading[level] = count,
+        }
+        Ok(())
+    }
+
+    /// Position and rank of the last post that is below `end` and has at most `rank_max`, or else of
+    /// the lowest member.
+    fn descend(
+        &self,
+        context: &Context<'_>,
+        set: &Collection,
+        end: &Bytes,
+        rank_max: u64,
+    ) -> Result<(Bytes, u64)> {
+        let (mut start, mut rank) = (self.lowest.clone(), 0);
+        for level in (0..LEVEL_COUNT).rev().filter(|_| rank_max > 0) {
+            let mut next_rank = rank.max(self.leading[level]);
+            let mut posts = self.scan(
+                context,
+                set,
+                POSTS[level],
+                start.clone()..end.clone(),
+                Direction::Forward,
+            );
+            while next_rank <= rank_max
+                && let Some(row) = posts.next()
+            {
+                let (post, mut value) = row?;
+                (start, rank) = (post, next_rank);
+                next_rank += take_varint(&mut value)?;
+            }
+        }
+        Ok((start, rank))
+    }
+
+    /// The number of members that the rows of a table in `span` stand for.
+    fn sum(&self, context: &Context<'_>, set: &Collection, table: u8, span: Span) -> Result<u64> {
+        self.scan(context, set, table, span, Direction::Forward)
+            .map(|row| {
+                let (_, mut value) = row?;
+                if table == ORDER {
+                    Ok(1)
+                } else {
+                    take_varint(&mut value)
+                }
+            })
+            .sum()
+    }
+
+    fn scan<'a>(
+        &self,
+        context: &'a Context<'_>,
+        set: &'a Collection,
+        table: u8,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Row>> + use<'a> {
+        let start = set.row_key(table, (&span.start).max(&self.lowest));
+        let end = set.row_key(table, &span.end.min(after(&self.highest)));
+        context.scan(start..end, direction).map(|row| {
+            let (key, value) = row?;
+            Ok((position::checked(set.rest_of(&key))?, value))
+        })
+    }
+}
+
+pub(super) fn is_post(position: &[u8], level: usize) -> bool {
+    const SPACING: [u64; LEVEL_COUNT] = [1 << 8, 1 << 16];
+    hash_of(position).is_multiple_of(SPACING[level])
+}
+
+fn put_post(
+    context: &mut Context<'_>,
+    set: &Collection,
+    level: usize,
+    position: &[u8],
+    count: u64,
+) -> Result<()> {
+    let mut value = Vec::new();
+    put_varint(&mut value, count);
+    context.put(set.row_key(POSTS[level], position), value.into())
+}
+
+/// Deletes a post and returns its count; 0 if the position is not a post.
+fn take_post(
+    context: &mut Context<'_>,
+    set: &Collection,
+    level: usize,
+    position: &[u8],
+) -> Result<u64> {
+    if !is_post(position, level) {
+        return Ok(0);
+    }
+    let key = set.row_key(POSTS[level], position);
+    let mut value = context.get(&key)?.ok_or(BAD_COUNT)?;
+    context.delete(key)?;
+    take_varint(&mut value)
+}
+
+/// The position of a row that must exist.
+fn nth(mut rows: impl Iterator<Item = Result<Row>>, index: u64) -> Result<Bytes> {
+    for _ in 0..index {
+        rows.next().ok_or(BAD_COUNT)??;
+    }
+    Ok(rows.next().ok_or(BAD_COUNT)??.0)
+}

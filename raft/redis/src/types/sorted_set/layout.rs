@@ -1,0 +1,306 @@
+//! A sorted set in either layout: reads by name, position and rank, and changes in batches.
+//!
+//! Inline elements are names with encoded scores, in ascending order.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::index::{Index, ORDER};
+use super::position::{self, SCORE_BYTES, before_score, score_of};
+use super::{Item, charge_sort};
+use crate::collection::Collection;
+use crate::collection::members::{short_name, whole_name, with_long_name};
+use crate::context::{POINT_DELETES_MAX, ROW_WORK};
+use crate::layout::join;
+use crate::{Class, Context, Direction, Error, Kind, Result, Span};
+
+/// Set once Redis would have left its compact encoding, whose default limits follow.
+const FLAG_SKIPLIST: u8 = 1;
+const LISTPACK_COUNT_MAX: u64 = 128;
+const LISTPACK_NAME_BYTES_MAX: usize = 64;
+
+/// The value of a key. It is empty if the key is absent. A change saves and consumes it.
+pub(crate) struct SortedSet {
+    collection: Collection,
+    /// `None` while it is inline.
+    index: Option<Index>,
+}
+
+/// A member's score before and after a command; `None` if it is absent.
+#[derive(Clone, Copy)]
+pub(super) struct Change {
+    pub(super) old: Option<f64>,
+    pub(super) new: Option<f64>,
+}
+
+impl SortedSet {
+    pub(crate) fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Self> {
+        Self::new(Collection::open_or_new(context, key, Kind::SortedSet)?)
+    }
+
+    pub(super) fn new(collection: Collection) -> Result<Self> {
+        let index = (!collection.is_inline())
+            .then(|| Index::decode(&collection))
+            .transpose()?;
+        Ok(Self { collection, index })
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.collection.count
+    }
+
+    pub(crate) fn score(&self, context: &Context<'_>, name: &[u8]) -> Result<Option<f64>> {
+        self.collection
+            .member(context, name)?
+            .as_deref()
+            .map(score_of)
+            .transpose()
+    }
+
+    /// The members whose positions are in `span`. The caller must stop at the first error.
+    pub(crate) fn items<'a>(
+        &'a self,
+        context: &'a Context<'_>,
+        span: Span,
+        direction: Direction,
+    ) -> Box<dyn Iterator<Item = Result<Item>> + 'a> {
+        let Some(index) = &self.index else {
+            let rows = self.collection.inline[self.inline_range(&span)].iter();
+            return direction.order(rows.map(|(name, score)| {
+                context.charge(ROW_WORK)?;
+                Ok((name.clone(), score_of(score)?))
+            }));
+        };
+        Box::new(
+            index
+                .rows(context, &self.collection, span, direction)
+                .map(|row| {
+                    let (position, value) = row?;
+                    let (name, _) = whole_name(position.slice(SCORE_BYTES..), value)?;
+                    Ok((name, score_of(&position)?))
+                }),
+        )
+    }
+
+    /// The first `limit` of `items`.
+    pub(super) fn read(
+        &self,
+        context: &Context<'_>,
+        span: Span,
+        direction: Direction,
+        limit: u64,
+    ) -> Result<Vec<Item>> {
+        (0..limit)
+            .zip(self.items(context, span, direction))
+            .map(|(_, item)| item)
+            .collect()
+    }
+
+    /// The number of members below `position`.
+    pub(super) fn rank(&self, context: &Context<'_>, position: &Bytes) -> Result<u64> {
+        match &self.index {
+            Some(index) => index.rank(context, &self.collection, position),
+            None => Ok(self.inline_rank(position) as u64),
+        }
+    }
+
+    /// The position of the member with this rank, or one above all members.
+    pub(super) fn position_at(&self, context: &Context<'_>, rank: u64) -> Result<Bytes> {
+        if let Some(index) = self.index.as_ref().filter(|index| rank < index.count) {
+            return index.position_at(context, &self.collection, rank);
+        }
+        let row = usize::try_from(rank)
+            .ok()
+            .and_then(|rank| self.collection.inline.get(rank));
+        row.map_or(Ok(position::ALL.end), |(name, score)| {
+            position::checked(join(&[score, name]))
+        })
+    }
+
+    /// Changes members by name.
+    pub(super) fn change(
+        mut self,
+        context: &mut Context<'_>,
+        changes: &BTreeMap<&Bytes, Change>,
+        event: &'static str,
+    ) -> Result<()> {
+        charge_sort(context, changes.len())?;
+        let set = &mut self.collection;
+        let Some(index) = &mut self.index else {
+            set.inline.retain(|(name, _)| !changes.contains_key(name));
+            let items = changes
+                .iter()
+                .filter_map(|(name, change)| Some(((*name).clone(), change.new?)));
+            extend_inline(context, set, items)?;
+            return self.save(context, event);
+        };
+        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        for (name, change) in changes
+            .iter()
+            .filter(|(_, change)| change.old != change.new)
+        {
+            removed.extend(change.old.map(|score| position::of(name, score)));
+            match change.new {
+                Some(score) => added.push(put_rows(context, set, name, before_score(score))?),
+                None => context.delete(set.member_key(name))?,
+            }
+        }
+        added.sort_unstable();
+        removed.sort_unstable();
+        index.insert(context, set, &added)?;
+        index.remove(context, set, &removed, false)?;
+        index.encode_into(set);
+        set.flags |= flags_for(set.count, changes.keys().copied());
+        self.save(context, event)
+    }
+
+    /// Removes the result of one `read`.
+    pub(super) fn remove_run(
+        mut self,
+        context: &mut Context<'_>,
+        items: &[Item],
+        event: &'static str,
+    ) -> Result<()> {
+        if items.is_empty() {
+            return Ok(());
+        }
+        if self.is_large() && items.len() as u64 == self.count() {
+            return self.clear(context, event);
+        }
+        let mut positions: Vec<_> = items
+            .iter()
+            .map(|(name, score)| position::of(name, *score))
+            .collect();
+        if positions.first() > positions.last() {
+            positions.reverse();
+        }
+        if let Some(index) = &mut self.index {
+            for (name, _) in items {
+                context.delete(self.collection.member_key(name))?;
+            }
+            index.remove(context, &self.collection, &positions, true)?;
+            index.encode_into(&mut self.collection);
+        } else {
+            let start = self.inline_rank(&positions[0]);
+            self.collection.inline.drain(start..start + items.len());
+            self.collection.count -= items.len() as u64;
+        }
+        self.save(context, event)
+    }
+
+    /// Whether `span` holds all members, and they are enough to justify `clear`.
+    pub(super) fn is_cleared_by(&self, span: &Span) -> bool {
+        self.is_large()
+            && self
+                .index
+                .as_ref()
+                .is_some_and(|index| span.contains(&index.lowest) && span.contains(&index.highest))
+    }
+
+    /// Removes all members with one range delete.
+    pub(super) fn clear(mut self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
+        let set = &mut self.collection;
+        if !set.is_inline() {
+            context.delete_span(set.row_key(0, &[])..set.row_key(u8::MAX, &[]), set.count)?;
+        }
+        set.count = 0;
+        self.save(context, event)
+    }
+
+    fn save(mut self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
+        self.collection
+            .save(context, Some((Class::SortedSet, event)))
+    }
+
+    fn is_large(&self) -> bool {
+        self.count() > POINT_DELETES_MAX
+    }
+
+    fn inline_rank(&self, position: &[u8]) -> usize {
+        let bound = position.split_at(SCORE_BYTES);
+        self.collection
+            .inline
+            .partition_point(|(name, score)| (&score[..], &name[..]) < bound)
+    }
+
+    fn inline_range(&self, span: &Span) -> Range<usize> {
+        let start = self.inline_rank(&span.start);
+        start..self.inline_rank(&span.end).max(start)
+    }
+}
+
+/// The name that OBJECT ENCODING returns.
+pub(crate) fn encoding(collection: &Collection) -> &'static str {
+    if collection.flags & FLAG_SKIPLIST == 0 {
+        "listpack"
+    } else {
+        "skiplist"
+    }
+}
+
+/// Fills an empty collection with members in any order. The caller saves it.
+pub(crate) fn fill(
+    context: &mut Context<'_>,
+    collection: &mut Collection,
+    mut items: Vec<Item>,
+) -> Result<()> {
+    charge_sort(context, 2 * items.len())?;
+    items.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+    // Only RESTORE can bring these. They would break the counts of the index.
+    if items.windows(2).any(|pair| pair[0].0 == pair[1].0)
+        || items.iter().any(|(_, score)| score.is_nan())
+    {
+        return Err(Error::Abort("ERR Bad data format".into()));
+    }
+    extend_inline(context, collection, items.into_iter())
+}
+
+/// Adds new members to an inline set, which goes apart if they do not fit.
+fn extend_inline(
+    context: &mut Context<'_>,
+    set: &mut Collection,
+    items: impl Iterator<Item = Item>,
+) -> Result<()> {
+    set.inline
+        .extend(items.map(|(name, score)| (name, before_score(score))));
+    set.count = set.inline.len() as u64;
+    set.flags |= flags_for(set.count, set.inline.iter().map(|(name, _)| name));
+    if !set.is_overfull(context) {
+        set.inline
+            .sort_by(|one, other| (&one.1, &one.0).cmp(&(&other.1, &other.0)));
+        return Ok(());
+    }
+    let rows = set.go_apart(context).into_iter();
+    let mut positions = rows
+        .map(|(name, score)| put_rows(context, set, &name, score))
+        .collect::<Result<Vec<_>>>()?;
+    positions.sort_unstable();
+    Index::build(context, set, &positions)?.encode_into(set);
+    Ok(())
+}
+
+/// Writes a member row and an order row, and returns the position.
+fn put_rows(
+    context: &mut Context<'_>,
+    set: &Collection,
+    name: &[u8],
+    score: Bytes,
+) -> Result<Bytes> {
+    let position = join(&[&score, &short_name(name)]);
+    set.put_member(context, name, score)?;
+    context.put(
+        set.row_key(ORDER, &position),
+        with_long_name(name, Bytes::new()),
+    )?;
+    Ok(position)
+}
+
+fn flags_for<'a>(count: u64, mut names: impl Iterator<Item = &'a Bytes>) -> u8 {
+    if count > LISTPACK_COUNT_MAX || names.any(|name| name.len() > LISTPACK_NAME_BYTES_MAX) {
+        FLAG_SKIPLIST
+    } else {
+        0
+    }
+}

@@ -1,0 +1,66 @@
+//! The commands that read members by name, by cursor or at random.
+
+use bytes::Bytes;
+
+use super::SortedSet;
+use super::position;
+use crate::arguments::{is, shown};
+use crate::{Context, Direction, Error, Reply, Result};
+
+pub(super) fn zcard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    Ok(Reply::count(
+        SortedSet::open(context, &arguments[1])?.count(),
+    ))
+}
+
+pub(super) fn zscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let set = SortedSet::open(context, &arguments[1])?;
+    score_reply(context, &set, &arguments[2])
+}
+
+pub(super) fn zmscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let set = SortedSet::open(context, &arguments[1])?;
+    let scores = arguments[2..]
+        .iter()
+        .map(|name| score_reply(context, &set, name));
+    scores.collect::<Result<_>>().map(Reply::Array)
+}
+
+pub(super) fn zrank(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    rank(context, arguments, Direction::Forward)
+}
+
+pub(super) fn zrevrank(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    rank(context, arguments, Direction::Reverse)
+}
+
+fn score_reply(context: &Context<'_>, set: &SortedSet, name: &[u8]) -> Result<Reply> {
+    Ok(set.score(context, name)?.map_or(Reply::Null, Reply::Double))
+}
+
+fn rank(context: &mut Context<'_>, arguments: &[Bytes], direction: Direction) -> Result<Reply> {
+    let with_score = match &arguments[3..] {
+        [] => false,
+        [option] if is(option, "withscore") => true,
+        [_] => return Err(Error::syntax()),
+        _ => return Err(Error::arity(&shown(&arguments[0]).to_ascii_lowercase())),
+    };
+    let set = SortedSet::open(context, &arguments[1])?;
+    let Some(score) = set.score(context, &arguments[2])? else {
+        return Ok(if with_score {
+            Reply::NullArray
+        } else {
+            Reply::Null
+        });
+    };
+    let below = set.rank(context, &position::of(&arguments[2], score))?;
+    let rank = Reply::count(match direction {
+        Direction::Forward => below,
+        Direction::Reverse => set.count() - 1 - below,
+    });
+    Ok(if with_score {
+        Reply::Array(vec![rank, Reply::Double(score)])
+    } else {
+        rank
+    })
+}

@@ -1,0 +1,143 @@
+//! The commands that read, count or store a range.
+
+use bytes::Bytes;
+
+use super::bounds::{Bounds, By, skip};
+use super::index::WALK_COUNT_MAX;
+use super::{Item, SortedSet, items_reply, store};
+use crate::Direction::{self, Forward, Reverse};
+use crate::arguments::{integer, keyword, next};
+use crate::{Context, Error, Reply, Result};
+
+pub(super) fn zrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    range(context, arguments, None)
+}
+
+pub(super) fn zrevrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    range(context, arguments, Some((By::Rank, Reverse)))
+}
+
+pub(super) fn zrangebyscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    range(context, arguments, Some((By::Score, Forward)))
+}
+
+pub(super) fn zrevrangebyscore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    range(context, arguments, Some((By::Score, Reverse)))
+}
+
+pub(super) fn zrangebylex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    range(context, arguments, Some((By::Name, Forward)))
+}
+
+pub(super) fn zrevrangebylex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    range(context, arguments, Some((By::Name, Reverse)))
+}
+
+pub(super) fn zrangestore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let items = Query::parse(&arguments[3..], None, true)?.run(context, &arguments[2])?;
+    store(context, &arguments[1], items, "zrangestore")
+}
+
+pub(super) fn zcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    count(context, arguments, By::Score)
+}
+
+pub(super) fn zlexcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    count(context, arguments, By::Name)
+}
+
+fn range(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    form: Option<(By, Direction)>,
+) -> Result<Reply> {
+    let query = Query::parse(&arguments[2..], form, false)?;
+    let with_scores = query.with_scores;
+    let items = query.run(context, &arguments[1])?;
+    Ok(items_reply(context, items, with_scores))
+}
+
+fn count(context: &mut Context<'_>, arguments: &[Bytes], by: By) -> Result<Reply> {
+    let bounds = Bounds::parse(by, &arguments[2], &arguments[3])?;
+    let set = SortedSet::open(context, &arguments[1])?;
+    let (span, _) = bounds.locate(context, &set, Forward)?;
+    let below = set.rank(context, &span.start)?;
+    Ok(Reply::count(
+        set.rank(context, &span.end)?.saturating_sub(below),
+    ))
+}
+
+struct Query {
+    bounds: Bounds,
+    direction: Direction,
+    offset: u64,
+    limit: u64,
+    with_scores: bool,
+}
+
+impl Query {
+    /// Reads two bounds and the options. `form` is what the command's name has already chosen.
+    fn parse(arguments: &[Bytes], form: Option<(By, Direction)>, is_stored: bool) -> Result<Self> {
+        let (mut by, mut direction) = form.unzip();
+        let (mut offset, mut limit, mut with_scores) = (0, -1, false);
+        let mut rest = arguments[2..].iter();
+        while let Some(option) = rest.next() {
+            match &keyword(option)[..] {
+                b"withscores" if !is_stored => with_scores = true,
+                b"limit" if rest.len() >= 2 => {
+                    offset = integer(next(&mut rest)?)?;
+                    limit = integer(next(&mut rest)?)?;
+                }
+                b"rev" if direction.is_none() => direction = Some(Reverse),
+                b"byscore" if by.is_none() => by = Some(By::Score),
+                b"bylex" if by.is_none() => by = Some(By::Name),
+                _ => return Err(Error::syntax()),
+            }
+        }
+        let (by, direction) = (by.unwrap_or(By::Rank), direction.unwrap_or(Forward));
+        let (mut low, mut high) = (&arguments[0], &arguments[1]);
+        match by {
+            By::Rank if limit != -1 => {
+                return Err(Error::of(
+                    "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
+                ));
+            }
+            By::Name if with_scores => {
+                return Err(Error::of(
+                    "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
+                ));
+            }
+            By::Rank => offset = 0,
+            _ if direction == Reverse => (low, high) = (high, low),
+            _ => {}
+        }
+        // A negative offset skips all members, and a negative limit takes all.
+        let [offset, limit] = [offset, limit].map(i64::cast_unsigned);
+        Ok(Self {
+            bounds: Bounds::parse(by, low, high)?,
+            direction,
+            offset,
+            limit,
+            with_scores,
+        })
+    }
+
+    fn run(self, context: &mut Context<'_>, key: &Bytes) -> Result<Vec<Item>> {
+        let set = SortedSet::open(context, key)?;
+        let (span, count) = self.bounds.locate(context, &set, self.direction)?;
+        let walked = if self.offset <= WALK_COUNT_MAX {
+            self.offset
+        } else {
+            0
+        };
+        let span = skip(context, &set, span, self.direction, self.offset - walked)?;
+        let mut items = set.items(context, span, self.direction).fuse();
+        for _ in 0..walked {
+            items.next().transpose()?;
+        }
+        (0..count.min(self.limit))
+            .zip(items)
+            .map(|(_, item)| item)
+            .collect()
+    }
+}

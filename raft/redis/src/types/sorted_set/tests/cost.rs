@@ -1,0 +1,110 @@
+//! Reads and writes of commands, for 100 members and for 10 million.
+
+use bytes::Bytes;
+
+use crate::collection::Collection;
+use crate::layout::put_varint;
+use crate::testing::Server;
+use crate::types::sorted_set::index::{Index, ORDER, POSTS};
+use crate::types::sorted_set::position::{self, before_score};
+use crate::{Context, Kind, Reply, Result};
+
+const COUNT: u32 = 10_000_000;
+
+/// Writes the rows of a set that lie near its ends and its middle. Member `mN` has the score and
+/// rank N, and the posts are evenly spaced.
+fn write_large(context: &mut Context<'_>) -> Result<Reply> {
+    const FIRST_POST: u32 = 200;
+    let mut set = Collection::open_or_new(context, &"k".into(), Kind::SortedSet)?;
+    set.go_apart(context);
+    let at = |rank: u32| position::of(format!("m{rank}").as_bytes(), rank.into());
+    for rank in (0..400)
+        .chain(COUNT / 2 - 400..COUNT / 2 + 400)
+        .chain(COUNT - 400..COUNT)
+    {
+        set.put_member(
+            context,
+            format!("m{rank}").as_bytes(),
+            before_score(rank.into()),
+        )?;
+        context.put(set.row_key(ORDER, &at(rank)), Bytes::new())?;
+    }
+    for (table, spacing) in POSTS.into_iter().zip([256_u32, 65_536]) {
+        for rank in (FIRST_POST..COUNT).step_by(spacing as usize) {
+            if [0, COUNT / 2, COUNT]
+                .iter()
+                .any(|near| near.abs_diff(rank) < 300 * spacing)
+            {
+                let mut count = Vec::new();
+                put_varint(&mut count, spacing.min(COUNT - rank).into());
+                context.put(set.row_key(table, &at(rank)), count.into())?;
+            }
+        }
+    }
+    let index = Index {
+        count: COUNT.into(),
+        leading: [FIRST_POST.into(); 2],
+        lowest: at(0),
+        highest: at(COUNT - 1),
+    };
+    index.encode_into(&mut set);
+    set.save(context, None).map(|()| Reply::ok())
+}
+
+fn check(server: &mut Server, cases: &[(&str, &str, (usize, usize))]) {
+    let store = server.store.clone();
+    let costs = cases.iter().map(|(line, reply, _)| {
+        server.store = store.clone();
+        assert_eq!(server.run(line), *reply, "{line}");
+        (*line, *reply, server.cost)
+    });
+    assert_eq!(costs.collect::<Vec<_>>(), cases);
+}
+
+#[test]
+fn hundred_members_cost_one_record() {
+    let mut server = Server::new();
+    for rank in 0..100 {
+        server.run(&format!("zadd k {rank} m{rank}"));
+    }
+    check(
+        &mut server,
+        &[
+            ("zadd k 50 new", ":1", (1, 1)),
+            ("zadd k 70 m50", ":0", (1, 1)),
+            ("zpopmin k", "*2 $2 m0 $1 0", (1, 1)),
+            ("zrank k m50", ":50", (1, 0)),
+            ("zcount k 10 19", ":10", (1, 0)),
+        ],
+    );
+}
+
+#[test]
+fn ten_million_members_cost_few_rows() {
+    let mut server = Server::new();
+    server.with(|context| context.run(write_large));
+    check(
+        &mut server,
+        &[
+            ("zadd k 5000000 new", ":1", (4, 5)),
+            ("zadd k 1e7 a 1e7 b 1e7 c", ":3", (6, 9)),
+            ("zadd k 300 m5000000", ":0", (6, 8)),
+            ("zscore k m7", "$1 7", (2, 0)),
+            ("zrem k m5000000", ":1", (4, 5)),
+            ("zpopmin k", "*2 $2 m0 $1 0", (2, 3)),
+            ("zpopmax k", "*2 $8 m9999999 $7 9999999", (4, 5)),
+            ("zrange k 0 0", "*1 $2 m0", (1, 0)),
+            ("zrange k -1 -1", "*1 $8 m9999999", (1, 0)),
+            ("zrangebyscore k -inf (0", "*0", (1, 0)),
+            ("zrank k m5000000", ":5000000", (274, 0)),
+            ("zcount k 5000000 inf", ":5000000", (273, 0)),
+            (
+                "zrangebyscore k 0 inf limit 5000000 1",
+                "*1 $8 m5000000",
+                (275, 0),
+            ),
+            ("zremrangebyscore k 0 69", ":70", (71, 72)),
+            ("zremrangebyrank k 0 -1", ":10000000", (1, 2)),
+        ],
+    );
+}
