@@ -1,7 +1,168 @@
-//! Commands of the group bitmap.
+//! The commands that treat a string as bits. Bit 0 is the highest bit of the first byte.
+//!
+//! A string is one record, so each change rewrites all of it.
 
+mod field;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::arguments::{integer, keyword};
 use crate::table::commands;
+use crate::{Class, Context, Error, Kind, Reply, Result};
 
 commands! {
     "bitmap":
+    "bitcount" -2 [ReadOnly] OneKey, Data(bitcount), "2.6.0" "Counts the bits that are 1.";
+    "bitfield" -2 [Write DenyOom] OneKey, Data(field::bitfield), "3.2.0" "Reads and changes integers of any width within a string.";
+    "bitfield_ro" -2 [ReadOnly Fast] OneKey, Data(field::bitfield_ro), "6.0.0" "Like BITFIELD, but only reads.";
+    "bitop" -4 [Write DenyOom] Range(2, -1, 1), Data(bitop), "2.6.0" "Stores the AND, OR, XOR or NOT of strings.";
+    "bitpos" -3 [ReadOnly] OneKey, Data(bitpos), "2.8.7" "Returns the offset of the first 0 or 1.";
+    "getbit" 3 [ReadOnly Fast] OneKey, Data(field::getbit), "2.2.0" "Returns one bit of a string.";
+    "setbit" 4 [Write DenyOom] OneKey, Data(field::setbit), "2.2.0" "Changes one bit and returns its old value.";
+}
+
+fn bitcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let Some(value) = context.lookup_as(&arguments[1], Kind::String)? else {
+        return Ok(Reply::Integer(0));
+    };
+    let (start, stop) = match &arguments[2..] {
+        [] => (0, -1),
+        [start, stop] | [start, stop, _] => (integer(start)?, integer(stop)?),
+        _ => return Err(Error::syntax()),
+    };
+    if stop < start && start < 0 {
+        return Ok(Reply::Integer(0));
+    }
+    let bits = bit_range(&value.body, start, stop, unit_bits(arguments.get(4))?);
+    let counts = words(&value.body, bits, true).map(|(_, word)| i64::from(word.count_ones()));
+    Ok(Reply::Integer(counts.sum()))
+}
+
+fn bitpos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let wanted = match integer(&arguments[2])? {
+        bit @ (0 | 1) => bit == 1,
+        _ => return Err(Error::of("ERR The bit argument must be 1 or 0.")),
+    };
+    let Some(value) = context.lookup_as(&arguments[1], Kind::String)? else {
+        return Ok(Reply::Integer(-i64::from(wanted)));
+    };
+    if arguments.len() > 6 {
+        return Err(Error::syntax());
+    }
+    let bound = |at: usize| arguments.get(at).map(|bound| integer(bound)).transpose();
+    let (start, unit, stop) = (bound(3)?, unit_bits(arguments.get(5))?, bound(4)?);
+    let bits = bit_range(&value.body, start.unwrap_or(0), stop.unwrap_or(-1), unit);
+    let found = words(&value.body, bits.clone(), wanted).find(|(_, word)| *word != 0);
+    Ok(match found {
+        Some((offset, word)) => Reply::count(offset + word.leading_zeros() as usize),
+        // Without an end, the string continues with zeros.
+        None if !wanted && stop.is_none() && !bits.is_empty() => Reply::count(bits.end),
+        None => Reply::Integer(-1),
+    })
+}
+
+fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (key, sources) = (&arguments[2], &arguments[3..]);
+    let result = match &keyword(&arguments[1])[..] {
+        b"and" => combine(context, sources, 0xFF, |one, other| one & other)?,
+        b"or" => combine(context, sources, 0, |one, other| one | other)?,
+        b"xor" => combine(context, sources, 0, |one, other| one ^ other)?,
+        b"not" if sources.len() == 1 => combine(context, sources, 0, |_, byte| !byte)?,
+        b"not" => {
+            return Err(Error::of(
+                "ERR BITOP NOT must be called with a single source key.",
+            ));
+        }
+        _ => return Err(Error::syntax()),
+    };
+    let old = context.lookup(key)?;
+    if !result.is_empty() {
+        context.set_string(key, old.as_ref(), &result, None)?;
+        context.notify(Class::String, "set", key);
+    } else if let Some(old) = old {
+        context.remove(key, &old)?;
+        context.notify(Class::Generic, "del", key);
+    }
+    Ok(Reply::count(result.len()))
+}
+
+/// Folds strings byte by byte, starting with `initial`. Shorter ones continue with zeros.
+fn combine(
+    context: &mut Context<'_>,
+    keys: &[Bytes],
+    initial: u8,
+    operation: impl Fn(u8, u8) -> u8,
+) -> Result<Vec<u8>> {
+    let (mut result, mut padding) = (Vec::new(), initial);
+    for key in keys {
+        let source = context
+            .lookup_as(key, Kind::String)?
+            .map_or_else(Bytes::new, |value| value.body);
+        // Reading the source was charged; the rest of the result was not.
+        context.charge(result.len().saturating_sub(source.len()) as u64)?;
+        result.resize(result.len().max(source.len()), padding);
+        for (byte, other) in result.iter_mut().zip(&source) {
+            *byte = operation(*byte, *other);
+        }
+        for byte in &mut result[source.len()..] {
+            *byte = operation(*byte, 0);
+        }
+        padding = operation(padding, 0);
+    }
+    Ok(result)
+}
+
+fn unit_bits(argument: Option<&Bytes>) -> Result<usize> {
+    match argument.map(|unit| keyword(unit)).as_deref() {
+        None | Some(b"byte") => Ok(8),
+        Some(b"bit") => Ok(1),
+        _ => Err(Error::syntax()),
+    }
+}
+
+/// The bits of the units from `start` to `stop`. A bound before the string means its first unit.
+fn bit_range(text: &[u8], start: i64, stop: i64, unit_bits: usize) -> Range<usize> {
+    let length = text.len() * 8 / unit_bits;
+    let resolve = |bound: i64| {
+        let distance =
+            usize::try_from(bound.unsigned_abs()).map_or(length, |units| units.min(length));
+        if bound < 0 {
+            length - distance
+        } else {
+            distance
+        }
+    };
+    let (start, end) = (resolve(start), length.min(resolve(stop) + 1));
+    if start < end {
+        start * unit_bits..end * unit_bits
+    } else {
+        0..0
+    }
+}
+
+/// The offset of each 64 bits, and a word that has a 1 for each `wanted` bit within `bits`.
+fn words(text: &[u8], bits: Range<usize>, wanted: bool) -> impl Iterator<Item = (usize, u64)> {
+    (bits.start / 64..bits.end.div_ceil(64)).map(move |number| {
+        let (offset, word) = (number * 64, u64::from_be_bytes(padded(text, number * 8)));
+        let from_start = u64::MAX >> bits.start.saturating_sub(offset);
+        let up_to_end = u64::MAX << (offset + 64).saturating_sub(bits.end);
+        (
+            offset,
+            from_start & up_to_end & if wanted { word } else { !word },
+        )
+    })
+}
+
+/// The bytes from `start` on, with zeros after the end of the string.
+fn padded<const BYTES: usize>(text: &[u8], start: usize) -> [u8; BYTES] {
+    let rest = text.get(start..).unwrap_or_default();
+    rest.first_chunk().copied().unwrap_or_else(|| {
+        let mut bytes = [0; BYTES];
+        bytes[..rest.len()].copy_from_slice(rest);
+        bytes
+    })
 }
