@@ -1,7 +1,148 @@
-//! Commands of the group hyperloglog.
+//! The `HyperLogLog` commands. They use the string format of Redis, so imported values work.
+//!
+//! A client can store any string, so a malformed one is an error reply and never `Error::Corrupt`.
+//! PFCOUNT uses a valid cached count but writes none, so it needs no log entry.
 
+mod estimate;
+mod sketch;
+mod sparse;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+
+use crate::arguments::{keyword, shown};
+use crate::context::ROW_WORK;
 use crate::table::commands;
+use crate::{Class, Context, Error, Kind, Reply, Result, Value};
+use estimate::{REGISTER_COUNT, estimate};
+use sketch::Sketch;
 
 commands! {
     "hyperloglog":
+    "pfadd" -2 [Write DenyOom Fast] OneKey, Data(pfadd), "2.8.9" "Records elements in a HyperLogLog.";
+    "pfcount" -2 [ReadOnly] Range(1, -1, 1), Data(pfcount), "2.8.9" "Estimates the number of distinct elements in HyperLogLogs.";
+    "pfdebug" 3 [Write DenyOom Admin] Range(2, 2, 1), Data(pfdebug), "2.8.9" "Shows or converts the encoding of a HyperLogLog.";
+    "pfmerge" -2 [Write DenyOom] Range(1, -1, 1), Data(pfmerge), "2.8.9" "Adds the elements of HyperLogLogs to another one.";
+    "pfselftest" 1 [Admin] NoKey, Data(pfselftest), "2.8.9" "Checks the estimates of both HyperLogLog encodings.";
+}
+
+fn pfadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (old, mut sketch) = open(context, &arguments[1])?;
+    let mut has_changed = old.is_none();
+    for element in &arguments[2..] {
+        has_changed |= sketch.add(context, element)?;
+    }
+    if has_changed {
+        save(context, &arguments[1], old.as_ref(), &sketch)?;
+        context.notify(Class::String, "pfadd", &arguments[1]);
+    }
+    Ok(Reply::count(has_changed))
+}
+
+fn pfcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (_, first) = open(context, &arguments[1])?;
+    if let (Some(count), 2) = (first.cached_count(), arguments.len()) {
+        return Ok(Reply::Integer(count));
+    }
+    let (registers, _) = union(context, &first, &arguments[2..])?;
+    Ok(Reply::Integer(estimate(&registers)))
+}
+
+fn pfmerge(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (old, mut sketch) = open(context, &arguments[1])?;
+    let (registers, has_dense) = union(context, &sketch, &arguments[2..])?;
+    sketch.replace(&registers, has_dense);
+    save(context, &arguments[1], old.as_ref(), &sketch)?;
+    context.notify(Class::String, "pfadd", &arguments[1]);
+    Ok(Reply::ok())
+}
+
+fn pfdebug(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (Some(old), mut sketch) = open(context, &arguments[2])? else {
+        return Err(Error::of("ERR The specified key does not exist"));
+    };
+    let is_dense = sketch.is_dense();
+    let reply = match &keyword(&arguments[1])[..] {
+        b"encoding" => return Ok(Reply::simple(if is_dense { "dense" } else { "sparse" })),
+        b"decode" if is_dense => return Err(Error::of("ERR HLL encoding is not sparse")),
+        b"decode" => {
+            context.charge(ROW_WORK * old.body.len() as u64)?;
+            return sparse::describe(sketch.body()).map(Reply::bulk);
+        }
+        b"todense" => Reply::count(!is_dense),
+        b"getreg" => {
+            context.charge(ROW_WORK * REGISTER_COUNT as u64)?;
+            Reply::Array(
+                sketch
+                    .registers(context)?
+                    .into_iter()
+                    .map(Reply::count)
+                    .collect(),
+            )
+        }
+        _ => {
+            return Err(Error::new(format!(
+                "ERR Unknown PFDEBUG subcommand '{}'",
+                shown(&arguments[1])
+            )));
+        }
+    };
+    sketch.make_dense(context)?;
+    save(context, &arguments[2], Some(&old), &sketch)?;
+    Ok(reply)
+}
+
+fn pfselftest(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
+    /// Several per register, and far beyond the change of encoding.
+    const ELEMENT_COUNT: u32 = 1 << 16;
+    context.charge(ROW_WORK * u64::from(ELEMENT_COUNT))?;
+    let (mut growing, mut dense) = (Sketch::empty(), Sketch::empty());
+    dense.make_dense(context)?;
+    for count in 1..=ELEMENT_COUNT {
+        growing.add(context, &count.to_le_bytes())?;
+        dense.add(context, &count.to_le_bytes())?;
+        if count.is_power_of_two() {
+            let registers = dense.registers(context)?;
+            // 5 % is six standard errors.
+            let is_close = estimate(&registers).abs_diff(count.into()) <= u64::from(count / 20);
+            if !is_close || registers != growing.registers(context)? {
+                return Err(Error::new(format!("ERR TESTFAILED at {count} elements")));
+            }
+        }
+    }
+    Ok(Reply::ok())
+}
+
+/// The record of a key and its sketch, which is empty for an absent key.
+fn open(context: &mut Context<'_>, key: &[u8]) -> Result<(Option<Value>, Sketch)> {
+    let old = context.lookup_as(key, Kind::String)?;
+    let sketch = old
+        .as_ref()
+        .map(|old| Sketch::parse(&old.body))
+        .transpose()?;
+    Ok((old, sketch.unwrap_or_else(Sketch::empty)))
+}
+
+fn save(context: &mut Context<'_>, key: &[u8], old: Option<&Value>, sketch: &Sketch) -> Result<()> {
+    if old.is_some_and(|old| old.body == sketch.as_bytes()) {
+        return Ok(());
+    }
+    context.set_string(
+        key,
+        old,
+        sketch.as_bytes(),
+        old.and_then(|old| old.deadline),
+    )
+}
+
+/// The maximum of each register, and whether any of the sketches is dense.
+fn union(context: &mut Context<'_>, first: &Sketch, keys: &[Bytes]) -> Result<(Vec<u8>, bool)> {
+    let (mut registers, mut has_dense) = (first.registers(context)?, first.is_dense());
+    for key in keys {
+        let (_, sketch) = open(context, key)?;
+        sketch.merge_into(&mut registers)?;
+        has_dense |= sketch.is_dense();
+    }
+    Ok((registers, has_dense))
 }
