@@ -5,7 +5,9 @@
 //! it was empty. The id is the revision at which it went apart, so rows that a blind SET left behind
 //! never belong to a later collection.
 
+pub(crate) mod cursor;
 pub(crate) mod members;
+pub(crate) mod sample;
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -106,6 +108,19 @@ impl Collection {
         let mut body = value.body.clone();
         let (id, count) = (take_varint(&mut body)?, take_varint(&mut body)?);
         Ok((id != 0).then(|| (element_prefix(database, key, id), count)))
+    }
+
+    /// The header of a collection's record, without decoding its elements.
+    pub(crate) fn header_of(value: &Value) -> Result<Bytes> {
+        let mut body = value.body.clone();
+        let (_id, _count) = (take_varint(&mut body)?, take_varint(&mut body)?);
+        let _flags = body.try_get_u8()?;
+        take_sized(&mut body)
+    }
+
+    /// The record as it was last read or saved.
+    pub(crate) fn into_record(self) -> Option<Value> {
+        self.old
     }
 
     pub(crate) fn is_inline(&self) -> bool {

@@ -4,18 +4,22 @@
 //! no state and fits a double, and a random hash leads to a random member.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Collection;
+use crate::context::ROW_WORK;
 use crate::layout::{put_sized, take_sized};
 use crate::{Context, Direction, Error, Result, Row, Rows};
 
 /// The table of the rows.
 pub(crate) const MEMBERS: u8 = 1;
-const HASH_BYTES: usize = 6;
+pub(crate) const HASH_BYTES: usize = 6;
+/// All hashes are below this.
+pub(crate) const HASH_END: u64 = 1 << (8 * HASH_BYTES);
 
 /// A longer name is shortened in keys, and stored whole in the row's value.
 pub(crate) const NAME_BYTES_MAX: usize = 4 << 10;
@@ -48,32 +52,83 @@ impl Collection {
         context.put(self.member_key(name), with_long_name(name, value))
     }
 
+    /// Adds or replaces a member in either layout. Returns the members that this moved into rows.
+    pub(crate) fn write_member(
+        &mut self,
+        context: &mut Context<'_>,
+        name: &Bytes,
+        value: Bytes,
+        is_new: bool,
+    ) -> Result<Vec<Row>> {
+        self.count += u64::from(is_new);
+        if !self.is_inline() {
+            self.put_member(context, name, value)?;
+            return Ok(Vec::new());
+        }
+        context.charge(self.count + value.len() as u64)?;
+        if is_new {
+            self.inline.push((name.clone(), value));
+        } else if let Some(row) = self.inline.iter_mut().find(|row| row.0 == name) {
+            row.1 = value;
+        }
+        if !self.is_overfull(context) {
+            return Ok(Vec::new());
+        }
+        let moved = self.go_apart(context);
+        for (name, value) in &moved {
+            self.put_member(context, name, value.clone())?;
+        }
+        Ok(moved)
+    }
+
+    /// Removes a member that exists, in either layout.
+    pub(crate) fn remove_member(&mut self, context: &mut Context<'_>, name: &[u8]) -> Result<()> {
+        self.count = self
+            .count
+            .checked_sub(1)
+            .ok_or(Error::Corrupt("member count"))?;
+        if self.is_inline() {
+            self.inline.retain(|row| row.0 != name);
+            return context.charge(self.count);
+        }
+        context.delete(self.member_key(name))
+    }
+
+    /// Collects `members`. A collection far over the budget fails before it is read.
+    pub(crate) fn all_members(&self, context: &Context<'_>) -> Result<Vec<Row>> {
+        context.charge(self.count.saturating_mul(ROW_WORK))?;
+        self.members(context).collect()
+    }
+
     /// The key of a member's row.
     pub(crate) fn member_key(&self, name: &[u8]) -> Bytes {
         self.row_key(
             MEMBERS,
-            &[
-                &hash_of(name).to_be_bytes()[8 - HASH_BYTES..],
-                &short_name(name),
-            ]
-            .concat(),
+            &[&hash_bytes(hash_of(name))[..], &short_name(name)].concat(),
         )
     }
 
     /// Names and values of all members.
     pub(crate) fn members<'a>(&'a self, context: &'a Context<'_>) -> Rows<'a> {
-        self.members_from(context, 0)
+        self.members_within(context, 0..HASH_END)
     }
 
-    /// The members whose hash is at least the low 48 bits of `hash`; all, if they are inline.
-    pub(crate) fn members_from<'a>(&'a self, context: &'a Context<'_>, hash: u64) -> Rows<'a> {
+    /// The members whose hash is in `hashes`; all, if they are inline.
+    pub(crate) fn members_within<'a>(
+        &'a self,
+        context: &'a Context<'_>,
+        hashes: Range<u64>,
+    ) -> Rows<'a> {
         if self.is_inline() {
             return Box::new(self.inline.iter().cloned().map(Ok));
         }
-        let start = self.row_key(MEMBERS, &hash.to_be_bytes()[8 - HASH_BYTES..]);
+        let bound = |hash| match hash {
+            HASH_END.. => self.span(MEMBERS).end,
+            _ => self.row_key(MEMBERS, &hash_bytes(hash)),
+        };
         Box::new(
             context
-                .scan(start..self.span(MEMBERS).end, Direction::Forward)
+                .scan(bound(hashes.start)..bound(hashes.end), Direction::Forward)
                 .map(|row| {
                     let (key, value) = row?;
                     let rest = self.rest_of(&key);
@@ -89,6 +144,12 @@ impl Collection {
 /// The 48 bits by which members are ordered.
 pub(crate) fn hash_of(name: &[u8]) -> u64 {
     xxh3_64(name) >> 16
+}
+
+/// A hash as it appears in a key.
+pub(crate) fn hash_bytes(hash: u64) -> [u8; HASH_BYTES] {
+    let [_, _, low @ ..] = hash.to_be_bytes();
+    low
 }
 
 /// A name as it appears in a key: itself, or its start and its SHA-256.

@@ -5,11 +5,16 @@ use bytes::Bytes;
 use super::Context;
 use crate::collection::Collection;
 use crate::layout::{encode_record, expiry_key, prefix_span, record_key};
+use crate::types::hash::{self, Purge};
 use crate::{Class, Deadline, Error, Kind, Result, Value};
 
 impl Context<'_> {
-    /// The record of a key. In apply, an expired one is removed.
+    /// The record of a key. In apply, an expired one is removed. A hash loses its expired fields.
     pub fn lookup(&mut self, key: &[u8]) -> Result<Option<Value>> {
+        self.lookup_purging(key, Purge::All)
+    }
+
+    fn lookup_purging(&mut self, key: &[u8], extent: Purge) -> Result<Option<Value>> {
         let Some(record) = self.get(&record_key(self.database, key))? else {
             return Ok(None);
         };
@@ -24,12 +29,15 @@ impl Context<'_> {
             }
             return Ok(None);
         }
+        if value.kind == Kind::Hash {
+            return hash::purge(self, key, value, extent);
+        }
         Ok(Some(value))
     }
 
     /// Handles a due entry of the expiry index whose key holds a live hash.
     pub fn sweep(&mut self, key: &[u8]) -> Result<()> {
-        self.lookup(key).map(drop)
+        self.lookup_purging(key, Purge::Step).map(drop)
     }
 
     /// Deletes the rows that a collection has outside its record.

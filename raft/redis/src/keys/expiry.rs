@@ -53,7 +53,7 @@ impl TimeForm {
     }
 
     /// The form of a command of the EXPIRE or TTL family.
-    fn of_command(name: &[u8]) -> Self {
+    pub(crate) fn of_command(name: &[u8]) -> Self {
         match &keyword(name)[..] {
             b"expire" | b"ttl" => Self::Seconds,
             b"pexpire" | b"pttl" => Self::Millis,
@@ -62,7 +62,7 @@ impl TimeForm {
         }
     }
 
-    fn unit_millis(self) -> u32 {
+    pub(crate) fn unit_millis(self) -> u32 {
         match self {
             Self::Seconds | Self::UnixSeconds => 1_000,
             Self::Millis | Self::UnixMillis => 1,
@@ -70,7 +70,7 @@ impl TimeForm {
     }
 
     /// The Unix milliseconds from which it counts.
-    fn origin(self, context: &Context<'_>) -> u64 {
+    pub(crate) fn origin(self, context: &Context<'_>) -> u64 {
         match self {
             Self::Seconds | Self::Millis => context.unix_millis(),
             Self::UnixSeconds | Self::UnixMillis => 0,

@@ -1,7 +1,147 @@
-//! Commands of the group set.
+//! The set commands. `contents` changes a stored set, and `algebra` combines several.
 
+mod algebra;
+mod contents;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+
+use crate::arguments::count;
+use crate::collection::{Collection, cursor, sample};
 use crate::table::commands;
+use crate::{Class, Context, Error, Kind, Reply, Result};
+use contents::{add, remove, save_after_removal};
+pub(crate) use contents::{fill, read_all};
 
 commands! {
     "set":
+    "sadd" -3 [Write DenyOom Fast] OneKey, Data(sadd), "1.0.0" "Adds members to a set.";
+    "scard" 2 [ReadOnly Fast] OneKey, Data(scard), "1.0.0" "Counts the members of a set.";
+    "sdiff" -2 [ReadOnly] Range(1, -1, 1), Data(algebra::read), "1.0.0" "Returns the members that only the first set has.";
+    "sdiffstore" -3 [Write DenyOom] Range(1, -1, 1), Data(algebra::store), "1.0.0" "Writes the result of SDIFF to a key.";
+    "sinter" -2 [ReadOnly] Range(1, -1, 1), Data(algebra::read), "1.0.0" "Returns the members that all sets have.";
+    "sintercard" -3 [ReadOnly] Counted(1), Data(algebra::sintercard), "7.0.0" "Counts the members that all sets have.";
+    "sinterstore" -3 [Write DenyOom] Range(1, -1, 1), Data(algebra::store), "1.0.0" "Writes the result of SINTER to a key.";
+    "sismember" 3 [ReadOnly Fast] OneKey, Data(sismember), "1.0.0" "Checks whether a set has a member.";
+    "smembers" 2 [ReadOnly] OneKey, Data(smembers), "1.0.0" "Lists the members of a set.";
+    "smismember" -3 [ReadOnly Fast] OneKey, Data(smismember), "6.2.0" "Like SISMEMBER, for several members.";
+    "smove" 4 [Write Fast] Range(1, 2, 1), Data(smove), "1.0.0" "Takes a member out of one set and adds it to another.";
+    "spop" -2 [Write Fast] OneKey, Data(spop), "1.0.0" "Takes random members out of a set.";
+    "srandmember" -2 [ReadOnly] OneKey, Data(srandmember), "1.0.0" "Chooses random members of a set.";
+    "srem" -3 [Write Fast] OneKey, Data(srem), "1.0.0" "Removes members from a set.";
+    "sscan" -3 [ReadOnly] OneKey, Data(sscan), "2.8.0" "Returns a page of the members of a set.";
+    "sunion" -2 [ReadOnly] Range(1, -1, 1), Data(algebra::read), "1.0.0" "Returns the members that any of the sets has.";
+    "sunionstore" -3 [Write DenyOom] Range(1, -1, 1), Data(algebra::store), "1.0.0" "Writes the result of SUNION to a key.";
+}
+
+/// The name for OBJECT ENCODING.
+pub(crate) fn encoding(set: &Collection) -> &'static str {
+    match set.flags {
+        contents::INTSET => "intset",
+        contents::LISTPACK => "listpack",
+        _ => "hashtable",
+    }
+}
+
+fn sadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let mut set = open(context, &arguments[1])?;
+    let mut added = 0;
+    for name in &arguments[2..] {
+        added += u64::from(add(context, &mut set, name)?);
+    }
+    if added > 0 {
+        set.save(context, Some((Class::Set, "sadd")))?;
+    }
+    Ok(Reply::count(added))
+}
+
+fn srem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let mut set = open(context, &arguments[1])?;
+    let mut removed = 0;
+    for name in &arguments[2..] {
+        removed += u64::from(remove(context, &mut set, name)?);
+    }
+    save_after_removal(context, &mut set, removed, "srem")?;
+    Ok(Reply::count(removed))
+}
+
+fn smove(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let Some(mut source) = Collection::open(context, &arguments[1], Kind::Set)? else {
+        return Ok(Reply::Integer(0));
+    };
+    let (mut target, name) = (open(context, &arguments[2])?, &arguments[3]);
+    if source.key == target.key {
+        return membership(context, &source, name);
+    }
+    let is_moved = remove(context, &mut source, name)?;
+    save_after_removal(context, &mut source, is_moved.into(), "srem")?;
+    if is_moved && add(context, &mut target, name)? {
+        target.save(context, Some((Class::Set, "sadd")))?;
+    }
+    Ok(Reply::count(is_moved))
+}
+
+fn spop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let wanted = match &arguments[2..] {
+        [] => None,
+        [wanted] => Some(count(wanted)?),
+        _ => return Err(Error::syntax()),
+    };
+    let mut set = open(context, &arguments[1])?;
+    let mut names = Vec::new();
+    for (name, _) in sample::distinct(context, &set, wanted.unwrap_or(1))? {
+        set.remove_member(context, &name)?;
+        names.push(name);
+    }
+    save_after_removal(context, &mut set, names.len() as u64, "spop")?;
+    Ok(match wanted {
+        Some(_) => reply_of(names),
+        None => Reply::optional(names.pop()),
+    })
+}
+
+fn scard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    Ok(Reply::count(open(context, &arguments[1])?.count))
+}
+
+fn sismember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let set = open(context, &arguments[1])?;
+    membership(context, &set, &arguments[2])
+}
+
+fn smismember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let set = open(context, &arguments[1])?;
+    let replies = arguments[2..]
+        .iter()
+        .map(|name| membership(context, &set, name));
+    replies.collect::<Result<_>>().map(Reply::Array)
+}
+
+fn smembers(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let set = open(context, &arguments[1])?;
+    read_all(context, &set).map(reply_of)
+}
+
+fn srandmember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    if arguments.len() > 3 {
+        return Err(Error::syntax());
+    }
+    sample::command(context, arguments, Kind::Set, "", |_| Ok(Reply::Null))
+}
+
+fn sscan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    cursor::scan(context, arguments, Kind::Set, |_| Ok(None))
+}
+
+fn open(context: &mut Context<'_>, key: &Bytes) -> Result<Collection> {
+    Collection::open_or_new(context, key, Kind::Set)
+}
+
+fn membership(context: &Context<'_>, set: &Collection, name: &[u8]) -> Result<Reply> {
+    Ok(Reply::count(set.member(context, name)?.is_some()))
+}
+
+fn reply_of(names: Vec<Bytes>) -> Reply {
+    Reply::Set(names.into_iter().map(Reply::Bulk).collect())
 }

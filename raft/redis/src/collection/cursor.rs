@@ -1,0 +1,97 @@
+//! The options and pages of HSCAN, SSCAN and ZSCAN.
+//!
+//! A cursor is the hash of the next member, so it is valid on every node and never expires.
+
+use bytes::Bytes;
+
+use super::Collection;
+use super::members::{HASH_END, hash_of};
+use crate::arguments::{integer, keyword, next};
+use crate::{Context, Error, Glob, Kind, Reply, Result, Row};
+
+/// The members that a page visits without COUNT, as in Redis.
+const COUNT_DEFAULT: u64 = 10;
+/// A page ends after this many members or bytes, so that any COUNT stays within the budget.
+const PAGE_COUNT_MAX: u64 = 100_000;
+const PAGE_BYTES_MAX: usize = 8 << 20;
+
+/// Runs a scan command. `show` turns a stored value into the text that follows its name, if any.
+pub(crate) fn scan(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    kind: Kind,
+    show: impl Fn(Bytes) -> Result<Option<Bytes>>,
+) -> Result<Reply> {
+    let cursor = parse_cursor(&arguments[2])?;
+    let reply = |cursor: u64, items| {
+        Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::bulks(items)])
+    };
+    let Some(collection) = Collection::open(context, &arguments[1], kind)? else {
+        return Ok(reply(0, Vec::new()));
+    };
+    let (mut count, mut pattern, mut has_values) = (COUNT_DEFAULT, None, true);
+    let mut rest = arguments[3..].iter();
+    while let Some(word) = rest.next() {
+        match &keyword(word)[..] {
+            b"count" => match integer(next(&mut rest)?)? {
+                number @ 1.. => count = number.unsigned_abs().min(PAGE_COUNT_MAX),
+                _ => return Err(Error::syntax()),
+            },
+            b"match" => pattern = Some(next(&mut rest)?),
+            b"novalues" if kind == Kind::Hash => has_values = false,
+            _ => return Err(Error::syntax()),
+        }
+    }
+    let pattern = pattern
+        .filter(|text| *text != "*")
+        .map(|text| Glob::new(text));
+    let (cursor, rows) = page(context, &collection, cursor, count)?;
+    let mut items = Vec::new();
+    for (name, value) in rows {
+        if pattern
+            .as_ref()
+            .map_or(Ok(true), |pattern| pattern.matches_in(context, &name))?
+        {
+            items.push(name);
+            if has_values {
+                items.extend(show(value)?);
+            }
+        }
+    }
+    Ok(reply(cursor, items))
+}
+
+/// The next cursor and the members before it. Members with equal hashes share a page.
+fn page(
+    context: &Context<'_>,
+    collection: &Collection,
+    cursor: u64,
+    count: u64,
+) -> Result<(u64, Vec<Row>)> {
+    if collection.is_inline() {
+        return Ok((0, collection.inline.clone()));
+    }
+    let (mut rows, mut bytes, mut last) = (Vec::new(), 0, 0);
+    for row in collection.members_within(context, cursor..HASH_END) {
+        let (name, value) = row?;
+        let hash = hash_of(&name);
+        if (rows.len() as u64 >= count || bytes >= PAGE_BYTES_MAX) && hash != last {
+            return Ok((hash, rows));
+        }
+        last = hash;
+        bytes += collection.key.len() + name.len() + value.len();
+        rows.push((name, value));
+    }
+    Ok((0, rows))
+}
+
+/// Accepts what `strtoul` accepts: an empty text is 0, and a negative number wraps.
+pub(crate) fn parse_cursor(text: &[u8]) -> Result<u64> {
+    let unsigned = |digits| str::from_utf8(digits).ok()?.parse::<u64>().ok();
+    let cursor = match text {
+        [] => Some(0),
+        [b'-', b'0'..=b'9', ..] => unsigned(&text[1..]).map(u64::wrapping_neg),
+        _ => unsigned(text),
+    };
+    cursor.ok_or(Error::of("ERR invalid cursor"))
+}

@@ -1,0 +1,217 @@
+//! Finds and removes the expired fields of a hash.
+//!
+//! The header has the earliest deadline, so a lookup reads no more than the record unless a field
+//! is due. The expiry index of keys has an entry for that deadline, which starts the sweep.
+
+use bytes::{Buf, Bytes};
+
+use super::fields::{Field, Hash, has_passed};
+use crate::collection::Collection;
+use crate::collection::members::{HASH_BYTES, MEMBERS, hash_bytes, hash_of, short_name};
+use crate::layout::{prefix_span, put_varint, take_varint};
+use crate::{Context, Deadline, Direction, Error, Result, Settings, Span, Value};
+
+/// The table that orders fields by deadline. The rest of a member's key follows the deadline.
+const INDEX: u8 = 2;
+
+/// One sweep of a hash ends after this many fields or bytes of keys: a few milliseconds.
+const SWEEP_FIELDS_MAX: usize = 1_000;
+const SWEEP_BYTES_MAX: usize = 1 << 20;
+
+/// How many of the expired fields are removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purge {
+    /// All, so that a command sees none of them.
+    All,
+    /// A bounded number. Another sweep is scheduled for the rest.
+    Step,
+}
+
+/// Removes expired fields from the hash with the record `value`, and returns its record after that.
+pub(crate) fn purge(
+    context: &mut Context<'_>,
+    key: &[u8],
+    value: Value,
+    extent: Purge,
+) -> Result<Option<Value>> {
+    let summary = Summary::decode(Collection::header_of(&value)?)?;
+    if !has_passed(context, summary.earliest()) {
+        return Ok(Some(value));
+    }
+    let key = Bytes::copy_from_slice(key);
+    let mut hash = Hash::new(Collection::decode(context, &key, value.clone())?)?;
+    let environment = context.environment;
+    if !environment.is_replicated {
+        // WATCH must not see the view's revision, which a later write can also get.
+        context.environment.revision = value.revision;
+        // The applier sends the notifications.
+        context.environment.settings = Settings::default();
+    }
+    let result = context.housekeeping(|context| {
+        if summary.count == hash.collection.count && has_passed(context, Some(summary.latest)) {
+            context.discard_elements(&key, &value)?;
+            (hash.collection.count, hash.summary.count) = (0, 0);
+        } else if hash.collection.is_inline() {
+            purge_inline(context, &mut hash)?;
+        } else {
+            purge_rows(context, &mut hash, extent)?;
+        }
+        hash.is_changed = true;
+        hash.save(context, &["hexpired"])
+    });
+    context.environment = environment;
+    result.map(|()| hash.collection.into_record())
+}
+
+/// Schedules the sweep for the earliest field deadline of a hash, under its key and the current
+/// database.
+pub(crate) fn schedule_expiry(context: &mut Context<'_>, collection: &Collection) -> Result<()> {
+    let deadline = match Summary::decode(collection.header.clone())?.earliest() {
+        None => return Ok(()),
+        due if has_passed(context, due) => {
+            Deadline::Clock(context.environment.clock.saturating_add(1))
+        }
+        Some(date) => Deadline::Date(date),
+    };
+    context.schedule_sweep(&collection.key, deadline)
+}
+
+pub(super) fn index_key(collection: &Collection, date: u64, name: &[u8]) -> Bytes {
+    position_key(collection, (date, hash_of(name)), &short_name(name))
+}
+
+fn position_key(collection: &Collection, (date, hash): Position, name: &[u8]) -> Bytes {
+    collection.row_key(
+        INDEX,
+        &[&date.to_be_bytes()[..], &hash_bytes(hash), name].concat(),
+    )
+}
+
+fn purge_inline(context: &mut Context<'_>, hash: &mut Hash) -> Result<()> {
+    for (name, stored) in hash.collection.inline.clone() {
+        let field = Field::decode(stored)?;
+        if has_passed(context, field.date) {
+            hash.remove(context, &name, &field)?;
+        }
+    }
+    Ok(())
+}
+
+fn purge_rows(context: &mut Context<'_>, hash: &mut Hash, extent: Purge) -> Result<()> {
+    let Hash {
+        collection,
+        summary,
+        ..
+    } = hash;
+    let now = context.unix_of(Deadline::Clock(context.environment.clock));
+    let (mut due, mut bytes) = (Vec::new(), 0);
+    for row in context.scan(summary.span_through(collection, now), Direction::Forward) {
+        let key = row?.0;
+        bytes += key.len();
+        due.push(key);
+        if extent == Purge::Step && (due.len() >= SWEEP_FIELDS_MAX || bytes >= SWEEP_BYTES_MAX) {
+            break;
+        }
+    }
+    for key in due {
+        let mut rest = collection.rest_of(&key);
+        summary.first = position_of(&rest)?;
+        summary.remove(rest.try_get_u64()?)?;
+        collection.count = collection.count.checked_sub(1).ok_or(CORRUPT)?;
+        context.delete(collection.row_key(MEMBERS, &rest))?;
+        context.delete(key)?;
+    }
+    Ok(())
+}
+
+const CORRUPT: Error = Error::Corrupt("field deadlines");
+
+/// A deadline and the hash of a name: the order of the index.
+type Position = (u64, u64);
+
+fn position_of(mut rest: &[u8]) -> Result<Position> {
+    Ok((rest.try_get_u64()?, rest.try_get_uint(HASH_BYTES)?))
+}
+
+/// The header of a hash.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Summary {
+    /// The number of fields with a deadline.
+    count: u64,
+    /// Where the index starts. Scans begin here, behind the tombstones of expired fields.
+    first: Position,
+    /// No deadline is later than this.
+    latest: u64,
+    /// Whether `first` is only a lower bound, until `refresh`.
+    is_stale: bool,
+}
+
+impl Summary {
+    pub(super) fn decode(mut header: Bytes) -> Result<Self> {
+        if header.is_empty() {
+            return Ok(Self::default());
+        }
+        let mut take = || take_varint(&mut header);
+        Ok(Self {
+            count: take()?,
+            first: (take()?, take()?),
+            latest: take()?,
+            is_stale: false,
+        })
+    }
+
+    pub(super) fn encode(&self) -> Bytes {
+        let mut out = Vec::new();
+        if self.count > 0 {
+            for number in [self.count, self.first.0, self.first.1, self.latest] {
+                put_varint(&mut out, number);
+            }
+        }
+        out.into()
+    }
+
+    pub(super) fn earliest(&self) -> Option<u64> {
+        (self.count > 0).then_some(self.first.0)
+    }
+
+    pub(super) fn add(&mut self, date: u64, name: &[u8]) {
+        let position = (date, hash_of(name));
+        if self.count == 0 || position < self.first {
+            (self.first, self.is_stale) = (position, false);
+        }
+        self.latest = self.latest.max(date);
+        self.count += 1;
+    }
+
+    pub(super) fn remove(&mut self, date: u64) -> Result<()> {
+        self.count = self.count.checked_sub(1).ok_or(CORRUPT)?;
+        self.is_stale |= date == self.first.0;
+        Ok(())
+    }
+
+    /// Finds the earliest deadline again, if its field may be gone.
+    pub(super) fn refresh(&mut self, context: &Context<'_>, collection: &Collection) -> Result<()> {
+        if !std::mem::take(&mut self.is_stale) || self.count == 0 {
+            return Ok(());
+        }
+        if collection.is_inline() {
+            *self = Self::default();
+            for (name, stored) in &collection.inline {
+                if let Some(date) = Field::decode(stored.clone())?.date {
+                    self.add(date, name);
+                }
+            }
+        } else {
+            let span = self.span_through(collection, self.latest);
+            let (key, _) = context.first(span, Direction::Forward)?.ok_or(CORRUPT)?;
+            self.first = position_of(&collection.rest_of(&key))?;
+        }
+        Ok(())
+    }
+
+    /// The rows of the index with deadlines up to and including `date`.
+    fn span_through(&self, collection: &Collection, date: u64) -> Span {
+        let last = prefix_span(collection.row_key(INDEX, &date.to_be_bytes()));
+        position_key(collection, self.first, &[])..last.end
+    }
+}

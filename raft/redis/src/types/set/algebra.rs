@@ -1,0 +1,134 @@
+//! Unions, intersections and differences of sets. An absent key is an empty set.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::contents::{add_absent, sort_if_intset};
+use super::{open, read_all, reply_of};
+use crate::arguments::{at_least, is, keyword};
+use crate::collection::Collection;
+use crate::context::ROW_WORK;
+use crate::{Class, Context, Error, Kind, Reply, Result};
+
+type Operation = fn(&Context<'_>, Vec<Collection>) -> Result<Vec<Bytes>>;
+
+pub(super) fn read(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (operation, _) = operation_of(&arguments[0]);
+    let sets = open_all(context, &arguments[1..])?;
+    let mut names = operation(context, sets)?;
+    sort_if_intset(&mut names);
+    Ok(reply_of(names))
+}
+
+pub(super) fn store(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (operation, event) = operation_of(&arguments[0]);
+    let sets = open_all(context, &arguments[2..])?;
+    let names = operation(context, sets)?;
+    let mut target = Collection::replacing(context, &arguments[1], Kind::Set)?;
+    for name in &names {
+        add_absent(context, &mut target, name)?;
+    }
+    target.save(context, (!names.is_empty()).then_some((Class::Set, event)))?;
+    Ok(Reply::count(names.len()))
+}
+
+pub(super) fn sintercard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let count = at_least(&arguments[1], 1, "ERR numkeys should be greater than 0")?;
+    let (keys, options) = usize::try_from(count)
+        .ok()
+        .and_then(|count| arguments[2..].split_at_checked(count))
+        .ok_or(Error::of(
+            "ERR Number of keys can't be greater than number of args",
+        ))?;
+    let mut limit = 0;
+    for option in options.chunks(2) {
+        limit = match option {
+            [word, limit] if is(word, "limit") => {
+                at_least(limit, 0, "ERR LIMIT can't be negative")?
+            }
+            _ => return Err(Error::syntax()),
+        };
+    }
+    let sets = open_all(context, keys)?;
+    Ok(Reply::count(intersection(context, sets, limit)?.len()))
+}
+
+/// The operation of a command, and the notification of its storing form.
+fn operation_of(command: &[u8]) -> (Operation, &'static str) {
+    match &keyword(command)[..] {
+        b"sinter" | b"sinterstore" => (
+            |context, sets| intersection(context, sets, 0),
+            "sinterstore",
+        ),
+        b"sunion" | b"sunionstore" => (union, "sunionstore"),
+        _ => (difference, "sdiffstore"),
+    }
+}
+
+fn open_all(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Vec<Collection>> {
+    let charged = |key| {
+        let set = open(context, key)?;
+        context.charge(ROW_WORK * set.inline.len() as u64)?;
+        Ok(set)
+    };
+    keys.iter().map(charged).collect()
+}
+
+/// Scans the smallest set, and stops after `limit` common members unless that is 0.
+fn intersection(
+    context: &Context<'_>,
+    mut sets: Vec<Collection>,
+    limit: u64,
+) -> Result<Vec<Bytes>> {
+    sets.sort_by_key(|set| set.count);
+    let mut names = Vec::new();
+    'members: for row in sets[0].members(context) {
+        let name = row?.0;
+        for other in &sets[1..] {
+            if other.member(context, &name)?.is_none() {
+                continue 'members;
+            }
+        }
+        names.push(name);
+        if names.len() as u64 == limit {
+            break;
+        }
+    }
+    Ok(names)
+}
+
+fn union(context: &Context<'_>, sets: Vec<Collection>) -> Result<Vec<Bytes>> {
+    let (mut seen, mut names) = (BTreeSet::new(), Vec::new());
+    for set in sets {
+        context.charge(set.count.saturating_mul(2 * ROW_WORK))?;
+        names.extend(
+            read_all(context, &set)?
+                .into_iter()
+                .filter(|name| seen.insert(name.clone())),
+        );
+    }
+    Ok(names)
+}
+
+/// Scans each set that is smaller than what remains of the first, and probes the others.
+fn difference(context: &Context<'_>, mut sets: Vec<Collection>) -> Result<Vec<Bytes>> {
+    let mut names = read_all(context, &sets.remove(0))?;
+    context.charge(2 * ROW_WORK * names.len() as u64)?;
+    let mut remaining: BTreeSet<_> = names.iter().cloned().collect();
+    for other in sets {
+        if other.count <= remaining.len() as u64 {
+            for (name, _) in other.all_members(context)? {
+                remaining.remove(&name);
+            }
+            continue;
+        }
+        for name in std::mem::take(&mut remaining) {
+            if other.member(context, &name)?.is_none() {
+                remaining.insert(name);
+            }
+        }
+    }
+    names.retain(|name| remaining.contains(name));
+    Ok(names)
+}

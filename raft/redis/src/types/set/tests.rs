@@ -1,0 +1,142 @@
+//! Sets against recorded replies, and their random choices, cursors and costs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::*;
+use crate::testing::{Random, Server, assert_as_recorded, sort_items};
+
+fn numbers(count: u32) -> Server {
+    let mut server = Server::new();
+    let names: Vec<_> = (0..count).map(|number| number.to_string()).collect();
+    server.run(&format!("sadd s {}", names.join(" ")));
+    server
+}
+
+/// The strings of a reply, which are all numbers.
+fn ask(server: &mut Server, line: &str) -> Vec<u64> {
+    server
+        .run(line)
+        .split(' ')
+        .filter_map(|word| word.parse().ok())
+        .collect()
+}
+
+#[test]
+fn replies_equal_those_of_redis() {
+    let long = "n".repeat(5_000);
+    let templates = [
+        "sadd K M M M| M| M|",
+        "sadd K M|",
+        "srem K M M| M|",
+        "smove K K M",
+        "scard|smembers|del K",
+        "sismember|smismember K M M|",
+        "sinter|sunion|sdiff K K| K|",
+        "set text 1",
+        "sinterstore|sunionstore|sdiffstore K K K| K|",
+        "sintercard 0|1|2|2|2|9 K K limit|limit| 0|1|-1|",
+        "spop|srandmember K 0|99|x|-9223372036854775808 x|||",
+        "spop|srandmember none -1|1|",
+        "sscan K 0|0|x count 99|99|0|x match|match|type *|?|1*|",
+    ];
+    let members = ["1|2|3|-4|10|01", "a|b|c|\"\"", "1|2|a", &long];
+    let lines = Random::new(1).lines(
+        2_500,
+        &templates,
+        &[("K", &["a|b|c|a|b|c|text"]), ("M", &members)],
+    );
+    assert_as_recorded("set", &lines, |line, reply| match reply {
+        Reply::Array(parts) if line.starts_with("sscan") => sort_items(&mut parts[1], 1),
+        _ if line.starts_with("smismember") => {}
+        _ => sort_items(reply, 1),
+    });
+}
+
+#[test]
+fn small_sets_have_the_order_and_encoding_of_redis() {
+    let mut server = numbers(512);
+    assert!(ask(&mut server, "smembers s").into_iter().eq(0..512));
+    server.run("sadd t 10 9 x 1");
+    assert_eq!(ask(&mut server, "smembers t"), [9, 10, 1]);
+    for (key, name, expected) in [
+        ("s", 1, "intset"),
+        ("s", 512, "hashtable"),
+        ("t", 2, "listpack"),
+    ] {
+        server.run(&format!("sadd {key} {name}"));
+        let read =
+            |context: &mut Context<'_>| Ok(Reply::simple(encoding(&open(context, &key.into())?)));
+        assert_eq!(
+            server.with(|context| context.run(read)).reply,
+            Reply::simple(expected)
+        );
+    }
+}
+
+#[test]
+fn random_members_are_uniform() {
+    // The limits are the 99.99th percentiles of the chi-square distribution.
+    for (size, count, limit) in [(10, 5, 34), (10, -5, 34), (200, 5, 282), (200, -5, 282)] {
+        let mut server = numbers(size);
+        let mut hits: BTreeMap<u64, i32> = (0..size).map(|name| (name.into(), 0)).collect();
+        for _ in 0..size * 10 {
+            for name in ask(&mut server, &format!("srandmember s {count}")) {
+                *hits.get_mut(&name).unwrap() += 1;
+            }
+        }
+        let chi_square = hits.values().map(|hits| (hits - 50).pow(2)).sum::<i32>() / 50;
+        assert!(chi_square < limit, "{count} of {size}: {chi_square}");
+    }
+}
+
+#[test]
+fn draining_returns_each_member_once_at_linear_cost() {
+    let mut server = numbers(5_000);
+    let (mut popped, mut reads, mut rewrites) = (BTreeSet::new(), 0, 0);
+    for _ in 0..2_500 {
+        popped.extend(ask(&mut server, "spop s 2"));
+        reads += server.cost.0;
+        rewrites += usize::from(server.cost.1 > 3);
+    }
+    assert!(popped.into_iter().eq(0..5_000));
+    assert!(reads < 5_000 * 15, "{reads}");
+    assert_eq!(rewrites, 1);
+    assert!(server.store.rows.is_empty());
+}
+
+#[test]
+fn members_left_by_a_removing_scan_can_be_popped() {
+    let mut server = numbers(4_000);
+    let (mut seen, mut cursor) = (BTreeSet::new(), 0);
+    for _ in 0..79 {
+        let page = ask(&mut server, &format!("sscan s {cursor} count 50"));
+        cursor = page[0];
+        for name in &page[1..] {
+            server.run(&format!("srem s {name}"));
+            seen.insert(*name);
+        }
+    }
+    assert_eq!(
+        ask(&mut server, &format!("sscan s {cursor} count 50"))[0],
+        0
+    );
+    assert_eq!(ask(&mut server, "sscan s -1"), [0]);
+    seen.extend((0..50).flat_map(|_| ask(&mut server, "spop s")));
+    assert!(seen.into_iter().eq(0..4_000));
+}
+
+#[test]
+fn a_small_operand_bounds_the_reads() {
+    let mut server = numbers(2_000);
+    server.run("sadd t 1 x");
+    for line in ["sinter s t", "sdiff t s", "sintercard 2 s s limit 1"] {
+        server.run(line);
+        assert_eq!(server.cost, (4, 0), "{line}");
+    }
+    assert!(
+        server
+            .run("srandmember s -9000000000")
+            .contains("too many elements")
+    );
+    assert_eq!(server.cost, (1, 0));
+}
