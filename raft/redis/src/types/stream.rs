@@ -1,9 +1,87 @@
-//! Commands of the group stream.
+//! Streams and their consumer groups. A stream is always apart.
+//!
+//! Deliveries, claims and acknowledgements write only the rows of their group. As in Redis, they
+//! neither fail a WATCH nor wake blocked readers.
 
+mod add;
+mod claim;
+mod group;
+mod id;
+mod id_table;
 pub(crate) mod image;
+mod info;
+mod manage;
+mod named_row;
+mod pending;
+mod read;
+mod record;
+#[cfg(test)]
+mod tests;
+mod transfer;
+mod trim;
 
-use crate::table::commands;
+use bytes::Bytes;
+
+use crate::arguments::{integer, shown};
+use crate::collection::Collection;
+use crate::table::{self, commands};
+use crate::{Error, Result};
+
+pub(crate) use transfer::{fill, read_all};
 
 commands! {
     "stream":
+    "xack" -4 [Write Fast] OneKey, Data(pending::xack), "5.0.0" "Acknowledges pending entries of a group.";
+    "xadd" -5 [Write DenyOom Fast] OneKey, Data(add::xadd), "5.0.0" "Appends an entry, and optionally trims the stream.";
+    "xautoclaim" -6 [Write] OneKey, Data(claim::xautoclaim), "6.2.0" "Finds idle pending entries and gives them to a consumer.";
+    "xclaim" -6 [Write Fast] OneKey, Data(claim::xclaim), "5.0.0" "Gives the named pending entries to a consumer.";
+    "xdel" -3 [Write Fast] OneKey, Data(trim::xdel), "5.0.0" "Removes entries by id.";
+    "xgroup" -2 [] NoKey, Container, "5.0.0" "Manages consumer groups.";
+    "xgroup|create" -5 [Write DenyOom] Range(2, 2, 1), Data(manage::create), "5.0.0" "Adds a group that reads after an id.";
+    "xgroup|createconsumer" 5 [Write DenyOom] Range(2, 2, 1), Data(manage::create_consumer), "6.2.0" "Adds a consumer to a group.";
+    "xgroup|delconsumer" 5 [Write] Range(2, 2, 1), Data(manage::delete_consumer), "5.0.0" "Removes a consumer with its pending list.";
+    "xgroup|destroy" 4 [Write] Range(2, 2, 1), Data(manage::destroy), "5.0.0" "Removes a group with its consumers.";
+    "xgroup|help" 2 [Loading] NoKey, Data(table::help), "5.0.0" "Lists the subcommands.";
+    "xgroup|setid" -5 [Write] Range(2, 2, 1), Data(manage::set_id), "5.0.0" "Sets the id after which a group reads.";
+    "xinfo" -2 [] NoKey, Container, "5.0.0" "Describes streams.";
+    "xinfo|consumers" 4 [ReadOnly] Range(2, 2, 1), Data(info::consumers), "5.0.0" "Describes each consumer of a group.";
+    "xinfo|groups" 3 [ReadOnly] Range(2, 2, 1), Data(info::groups), "5.0.0" "Describes each group of a stream.";
+    "xinfo|help" 2 [Loading] NoKey, Data(table::help), "5.0.0" "Lists the subcommands.";
+    "xinfo|stream" -3 [ReadOnly] Range(2, 2, 1), Data(info::stream), "5.0.0" "Describes a stream, with FULL also its contents.";
+    "xlen" 2 [ReadOnly Fast] OneKey, Data(read::xlen), "5.0.0" "Counts the entries.";
+    "xpending" -3 [ReadOnly] OneKey, Data(pending::xpending), "5.0.0" "Counts or lists the pending entries of a group.";
+    "xrange" -4 [ReadOnly] OneKey, Data(read::xrange), "5.0.0" "Returns the entries between two ids.";
+    "xread" -4 [ReadOnly Blocking] Found(read::key_positions), Data(read::xread), "5.0.0" "Returns or waits for entries after the given ids.";
+    "xreadgroup" -7 [Write Blocking] Found(read::key_positions), Data(read::xread), "5.0.0" "Delivers new or pending entries to a consumer.";
+    "xrevrange" -4 [ReadOnly] OneKey, Data(read::xrange), "5.0.0" "Returns the entries between two ids, newest first.";
+    "xsetid" -3 [Write DenyOom Fast] OneKey, Data(add::xsetid), "5.0.0" "Sets the last id and the counters of a stream.";
+    "xtrim" -4 [Write] OneKey, Data(trim::xtrim), "5.0.0" "Removes the oldest entries.";
+}
+
+/// The result of OBJECT ENCODING.
+pub(crate) fn encoding(_: &Collection) -> &'static str {
+    "stream"
+}
+
+fn subcommand_syntax(arguments: &[Bytes]) -> Error {
+    let (parent, child) = (
+        shown(&arguments[0]).to_ascii_uppercase(),
+        shown(&arguments[1]),
+    );
+    Error::new(format!(
+        "ERR unknown subcommand or wrong number of arguments for '{child}'. Try {parent} HELP."
+    ))
+}
+
+/// A COUNT for which zero or less means no limit.
+fn count_or_all(count: i64) -> usize {
+    usize::try_from(count)
+        .ok()
+        .filter(|count| *count > 0)
+        .unwrap_or(usize::MAX)
+}
+
+/// An integer argument. A negative one is the error `text`.
+fn unsigned(argument: &[u8], text: &'static str) -> Result<u64> {
+    u64::try_from(integer(argument)?).map_err(|_| Error::of(text))
 }

@@ -1,0 +1,406 @@
+//! The rows of a consumer group: its cursor, its consumers and its pending lists.
+//!
+//! Groups and consumers have numbers that are not reused, so keys of pending entries hold no names.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use bytes::{Buf, Bytes};
+
+use super::id::{ALL, Ids};
+use super::id_table::IdTable;
+use super::named_row::NamedRow;
+use super::record::Stream;
+use crate::context::ROW_WORK;
+use crate::layout::{join, prefix_span, put_varint, take_varint};
+use crate::{Class, Context, Direction, Error, Result, StreamId};
+
+/// Tables of the collection.
+const GROUPS: u8 = 7;
+const GROUP_ROWS: u8 = 8;
+/// Tables within a group's rows.
+const CONSUMERS: u8 = 1;
+const PENDING: u8 = 2;
+const PENDING_BY_CONSUMER: u8 = 3;
+
+/// A consumer group. Changes to it and its consumers take effect with [`Group::save`].
+///
+/// Invariant: each pending entry is also in the list of its owner, and in no other.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    pub(super) row: NamedRow,
+    number: u64,
+    prefix: Bytes,
+    pub(super) pending: IdTable,
+    pub(super) last_id: StreamId,
+    pub(super) entries_read: Option<u64>,
+    pub(super) consumer_count: u64,
+    consumers_added: u64,
+    /// The consumers that this command has read.
+    loaded: BTreeMap<Bytes, Consumer>,
+}
+
+impl Group {
+    pub(super) fn open(
+        context: &Context<'_>,
+        stream: &Stream,
+        name: &Bytes,
+    ) -> Result<Option<Self>> {
+        let row = NamedRow::new(&stream.collection.row_key(GROUPS, &[]), name).read(context)?;
+        row.map(|row| Self::decode(stream, row)).transpose()
+    }
+
+    /// Opens a stream and its group. If one is absent, the error's text ends with `suffix`.
+    pub(super) fn with_stream(
+        context: &mut Context<'_>,
+        key: &Bytes,
+        name: &Bytes,
+        suffix: &str,
+    ) -> Result<(Stream, Self)> {
+        let absent = || {
+            Error::new(join(&[
+                b"NOGROUP No such key '",
+                key,
+                b"' or consumer group '",
+                name,
+                b"'",
+                suffix.as_bytes(),
+            ]))
+        };
+        let stream = Stream::open(context, key)?.ok_or_else(absent)?;
+        let group = Self::open(context, &stream, name)?.ok_or_else(absent)?;
+        Ok((stream, group))
+    }
+
+    /// Like `open`, with the error of XGROUP and XINFO for an absent group.
+    pub(super) fn require(context: &Context<'_>, stream: &Stream, name: &Bytes) -> Result<Self> {
+        Self::open(context, stream, name)?.ok_or_else(|| {
+            Error::new(join(&[
+                b"NOGROUP No such consumer group '",
+                name,
+                b"' for key name '",
+                &stream.collection.key,
+                b"'",
+            ]))
+        })
+    }
+
+    pub(super) fn all(context: &Context<'_>, stream: &Stream) -> Result<Vec<Self>> {
+        let prefix = stream.collection.row_key(GROUPS, &[]);
+        NamedRow::all(context, &prefix, stream.group_count, |row| {
+            Self::decode(stream, row)
+        })
+    }
+
+    /// Adds a group, unless the name is taken. The caller also saves the stream.
+    pub(super) fn create(
+        context: &Context<'_>,
+        stream: &mut Stream,
+        name: &Bytes,
+    ) -> Result<Option<Self>> {
+        if Self::open(context, stream, name)?.is_some() {
+            return Ok(None);
+        }
+        stream.group_count += 1;
+        stream.groups_added += 1;
+        let prefix = stream
+            .collection
+            .row_key(GROUP_ROWS, &varint(stream.groups_added));
+        Ok(Some(Self {
+            row: NamedRow::new(&stream.collection.row_key(GROUPS, &[]), name),
+            number: stream.groups_added,
+            pending: IdTable::new(join(&[&prefix, &[PENDING]])),
+            prefix,
+            ..Self::default()
+        }))
+    }
+
+    /// Removes the group. The caller saves the stream.
+    pub(super) fn destroy(self, context: &mut Context<'_>, stream: &mut Stream) -> Result<()> {
+        stream.group_count -= 1;
+        if self.consumer_count > 0 {
+            // Always by range: a scan would pass the tombstones of all acknowledged entries.
+            context.delete_span(prefix_span(self.prefix), u64::MAX)?;
+        }
+        context.delete(self.row.key)
+    }
+
+    /// Writes the rows of the group and its consumers that have changed.
+    pub(super) fn save(mut self, context: &mut Context<'_>) -> Result<()> {
+        for consumer in self.loaded.into_values() {
+            consumer.save(context)?;
+        }
+        let mut out = varint(self.number);
+        self.pending.encode(context, &mut out)?;
+        self.last_id.put(&mut out);
+        put_optional(&mut out, self.entries_read);
+        put_varint(&mut out, self.consumer_count);
+        put_varint(&mut out, self.consumers_added);
+        self.row.write(context, out)
+    }
+
+    /// The saved consumers, by name.
+    pub(super) fn consumers(&self, context: &Context<'_>) -> Result<Vec<Consumer>> {
+        let prefix = join(&[&self.prefix, &[CONSUMERS]]);
+        NamedRow::all(context, &prefix, self.consumer_count, |row| {
+            Consumer::decode(&self.prefix, row)
+        })
+    }
+
+    /// A consumer as it was saved.
+    pub(super) fn find_consumer(
+        &self,
+        context: &Context<'_>,
+        name: &Bytes,
+    ) -> Result<Option<Consumer>> {
+        Consumer::open(context, &self.prefix, name)
+    }
+
+    /// A consumer that exists, for changing it.
+    pub(super) fn consumer(
+        &mut self,
+        context: &Context<'_>,
+        name: &Bytes,
+    ) -> Result<&mut Consumer> {
+        Ok(match self.loaded.entry(name.clone()) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(
+                Consumer::open(context, &self.prefix, name)?
+                    .ok_or(Error::Corrupt("stream consumer"))?,
+            ),
+        })
+    }
+
+    /// Adds a consumer unless it exists, and returns whether it is new.
+    pub(super) fn add_consumer(&mut self, context: &Context<'_>, name: &Bytes) -> Result<bool> {
+        let Entry::Vacant(entry) = self.loaded.entry(name.clone()) else {
+            return Ok(false);
+        };
+        if let Some(consumer) = Consumer::open(context, &self.prefix, name)? {
+            entry.insert(consumer);
+            return Ok(false);
+        }
+        self.consumer_count += 1;
+        self.consumers_added += 1;
+        entry.insert(Consumer {
+            row: Consumer::row(&self.prefix, name),
+            number: self.consumers_added,
+            pending: IdTable::new(Consumer::prefix(&self.prefix, self.consumers_added)),
+            seen_at: context.unix_millis(),
+            active_at: None,
+        });
+        Ok(true)
+    }
+
+    /// Like `add_consumer`, with a notification for the stream's key.
+    pub(super) fn join(
+        &mut self,
+        context: &mut Context<'_>,
+        stream: &Stream,
+        name: &Bytes,
+    ) -> Result<bool> {
+        let is_new = self.add_consumer(context, name)?;
+        if is_new {
+            context.notify(
+                Class::Stream,
+                "xgroup-createconsumer",
+                &stream.collection.key,
+            );
+        }
+        Ok(is_new)
+    }
+
+    /// Removes a result of `find_consumer` with its pending entries.
+    pub(super) fn remove_consumer(
+        &mut self,
+        context: &mut Context<'_>,
+        mut consumer: Consumer,
+    ) -> Result<()> {
+        if consumer.pending.count == self.pending.count {
+            self.pending.clear(context)?;
+        } else {
+            for (id, _) in consumer.pending.page(context, ALL, usize::MAX)? {
+                self.pending.remove(context, id)?;
+            }
+        }
+        consumer.pending.clear(context)?;
+        self.consumer_count -= 1;
+        context.delete(consumer.row.key)
+    }
+
+    pub(super) fn delivery(&self, context: &Context<'_>, id: StreamId) -> Result<Option<Delivery>> {
+        self.pending
+            .get(context, id)?
+            .map(|value| Delivery::decode(id, value))
+            .transpose()
+    }
+
+    /// The pending entries of the group, or of one consumer. The caller must stop at the first error.
+    pub(super) fn deliveries<'a>(
+        &'a self,
+        context: &'a Context<'_>,
+        owner: Option<&'a Consumer>,
+        ids: Ids,
+    ) -> impl Iterator<Item = Result<Delivery>> {
+        let list = owner.map_or(&self.pending, |owner| &owner.pending);
+        list.scan(context, ids, Direction::Forward).map(move |row| {
+            let (id, value) = row?;
+            context.charge(3 * ROW_WORK)?;
+            match owner {
+                None => Delivery::decode(id, value),
+                Some(_) => self
+                    .delivery(context, id)?
+                    .ok_or(Error::Corrupt("pending list")),
+            }
+        })
+    }
+
+    /// Records a delivery in place of `old`, the current one of that entry.
+    pub(super) fn assign(
+        &mut self,
+        context: &mut Context<'_>,
+        old: Option<&Delivery>,
+        new: &Delivery,
+    ) -> Result<()> {
+        context.has_changed_data = true;
+        if let Some(old) = old {
+            context.put(self.pending.key(new.id), new.encode())?;
+            if old.owner == new.owner {
+                return Ok(());
+            }
+            self.consumer(context, &old.owner)?
+                .pending
+                .remove(context, old.id)?;
+        } else {
+            self.pending.insert(context, new.id, new.encode())?;
+        }
+        self.consumer(context, &new.owner)?
+            .pending
+            .insert(context, new.id, Bytes::new())
+    }
+
+    /// Removes a pending entry.
+    pub(super) fn acknowledge(
+        &mut self,
+        context: &mut Context<'_>,
+        delivery: &Delivery,
+    ) -> Result<()> {
+        self.pending.remove(context, delivery.id)?;
+        self.consumer(context, &delivery.owner)?
+            .pending
+            .remove(context, delivery.id)
+    }
+
+    fn decode(stream: &Stream, row: NamedRow) -> Result<Self> {
+        let value = &mut row.value.clone();
+        let number = take_varint(value)?;
+        let prefix = stream.collection.row_key(GROUP_ROWS, &varint(number));
+        Ok(Self {
+            pending: IdTable::decode(join(&[&prefix, &[PENDING]]), value)?,
+            last_id: StreamId::take(value)?,
+            entries_read: take_optional(value)?,
+            consumer_count: take_varint(value)?,
+            consumers_added: take_varint(value)?,
+            loaded: BTreeMap::new(),
+            row,
+            number,
+            prefix,
+        })
+    }
+}
+
+/// A consumer of a group. Times are Unix milliseconds.
+#[derive(Debug)]
+pub(super) struct Consumer {
+    pub(super) row: NamedRow,
+    number: u64,
+    pub(super) pending: IdTable,
+    pub(super) seen_at: u64,
+    pub(super) active_at: Option<u64>,
+}
+
+impl Consumer {
+    fn row(group_prefix: &[u8], name: &Bytes) -> NamedRow {
+        NamedRow::new(&join(&[group_prefix, &[CONSUMERS]]), name)
+    }
+
+    fn prefix(group_prefix: &[u8], number: u64) -> Bytes {
+        join(&[group_prefix, &[PENDING_BY_CONSUMER], &varint(number)])
+    }
+
+    fn open(context: &Context<'_>, group_prefix: &[u8], name: &Bytes) -> Result<Option<Self>> {
+        let row = Self::row(group_prefix, name).read(context)?;
+        row.map(|row| Self::decode(group_prefix, row)).transpose()
+    }
+
+    fn decode(group_prefix: &[u8], row: NamedRow) -> Result<Self> {
+        let value = &mut row.value.clone();
+        let number = take_varint(value)?;
+        Ok(Self {
+            pending: IdTable::decode(Self::prefix(group_prefix, number), value)?,
+            seen_at: take_varint(value)?,
+            active_at: take_optional(value)?,
+            row,
+            number,
+        })
+    }
+
+    fn save(mut self, context: &mut Context<'_>) -> Result<()> {
+        let mut out = varint(self.number);
+        self.pending.encode(context, &mut out)?;
+        put_varint(&mut out, self.seen_at);
+        put_optional(&mut out, self.active_at);
+        self.row.write(context, out)
+    }
+}
+
+/// The last delivery of a pending entry.
+#[derive(Clone, Debug)]
+pub(super) struct Delivery {
+    pub(super) id: StreamId,
+    /// In Unix milliseconds.
+    pub(super) at: u64,
+    pub(super) count: u64,
+    pub(super) owner: Bytes,
+}
+
+impl Delivery {
+    pub(super) fn idle_millis(&self, context: &Context<'_>) -> i64 {
+        i64::try_from(context.unix_millis().saturating_sub(self.at)).unwrap_or(i64::MAX)
+    }
+
+    fn decode(id: StreamId, mut value: Bytes) -> Result<Self> {
+        Ok(Self {
+            id,
+            at: take_varint(&mut value)?,
+            count: take_varint(&mut value)?,
+            owner: value,
+        })
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut out = varint(self.at);
+        put_varint(&mut out, self.count);
+        out.extend_from_slice(&self.owner);
+        out.into()
+    }
+}
+
+fn varint(number: u64) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_varint(&mut out, number);
+    out
+}
+
+fn put_optional(out: &mut Vec<u8>, number: Option<u64>) {
+    out.push(number.is_some().into());
+    if let Some(number) = number {
+        put_varint(out, number);
+    }
+}
+
+fn take_optional(bytes: &mut Bytes) -> Result<Option<u64>> {
+    (bytes.try_get_u8()? != 0)
+        .then(|| take_varint(bytes))
+        .transpose()
+}

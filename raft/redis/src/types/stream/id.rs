@@ -1,0 +1,109 @@
+//! Entry ids in arguments, replies, keys and values.
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+
+use crate::layout::{put_varint, take_varint};
+use crate::{Error, Reply, Result, StreamId};
+
+/// Redis refuses a longer id.
+const TEXT_BYTES_MAX: usize = 127;
+
+pub(super) type Ids = RangeInclusive<StreamId>;
+
+pub(super) const ALL: Ids = StreamId::MIN..=StreamId::MAX;
+
+impl StreamId {
+    pub(super) const MIN: Self = Self::new(0, 0);
+    pub(super) const MAX: Self = Self::new(u64::MAX, u64::MAX);
+
+    pub(super) const fn new(millis: u64, sequence: u64) -> Self {
+        Self { millis, sequence }
+    }
+
+    /// Reads `millis` or `millis-sequence`.
+    pub(super) fn parse(text: &[u8]) -> Result<Self> {
+        Self::parse_with(text, 0)
+    }
+
+    pub(super) fn parse_all(texts: &[Bytes]) -> Result<Vec<Self>> {
+        texts.iter().map(|text| Self::parse(text)).collect()
+    }
+
+    /// Also reads `-` and `+`.
+    pub(super) fn parse_bound(text: &[u8], default_sequence: u64) -> Result<Self> {
+        match text {
+            b"-" => Ok(Self::MIN),
+            b"+" => Ok(Self::MAX),
+            _ => Self::parse_with(text, default_sequence),
+        }
+    }
+
+    /// Reads two bounds, each exclusive if it starts with `(`.
+    pub(super) fn parse_range(start: &[u8], end: &[u8]) -> Result<Ids> {
+        let start = match start {
+            [b'(', id @ ..] => Self::parse(id)?
+                .next()
+                .ok_or(Error::of("ERR invalid start ID for the interval")),
+            _ => Self::parse_bound(start, 0),
+        }?;
+        let end = match end {
+            [b'(', id @ ..] => Self::parse_with(id, u64::MAX)?
+                .previous()
+                .ok_or(Error::of("ERR invalid end ID for the interval")),
+            _ => Self::parse_bound(end, u64::MAX),
+        }?;
+        Ok(start..=end)
+    }
+
+    pub(super) fn next(self) -> Option<Self> {
+        let (sequence, carry) = self.sequence.overflowing_add(1);
+        Some(Self::new(self.millis.checked_add(carry.into())?, sequence))
+    }
+
+    /// All higher ids.
+    pub(super) fn above(self) -> Ids {
+        self.next()
+            .map_or(Self::MAX..=Self::MIN, |next| next..=Self::MAX)
+    }
+
+    pub(super) fn text(self) -> Bytes {
+        format!("{}-{}", self.millis, self.sequence).into()
+    }
+
+    pub(super) fn reply(self) -> Reply {
+        Reply::Bulk(self.text())
+    }
+
+    pub(super) fn put(self, out: &mut Vec<u8>) {
+        put_varint(out, self.millis);
+        put_varint(out, self.sequence);
+    }
+
+    pub(super) fn take(bytes: &mut Bytes) -> Result<Self> {
+        Ok(Self::new(take_varint(bytes)?, take_varint(bytes)?))
+    }
+
+    fn previous(self) -> Option<Self> {
+        let (sequence, borrow) = self.sequence.overflowing_sub(1);
+        Some(Self::new(self.millis.checked_sub(borrow.into())?, sequence))
+    }
+
+    fn parse_with(text: &[u8], default_sequence: u64) -> Result<Self> {
+        let mut numbers = text
+            .splitn(2, |byte| *byte == b'-')
+            .map(|part| str::from_utf8(part.trim_ascii_start()).ok()?.parse().ok());
+        match (
+            numbers.next().flatten(),
+            numbers.next().unwrap_or(Some(default_sequence)),
+        ) {
+            (Some(millis), Some(sequence)) if text.len() <= TEXT_BYTES_MAX => {
+                Ok(Self::new(millis, sequence))
+            }
+            _ => Err(Error::of(
+                "ERR Invalid stream ID specified as stream command argument",
+            )),
+        }
+    }
+}

@@ -1,0 +1,313 @@
+//! Commands that return entries: XRANGE, XREVRANGE, XREAD and XREADGROUP, and also XLEN.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_wire::RespVersion;
+
+use super::count_or_all;
+use super::group::{Delivery, Group};
+use super::record::{Stream, entry_reply};
+use crate::arguments::{integer, is, keyword};
+use crate::number::parse_integer;
+use crate::{Blocked, Context, Direction, Error, Kind, Reply, Result, StreamId};
+
+/// A waiting consumer's seen-time may be this old, so that most of its polls need no log entry.
+const SEEN_AGE_MILLIS_MAX: u64 = 1_000;
+
+const LAST_ID_IN_GROUP: Error = Error::of(
+    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of \
+     this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would \
+     just return an empty result set.",
+);
+const NEW_WITHOUT_GROUP: Error = Error::of(
+    "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> \
+     <consumer> option.",
+);
+
+pub(super) fn xlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let stream = Stream::open(context, &arguments[1])?;
+    Ok(Reply::count(
+        stream.map_or(0, |stream| stream.entries.count),
+    ))
+}
+
+pub(super) fn xrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (direction, start, end) = if is(&arguments[0], "xrange") {
+        (Direction::Forward, 2, 3)
+    } else {
+        (Direction::Reverse, 3, 2)
+    };
+    let ids = StreamId::parse_range(&arguments[start], &arguments[end])?;
+    let count = arguments[4..]
+        .chunks(2)
+        .try_fold(i64::MAX, |_, option| match option {
+            [name, value] if is(name, "count") => integer(value),
+            _ => Err(Error::syntax()),
+        })?;
+    Ok(match Stream::open(context, &arguments[1])? {
+        None => Reply::Array(Vec::new()),
+        Some(_) if count <= 0 => Reply::NullArray,
+        Some(stream) => Reply::Array(stream.range(context, ids, direction, count_or_all(count))?),
+    })
+}
+
+pub(super) fn xread(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let read = Read::parse(context, arguments)?;
+    let (found, retry) = if let Some((group, consumer)) = read.group {
+        (read.as_consumer(context, group, consumer)?, None)
+    } else {
+        let mut retry = arguments.to_vec();
+        let ids = &mut retry[arguments.len() - read.ids.len()..];
+        (
+            read.without_group(context, ids)?,
+            (retry != arguments).then_some(retry),
+        )
+    };
+    if found.is_empty() {
+        if let Some(timeout) = read.timeout {
+            context.block(Blocked {
+                keys: read.keys.to_vec(),
+                kind: Kind::Stream,
+                wakes_on_removal: read.group.is_some(),
+                timeout: (!timeout.is_zero()).then_some(timeout),
+                retry,
+            });
+        }
+        return Ok(Reply::NullArray);
+    }
+    let pairs = found
+        .into_iter()
+        .map(|(key, entries)| vec![Reply::Bulk(key), Reply::Array(entries)]);
+    Ok(match context.version {
+        RespVersion::V2 => Reply::Array(pairs.map(Reply::Array).collect()),
+        RespVersion::V3 => Reply::Map(pairs.flatten().collect()),
+    })
+}
+
+/// The keys of XREAD and XREADGROUP. A group or consumer may be named `streams`.
+pub(super) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
+    let mut at = 1;
+    while let Some(name) = arguments.get(at) {
+        at += match &keyword(name)[..] {
+            b"noack" => 1,
+            b"block" | b"count" => 2,
+            b"group" => 3,
+            b"streams" => return (at + 1..).take((arguments.len() - at - 1) / 2).collect(),
+            _ => break,
+        };
+    }
+    Vec::new()
+}
+
+/// The entries for each key that is part of the reply.
+type Found = Vec<(Bytes, Vec<Reply>)>;
+
+/// The arguments of XREAD or XREADGROUP.
+#[derive(Default)]
+struct Read<'a> {
+    /// The names of group and consumer.
+    group: Option<(&'a Bytes, &'a Bytes)>,
+    count: usize,
+    /// The value of BLOCK. Zero is no limit.
+    timeout: Option<Duration>,
+    skips_pending: bool,
+    keys: &'a [Bytes],
+    ids: &'a [Bytes],
+}
+
+impl<'a> Read<'a> {
+    fn parse(context: &Context<'_>, arguments: &'a [Bytes]) -> Result<Self> {
+        let needs_group = is(&arguments[0], "xreadgroup");
+        let misplaced = |option: &str| {
+            Err(Error::new(format!(
+                "ERR The {option} option is only supported by XREADGROUP. You called XREAD instead."
+            )))
+        };
+        let mut read = Self {
+            count: usize::MAX,
+            ..Self::default()
+        };
+        let mut rest = &arguments[1..];
+        let streams = loop {
+            let (name, values) = rest.split_first().ok_or(Error::syntax())?;
+            match (&keyword(name)[..], values) {
+                (b"block", [millis, tail @ ..]) => {
+                    (read.timeout, rest) = (Some(timeout(context, millis)?), tail);
+                }
+                (b"count", [count, tail @ ..]) => {
+                    (read.count, rest) = (count_or_all(integer(count)?), tail);
+                }
+                (b"group", [_, _, ..]) if !needs_group => return misplaced("GROUP"),
+                (b"noack", _) if !needs_group => return misplaced("NOACK"),
+                (b"group", [group, consumer, tail @ ..]) => {
+                    (read.group, rest) = (Some((group, consumer)), tail);
+                }
+                (b"noack", tail) => (read.skips_pending, rest) = (true, tail),
+                (b"streams", [_, ..]) => break values,
+                _ => return Err(Error::syntax()),
+            }
+        };
+        (read.keys, read.ids) = streams.split_at(streams.len() / 2);
+        if read.keys.len() != read.ids.len() {
+            let (command, id) = if needs_group {
+                ("xreadgroup", '>')
+            } else {
+                ("xread", '$')
+            };
+            return Err(Error::new(format!(
+                "ERR Unbalanced '{command}' list of streams: for each stream key an ID or '{id}' \
+                 must be specified."
+            )));
+        }
+        if needs_group && read.group.is_none() {
+            return Err(Error::of("ERR Missing GROUP option for XREADGROUP"));
+        }
+        Ok(read)
+    }
+
+    /// Reads after `ids`, and replaces each `$` in them by the id that it means now.
+    fn without_group(&self, context: &mut Context<'_>, ids: &mut [Bytes]) -> Result<Found> {
+        let mut found = Vec::new();
+        for (key, id) in self.keys.iter().zip(ids) {
+            let stream = Stream::open(context, key)?;
+            let after = match &id[..] {
+                b"$" => {
+                    *id = stream.map_or(StreamId::MIN, |stream| stream.last_id).text();
+                    continue;
+                }
+                b">" => return Err(NEW_WITHOUT_GROUP),
+                id => StreamId::parse(id)?,
+            };
+            let Some(stream) = stream else { continue };
+            let entries = stream.range(context, after.above(), Direction::Forward, self.count)?;
+            if !entries.is_empty() {
+                found.push((key.clone(), entries));
+            }
+        }
+        Ok(found)
+    }
+
+    fn as_consumer(
+        &self,
+        context: &mut Context<'_>,
+        group_name: &Bytes,
+        name: &Bytes,
+    ) -> Result<Found> {
+        let mut sources = Vec::new();
+        for (key, id) in self.keys.iter().zip(self.ids) {
+            let opened =
+                Group::with_stream(context, key, group_name, " in XREADGROUP with GROUP option")?;
+            let after = match &id[..] {
+                b"$" => return Err(LAST_ID_IN_GROUP),
+                b">" => StreamId::MAX,
+                id => StreamId::parse(id)?,
+            };
+            sources.push((opened, after));
+        }
+        let (mut found, now) = (Vec::new(), context.unix_millis());
+        for (index, ((stream, mut group), after)) in sources.into_iter().enumerate() {
+            if index > 0 && context.has_changed_data {
+                // The same key may be listed twice.
+                group = Group::require(context, &stream, group_name)?;
+            }
+            group.join(context, &stream, name)?;
+            let entries = if after == StreamId::MAX {
+                Some(self.deliver_new(context, &stream, &mut group, name)?)
+                    .filter(|entries| !entries.is_empty())
+            } else {
+                Some(self.deliver_again(context, &stream, &mut group, name, after)?)
+            };
+            let consumer = group.consumer(context, name)?;
+            let is_waiting = entries.is_none() && self.timeout.is_some();
+            if !is_waiting || now.saturating_sub(consumer.seen_at) > SEEN_AGE_MILLIS_MAX {
+                consumer.seen_at = now;
+            }
+            group.save(context)?;
+            found.extend(entries.map(|entries| (stream.collection.key, entries)));
+        }
+        Ok(found)
+    }
+
+    fn deliver_new(
+        &self,
+        context: &mut Context<'_>,
+        stream: &Stream,
+        group: &mut Group,
+        name: &Bytes,
+    ) -> Result<Vec<Reply>> {
+        let (mut entries, at) = (Vec::new(), context.unix_millis());
+        for (id, value) in stream
+            .entries
+            .page(context, group.last_id.above(), self.count)?
+        {
+            group.entries_read = match group.entries_read {
+                Some(read)
+                    if group.last_id >= stream.entries.first
+                        && !stream.has_gap_from(group.last_id) =>
+                {
+                    read.checked_add(1)
+                }
+                _ => stream.position(id),
+            };
+            group.last_id = id;
+            if !self.skips_pending {
+                // The entry may be pending already, after XGROUP SETID or XCLAIM FORCE.
+                let old = group.delivery(context, id)?;
+                group.assign(
+                    context,
+                    old.as_ref(),
+                    &Delivery {
+                        id,
+                        at,
+                        count: 1,
+                        owner: name.clone(),
+                    },
+                )?;
+                group.consumer(context, name)?.active_at = Some(at);
+            }
+            entries.push(entry_reply(context, id, value)?);
+        }
+        Ok(entries)
+    }
+
+    fn deliver_again(
+        &self,
+        context: &mut Context<'_>,
+        stream: &Stream,
+        group: &mut Group,
+        name: &Bytes,
+        after: StreamId,
+    ) -> Result<Vec<Reply>> {
+        let mut entries = Vec::new();
+        let owned = &group.consumer(context, name)?.pending;
+        for (id, _) in owned.page(context, after.above(), self.count)? {
+            let old = group
+                .delivery(context, id)?
+                .ok_or(Error::Corrupt("pending list"))?;
+            let Some(value) = stream.entries.get(context, id)? else {
+                entries.push(Reply::Array(vec![id.reply(), Reply::NullArray]));
+                continue;
+            };
+            let new = Delivery {
+                at: context.unix_millis(),
+                count: old.count.saturating_add(1),
+                ..old.clone()
+            };
+            group.assign(context, Some(&old), &new)?;
+            entries.push(entry_reply(context, id, value)?);
+        }
+        Ok(entries)
+    }
+}
+
+fn timeout(context: &Context<'_>, millis: &[u8]) -> Result<Duration> {
+    match parse_integer(millis) {
+        None => Err(Error::of("ERR timeout is not an integer or out of range")),
+        Some(..0) => Err(Error::of("ERR timeout is negative")),
+        Some(millis) if millis.checked_add_unsigned(context.unix_millis()).is_none() => {
+            Err(Error::of("ERR timeout is out of range"))
+        }
+        Some(millis) => Ok(Duration::from_millis(millis.unsigned_abs())),
+    }
+}

@@ -1,0 +1,260 @@
+//! What recorded replies cannot show: costs, blocking, time, events and images.
+
+mod recorded;
+
+use std::time::Duration;
+
+use super::group::Group;
+use super::record::Stream;
+use super::*;
+use crate::layout::{element_prefix, join};
+use crate::testing::{Server, split};
+use crate::{Context, Event, Kind, Reply, StreamId, StreamImage};
+
+static KEY: Bytes = Bytes::from_static(b"s");
+
+/// The stream `s` with ids from 1 to `count`, and the group `g` with the consumer `c`.
+fn server_with(count: u64) -> Server {
+    let mut server = Server::new();
+    for id in 1..=count {
+        server.run(&format!("xadd s {id} f v"));
+    }
+    server.run("xgroup create s g 0 mkstream");
+    server.run("xgroup createconsumer s g c");
+    server
+}
+
+fn within(server: &mut Server, work: impl FnOnce(&mut Context<'_>) -> Result<()>) -> Reply {
+    server
+        .with(|context| context.run(|context| work(context).map(|()| Reply::ok())))
+        .reply
+}
+
+fn cost(server: &mut Server, line: &str) -> (usize, usize) {
+    assert!(!server.run(line).starts_with('-'), "{line}");
+    server.cost
+}
+
+#[test]
+fn costs_do_not_depend_on_the_length() {
+    for length in [100, 10_000_000] {
+        // Of the long stream, the store holds only the first rows.
+        let mut server = server_with(100);
+        within(&mut server, |context| {
+            let mut stream = Stream::open(context, &KEY)?.unwrap();
+            stream.last_id = StreamId::new(length, 0);
+            (stream.entries.count, stream.entries.ceiling) = (length, stream.last_id);
+            stream.entries_added = length;
+            stream.save(context, "xadd")
+        });
+        let expected = [
+            ("xadd s * f v", (1, 2)),
+            (&format!("xadd s maxlen ~ {length} * f v"), (1, 2)),
+            ("xtrim s minid ~ 100", (1, 0)),
+            ("xlen s", (1, 0)),
+            ("xrange s 5 + count 10", (11, 0)),
+            ("xread block 0 streams s $", (1, 0)),
+            ("xreadgroup group g c count 1 streams s >", (4, 4)),
+            ("xack s g 1", (4, 4)),
+            ("xack s g 1", (2, 0)),
+            ("xpending s g - + 10", (2, 0)),
+            (&format!("xadd s maxlen {} * f v", length + 2), (3, 3)),
+            ("xdel s 50", (2, 2)),
+            ("xdel s 50", (2, 0)),
+            ("xgroup destroy s g", (2, 3)),
+            ("del s", (1, 2)),
+        ];
+        assert_eq!(
+            expected.map(|(line, _)| (line, cost(&mut server, line))),
+            expected
+        );
+        assert!(server.store.rows.is_empty());
+    }
+}
+
+#[test]
+fn approximate_trimming_is_one_range_delete_per_chunk() {
+    for by_id in [false, true] {
+        let mut server = server_with(300);
+        for id in 301..=700 {
+            let (trim, reads) = if by_id {
+                (format!("minid ~ {}", id - 299), 201)
+            } else {
+                ("maxlen ~ 300".to_owned(), 102)
+            };
+            let expected = if id % 100 == 0 { (reads, 3) } else { (1, 2) };
+            assert_eq!(
+                cost(&mut server, &format!("xadd s {trim} {id} f v")),
+                expected
+            );
+            assert_eq!(server.run("xlen s"), format!(":{}", 300 + id % 100));
+        }
+    }
+}
+
+#[test]
+fn approximate_trimming_has_a_default_limit() {
+    let mut server = server_with(10_350);
+    assert_eq!(server.run("xtrim s maxlen ~ 0"), ":10000");
+    assert_eq!(cost(&mut server, "xtrim s maxlen 2"), (3, 2));
+    assert_eq!(server.run("xdel s 10348 10350"), ":1");
+    assert_eq!(server.run("xtrim s minid ~ 10350"), ":1");
+}
+
+#[test]
+fn lower_bounds_follow_removals_in_any_order() {
+    let mut server = server_with(9);
+    server.run("xreadgroup group g c streams s >");
+    for id in [3, 2, 1, 6, 4] {
+        server.run(&format!("xack s g {id}"));
+        server.run(&format!("xdel s {id}"));
+    }
+    let reply = within(&mut server, |context| {
+        let (stream, mut group) = Group::with_stream(context, &KEY, &"g".into(), "")?;
+        let owned = group.consumer(context, &"c".into())?.pending.first;
+        assert_eq!(
+            [stream.entries.first, group.pending.first, owned],
+            [StreamId::new(5, 0); 3]
+        );
+        Ok(())
+    });
+    assert_eq!(reply, Reply::ok());
+}
+
+#[test]
+fn automatic_ids_follow_the_clock_and_never_go_back() {
+    let mut server = Server::new();
+    assert_eq!(server.run("xadd s * f v"), "$15 1800000000000-0");
+    server.environment.unix_offset = -5;
+    assert_eq!(server.run("xadd s * f v"), "$15 1800000000000-1");
+    server.pass_millis(7);
+    assert_eq!(server.run("xadd s * f v"), "$15 1800000000002-0");
+    server.run(&format!("xsetid s 1900000000000-{}", u64::MAX));
+    assert_eq!(server.run("xadd s * f v"), "$15 1900000000001-0");
+}
+
+#[test]
+fn blocked_read_is_retried_after_the_ids_that_it_saw() {
+    let outcome = server_with(3).call(split("xread block 50 streams s $ $ $"));
+    assert!(!outcome.needs_log);
+    let blocked = outcome.blocked.unwrap();
+    assert_eq!(
+        blocked.retry,
+        Some(split("xread block 50 streams s $ 3-0 0-0"))
+    );
+    assert_eq!(
+        (blocked.keys, blocked.timeout),
+        (split("s $"), Some(Duration::from_millis(50)))
+    );
+    assert!(!blocked.wakes_on_removal);
+}
+
+#[test]
+fn waiting_consumer_writes_once_a_second_and_wakes_no_reader() {
+    let mut server = server_with(0);
+    for (millis, needs_log) in [(0, true), (1, false), (999, false), (1, true), (500, false)] {
+        server.pass_millis(millis);
+        let outcome = server.call(split("xreadgroup group g new block 0 streams s >"));
+        assert_eq!((outcome.needs_log, outcome.events), (needs_log, Vec::new()));
+        let blocked = outcome.blocked.unwrap();
+        assert_eq!((blocked.wakes_on_removal, blocked.timeout), (true, None));
+    }
+    assert!(
+        server
+            .call(split("xreadgroup group g new streams s >"))
+            .needs_log
+    );
+}
+
+#[test]
+fn moving_or_destroying_a_group_wakes_readers() {
+    let mut server = server_with(3);
+    server.run("xreadgroup group g c streams s >");
+    for line in ["xgroup setid s g 0", "xgroup destroy s g"] {
+        assert!(matches!(
+            server.call(split(line)).events[..],
+            [Event::Changed { .. }]
+        ));
+    }
+    assert_eq!(server.store.rows.len(), 4);
+}
+
+#[test]
+fn keys_are_found_after_a_group_named_streams() {
+    let arguments = split("xreadgroup group streams streams noack count 1 streams a b > >");
+    assert_eq!(
+        table::resolve(&arguments).unwrap().keys_of(&arguments),
+        ["a", "b"]
+    );
+}
+
+#[test]
+fn image_keeps_everything_and_an_inconsistent_one_changes_nothing() {
+    let (mut server, long) = (server_with(5), "n".repeat(5_000));
+    server.run(&format!("xgroup create s {long} 1 entriesread 1"));
+    server.run(&format!("xreadgroup group {long} {long} streams s >"));
+    assert_eq!(server.run(&format!("xack s {long} 3")), ":1");
+    server.run("xreadgroup group g c count 3 streams s >");
+    server.run("xdel s 2 5");
+    server.pass_millis(9);
+    let mut image = StreamImage::default();
+    within(&mut server, |context| {
+        let collection = Collection::open(context, &KEY, Kind::Stream)?.unwrap();
+        image = read_all(context, &collection)?;
+        Ok(())
+    });
+    let changes: [fn(&mut StreamImage); 7] = [
+        |_| {},
+        |image| image.entries.swap(0, 1),
+        |image| image.entries[1].1.truncate(1),
+        |image| image.last_id.millis = 3,
+        |image| image.groups.extend_from_within(..1),
+        |image| image.groups[0].consumers.extend_from_within(..),
+        |image| image.groups[0].consumers[0].pending.extend_from_within(..1),
+    ];
+    for (index, change) in changes.into_iter().enumerate() {
+        let mut image = image.clone();
+        change(&mut image);
+        let reply = within(&mut server, |context| {
+            let mut copy = Collection::replacing(context, &"t".into(), Kind::Stream)?;
+            fill(context, &mut copy, image)?;
+            copy.save(context, None)
+        });
+        assert_eq!(reply == Reply::ok(), index == 0);
+        assert_eq!(
+            server.run("xinfo stream t full"),
+            server.run("xinfo stream s full")
+        );
+    }
+    server.assert_no_orphans();
+}
+
+#[test]
+fn rows_have_the_documented_layout() {
+    let mut server = Server::new();
+    (server.environment.clock, server.environment.asked_at) = (99, 99);
+    for line in [
+        "xadd s 5-6 f v",
+        "xgroup create s g 0",
+        "xreadgroup group g c streams s >",
+    ] {
+        server.run(line);
+    }
+    let id = [5_u64, 6].map(u64::to_be_bytes).concat();
+    let expected: [(&[u8], &[u8], &[u8]); 5] = [
+        (&[6], &id, b"\x01f\x01v"),
+        (&[7], b"g", &[1, 1, 5, 6, 5, 6, 5, 6, 1, 1, 1, 1]),
+        (&[8, 1, 1], b"c", &[1, 1, 5, 6, 5, 6, 99, 1, 99]),
+        (&[8, 1, 2], &id, &[99, 1, b'c']),
+        (&[8, 1, 3, 1], &id, &[]),
+    ];
+    let (_, record) = server.store.rows.pop_first().unwrap();
+    assert!(record.ends_with(&[15, 1, 5, 6, 5, 6, 5, 6, 0, 0, 5, 6, 0, 1, 1, 1]));
+    let prefix = element_prefix(0, &KEY, 2);
+    assert_eq!(
+        server.store.rows,
+        expected
+            .map(|(table, rest, value)| (join(&[&prefix, table, rest]), join(&[value])))
+            .into()
+    );
+}

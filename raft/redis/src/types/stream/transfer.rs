@@ -1,0 +1,113 @@
+//! Converts between a stored stream and its image.
+
+use bytes::Bytes;
+
+use super::group::{Delivery, Group};
+use super::id::ALL;
+use super::record::{Stream, decode_fields};
+use crate::collection::Collection;
+use crate::{
+    ConsumerImage, Context, Direction, Error, GroupImage, PendingImage, Result, StreamImage,
+};
+
+/// Rolls back what was written before the fault was found.
+const INVALID: Error = Error::Abort(Bytes::from_static(b"ERR Bad data format"));
+
+/// The image of a stream. Groups and consumers are ordered by name, pending entries by id.
+pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<StreamImage> {
+    let stream = Stream::decode(collection.clone())?;
+    let entries = stream
+        .entries
+        .scan(context, ALL, Direction::Forward)
+        .map(|row| {
+            let (id, value) = row?;
+            Ok((id, decode_fields(context, value)?))
+        });
+    let groups = Group::all(context, &stream)?
+        .into_iter()
+        .map(|group| read_group(context, group));
+    Ok(StreamImage {
+        entries: entries.collect::<Result<_>>()?,
+        last_id: stream.last_id,
+        max_deleted_id: stream.max_deleted_id,
+        entries_added: stream.entries_added,
+        groups: groups.collect::<Result<_>>()?,
+    })
+}
+
+/// Writes an image into an empty collection. An inconsistent image aborts the request.
+pub(crate) fn fill(
+    context: &mut Context<'_>,
+    collection: &mut Collection,
+    image: StreamImage,
+) -> Result<()> {
+    let mut stream = Stream::new(context, collection.clone());
+    for (id, fields) in image.entries {
+        if id <= stream.last_id || id > image.last_id || !fields.len().is_multiple_of(2) {
+            return Err(INVALID);
+        }
+        context.charge(fields.iter().map(|field| field.len() as u64 + 1).sum())?;
+        stream.append(context, id, &fields)?;
+    }
+    stream.last_id = image.last_id;
+    stream.max_deleted_id = image.max_deleted_id;
+    stream.entries_added = image.entries_added;
+    for group in image.groups {
+        fill_group(context, &mut stream, group)?;
+    }
+    *collection = stream.into_collection(context)?;
+    Ok(())
+}
+
+fn read_group(context: &Context<'_>, group: Group) -> Result<GroupImage> {
+    let mut consumers = Vec::new();
+    for consumer in group.consumers(context)? {
+        let pending = group
+            .deliveries(context, Some(&consumer), ALL)
+            .map(|delivery| {
+                let Delivery { id, at, count, .. } = delivery?;
+                Ok(PendingImage {
+                    id,
+                    delivered_at: at,
+                    delivery_count: count,
+                })
+            });
+        consumers.push(ConsumerImage {
+            pending: pending.collect::<Result<_>>()?,
+            name: consumer.row.name.clone(),
+            seen_at: consumer.seen_at,
+            active_at: consumer.active_at,
+        });
+    }
+    Ok(GroupImage {
+        name: group.row.name,
+        last_id: group.last_id,
+        entries_read: group.entries_read,
+        consumers,
+    })
+}
+
+fn fill_group(context: &mut Context<'_>, stream: &mut Stream, image: GroupImage) -> Result<()> {
+    let mut group = Group::create(context, stream, &image.name)?.ok_or(INVALID)?;
+    (group.last_id, group.entries_read) = (image.last_id, image.entries_read);
+    for image in image.consumers {
+        if !group.add_consumer(context, &image.name)? {
+            return Err(INVALID);
+        }
+        let consumer = group.consumer(context, &image.name)?;
+        (consumer.seen_at, consumer.active_at) = (image.seen_at, image.active_at);
+        for pending in image.pending {
+            if group.delivery(context, pending.id)?.is_some() {
+                return Err(INVALID);
+            }
+            let delivery = Delivery {
+                id: pending.id,
+                at: pending.delivered_at,
+                count: pending.delivery_count,
+                owner: image.name.clone(),
+            };
+            group.assign(context, None, &delivery)?;
+        }
+    }
+    group.save(context)
+}
