@@ -9,7 +9,7 @@ use super::record::Stream;
 use super::*;
 use crate::layout::{element_prefix, join};
 use crate::testing::{Server, split};
-use crate::{Context, Event, Kind, Reply, StreamId, StreamImage};
+use crate::{Context, Event, Kind, Reply, Settings, StreamId, StreamImage};
 
 static KEY: Bytes = Bytes::from_static(b"s");
 
@@ -257,4 +257,39 @@ fn rows_have_the_documented_layout() {
             .map(|(table, rest, value)| (join(&[&prefix, table, rest]), join(&[value])))
             .into()
     );
+}
+
+#[test]
+fn only_changes_send_notifications() {
+    let (mut server, mut settings) = (server_with(3), Settings::default());
+    settings.set(b"notify-keyspace-events", b"Kt").unwrap();
+    within(&mut server, |context| settings.save(context).map(drop));
+    let cases: [(&str, &[&str]); 12] = [
+        ("xadd s maxlen 3 4 f v", &["xadd", "xtrim"]),
+        ("xtrim s maxlen 3", &[]),
+        ("xtrim s maxlen 2", &["xtrim"]),
+        ("xdel s 3", &["xdel"]),
+        ("xsetid s 9", &["xsetid"]),
+        ("xgroup create s h $", &["xgroup-create"]),
+        ("xgroup setid s h 0", &["xgroup-setid"]),
+        (
+            "xreadgroup group h c streams s >",
+            &["xgroup-createconsumer"],
+        ),
+        ("xclaim s h d 0 4", &["xgroup-createconsumer"]),
+        ("xautoclaim s h c 0 0", &[]),
+        ("xgroup delconsumer s h c", &["xgroup-delconsumer"]),
+        ("xgroup destroy s h", &["xgroup-destroy"]),
+    ];
+    for (line, expected) in cases {
+        let names = server
+            .call(split(line))
+            .events
+            .into_iter()
+            .filter_map(|event| match event {
+                Event::Message { payload, .. } => Some(payload),
+                _ => None,
+            });
+        assert_eq!(names.collect::<Vec<_>>(), expected, "{line}");
+    }
 }
