@@ -45,6 +45,7 @@ commands! {
     "zmscore" -3 [ReadOnly Fast] OneKey, Data(lookup::zmscore), "6.2.0" "Returns the scores of several members.";
     "zpopmax" -2 [Write Fast] OneKey, Data(remove::zpopmax), "5.0.0" "Removes and returns the highest members.";
     "zpopmin" -2 [Write Fast] OneKey, Data(remove::zpopmin), "5.0.0" "Removes and returns the lowest members.";
+    "zrandmember" -2 [ReadOnly] OneKey, Data(lookup::zrandmember), "6.2.0" "Returns random members.";
     "zrange" -4 [ReadOnly] OneKey, Data(range::zrange), "1.2.0" "Returns the members between two ranks, scores or names.";
     "zrangebylex" -4 [ReadOnly] OneKey, Data(range::zrangebylex), "2.8.9" "Returns the members between two names.";
     "zrangebyscore" -4 [ReadOnly] OneKey, Data(range::zrangebyscore), "1.0.5" "Returns the members between two scores.";
@@ -58,6 +59,7 @@ commands! {
     "zrevrangebylex" -4 [ReadOnly] OneKey, Data(range::zrevrangebylex), "2.8.9" "Returns the members between two names, highest first.";
     "zrevrangebyscore" -4 [ReadOnly] OneKey, Data(range::zrevrangebyscore), "2.2.0" "Returns the members between two scores, highest first.";
     "zrevrank" -3 [ReadOnly Fast] OneKey, Data(lookup::zrevrank), "2.0.0" "Counts the members above a member.";
+    "zscan" -3 [ReadOnly] OneKey, Data(lookup::zscan), "2.8.0" "Returns a page of members and scores.";
     "zscore" 3 [ReadOnly Fast] OneKey, Data(lookup::zscore), "1.2.0" "Returns a member's score.";
     "zunion" -3 [ReadOnly] Counted(1), Data(combine::zunion), "6.2.0" "Returns the members that any of the keys has.";
     "zunionstore" -4 [Write DenyOom] StoreCounted, Data(combine::zunionstore), "2.0.0" "Stores the result of ZUNION.";

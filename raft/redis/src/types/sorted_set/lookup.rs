@@ -3,9 +3,11 @@
 use bytes::Bytes;
 
 use super::SortedSet;
-use super::position;
+use super::position::{self, score_of};
 use crate::arguments::{is, shown};
-use crate::{Context, Direction, Error, Reply, Result};
+use crate::collection::{cursor, sample};
+use crate::number::format_float;
+use crate::{Context, Direction, Error, Kind, Reply, Result};
 
 pub(super) fn zcard(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     Ok(Reply::count(
@@ -32,6 +34,16 @@ pub(super) fn zrank(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
 
 pub(super) fn zrevrank(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     rank(context, arguments, Direction::Reverse)
+}
+
+pub(super) fn zscan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let show = |stored: Bytes| Ok(Some(format_float(score_of(&stored)?).into()));
+    cursor::scan(context, arguments, Kind::SortedSet, show)
+}
+
+pub(super) fn zrandmember(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let show = |stored: Bytes| score_of(&stored).map(Reply::Double);
+    sample::command(context, arguments, Kind::SortedSet, "withscores", show)
 }
 
 fn score_reply(context: &Context<'_>, set: &SortedSet, name: &[u8]) -> Result<Reply> {

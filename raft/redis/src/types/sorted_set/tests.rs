@@ -5,9 +5,11 @@ mod model;
 
 use std::time::Duration;
 
+use crate::collection::Collection;
 use crate::collection::members::NAME_BYTES_MAX;
 use crate::number::{format_float, parse_float};
 use crate::testing::{Random, Server, assert_as_recorded, split};
+use crate::{Event, Kind, Reply};
 
 const WORDS: &[(&str, &[&str])] = &[
     ("KEY", &["x|y|z"]),
@@ -204,4 +206,96 @@ fn long_members_stay_complete_and_distinct() {
         );
     }
     assert!(server.store.rows.is_empty());
+}
+
+#[test]
+fn other_types_scans_and_samples_are_as_in_redis() {
+    let templates = [
+        "zscan one|x|none 0|0|x ||match|count |a*|5",
+        "zrandmember one|x|none |0|1|5|-3|x ||withscores|x",
+        "zunion|zinter|zdiff|zintercard INPUTS OPTION",
+        "zadd KEY PAIR",
+        "sadd y NAME",
+        "zrange|zcount|zremrangebyrank|geodist x RANK RANK",
+        "zpopmin|bzpopmin|zrank|zrem|geopos x 0|x",
+    ];
+    let mut lines: Vec<_> = ["set x 1", "sadd y a", "zadd one 1.5 a"]
+        .map(str::to_owned)
+        .into();
+    lines.extend(Random::new(5).lines(800, &templates, WORDS));
+    lines.extend(
+        [
+            "zunionstore y 2 y z",
+            "zrangestore x y 0 -1",
+            "zrange x 0 -1 withscores",
+        ]
+        .map(str::to_owned),
+    );
+    assert_as_recorded("sorted_set_types", &lines, |_, _| {});
+}
+
+#[test]
+fn changes_are_notified_in_order() {
+    let mut server = Server::new();
+    let mut settings = server.environment.settings;
+    settings.set(b"notify-keyspace-events", b"KA").unwrap();
+    server.with(|context| context.run(|context| settings.save(context)));
+    for (line, expected) in [
+        ("geoadd k 1 1 a 2 2 b", "zadd"),
+        ("georadius k 1 1 1 km store out", "georadiusstore"),
+        ("zadd k incr 1 a", "zincr"),
+        ("zunionstore out 1 k", "zunionstore"),
+        ("zinterstore out 2 k none", "del"),
+        ("zmpop 1 k max count 2", "zpopmax del"),
+    ] {
+        let names = server
+            .call(split(line))
+            .events
+            .into_iter()
+            .filter_map(|event| match event {
+                Event::Message { payload, .. } => Some(payload),
+                _ => None,
+            });
+        assert_eq!(names.collect::<Vec<_>>(), split(expected));
+    }
+}
+
+#[test]
+fn fill_sorts_members_and_refuses_duplicates_and_nan() {
+    let refused = Reply::Error("ERR Bad data format".into());
+    for (name, score, expected) in [
+        ("b".repeat(64), 0.0, Reply::simple("listpack")),
+        ("b".repeat(65), 0.0, Reply::simple("skiplist")),
+        ("b".to_owned(), f64::NAN, refused.clone()),
+        ("a".to_owned(), 0.0, refused),
+    ] {
+        let outcome = Server::new().with(|context| {
+            context.run(|context| {
+                let mut set = Collection::replacing(context, &"k".into(), Kind::SortedSet)?;
+                super::fill(
+                    context,
+                    &mut set,
+                    vec![("a".into(), 1.0), (name.into(), score)],
+                )?;
+                assert_eq!(super::read_all(context, &set)?[1].0, "a");
+                Ok(Reply::simple(super::encoding(&set)))
+            })
+        });
+        assert_eq!(outcome.reply, expected);
+    }
+}
+
+#[test]
+fn stored_rows_match_the_golden_file() {
+    let mut server = Server::new();
+    server.environment.inline_count_max = 2;
+    server.run("zadd inline 1 a -1 b");
+    server.run("zadd apart -inf a 23827 23827 1e9 c");
+    let rows = server
+        .store
+        .rows
+        .iter()
+        .map(|(key, value)| format!("{key:x}={value:x}"));
+    let golden = include_str!("../../../testdata/sorted_set_rows.txt");
+    assert_eq!(rows.collect::<Vec<_>>(), golden.lines().collect::<Vec<_>>());
 }
