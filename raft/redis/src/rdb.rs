@@ -1,18 +1,43 @@
-//! The RDB format of Redis and Valkey.
+//! The RDB format of Redis and Valkey, as listed in `docs/formats/rdb.md`.
+//!
+//! ```text
+//! RdbFile or DUMP payload --> Decoder --> Elements --> RESTORE or `kelp import`
+//! DUMP --> Elements --> payload
+//! ```
+//!
+//! A value is read element by element, so memory holds one string or one packed node at a time.
 
 mod checksum;
 mod decoder;
+mod dump;
+mod element;
 mod encoder;
+mod file;
+mod image;
+mod listpack;
 mod lzf;
+mod packed;
+mod payload;
+mod stream;
+mod value;
 
 use crate::table::commands;
 
 pub use decoder::{Decoder, RdbError, unseal};
+pub use element::Element;
 pub use encoder::{put_length, put_string, seal};
+pub use file::{RdbFile, Section};
+pub use payload::encode_payload;
+pub use value::Format;
 
 /// The opcode before the source of a function library.
 pub const OPCODE_FUNCTION: u8 = 245;
 
 commands! {
     "generic":
+    "dump" 2 [ReadOnly] OneKey, Data(dump::dump), "2.6.0" "Returns a key's value in the RDB format.";
+    "restore" -4 [Write DenyOom Dangerous] OneKey, Data(dump::restore), "2.6.0" "Creates a key from the result of DUMP.";
 }
+
+#[cfg(test)]
+mod tests;

@@ -14,11 +14,11 @@ const STRING_BYTES_MAX: u64 = 1 << 30;
 /// What is reserved for a string before its bytes have arrived.
 const RESERVED_BYTES_MAX: usize = 64 << 10;
 /// The newest known version of Redis' format.
-const REDIS_VERSION_MAX: u16 = 12;
+const REDIS_VERSION_MAX: u16 = 14;
 /// The first version of Valkey's own, in which type 22 has another meaning.
 pub(super) const VALKEY_VERSION: u16 = 80;
 
-pub(super) type Result<T> = std::result::Result<T, RdbError>;
+pub(super) type Result<T, E = RdbError> = std::result::Result<T, E>;
 
 /// Why RDB data cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -55,9 +55,8 @@ impl From<io::Error> for RdbError {
 pub struct Decoder<R> {
     input: R,
     pub(super) checksum: u64,
-    pub(super) offset: u64,
     /// Bytes of strings that may still be returned.
-    allowance: u64,
+    pub(super) allowance: u64,
 }
 
 impl Decoder<&[u8]> {
@@ -73,7 +72,6 @@ impl<R: Read> Decoder<R> {
         Self {
             input,
             checksum: 0,
-            offset: 0,
             allowance: bytes_max,
         }
     }
@@ -109,10 +107,15 @@ impl<R: Read> Decoder<R> {
         Ok(number.to_string().into())
     }
 
+    /// A time in Unix milliseconds; `None` if it is negative.
+    pub(super) fn time(&mut self) -> Result<Option<u64>> {
+        Ok(i64::from_le_bytes(self.array()?).try_into().ok())
+    }
+
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
         let mut bytes = [0; N];
         self.input.read_exact(&mut bytes)?;
-        self.count(&bytes);
+        self.add_to_checksum(&bytes);
         Ok(bytes)
     }
 
@@ -120,7 +123,7 @@ impl<R: Read> Decoder<R> {
         let expected = self.reserve(length)?;
         let mut bytes = Vec::with_capacity(expected.min(RESERVED_BYTES_MAX));
         self.input.by_ref().take(length).read_to_end(&mut bytes)?;
-        self.count(&bytes);
+        self.add_to_checksum(&bytes);
         if bytes.len() < expected {
             return Err(RdbError::Truncated);
         }
@@ -145,9 +148,8 @@ impl<R: Read> Decoder<R> {
         usize::try_from(length).map_err(|_| RdbError::TooLarge)
     }
 
-    fn count(&mut self, bytes: &[u8]) {
+    fn add_to_checksum(&mut self, bytes: &[u8]) {
         self.checksum = crc64(self.checksum, bytes);
-        self.offset += bytes.len() as u64;
     }
 }
 
@@ -158,6 +160,11 @@ pub fn unseal(payload: &[u8]) -> Option<(&[u8], u16)> {
     let version = u16::from_le_bytes(*version);
     (is_known(version) && crc64(0, covered) == u64::from_le_bytes(*checksum))
         .then_some((body, version))
+}
+
+/// Fails with the name of a part unless it is valid.
+pub(super) fn require(is_valid: bool, part: &'static str) -> Result<()> {
+    is_valid.then_some(()).ok_or(RdbError::Malformed(part))
 }
 
 pub(super) fn is_known(version: u16) -> bool {

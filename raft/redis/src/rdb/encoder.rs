@@ -37,8 +37,12 @@ pub fn put_string(out: &mut Vec<u8>, text: &[u8]) {
 }
 
 /// Makes a DUMP payload: appends the version and the checksum.
-pub fn seal(mut body: Vec<u8>) -> Bytes {
-    body.put_u16_le(VERSION);
+pub fn seal(body: Vec<u8>) -> Bytes {
+    seal_as(body, VERSION)
+}
+
+pub(super) fn seal_as(mut body: Vec<u8>, version: u16) -> Bytes {
+    body.put_u16_le(version);
     body.put_u64_le(crc64(0, &body));
     body.into()
 }

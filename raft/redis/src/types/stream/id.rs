@@ -18,7 +18,7 @@ impl StreamId {
     pub(super) const MIN: Self = Self::new(0, 0);
     pub(super) const MAX: Self = Self::new(u64::MAX, u64::MAX);
 
-    pub(super) const fn new(millis: u64, sequence: u64) -> Self {
+    pub(crate) const fn new(millis: u64, sequence: u64) -> Self {
         Self { millis, sequence }
     }
 

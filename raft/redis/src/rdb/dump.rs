@@ -1,0 +1,173 @@
+//! DUMP and RESTORE. RESTORE reads and checks the complete payload before its first write.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::{Decoder, Element, RdbError, encode_payload, image, unseal};
+use crate::arguments::{integer, keyword, next};
+use crate::collection::Collection;
+use crate::context::ROW_WORK;
+use crate::keys::{self, expiry::TimeForm};
+use crate::types::{hash, list, set, sorted_set, stream};
+use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, WORK_MAX};
+
+/// The work of a payload's byte: checksum, decompression and parsing.
+const BYTE_WORK: u64 = 8;
+/// The most bytes after decompression. More would exceed any budget.
+const DECODED_BYTES_MAX: u64 = WORK_MAX / BYTE_WORK;
+/// Redis keeps the expiry time of a hash field in 48 bits.
+const FIELD_EXPIRY_MAX: u64 = (1 << 48) - 1;
+const BAD_FORMAT: Error = Error::of("ERR Bad data format");
+
+impl From<RdbError> for Error {
+    fn from(_: RdbError) -> Self {
+        BAD_FORMAT
+    }
+}
+
+pub(super) fn dump(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let key = &arguments[1];
+    let Some(value) = context.lookup(key)? else {
+        return Ok(Reply::Null);
+    };
+    let collection = || Collection::decode(context, key, value.clone());
+    let plain = |items: Vec<Bytes>| items.into_iter().map(Element::Plain).collect();
+    let elements: Vec<_> = match value.kind {
+        Kind::String => plain(vec![value.body.clone()]),
+        Kind::List => plain(list::read_all(context, &collection()?)?),
+        Kind::Set => plain(set::read_all(context, &collection()?)?),
+        Kind::SortedSet => sorted_set::read_all(context, &collection()?)?
+            .into_iter()
+            .map(|(member, score)| Element::Scored(member, score))
+            .collect(),
+        Kind::Hash => hash::read_all(context, &collection()?)?
+            .into_iter()
+            .map(|(name, value, expiry)| Element::Field(name, value, expiry))
+            .collect(),
+        Kind::Stream => image::to_elements(stream::read_all(context, &collection()?)?),
+    };
+    context.charge(
+        elements
+            .iter()
+            .map(|element| 2 * element.bytes() as u64)
+            .sum(),
+    )?;
+    // All fields of a hash may have expired.
+    Ok(Reply::optional(
+        (!elements.is_empty()).then(|| encode_payload(value.kind, &elements)),
+    ))
+}
+
+pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (key, ttl, payload) = (&arguments[1], &arguments[2], &arguments[3]);
+    let (replaces, form) = options(&arguments[4..])?;
+    let old = context.lookup(key)?;
+    if old.is_some() && !replaces {
+        return Err(Error::of("BUSYKEY Target key name already exists."));
+    }
+    let deadline = match integer(ttl)? {
+        ..0 => return Err(Error::of("ERR Invalid TTL value, must be >= 0")),
+        0 => None,
+        _ => Some(form.deadline(context, b"restore", ttl, 1)?),
+    };
+    let (kind, mut elements) = decode(context, payload)?;
+    elements.retain(|element| !matches!(element, Element::Field(_, _, Some(date)) if context.has_passed(Deadline::Date(*date))));
+    if elements.is_empty() || deadline.is_some_and(|deadline| context.has_passed(deadline)) {
+        if let Some(old) = &old {
+            keys::delete(context, key, old)?;
+        }
+        return Ok(Reply::ok());
+    }
+    if let (Kind::String, [Element::Plain(text)]) = (kind, &elements[..]) {
+        context.set_string(key, old.as_ref(), text, deadline)?;
+    } else {
+        let mut collection = Collection::replacing(context, key, kind)?;
+        collection.deadline = deadline;
+        fill(context, &mut collection, elements)?;
+        collection.save(context, None)?;
+    }
+    context.notify(Class::Generic, "restore", key);
+    Ok(Reply::ok())
+}
+
+/// Whether REPLACE is given, and the form of the TTL. IDLETIME and FREQ are only checked: the state
+/// has no access statistics.
+fn options(arguments: &[Bytes]) -> Result<(bool, TimeForm)> {
+    let (mut replaces, mut form) = (false, TimeForm::Millis);
+    let (mut has_idle_time, mut has_frequency) = (false, false);
+    let mut rest = arguments.iter();
+    while let Some(option) = rest.next() {
+        match &keyword(option)[..] {
+            b"replace" => replaces = true,
+            b"absttl" => form = TimeForm::UnixMillis,
+            b"idletime" if !has_frequency => match integer(next(&mut rest)?)? {
+                0.. => has_idle_time = true,
+                _ => return Err(Error::of("ERR Invalid IDLETIME value, must be >= 0")),
+            },
+            b"freq" if !has_idle_time => match integer(next(&mut rest)?)? {
+                0..=255 => has_frequency = true,
+                _ => return Err(Error::of("ERR Invalid FREQ value, must be >= 0 and <= 255")),
+            },
+            _ => return Err(Error::syntax()),
+        }
+    }
+    Ok((replaces, form))
+}
+
+fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)> {
+    context.charge(BYTE_WORK * payload.len() as u64)?;
+    let (body, version) =
+        unseal(payload).ok_or(Error::of("ERR DUMP payload version or checksum are wrong"))?;
+    let mut decoder = Decoder::new(body, DECODED_BYTES_MAX);
+    let format = decoder.format(version)?;
+    let (mut elements, mut names) = (Vec::new(), BTreeSet::new());
+    let result = decoder.value(format, &mut |element| {
+        context.charge(ROW_WORK + element.bytes() as u64)?;
+        let is_valid = match &element {
+            Element::Plain(_) if format.kind != Kind::Set => true,
+            Element::Field(_, _, Some(date)) if *date > FIELD_EXPIRY_MAX => false,
+            Element::Plain(name) | Element::Scored(name, _) | Element::Field(name, ..) => {
+                names.insert(name.clone())
+            }
+            _ => true,
+        };
+        elements.push(element);
+        is_valid.then_some(()).ok_or(BAD_FORMAT)
+    });
+    // Also after an error, which a script can catch and repeat.
+    context.charge(BYTE_WORK * (DECODED_BYTES_MAX - decoder.allowance))?;
+    result?;
+    (!elements.is_empty())
+        .then_some((format.kind, elements))
+        .ok_or(BAD_FORMAT)
+}
+
+fn fill(
+    context: &mut Context<'_>,
+    collection: &mut Collection,
+    elements: Vec<Element>,
+) -> Result<()> {
+    if collection.kind == Kind::Stream {
+        return stream::fill(
+            context,
+            collection,
+            image::from_elements(elements).ok_or(BAD_FORMAT)?,
+        );
+    }
+    let (mut plain, mut scored, mut fields) = (Vec::new(), Vec::new(), Vec::new());
+    for element in elements {
+        match element {
+            Element::Plain(text) => plain.push(text),
+            Element::Scored(member, score) => scored.push((member, score)),
+            Element::Field(name, value, expiry) => fields.push((name, value, expiry)),
+            _ => {}
+        }
+    }
+    match collection.kind {
+        Kind::Hash => hash::fill(context, collection, fields),
+        Kind::SortedSet => sorted_set::fill(context, collection, scored),
+        Kind::Set => set::fill(context, collection, plain),
+        _ => list::fill(context, collection, plain),
+    }
+}

@@ -1,0 +1,80 @@
+//! The parts of a value, independent of its encoding.
+
+use std::fmt;
+
+use bytes::Bytes;
+
+use crate::{PendingImage, StreamId};
+
+/// About the sizes of an `Element` and a `Bytes`. They are fixed because budgets depend on them.
+const ELEMENT_BYTES: usize = 96;
+const STRING_BYTES: usize = 32;
+
+/// One part of a value. Times are in Unix milliseconds.
+///
+/// A stream is its entries in order, its `Counters`, and then its groups. Each group is followed by
+/// its consumers, and each consumer by its pending entries.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Element {
+    /// A string, an element of a list or a member of a set.
+    Plain(Bytes),
+    /// A member of a sorted set, and its score.
+    Scored(Bytes, f64),
+    /// The name, value and expiry time of a hash field.
+    Field(Bytes, Bytes, Option<u64>),
+    /// A stream entry, with names and values in turn.
+    Entry(StreamId, Vec<Bytes>),
+    /// What a stream keeps about its past entries.
+    Counters {
+        /// The highest id that was added.
+        last_id: StreamId,
+        /// The highest id that XDEL removed.
+        max_deleted_id: StreamId,
+        /// How many entries were ever added.
+        entries_added: u64,
+    },
+    /// A consumer group.
+    Group {
+        /// Its name.
+        name: Bytes,
+        /// The last id that was delivered.
+        last_id: StreamId,
+        /// How many entries it has read, if that is known.
+        entries_read: Option<u64>,
+    },
+    /// A consumer.
+    Consumer {
+        /// Its name.
+        name: Bytes,
+        /// When it last tried to read.
+        seen_at: u64,
+        /// When it last received an entry.
+        active_at: Option<u64>,
+    },
+    /// An entry that was delivered and is not acknowledged.
+    Pending(PendingImage),
+}
+
+impl Element {
+    /// About the memory that it holds.
+    pub fn bytes(&self) -> usize {
+        ELEMENT_BYTES
+            + match self {
+                Self::Plain(name)
+                | Self::Scored(name, _)
+                | Self::Group { name, .. }
+                | Self::Consumer { name, .. } => name.len(),
+                Self::Field(name, value, _) => name.len() + value.len(),
+                Self::Entry(_, fields) => {
+                    fields.iter().map(|field| STRING_BYTES + field.len()).sum()
+                }
+                Self::Counters { .. } | Self::Pending(_) => 0,
+            }
+    }
+}
+
+impl fmt::Display for StreamId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}-{}", self.millis, self.sequence)
+    }
+}
