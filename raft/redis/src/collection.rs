@@ -5,6 +5,7 @@
 //! it was empty. The id is the revision at which it went apart, so rows that a blind SET left behind
 //! never belong to a later collection.
 
+pub(crate) mod copy;
 pub(crate) mod cursor;
 pub(crate) mod members;
 pub(crate) mod sample;

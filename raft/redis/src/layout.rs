@@ -13,7 +13,7 @@ const EXPIRY_DATE: u8 = 0x06;
 const GLOBAL: u8 = 0x07;
 
 /// Kind, flags, revision and deadline.
-const HEAD_BYTES: usize = 18;
+pub(crate) const HEAD_BYTES: usize = 18;
 const FLAG_DATE: u8 = 1;
 
 /// The type of a value.

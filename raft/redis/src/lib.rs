@@ -45,6 +45,8 @@ pub use context::{Blocked, Context, Environment, Outcome, WORK_MAX};
 pub use error::{Error, Result};
 pub use event::{Class, Event};
 pub use glob::Glob;
+pub use keys::listing::stored_cursor;
+pub use keys::staging::find_orphans;
 pub use layout::{Deadline, Kind, Value};
 pub use overlay::{Overlay, Write};
 pub use reply::Reply;

@@ -14,6 +14,7 @@ use crate::{Context, Error, Reply, Result, connection, keys, rdb, script, server
 const PARTS: &[&[Spec]] = &[
     connection::COMMANDS,
     keys::COMMANDS,
+    keys::database::COMMANDS,
     rdb::COMMANDS,
     script::COMMANDS,
     server::COMMANDS,

@@ -84,6 +84,17 @@ impl Context<'_> {
         })
     }
 
+    /// Aborts the request if this key may not be written.
+    pub(crate) fn check_key_length(&self, key: &[u8]) -> Result<()> {
+        let bytes_max = self.environment.key_bytes_max;
+        if key.is_empty() || key.len() > bytes_max {
+            return Err(Error::Abort(
+                format!("ERR a key has 1 to {bytes_max} bytes").into(),
+            ));
+        }
+        Ok(())
+    }
+
     /// Writes a record in place of `old`, whose rows stay. One that has already expired is removed
     /// with its rows instead, because the sweep never visits the past.
     pub(crate) fn write_record(
@@ -94,12 +105,7 @@ impl Context<'_> {
         body: &[u8],
         deadline: Option<Deadline>,
     ) -> Result<()> {
-        let bytes_max = self.environment.key_bytes_max;
-        if key.is_empty() || key.len() > bytes_max {
-            return Err(Error::Abort(
-                format!("ERR a key has 1 to {bytes_max} bytes").into(),
-            ));
-        }
+        self.check_key_length(key)?;
         let record = encode_record(kind, self.environment.revision, deadline, body);
         if let Some(deadline) = deadline {
             if self.has_passed(deadline) {

@@ -15,6 +15,8 @@ const SEEK_WORK: u64 = 1_024;
 const NEW_BYTE_WORK: u64 = 3;
 /// Up to this many rows are deleted one by one, so that range tombstones stay few.
 pub(crate) const POINT_DELETES_MAX: u64 = 64;
+/// The most bytes that are read to find those rows, so that large elements can always be deleted.
+const POINT_DELETES_BYTES_MAX: usize = 1 << 20;
 
 impl Context<'_> {
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
@@ -43,6 +45,25 @@ impl Context<'_> {
         self.scan(span, direction).next().transpose()
     }
 
+    /// The keys of `span`, unless its rows are over one of the limits.
+    pub(crate) fn keys_if_few(
+        &self,
+        span: Span,
+        count_max: u64,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<Bytes>>> {
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        for row in self.scan(span, Direction::Forward) {
+            let (key, value) = row?;
+            bytes += key.len() + value.len();
+            if keys.len() as u64 == count_max || bytes > bytes_max {
+                return Ok(None);
+            }
+            keys.push(key);
+        }
+        Ok(Some(keys))
+    }
+
     pub(crate) fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
         self.set(key, Some(value))
     }
@@ -53,16 +74,11 @@ impl Context<'_> {
 
     /// Deletes a range that holds about `count` rows.
     pub(crate) fn delete_span(&mut self, span: Span, count: u64) -> Result<()> {
-        if count <= POINT_DELETES_MAX {
-            let rows = self
-                .scan(span.clone(), Direction::Forward)
-                .zip(0..=POINT_DELETES_MAX);
-            let keys = rows
-                .map(|(row, _)| Ok(row?.0))
-                .collect::<Result<Vec<_>>>()?;
-            if keys.len() as u64 <= POINT_DELETES_MAX {
-                return keys.into_iter().try_for_each(|key| self.delete(key));
-            }
+        if count <= POINT_DELETES_MAX
+            && let Some(keys) =
+                self.keys_if_few(span.clone(), POINT_DELETES_MAX, POINT_DELETES_BYTES_MAX)?
+        {
+            return keys.into_iter().try_for_each(|key| self.delete(key));
         }
         self.charge(SEEK_WORK + (1 + NEW_BYTE_WORK) * (span.start.len() + span.end.len()) as u64)?;
         self.needs_log = true;

@@ -27,6 +27,7 @@ use crate::collection::Collection;
 use crate::table::{self, commands};
 use crate::{Error, Result};
 
+pub(crate) use group::groups_unchanged_since;
 pub(crate) use transfer::{fill, read_all};
 
 commands! {

@@ -170,3 +170,6 @@ fn text_of(found: Option<&Value>) -> Bytes {
 fn digest_of(text: &[u8]) -> Bytes {
     format!("{:016x}", xxh3_64(text)).into()
 }
+
+#[cfg(test)]
+mod tests;

@@ -11,6 +11,7 @@ use super::id::{ALL, Ids};
 use super::id_table::IdTable;
 use super::named_row::NamedRow;
 use super::record::Stream;
+use crate::collection::Collection;
 use crate::context::ROW_WORK;
 use crate::layout::{join, prefix_span, put_varint, take_varint};
 use crate::{Class, Context, Direction, Error, Result, StreamId};
@@ -18,6 +19,7 @@ use crate::{Class, Context, Direction, Error, Result, StreamId};
 /// Tables of the collection.
 const GROUPS: u8 = 7;
 const GROUP_ROWS: u8 = 8;
+const UNCHANGED_SINCE: u8 = 9;
 /// Tables within a group's rows.
 const CONSUMERS: u8 = 1;
 const PENDING: u8 = 2;
@@ -31,6 +33,8 @@ pub(super) struct Group {
     pub(super) row: NamedRow,
     number: u64,
     prefix: Bytes,
+    /// The row of [`groups_unchanged_since`].
+    unchanged_key: Bytes,
     pub(super) pending: IdTable,
     pub(super) last_id: StreamId,
     pub(super) entries_read: Option<u64>,
@@ -109,6 +113,7 @@ impl Group {
         Ok(Some(Self {
             row: NamedRow::new(&stream.collection.row_key(GROUPS, &[]), name),
             number: stream.groups_added,
+            unchanged_key: stream.collection.row_key(UNCHANGED_SINCE, &[]),
             pending: IdTable::new(join(&[&prefix, &[PENDING]])),
             prefix,
             ..Self::default()
@@ -136,7 +141,11 @@ impl Group {
         put_optional(&mut out, self.entries_read);
         put_varint(&mut out, self.consumer_count);
         put_varint(&mut out, self.consumers_added);
-        self.row.write(context, out)
+        self.row.write(context, out)?;
+        if context.has_changed_data && context.get(&self.unchanged_key)?.is_some() {
+            context.delete(self.unchanged_key)?;
+        }
+        Ok(())
     }
 
     /// The saved consumers, by name.
@@ -296,6 +305,7 @@ impl Group {
         let number = take_varint(value)?;
         let prefix = stream.collection.row_key(GROUP_ROWS, &varint(number));
         Ok(Self {
+            unchanged_key: stream.collection.row_key(UNCHANGED_SINCE, &[]),
             pending: IdTable::decode(join(&[&prefix, &[PENDING]]), value)?,
             last_id: StreamId::take(value)?,
             entries_read: take_optional(value)?,
@@ -403,4 +413,20 @@ fn take_optional(bytes: &mut Bytes) -> Result<Option<u64>> {
     (bytes.try_get_u8()? != 0)
         .then(|| take_varint(bytes))
         .transpose()
+}
+
+/// A revision since which no group of the stream has changed; the same one until a group changes.
+///
+/// A staged copy needs it because groups change without a new revision of the record.
+pub(crate) fn groups_unchanged_since(
+    context: &mut Context<'_>,
+    collection: &Collection,
+) -> Result<u64> {
+    let key = collection.row_key(UNCHANGED_SINCE, &[]);
+    if let Some(mut row) = context.get(&key)? {
+        return take_varint(&mut row);
+    }
+    let revision = context.environment.revision;
+    context.put(key, varint(revision).into())?;
+    Ok(revision)
 }

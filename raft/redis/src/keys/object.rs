@@ -1,0 +1,88 @@
+//! OBJECT and MEMORY USAGE. The state holds no access times, so reads stay free of writes.
+
+use bytes::Bytes;
+
+use crate::arguments::{integer, is};
+use crate::collection::Collection;
+use crate::layout::{HEAD_BYTES, prefix_span, record_key};
+use crate::number::parse_integer;
+use crate::types::{hash, list, set, sorted_set, stream};
+use crate::{Context, Direction, Error, Kind, Reply, Result};
+
+/// The longest string that Redis calls `embstr`.
+const EMBEDDED_BYTES_MAX: usize = 44;
+/// The default SAMPLES, as in Redis.
+const SAMPLE_COUNT: u64 = 5;
+
+pub(super) fn encoding(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let Some(value) = context.lookup(&arguments[2])? else {
+        return Ok(Reply::Null);
+    };
+    let collection = || Collection::decode(context, &arguments[2], value.clone());
+    Ok(Reply::bulk(match value.kind {
+        Kind::String if parse_integer(&value.body).is_some() => "int",
+        Kind::String if value.body.len() <= EMBEDDED_BYTES_MAX => "embstr",
+        Kind::String => "raw",
+        Kind::Hash => hash::encoding(&collection()?),
+        Kind::List => list::encoding(&collection()?),
+        Kind::Set => set::encoding(&collection()?),
+        Kind::SortedSet => sorted_set::encoding(&collection()?),
+        Kind::Stream => stream::encoding(&collection()?),
+    }))
+}
+
+pub(super) fn refcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    Ok(context
+        .lookup(&arguments[2])?
+        .map_or(Reply::Null, |_| Reply::Integer(1)))
+}
+
+/// FREQ and IDLETIME.
+pub(super) fn access(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    if context.lookup(&arguments[2])?.is_none() {
+        return Ok(Reply::Null);
+    }
+    let is_lfu = context.environment.settings.policy().ends_with("lfu");
+    let reason = match (is(&arguments[1], "freq"), is_lfu) {
+        (true, false) => "not selected, access frequency",
+        (false, true) => "selected, idle time",
+        _ => return Ok(Reply::Integer(0)),
+    };
+    Err(Error::new(format!(
+        "ERR An LFU maxmemory policy is {reason} not tracked. Please note that when switching \
+         between policies at runtime LRU and LFU data will take some time to adjust."
+    )))
+}
+
+/// The bytes of keys and values before compression. SAMPLES 0 reads all rows.
+pub(super) fn usage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (key, mut samples) = (&arguments[2], SAMPLE_COUNT);
+    for option in arguments[3..].chunks(2) {
+        samples = match option {
+            [word, count] if is(word, "samples") => u64::try_from(integer(count)?).ok(),
+            _ => None,
+        }
+        .ok_or_else(Error::syntax)?;
+    }
+    let Some(value) = context.lookup(key)? else {
+        return Ok(Reply::Null);
+    };
+    let mut bytes = 0;
+    if let Some((prefix, count)) = Collection::rows_of(context.database, key, &value)? {
+        let row_count = if value.kind == Kind::SortedSet {
+            2 * count
+        } else {
+            count
+        };
+        for (seen, row) in (1..).zip(context.scan(prefix_span(prefix), Direction::Forward)) {
+            let (key, value) = row?;
+            bytes += (key.len() + value.len()) as u64;
+            if seen == samples {
+                bytes = bytes.saturating_mul(row_count.max(seen)) / seen;
+                break;
+            }
+        }
+    }
+    let record_bytes = record_key(context.database, key).len() + HEAD_BYTES + value.body.len();
+    Ok(Reply::count(bytes.saturating_add(record_bytes as u64)))
+}

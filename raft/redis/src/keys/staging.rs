@@ -1,0 +1,219 @@
+//! Rows that no record names: copies in progress, and the removal of abandoned rows.
+//!
+//! A collection that is over the budget is copied by a series of `kelp.stage` commands. The rows go
+//! below the destination under a new id, where no command sees them until the last step writes the
+//! record. A marker row, whose key is the prefix itself, holds the progress.
+//!
+//! Invariant: whatever deletes staged rows also deletes their marker, so a copy is never partial.
+
+use bytes::{Buf, Bytes};
+
+use super::transfer::Transfer;
+use crate::collection::Collection;
+use crate::collection::copy::{publish, read_rows, write_rows};
+use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record_key};
+use crate::types::stream::groups_unchanged_since;
+use crate::{Context, Direction, Error, Kind, Reply, Result, Store, Value};
+
+/// A step ends at this many rows or bytes, so that other writes wait only for milliseconds.
+const STEP_ROWS_MAX: usize = 10_000;
+const STEP_BYTES_MAX: usize = 4 << 20;
+/// A copy without a step for this long is abandoned. It is far longer than an election.
+const IDLE_MILLIS_MAX: u64 = 60_000;
+
+/// `kelp.stage STATE command...`, where the state is empty or the id of the copy.
+pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let Some(transfer) = Transfer::parse(context, &arguments[2..])? else {
+        return Ok(Reply::Null);
+    };
+    let (state, found) = (&arguments[1][..], context.lookup(transfer.source)?);
+    let id = match state {
+        [] => context.environment.revision,
+        _ => u64::from_be_bytes(state.try_into().map_err(|_| Error::syntax())?),
+    };
+    let rows = found.as_ref().map_or(Ok(None), |value| {
+        Collection::rows_of(context.database, transfer.source, value)
+    })?;
+    let source_revision = last_change(context, transfer.source, found.as_ref())?;
+    let prefix = element_prefix(transfer.database, transfer.destination, id);
+    let marker = context.get(&prefix)?.map(Marker::decode).transpose()?;
+    let (value, source, from) = match (found.zip(rows), marker) {
+        (Some((value, (source, _))), _) if state.is_empty() && transfer.has_effect(context)? => {
+            (value, source, Bytes::new())
+        }
+        _ if state.is_empty() => return transfer.run(context),
+        (_, None) => {
+            return Err(Error::of(
+                "TRYAGAIN the copy of a large key was interrupted; nothing was changed",
+            ));
+        }
+        (Some((value, (source, _))), Some(marker)) if marker.source_revision == source_revision => {
+            (value, source, marker.next)
+        }
+        _ => {
+            discard(context, prefix)?;
+            return Err(Error::of(
+                "TRYAGAIN the source was modified during the copy of a large key; nothing was changed",
+            ));
+        }
+    };
+    if !transfer.has_effect(context)? {
+        discard(context, prefix)?;
+        return Ok(transfer.reply(false));
+    }
+    if let Some(next) = copy_step(context, &source, &from, &prefix)? {
+        let marker = Marker {
+            touched_at: context.environment.clock,
+            source_revision,
+            next,
+        };
+        context.put(prefix, marker.encode())?;
+        return Ok(Reply::Push(vec![Reply::bulk(id.to_be_bytes().to_vec())]));
+    }
+    context.delete(prefix)?;
+    transfer.finish(context, &value, |context| {
+        publish(context, transfer.destination, value.clone(), id)
+    })
+}
+
+/// `kelp.reclaim PREFIX...` deletes the rows of each prefix that is an orphan, and counts those.
+pub(super) fn reclaim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let prefixes = &arguments[1..];
+    if prefixes
+        .iter()
+        .any(|prefix| prefix_of(prefix).as_ref() != Some(prefix))
+    {
+        return Err(Error::syntax());
+    }
+    let (mut count, mut read_bytes) = (0, 0);
+    for prefix in prefixes {
+        let get = |key: &[u8]| {
+            context
+                .get(key)
+                .inspect(|found| read_bytes += found.as_ref().map_or(0, Bytes::len))
+        };
+        if is_orphan(prefix, context.environment.clock, get)? {
+            discard(context, prefix.clone())?;
+            count += 1;
+        }
+        // Large strings must not exhaust the budget each time. The next walk finds the rest.
+        if read_bytes >= STEP_BYTES_MAX {
+            break;
+        }
+    }
+    Ok(Reply::Integer(count))
+}
+
+/// Visits up to `count_max` element prefixes, starting at `from`, which is empty at first.
+///
+/// Returns those for `kelp.reclaim`, and the next `from` unless the walk is complete. `clock` is the
+/// replicated clock. A visit is one seek and at most two point reads.
+pub fn find_orphans(
+    store: &dyn Store,
+    from: Bytes,
+    clock: u64,
+    count_max: usize,
+) -> Result<(Vec<Bytes>, Option<Bytes>)> {
+    let mut rest = prefix_span(Bytes::from_static(&[ELEMENT]));
+    rest.start = rest.start.max(from);
+    let mut orphans = Vec::new();
+    for _ in 0..count_max {
+        let first = (!rest.is_empty()).then(|| store.scan(rest.clone(), Direction::Forward).next());
+        let Some((row, _)) = first.flatten().transpose()? else {
+            return Ok((orphans, None));
+        };
+        let prefix = prefix_of(&row).ok_or(Error::Corrupt("element key"))?;
+        if is_orphan(&prefix, clock, |key| store.get(key))? {
+            orphans.push(prefix.clone());
+        }
+        rest.start = prefix_span(prefix).end;
+    }
+    Ok((orphans, Some(rest.start)))
+}
+
+/// A revision that grows whenever the record or a row of the key changes; 0 if it is absent.
+fn last_change(context: &mut Context<'_>, key: &Bytes, found: Option<&Value>) -> Result<u64> {
+    match found {
+        Some(value) if value.kind == Kind::Stream => {
+            let stream = Collection::decode(context, key, value.clone())?;
+            Ok(groups_unchanged_since(context, &stream)?.max(value.revision))
+        }
+        _ => Ok(found.map_or(0, |value| value.revision)),
+    }
+}
+
+/// Copies rows from one prefix to another, and returns the first that is left.
+fn copy_step(
+    context: &mut Context<'_>,
+    source: &Bytes,
+    from: &[u8],
+    destination: &[u8],
+) -> Result<Option<Bytes>> {
+    let (mut rows, mut bytes, mut next) = (Vec::new(), 0, None);
+    for row in read_rows(context, source, from) {
+        let (rest, value) = row?;
+        if rows.len() == STEP_ROWS_MAX || bytes >= STEP_BYTES_MAX {
+            next = Some(rest);
+            break;
+        }
+        bytes += source.len().max(destination.len()) + rest.len() + value.len();
+        rows.push((rest, value));
+    }
+    write_rows(context, destination, rows)?;
+    Ok(next)
+}
+
+fn discard(context: &mut Context<'_>, prefix: Bytes) -> Result<()> {
+    context.delete_span(prefix_span(prefix), u64::MAX)
+}
+
+fn prefix_of(row: &[u8]) -> Option<Bytes> {
+    owner_of(row).map(|(database, key, id)| element_prefix(database, &key, id))
+}
+
+/// Whether neither a record, even an expired one, nor a running copy owns the prefix.
+fn is_orphan(
+    prefix: &Bytes,
+    clock: u64,
+    mut get: impl FnMut(&[u8]) -> Result<Option<Bytes>>,
+) -> Result<bool> {
+    let (database, key, _) = owner_of(prefix).ok_or(Error::Corrupt("element key"))?;
+    if let Some(record) = get(&record_key(database, &key))?
+        && let Some((named, _)) = Collection::rows_of(database, &key, &Value::decode(record)?)?
+        && named == prefix
+    {
+        return Ok(false);
+    }
+    let marker = get(prefix)?.map(Marker::decode).transpose()?;
+    Ok(marker.is_none_or(|marker| clock.saturating_sub(marker.touched_at) > IDLE_MILLIS_MAX))
+}
+
+/// The progress of a copy.
+struct Marker {
+    /// The replicated clock at the last step.
+    touched_at: u64,
+    source_revision: u64,
+    /// The key of the next row, without its prefix.
+    next: Bytes,
+}
+
+impl Marker {
+    fn decode(mut row: Bytes) -> Result<Self> {
+        Ok(Self {
+            touched_at: row.try_get_u64()?,
+            source_revision: row.try_get_u64()?,
+            next: row,
+        })
+    }
+
+    fn encode(&self) -> Bytes {
+        join(&[
+            &self.touched_at.to_be_bytes(),
+            &self.source_revision.to_be_bytes(),
+            &self.next,
+        ])
+    }
+}
+
+#[cfg(test)]
+mod tests;

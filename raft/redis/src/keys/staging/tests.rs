@@ -1,0 +1,229 @@
+use super::*;
+use crate::keys::tests::check;
+use crate::layout::encode_record;
+use crate::testing::{Random, Server, split};
+
+/// A list `a` that is copied in three steps.
+fn server_with_list() -> Server {
+    let mut server = Server::new();
+    let elements = (0..9).map(|byte| vec![byte; STEP_BYTES_MAX / 4].into());
+    server.call(split("rpush a").into_iter().chain(elements).collect());
+    server
+}
+
+/// Runs one step, and returns the reply if it was the last.
+fn step(server: &mut Server, state: &mut Bytes, line: &str) -> Option<Reply> {
+    let reply = server
+        .call([vec!["kelp.stage".into(), state.clone()], split(line)].concat())
+        .reply;
+    if let Reply::Push(items) = &reply
+        && let [Reply::Bulk(next)] = &items[..]
+    {
+        state.clone_from(next);
+        return None;
+    }
+    Some(reply)
+}
+
+fn orphans(server: &Server) -> Vec<Bytes> {
+    let (mut all, mut position) = (Vec::new(), Some(Bytes::new()));
+    while let Some(from) = position {
+        let (found, next) = find_orphans(&server.store, from, server.environment.clock, 1).unwrap();
+        all.extend(found);
+        position = next;
+    }
+    all
+}
+
+fn reclaimed(server: &mut Server, prefixes: &[Bytes]) -> Reply {
+    server
+        .call([&split("kelp.reclaim"), prefixes].concat())
+        .reply
+}
+
+fn contents(server: &mut Server) -> Vec<Reply> {
+    let mut replies = Vec::new();
+    for (database, key) in [(1, "a"), (0, "a"), (0, "b"), (0, "c")] {
+        server.database = database;
+        replies.extend(
+            [format!("lrange {key} 0 -1"), format!("pttl {key}")]
+                .map(|line| server.call(split(&line)).reply),
+        );
+    }
+    replies
+}
+
+fn is_try_again(reply: Option<Reply>) -> bool {
+    matches!(reply, Some(Reply::Error(text)) if text.starts_with(b"TRYAGAIN"))
+}
+
+#[test]
+fn staged_command_takes_effect_in_its_last_step() {
+    for line in ["rename a b", "renamenx a c", "copy a b replace", "move a 1"] {
+        let [mut staged, mut direct] = [(); 2].map(|()| {
+            let mut server = server_with_list();
+            server.run("expire a 100");
+            server.run(&format!("rpush b {}", "x ".repeat(200)));
+            server
+        });
+        let mut state = Bytes::new();
+        for _ in 0..2 {
+            assert_eq!(step(&mut staged, &mut state, line), None);
+            assert!(contents(&mut staged).eq(&contents(&mut direct)), "{line}");
+        }
+        assert_eq!(
+            step(&mut staged, &mut state, line),
+            Some(direct.call(split(line)).reply)
+        );
+        assert!(
+            is_try_again(step(&mut staged, &mut state, line)),
+            "a repeated step"
+        );
+        assert!(contents(&mut staged).eq(&contents(&mut direct)), "{line}");
+        assert_eq!(staged.store.rows.len(), direct.store.rows.len());
+    }
+}
+
+#[test]
+fn conflicting_write_drops_the_staged_rows() {
+    for (database, line) in [
+        (0, "rpush a x"),
+        (0, "del a"),
+        (0, "swapdb 0 2"),
+        (1, "flushdb"),
+        (1, "set a x"),
+    ] {
+        let (mut server, mut state) = (server_with_list(), Bytes::new());
+        assert_eq!(step(&mut server, &mut state, "move a 1"), None);
+        server.database = database;
+        server.run(line);
+        let before = contents(&mut server);
+        let reply = step(&mut server, &mut state, "move a 1");
+        if line == "set a x" {
+            assert_eq!(reply, Some(Reply::Integer(0)));
+        } else {
+            assert!(is_try_again(reply), "{line}");
+        }
+        assert!(contents(&mut server).eq(&before), "{line}");
+        server.assert_no_orphans();
+    }
+}
+
+#[test]
+fn commands_without_rows_to_stage_end_at_once() {
+    check(
+        &mut server_with_list(),
+        "
+        kelp.stage '' sort a store b => $-1
+        kelp.stage '' rename => $-1
+        kelp.stage '' rename a a => +OK
+        kelp.stage '' rename b c => -ERR no such key
+        kelp.stage '' rename a '' => -ERR a key has 1 to 32768 bytes
+        kelp.stage x rename a b => -ERR syntax error
+        kelp.reclaim \"\\x05\\x00\" => -ERR syntax error",
+    );
+}
+
+#[test]
+fn only_abandoned_rows_are_reclaimed() {
+    let (mut server, mut state) = (server_with_list(), Bytes::new());
+    let prefixes = [element_prefix(0, b"a", 2), element_prefix(0, b"b", 3)];
+    for _ in 0..2 {
+        assert_eq!(step(&mut server, &mut state, "copy a b"), None);
+        let head = [server.environment.clock, 2].map(u64::to_be_bytes).concat();
+        assert!(server.store.rows[&prefixes[1]].starts_with(&head));
+        server.pass_millis(IDLE_MILLIS_MAX);
+        assert_eq!(orphans(&server).len(), 0);
+        assert_eq!(reclaimed(&mut server, &prefixes), Reply::Integer(0));
+    }
+    server.pass_millis(1);
+    assert_eq!(orphans(&server), prefixes[1..]);
+    assert_eq!(reclaimed(&mut server, &prefixes), Reply::Integer(1));
+    assert!(is_try_again(step(&mut server, &mut state, "copy a b")));
+
+    server.store.rows.insert(
+        record_key(0, b"a"),
+        encode_record(Kind::String, 9, None, b"blind"),
+    );
+    assert_eq!(orphans(&server), prefixes[..1]);
+    reclaimed(&mut server, &prefixes[..1]);
+    assert_eq!(server.store.rows.len(), 1);
+}
+
+/// The store holds only the first rows of the large set; no command may read beyond them.
+#[test]
+fn costs_are_bounded_for_any_size() {
+    let small = [
+        ("type a", (1, 0)),
+        ("expire a 9", (1, 2)),
+        ("persist a", (1, 1)),
+        ("rename a b", (2, 2)),
+        ("del b", (1, 1)),
+    ];
+    let large = [
+        ("expire a 9", (1, 2)),
+        ("rename a b", (1, 0)),
+        ("kelp.stage '' rename a b", (10_003, 10_001)),
+        ("del a", (1, 2)),
+        ("get a", (1, 0)),
+    ];
+    for (stored, count, costs) in [(100, 100, small), (STEP_ROWS_MAX + 100, 10_000_000, large)] {
+        let mut server = Server::new();
+        let members = (0..stored).map(|index| format!("m{index}").into());
+        server.call(split("sadd a").into_iter().chain(members).collect());
+        server.with(|context| {
+            context.run(|context| {
+                let mut set = Collection::open_or_new(context, &"a".into(), Kind::Set)?;
+                set.count = count;
+                set.save(context, None).map(|()| Reply::Null)
+            })
+        });
+        for (line, cost) in costs {
+            let outcome = server.call(split(line));
+            assert_eq!(outcome.is_over_budget, count > 100 && line == "rename a b");
+            assert_eq!(server.cost, cost, "{line} with {count}");
+        }
+    }
+}
+
+/// A staged copy relies on this to notice changes of its source.
+#[test]
+fn every_change_of_rows_changes_the_revision() {
+    let templates = [
+        "xadd s * f v",
+        "xgroup create|setid s g 0",
+        "xgroup createconsumer|delconsumer s g c|d",
+        "xreadgroup group g c|d streams s >|0",
+        "xack s g ID",
+        "xdel s ID",
+        "xclaim|xautoclaim s g c|d 0 ID",
+        "hset|hincrby h 1|2 1|2",
+        "hexpire h 50|60 fields 1 1|2",
+        "zadd z 1|2 a|b",
+        "rpush l a b",
+        "lset l 0 a|b",
+    ];
+    let mut server = Server::new();
+    server.environment.inline_count_max = 1;
+    server.run("xadd s 1 f v");
+    server.run("xadd s 2 f v");
+    let revisions = |server: &mut Server| {
+        ["s", "h", "z", "l"].map(|key| {
+            server
+                .with(|context| {
+                    context.run(|context| {
+                        let found = context.lookup(key.as_bytes())?;
+                        last_change(context, &key.into(), found.as_ref()).map(Reply::count)
+                    })
+                })
+                .reply
+        })
+    };
+    for line in Random::new(1).lines(1_000, &templates, &[("ID", &["1|2"])]) {
+        let (before, store) = (revisions(&mut server), server.store.clone());
+        server.pass_millis(1);
+        server.run(&line);
+        let is_unchanged = store == server.store;
+        assert_eq!(revisions(&mut server) == before, is_unchanged, "{line}");
+    }
+}

@@ -1,0 +1,132 @@
+//! RENAME, RENAMENX, COPY and MOVE: the commands that take a value to another key or database.
+
+use bytes::Bytes;
+
+use crate::arguments::{self, integer, keyword, next};
+use crate::collection::copy::Image;
+use crate::{Class, Context, Error, Reply, Result, Value};
+
+/// One of these commands, with valid arguments. The source is in the current database.
+pub(super) struct Transfer<'a> {
+    verb: Verb,
+    pub(super) source: &'a Bytes,
+    pub(super) destination: &'a Bytes,
+    /// The database of the destination.
+    pub(super) database: u8,
+    replaces: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Verb {
+    Rename,
+    Copy,
+    Move,
+}
+
+pub(super) fn transfer(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let transfer = Transfer::parse(context, arguments)?.ok_or_else(Error::syntax)?;
+    transfer.run(context)
+}
+
+impl<'a> Transfer<'a> {
+    /// `None` for any other command.
+    pub(super) fn parse(context: &Context<'_>, arguments: &'a [Bytes]) -> Result<Option<Self>> {
+        let [name, source, target, options @ ..] = arguments else {
+            return Ok(None);
+        };
+        let (verb, destination, mut database, mut replaces) = match (&keyword(name)[..], options) {
+            (b"rename", []) => (Verb::Rename, target, context.database, true),
+            (b"renamenx", []) => (Verb::Rename, target, context.database, false),
+            (b"copy", _) => (Verb::Copy, target, context.database, false),
+            (b"move", []) => (Verb::Move, source, database_of(target)?, false),
+            _ => return Ok(None),
+        };
+        let mut rest = options.iter();
+        while let Some(word) = rest.next() {
+            match &keyword(word)[..] {
+                b"replace" => replaces = true,
+                b"db" => database = database_of(next(&mut rest)?)?,
+                _ => return Err(Error::syntax()),
+            }
+        }
+        if verb != Verb::Rename && (database, destination) == (context.database, source) {
+            return Err(Error::of("ERR source and destination objects are the same"));
+        }
+        Ok(Some(Self {
+            verb,
+            source,
+            destination,
+            database,
+            replaces,
+        }))
+    }
+
+    /// Executes it within one request.
+    pub(super) fn run(&self, context: &mut Context<'_>) -> Result<Reply> {
+        let value = match context.lookup(self.source)? {
+            None if self.verb == Verb::Rename => return Err(Error::no_such_key()),
+            Some(value) if self.has_effect(context)? => value,
+            _ => return Ok(self.reply(false)),
+        };
+        let image = Image::read(context, self.source, value.clone())?;
+        self.finish(context, &value, |context| {
+            image.write(context, self.destination)
+        })
+    }
+
+    /// Whether it writes the destination, given that the source exists.
+    pub(super) fn has_effect(&self, context: &mut Context<'_>) -> Result<bool> {
+        if self.verb == Verb::Rename && self.source == self.destination {
+            return Ok(false);
+        }
+        context.check_key_length(self.destination)?;
+        context.in_database(self.database, |context| {
+            Ok(self.replaces || context.lookup(self.destination)?.is_none())
+        })
+    }
+
+    /// Clears the destination, calls `write` in its database, and removes a source that moves.
+    pub(super) fn finish(
+        &self,
+        context: &mut Context<'_>,
+        source: &Value,
+        write: impl FnOnce(&mut Context<'_>) -> Result<()>,
+    ) -> Result<Reply> {
+        context.in_database(self.database, |context| {
+            if let Some(old) = context.lookup(self.destination)? {
+                context.discard_elements(self.destination, &old)?;
+            }
+            write(context)
+        })?;
+        let (removal, arrival) = match self.verb {
+            Verb::Rename => (Some("rename_from"), "rename_to"),
+            Verb::Move => (Some("move_from"), "move_to"),
+            Verb::Copy => (None, "copy_to"),
+        };
+        if let Some(event) = removal {
+            context.remove(self.source, source)?;
+            context.notify(Class::Generic, event, self.source);
+        }
+        context.in_database(self.database, |context| {
+            context.notify(Class::Generic, arrival, self.destination);
+        });
+        Ok(self.reply(true))
+    }
+
+    pub(super) fn reply(&self, had_effect: bool) -> Reply {
+        if self.verb == Verb::Rename && self.replaces {
+            Reply::ok()
+        } else {
+            Reply::count(had_effect)
+        }
+    }
+}
+
+fn database_of(argument: &[u8]) -> Result<u8> {
+    if i32::try_from(integer(argument)?).is_err() {
+        return Err(Error::of(
+            "ERR value is out of range, value must between -2147483648 and 2147483647",
+        ));
+    }
+    arguments::database(argument)
+}
