@@ -202,7 +202,9 @@ impl<'a> Context<'a> {
         )?;
         match spec.handler {
             Handler::Data(handler) => handler(self, arguments),
-            Handler::Node | Handler::Container => Err(Error::of(
+            // COMMAND is the only container that works without a subcommand.
+            Handler::Container => crate::server::describe::info(self, arguments),
+            Handler::Node => Err(Error::of(
                 "ERR This Redis command is not allowed from script",
             )),
         }

@@ -66,7 +66,17 @@ impl Error {
         Self::of("ERR no such key")
     }
 
-    pub(crate) const fn out_of_memory() -> Self {
+    /// The store is full, and the command may add data.
+    pub const fn out_of_memory() -> Self {
         Self::of("OOM command not allowed when used memory > 'maxmemory'.")
+    }
+}
+
+impl From<Error> for crate::Reply {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Reply(text) | Error::Abort(text) => Self::Error(text),
+            other => Self::Error(format!("ERR {other}").into()),
+        }
     }
 }

@@ -28,6 +28,7 @@ mod keys;
 pub mod layout;
 mod number;
 mod overlay;
+mod pubsub;
 pub mod rdb;
 mod reply;
 mod request;

@@ -1,7 +1,126 @@
-//! Commands of the group server.
+//! Commands about the server. The node executes those that describe or configure itself.
 
-use crate::table::commands;
+pub(crate) mod describe;
+
+use bytes::{Buf, Bytes};
+
+use crate::arguments::keyword;
+use crate::layout::{Global, join};
+use crate::table::{commands, help};
+use crate::{Context, Error, Reply, Result};
 
 commands! {
     "server":
+    "command" -1 [Loading] NoKey, Container, "2.8.13"
+        "Describes all commands.";
+    "command|count" 2 [Loading] NoKey, Data(|_, _| Ok(Reply::count(describe::top_level().count()))), "2.8.13"
+        "Counts the commands.";
+    "command|docs" -2 [Loading] NoKey, Data(describe::docs), "7.0.0"
+        "Returns what commands do.";
+    "command|getkeys" -3 [Loading] NoKey, Data(describe::keys), "2.8.13"
+        "Returns the keys in a command line.";
+    "command|getkeysandflags" -3 [Loading] NoKey, Data(describe::keys), "7.0.0"
+        "Returns the keys in a command line and their access.";
+    "command|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "command|info" -2 [Loading] NoKey, Data(describe::info), "2.8.13"
+        "Describes commands.";
+    "command|list" -2 [Loading] NoKey, Data(describe::list), "7.0.0"
+        "Lists the names of commands.";
+    "config" -2 [] NoKey, Container, "2.0.0"
+        "Reads and sets parameters.";
+    "config|get" -3 [Admin NoScript Loading] NoKey, Node, "2.0.0"
+        "Returns the parameters that match.";
+    "config|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "config|resetstat" 2 [Admin NoScript Loading] NoKey, Node, "2.0.0"
+        "Resets this node's counters in INFO.";
+    "config|set" -4 [Admin NoScript] NoKey, Node, "2.0.0"
+        "Sets parameters.";
+    "info" -1 [Loading Dangerous] NoKey, Node, "1.0.0"
+        "Describes this node.";
+    "kelp.configure" -3 [Write Internal] NoKey, Data(configure), "7.2.0"
+        "Changes replicated settings.";
+    "lastsave" 1 [Loading Fast Dangerous] NoKey, Node, "1.0.0"
+        "Returns the current time, because writes are saved continuously.";
+    "latency" -2 [] NoKey, Container, "2.8.13"
+        "Reports this node's slow replies.";
+    "latency|doctor" 2 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+        "Summarizes the latency spikes.";
+    "latency|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "latency|histogram" -2 [Admin NoScript Loading] NoKey, Node, "7.0.0"
+        "Returns the distribution of reply times by command.";
+    "latency|history" 3 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+        "Returns the recent latency spikes.";
+    "latency|latest" 2 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+        "Returns the last and the worst latency spike.";
+    "latency|reset" -2 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+        "Forgets the latency spikes.";
+    "lolwut" -1 [Loading Fast] NoKey, Node, "5.0.0"
+        "Returns the version.";
+    "memory" -2 [] NoKey, Container, "4.0.0"
+        "Reports sizes.";
+    "memory|doctor" 2 [Loading] NoKey, Node, "4.0.0"
+        "Summarizes this node's memory and disk use.";
+    "memory|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "memory|stats" 2 [Loading] NoKey, Node, "4.0.0"
+        "Returns this node's memory and disk use.";
+    "module" -2 [] NoKey, Container, "4.0.0"
+        "Describes modules, which Kelp does not load.";
+    "module|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "module|list" 2 [Admin NoScript Loading] NoKey, Node, "4.0.0"
+        "Returns an empty list.";
+    "monitor" 1 [Admin NoScript Loading] NoKey, Node, "1.0.0"
+        "Streams the commands that this node receives.";
+    "role" 1 [NoScript Loading Fast Dangerous] NoKey, Node, "2.8.12"
+        "Reports a master, because every node takes writes.";
+    "slowlog" -2 [] NoKey, Container, "2.2.12"
+        "Reports this node's slow commands.";
+    "slowlog|get" -2 [Admin Loading] NoKey, Node, "2.2.12"
+        "Returns the newest slow commands.";
+    "slowlog|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "slowlog|len" 2 [Admin Loading] NoKey, Node, "2.2.12"
+        "Counts the slow commands.";
+    "slowlog|reset" 2 [Admin Loading] NoKey, Node, "2.2.12"
+        "Forgets the slow commands.";
+    "time" 1 [Fast] NoKey, Data(time), "2.6.0"
+        "Returns the cluster's time.";
+    "wait" 3 [] NoKey, Node, "3.0.0"
+        "Returns how many other nodes surely have the earlier writes.";
+    "waitaof" 4 [NoScript] NoKey, Node, "7.2.0"
+        "Returns how many disks surely have the earlier writes.";
+}
+
+/// Results in the log grow strictly, because rate limiters use them as unique members.
+fn time(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
+    /// If the last result is further ahead than this, the wall clocks were set back.
+    const AHEAD_MICROS_MAX: u64 = 60_000_000;
+    let key = Global::Time.key(&[]);
+    let last = context
+        .get(&key)?
+        .map_or(Ok(0), |mut last| last.try_get_u64())?;
+    let now = context.unix_millis().saturating_mul(1_000);
+    let micros = if last.abs_diff(now) < AHEAD_MICROS_MAX {
+        now.max(last.saturating_add(1))
+    } else {
+        now
+    };
+    context.housekeeping(|context| context.put(key, join(&[&micros.to_be_bytes()])))?;
+    Ok(Reply::bulks(
+        [micros / 1_000_000, micros % 1_000_000].map(|part| part.to_string().into()),
+    ))
+}
+
+fn configure(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let mut settings = context.environment.settings;
+    for pair in arguments[1..].chunks_exact(2) {
+        if !settings.set(&keyword(&pair[0]), &pair[1])? {
+            return Err(Error::syntax());
+        }
+    }
+    settings.save(context)
 }

@@ -9,12 +9,16 @@ use bytes::Bytes;
 
 use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::number::parse_integer;
-use crate::{Context, Error, Reply, Result, connection, keys, rdb, script, server, sort, types};
+use crate::{
+    Context, Error, Reply, Result, connection, keys, pubsub, rdb, script, server, sort, types,
+};
 
 const PARTS: &[&[Spec]] = &[
     connection::COMMANDS,
+    connection::transactions::COMMANDS,
     keys::COMMANDS,
     keys::database::COMMANDS,
+    pubsub::COMMANDS,
     rdb::COMMANDS,
     script::COMMANDS,
     server::COMMANDS,

@@ -59,6 +59,13 @@ impl StateView {
 }
 
 impl RedisView<'_> {
+    /// Runs requests as apply would. The caller must propose each one that needs the log.
+    #[must_use]
+    pub fn for_trials(mut self) -> Self {
+        self.environment.is_replicated = true;
+        self
+    }
+
     /// Runs a request.
     pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
         let outcome = run_contained(
