@@ -60,6 +60,12 @@ impl Replica {
 
     /// Proposes an internal write and waits for its outcome.
     pub(crate) async fn execute(&self, operation: &Operation, deadline: Duration) -> WriteOutcome {
-        own_write::execute(&self.proposer, &*self.clock, operation, deadline).await
+        own_write::execute(
+            &self.proposer,
+            &*self.clock,
+            &operation.command(0),
+            deadline,
+        )
+        .await
     }
 }

@@ -37,7 +37,7 @@ use crate::ports::connections::PortContext;
 use crate::ports::connections::SlowLog;
 use crate::ports::http::ReadinessSource;
 use crate::ports::members::MemberService;
-use crate::ports::redis_port::{COMMAND_NAMES, Cursors};
+use crate::ports::redis_port::{Registry, command_names};
 use crate::replica::Replica;
 use crate::replica::discovery::{Refusal, SearchParts, search};
 use crate::replica::features::readable_by_all;
@@ -65,7 +65,7 @@ pub(super) struct Core {
     pub(super) client: Box<dyn Listener>,
     pub(super) http: Box<dyn Listener>,
     pub(super) resp: Option<Box<dyn Listener>>,
-    pub(super) cursors: Arc<Cursors>,
+    pub(super) redis: Arc<Registry>,
     pub(super) members: MemberService,
     pub(super) disk: DiskWatch,
     pub(super) comparison: Arc<Comparison>,
@@ -114,7 +114,7 @@ impl Core {
         let clock = Arc::clone(&seams.clock);
         let members = addresses::start_member_service(options, &raft, &links, &vitals);
         let disk = DiskWatch::start(options, seams, &raft, &links, reserve, &database, &vitals);
-        let cursors = Arc::new(Cursors::new(options.node, boot));
+        let redis = Arc::new(Registry::new(options.node, boot, Arc::clone(&clock)));
         let alarms = Arc::new(Alarms::new(options.node));
         let fence = quarantine::start(
             (options.node, boot),
@@ -137,7 +137,7 @@ impl Core {
         };
         let service = PeerService {
             group: (GROUP, group),
-            cursors: Arc::clone(&cursors),
+            redis: Arc::clone(&redis),
             alarms: Arc::clone(&alarms),
             boot,
             clock: Arc::clone(&clock),
@@ -167,7 +167,7 @@ impl Core {
             client,
             http,
             resp,
-            cursors,
+            redis,
             members,
             disk,
             comparison: Arc::default(),
@@ -297,7 +297,7 @@ impl Core {
                 comparison: Arc::clone(&self.comparison),
                 clock: Arc::clone(&seams.clock),
             },
-            COMMAND_NAMES,
+            command_names(),
         );
         observer.set_certificate_expiry(options.material.not_after());
         let watching = watch_certificate(
@@ -319,7 +319,7 @@ impl Core {
             context: Arc::new(port),
             database: self.database.clone(),
             links: self.links.clone(),
-            cursors: self.cursors,
+            redis: self.redis,
             resp_metrics: observer.resp(),
         };
         let client_ports = client_ports.open(&self.vitals, &stop);

@@ -1,5 +1,5 @@
 //! Handles peer requests. Group requests, including Raft messages, go to their group. The node
-//! itself handles scan cursors, feature versions and quarantine notices.
+//! itself handles Redis messages, feature versions and quarantine notices.
 
 mod group;
 
@@ -14,7 +14,7 @@ use kelp_raft::{
 use kelp_seams::Clock;
 
 use crate::ports::members;
-use crate::ports::redis_port::{self, Cursors};
+use crate::ports::redis_port::{self, Registry};
 use crate::replica::proposer::forward;
 use crate::replica::quarantine::{self, Alarms};
 use crate::replica::{discovery, disk_space, features, integrity, rollback};
@@ -25,7 +25,7 @@ pub(super) use group::GroupService;
 pub(super) struct PeerService {
     /// Currently the only group, with its id.
     pub(super) group: (GroupId, GroupService),
-    pub(super) cursors: Arc<Cursors>,
+    pub(super) redis: Arc<Registry>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) boot: Boot,
     pub(super) clock: Arc<dyn Clock>,
@@ -50,7 +50,7 @@ impl PeerService {
     fn cursor(&self, request: &PeerRequest) -> Result<Bytes, HandleError> {
         let entry = redis_port::decode_request(&request.body)
             .map_err(|error| HandleError::Malformed(error.to_string()))?;
-        let position = self.cursors.find(entry);
+        let position = self.redis.cursors.find(entry);
         Ok(redis_port::encode_reply(
             self.clock.wall(),
             position.as_ref(),
@@ -92,6 +92,7 @@ impl PeerHandler for PeerService {
         let answer = match decoded.kind {
             features::FEATURES => Ok(ready(self.known_features())),
             redis_port::CURSOR => self.cursor(&decoded).map(ready),
+            redis_port::REDIS => self.redis.answer_peer(from, decoded.body).map(ready),
             quarantine::QUARANTINED => self.quarantined(from, &decoded).map(ready),
             discovery::DISCOVER => group.discover(from, &decoded),
             disk_space::DISK_SPACE => group.disk_space(from, &decoded).map(ready),

@@ -117,11 +117,6 @@ impl RespMetrics {
         self.connections.load(Ordering::Relaxed)
     }
 
-    /// Commands with a reply.
-    pub(crate) fn total(&self) -> u64 {
-        self.by_command().map(|(_, count)| count).sum()
-    }
-
     /// Commands with a reply, by name.
     pub(super) fn by_command(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let names = self.names.iter().copied().chain(["unknown"]);

@@ -8,7 +8,7 @@ use super::metrics::{ALL, Kind, PEERS_MAX};
 use super::requests::{BUCKETS, OPERATIONS, STATUSES};
 use super::*;
 use crate::peer::heartbeat::{HeartbeatState, Lost};
-use crate::ports::redis_port::COMMAND_NAMES;
+use crate::ports::redis_port::command_names;
 
 /// A leader of a group of many members, with a peer for each.
 struct Busy {
@@ -177,7 +177,7 @@ fn observer(peers: u16) -> Observer {
     outbox.count_sent_again(2);
     outbox.count_packed(30);
     outbox.count_packed(12);
-    Observer::over(Arc::new(Busy { peers, outbox }), COMMAND_NAMES)
+    Observer::over(Arc::new(Busy { peers, outbox }), command_names())
 }
 
 fn assert_line(text: &str, expected: &str) {
@@ -387,7 +387,7 @@ fn entry_zero_is_an_entry() {
     status.last_log = Some(LogIndex::new(0));
     let text = Observer::over(
         Arc::new(Fixed(status, OutboxMetrics::default())),
-        COMMAND_NAMES,
+        command_names(),
     )
     .render();
     assert_line(

@@ -3,7 +3,8 @@
 //! ```text
 //! accept -> tls or plaintext -> connection (bytes, time) -> session (commands, replies in order)
 //!                                                             |-> lane -> proposer, ReadIndex
-//!                                                             '-> cursors of scans
+//!                                                             |-> tasks -> execute, blocking, peers
+//!                                                             '-> registry <- applier, other nodes
 //! ```
 //!
 //! Connection slots and the memory budget are shared with the client port. A client gets its slot
@@ -11,13 +12,24 @@
 //! Redis are listed in docs/operations/redis.md.
 
 mod answer;
+mod blocking;
+mod clients;
 mod commands;
 mod cursors;
-mod glob;
+mod execute;
 mod info;
+mod parameters;
+mod peers;
+mod publish;
 mod read;
+mod registry;
 mod session;
 mod slots;
+mod slow_commands;
+mod statistics;
+mod subscriptions;
+mod tracking;
+mod watches;
 
 use std::io;
 use std::net::SocketAddr;
@@ -43,12 +55,15 @@ use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
 use crate::observe::{HandshakeRefusal, RespMetrics};
 use crate::peer::PeerLinks;
+use crate::replica::Replica;
 use crate::security::tls::{Accepted, PortTls};
 
-pub(crate) use commands::COMMAND_NAMES;
-pub(crate) use cursors::{CURSOR, Cursors, decode_request, encode_reply};
+pub(crate) use commands::command_names;
+pub(crate) use cursors::{CURSOR, decode_request, encode_reply};
+pub(crate) use peers::REDIS;
+pub(crate) use registry::Registry;
 
-use session::{Client, Session};
+use session::Session;
 
 /// The name of the port in logs.
 const PORT: &str = "redis";
@@ -74,15 +89,21 @@ pub(crate) struct RedisContext {
     started: Monotonic,
     /// Connections so far.
     clients: AtomicU64,
+    /// The seed of the last request on a read view.
+    seed: AtomicU64,
+    publisher: publish::Publisher,
+    parameters: parameters::Parameters,
+    statistics: statistics::Statistics,
+    slow_commands: slow_commands::SlowCommands,
+    writing_scripts: execute::WritingScripts,
 }
 
-/// The parts needed to resolve scan cursors across nodes.
+/// The parts needed to work with the other nodes.
 pub(crate) struct RedisPeers {
     pub(crate) links: PeerLinks,
     /// The group whose keys are scanned.
     pub(crate) group: GroupId,
-    /// The cursors of this node.
-    pub(crate) cursors: Arc<Cursors>,
+    pub(crate) registry: Arc<Registry>,
 }
 
 impl RedisContext {
@@ -94,7 +115,17 @@ impl RedisContext {
         metrics: Arc<RespMetrics>,
         address: SocketAddr,
     ) -> Self {
+        port.ranges
+            .first()
+            .raft
+            .listen(Arc::<Registry>::downgrade(&peers.registry));
         Self {
+            seed: AtomicU64::new(port.clock.wall().get() << 20 ^ u64::from(port.node.get()) << 48),
+            publisher: publish::Publisher::default(),
+            parameters: parameters::Parameters::default(),
+            statistics: statistics::Statistics::new(),
+            slow_commands: slow_commands::SlowCommands::default(),
+            writing_scripts: execute::WritingScripts::default(),
             started: port.clock.monotonic(),
             port,
             database,
@@ -109,9 +140,23 @@ impl RedisContext {
         self.port.node
     }
 
-    /// The number of a new client, from 1.
+    fn replica(&self) -> &Arc<Replica> {
+        self.port.ranges.first()
+    }
+
+    fn registry(&self) -> &Registry {
+        &self.peers.registry
+    }
+
+    fn next_seed(&self) -> u64 {
+        self.seed.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// The id of a new client, from 1. Its upper bits make it unique in the cluster; it fits a double.
     fn next_client(&self) -> u64 {
-        self.clients.fetch_add(1, Ordering::Relaxed) + 1
+        (u64::from(self.node().get().saturating_sub(1)) << 37)
+            + self.clients.fetch_add(1, Ordering::Relaxed)
+            + 1
     }
 }
 
@@ -125,6 +170,11 @@ pub(crate) async fn run(
     let mut accepting = AcceptLoop::new(listener, PORT);
     let mut connections = JoinSet::new();
     let mut rejected = JoinSet::new();
+    // Dropped, and so ended, after the last connection.
+    let mut services = JoinSet::new();
+    services.spawn(blocking::dispatch(Arc::clone(&context)));
+    services.spawn(publish::send_to_peers(Arc::clone(&context)));
+    services.spawn(registry::close_when_isolated(Arc::clone(&context)));
     loop {
         while rejected.try_join_next().is_some() {}
         let (stream, address) = tokio::select! {
@@ -132,6 +182,7 @@ pub(crate) async fn run(
                 log_panic(ended);
                 continue;
             }
+            Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
             () = asked_to_stop(&mut stop) => break,
             accepted = accepting.next() => accepted,
         };
@@ -178,9 +229,7 @@ async fn meet_and_serve(
             let caller = Caller::of(address, &stream);
             let port = Arc::clone(&context.port);
             let _counted = context.metrics.connected();
-            let now = port.clock.monotonic();
-            let client = Client::new(context.next_client(), address, caller, now);
-            let session = Session::new(context, client, slot);
+            let session = Session::new(context, caller, slot);
             connection::serve(stream, None, session, port, stop).await
         }
         Accepted::NotTls(stream) => {

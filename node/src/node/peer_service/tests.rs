@@ -116,7 +116,7 @@ async fn service_behind(gate: Arc<Gate>) -> PeerService {
     );
     tokio::spawn(packing);
     let members = MemberService::new(raft.clone(), Arc::new(NoPeers), GROUP);
-    let cursors = Arc::new(Cursors::new(NodeId::new(1), Boot::new(1)));
+    let redis = Arc::new(Registry::new(NodeId::new(1), Boot::new(1), clock.clone()));
     let group = GroupService {
         messages: raft.handler(),
         raft,
@@ -129,7 +129,7 @@ async fn service_behind(gate: Arc<Gate>) -> PeerService {
     };
     PeerService {
         group: (GROUP, group),
-        cursors,
+        redis,
         alarms: Arc::new(Alarms::new(node)),
         boot: Boot::new(1),
         clock,

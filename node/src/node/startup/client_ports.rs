@@ -14,7 +14,7 @@ use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
 use crate::ports::client_port;
 use crate::ports::connections::PortContext;
-use crate::ports::redis_port::{self, Cursors, RedisContext, RedisPeers};
+use crate::ports::redis_port::{self, RedisContext, RedisPeers, Registry};
 use crate::security::tls::PortTls;
 
 pub(crate) struct ClientPorts {
@@ -24,7 +24,7 @@ pub(crate) struct ClientPorts {
     pub(crate) context: Arc<PortContext>,
     pub(crate) database: Database,
     pub(crate) links: PeerLinks,
-    pub(crate) cursors: Arc<Cursors>,
+    pub(crate) redis: Arc<Registry>,
     pub(crate) resp_metrics: Arc<RespMetrics>,
 }
 
@@ -40,7 +40,7 @@ impl ClientPorts {
             let peers = RedisPeers {
                 links: self.links,
                 group: GROUP,
-                cursors: self.cursors,
+                registry: self.redis,
             };
             let context = Arc::clone(&self.context);
             let metrics = self.resp_metrics;

@@ -21,7 +21,7 @@ use super::mailbox::Mailbox;
 use super::output::BYTES_KEPT;
 use super::output::Output;
 use crate::observe::ReadAhead;
-pub(crate) use task::serve;
+pub(crate) use task::{serve, start_round};
 
 /// First size of the input buffer, and its least growth. A length in a header alone allocates
 /// nothing: the buffer at most doubles with the bytes that have come.
@@ -67,6 +67,14 @@ pub(crate) trait ProtocolSession {
     }
     /// Called before closing when the client exceeds the read-ahead limit.
     fn ran_ahead(&mut self, _bytes: usize) {}
+    /// Called when the client has closed its side, or with `is_stopping` when the node stops.
+    fn input_ends(&mut self, _is_stopping: bool) {}
+
+    /// True if the connection must close now, even with requests unanswered.
+    fn is_killed(&self) -> bool {
+        false
+    }
+
     /// True when every request has been answered.
     fn is_idle(&self) -> bool;
     /// True while a request can expire here or waits for capacity.
@@ -104,6 +112,7 @@ pub(crate) enum End {
     NotReading,
     TooFarAhead,
     Drained,
+    Killed,
 }
 
 /// Where the next bytes of the client go.
@@ -176,7 +185,10 @@ impl<D: ProtocolSession> Connection<D> {
         match event {
             Event::Completions => self.session.take_completions(),
             Event::Sent => {}
-            Event::Received { bytes: 0 } => self.input_ended = true,
+            Event::Received { bytes: 0 } => {
+                self.input_ended = true;
+                self.session.input_ends(false);
+            }
             Event::Received { .. } => self.input_came(),
             Event::ReadAhead { bytes } => {
                 self.backlog.grew(bytes);
@@ -184,7 +196,10 @@ impl<D: ProtocolSession> Connection<D> {
             }
             Event::RoundEnded(result) => self.session.end_round(result),
             Event::Tick => self.check_times(),
-            Event::StopAsked => self.draining = true,
+            Event::StopAsked => {
+                self.draining = true;
+                self.session.input_ends(true);
+            }
         }
         self.parse();
         if let Some(bytes) = self.backlog.excess(self.input.len()) {
@@ -207,6 +222,7 @@ impl<D: ProtocolSession> Connection<D> {
     /// Whether sending output may let work continue that no other event would continue.
     fn has_work_left(&self) -> bool {
         !(self.session.is_idle()
+            && !self.session.is_timed()
             && self.input.is_empty()
             && self.backlog.is_empty()
             && !self.input_ended)
@@ -339,6 +355,9 @@ impl<D: ProtocolSession> Connection<D> {
 
     /// Why the connection is over, once nothing is left to send.
     fn end(&self) -> Option<End> {
+        if self.session.is_killed() {
+            return Some(End::Killed);
+        }
         if matches!(self.ending, Some(End::NotReading | End::TooFarAhead)) {
             return self.ending;
         }

@@ -24,7 +24,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{ReadError, StateError, StateView};
+use kelp_raft::{StateError, StateView};
 use kelp_seams::{Executor, Monotonic, mutant};
 use kelp_wire::Status;
 use slab::Slab;
@@ -45,6 +45,7 @@ pub(crate) mod footprint;
 mod giving_up;
 mod pending_request;
 mod request_outcome;
+mod rounds;
 
 /// Concurrent disk reads per connection. Enough to keep a disk busy, but few, because the budget
 /// counts their possibly large replies only on completion.
@@ -145,7 +146,7 @@ impl<M: Copy, R> Lane<M, R> {
         &self.replica
     }
 
-    pub(crate) fn mailbox(&self) -> &Mailbox {
+    pub(crate) fn mailbox(&self) -> &Arc<Mailbox> {
         &self.mailbox
     }
 
@@ -251,6 +252,11 @@ impl<M: Copy, R> Lane<M, R> {
         self.outcomes.pop_front()
     }
 
+    /// The read that [`Lane::next_ready`] returns next.
+    pub(crate) fn peek_ready(&self) -> Option<&M> {
+        self.ready.front().map(|(job, _)| &job.mark)
+    }
+
     /// A read that may be served from this view now.
     pub(crate) fn next_ready(&mut self) -> Option<(M, R, StateView)> {
         if self.at_disk_count >= AT_DISK_COUNT_MAX {
@@ -292,12 +298,15 @@ impl<M: Copy, R> Lane<M, R> {
         PendingRequest::new(token, Arc::clone(&self.mailbox))
     }
 
-    /// Handles the mailbox messages from the proposer, the applier and disk reads.
-    pub(crate) fn take_completions(&mut self) {
+    /// Handles the mailbox messages from the proposer, the applier and disk reads. Returns whether
+    /// one of them was `Wake`.
+    pub(crate) fn take_completions(&mut self) -> bool {
+        let mut is_woken = false;
         let mut completions = std::mem::take(&mut self.completions);
         self.mailbox.take(&mut completions);
         for completion in completions.drain(..) {
             match completion {
+                Completion::Wake => is_woken = true,
                 Completion::Written { token, outcome } => {
                     let mark = self.writes.remove(slot(token)).mark;
                     self.outcomes
@@ -329,6 +338,7 @@ impl<M: Copy, R> Lane<M, R> {
             }
         }
         self.completions = completions;
+        is_woken
     }
 
     /// Releases held requests in order, until one must still wait.
@@ -353,37 +363,6 @@ impl<M: Copy, R> Lane<M, R> {
             };
             self.held.push_front(held);
             return;
-        }
-    }
-
-    /// True when a ReadIndex round should start; [`Lane::begin_round`] takes its readers.
-    pub(crate) fn wants_round(&self) -> bool {
-        self.running.is_empty() && !self.waiting.is_empty()
-    }
-
-    /// The waiting reads share the round that starts now.
-    pub(crate) fn begin_round(&mut self) {
-        debug_assert!(self.running.is_empty(), "one round at a time");
-        std::mem::swap(&mut self.waiting, &mut self.running);
-    }
-
-    /// Takes the result of the round; after a failure its readers wait for another.
-    pub(crate) fn end_round(&mut self, result: Result<StateView, ReadError>) {
-        let refusal = match result {
-            Ok(view) => {
-                let ready = self.running.drain(..).map(|job| (job, view.clone()));
-                self.ready.extend(ready);
-                return;
-            }
-            Err(ReadError::Stopped) => LaneRefusal::Stopping,
-            Err(_) if self.replica.leadership.is_lost() => LaneRefusal::Leaderless,
-            Err(_) => {
-                self.waiting.splice(..0, self.running.drain(..));
-                return;
-            }
-        };
-        for job in std::mem::take(&mut self.running) {
-            self.refuse(job.mark, refusal);
         }
     }
 
@@ -413,12 +392,6 @@ impl<M: Copy, R> Lane<M, R> {
         for (mark, refusal) in refused {
             self.refuse(mark, refusal);
         }
-    }
-
-    /// Whether a read of these keys waits for a ReadIndex round, and so could see later writes.
-    fn is_in_round(&self, footprint: Footprint) -> bool {
-        let mut asking = self.waiting.iter().chain(&self.running);
-        asking.any(|job| job.footprint.overlaps(footprint))
     }
 
     /// Whether a piggybacked read of these keys is in flight.

@@ -15,6 +15,8 @@ use crate::replica::proposer::outbox::WriteOutcome;
 
 /// One message for a connection.
 pub(crate) enum Completion {
+    /// The protocol has input of its own.
+    Wake,
     /// The write `token` has an outcome.
     Written { token: u32, outcome: WriteOutcome },
     /// The read `token` may be served from `view`.

@@ -11,6 +11,7 @@ use crate::ports::connections::lane::LaneRefusal;
 use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 
 pub(super) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+pub(super) const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
 pub(super) const SYNTAX: &str = "ERR syntax error";
 
 /// The reply format of a write.

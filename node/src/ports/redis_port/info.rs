@@ -1,203 +1,78 @@
-//! The text of INFO.
+//! INFO and MEMORY. They use only this node's state, so they work without a leader.
 
-use std::fmt::Write;
+use std::sync::atomic::Ordering;
 
-use kelp_raft::{NodeId, Role, StateError, StateView};
-use kelp_seams::Monotonic;
+use bytes::Bytes;
+use kelp_raft::{LogIndex, NodeId, Role, StateError, StateView};
+use kelp_redis::arguments::is;
+use kelp_redis::{DATABASE_COUNT, Reply, Result};
+use sha2::{Digest, Sha256};
 
 use super::RedisContext;
 use super::read::{Size, size};
+use crate::base::lock::lock;
 
-/// The reported Redis version. Kelp supports a subset of its commands, with the same replies.
+/// The reported Redis version: Kelp has the commands of 7.2, and the field TTLs of 7.4.
 pub(super) const REDIS_VERSION: &str = "7.4.0";
 
 /// Keys of a database that INFO counts one by one; clients ask for it when they connect.
 const SIZE_EXACT_MAX: usize = 10_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Section {
-    Server,
-    Clients,
-    Memory,
-    Persistence,
-    Stats,
-    Replication,
-    Kelp,
-    Keyspace,
+macro_rules! lines {
+    ($($name:ident: $value:expr),* $(,)?) => {
+        vec![$(format!("{}:{}", stringify!($name), $value)),*]
+    };
 }
 
-impl Section {
-    const ALL: [Self; 8] = [
-        Self::Server,
-        Self::Clients,
-        Self::Memory,
-        Self::Persistence,
-        Self::Stats,
-        Self::Replication,
-        Self::Kelp,
-        Self::Keyspace,
-    ];
+type Section = (&'static str, fn(&RedisContext) -> Vec<String>);
 
-    const fn title(self) -> &'static str {
-        match self {
-            Self::Server => "Server",
-            Self::Clients => "Clients",
-            Self::Memory => "Memory",
-            Self::Persistence => "Persistence",
-            Self::Stats => "Stats",
-            Self::Replication => "Replication",
-            Self::Kelp => "Kelp",
-            Self::Keyspace => "Keyspace",
-        }
-    }
-}
-
-/// The requested sections.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Sections {
-    wanted: Vec<Section>,
-}
-
-impl Sections {
-    /// Selects sections by name, or all if `names` is empty. Ignores unknown names.
-    pub(super) fn new(names: &[&[u8]]) -> Self {
-        const ALL: [&[u8]; 3] = [b"all", b"default", b"everything"];
-        let is = |name: &[u8], title: &[u8]| name.eq_ignore_ascii_case(title);
-        let all = names.is_empty()
-            || names
-                .iter()
-                .any(|name| ALL.iter().any(|title| is(name, title)));
-        let mut wanted = Section::ALL.to_vec();
-        wanted.retain(|section| {
-            all || names
-                .iter()
-                .any(|name| is(name, section.title().as_bytes()))
-        });
-        Self { wanted }
-    }
-
-    /// Whether the keys have to be counted.
-    pub(super) fn need_the_state(&self) -> bool {
-        self.wanted.contains(&Section::Keyspace)
-    }
-}
-
-/// A snapshot of the values that INFO reports.
-pub(super) struct Report {
-    node: NodeId,
-    port: u16,
-    uptime_seconds: u64,
-    clients: usize,
-    clients_max: usize,
-    commands: u64,
-    connections: u64,
-    memtable_bytes: usize,
-    loading: bool,
-    leader: Option<NodeId>,
-    leads: bool,
-    term: u64,
-    applied: Option<u64>,
-    members: usize,
-}
-
-impl Report {
-    pub(super) fn new(context: &RedisContext, now: Monotonic) -> Self {
-        let status = context.port.ranges.first().raft.status();
-        let uptime = now.saturating_duration_since(context.started);
-        Self {
-            node: status.node,
-            port: context.address.port(),
-            uptime_seconds: uptime.as_secs(),
-            clients: context.metrics.connections(),
-            clients_max: context.port.slots.client_count_max(),
-            commands: context.metrics.total(),
-            connections: context.clients.load(std::sync::atomic::Ordering::Relaxed),
-            memtable_bytes: context.database.metrics().memtable_bytes,
-            // A client that sees this waits and asks again.
-            loading: context.port.ranges.first().leadership.route().is_none(),
-            leader: status.leader,
-            leads: status.role == Role::Leader,
-            term: status.term.get(),
-            applied: status.applied.map(kelp_raft::LogIndex::get),
-            members: status.members.len(),
-        }
-    }
-
-    /// The text, with the sizes of the databases that hold anything.
-    pub(super) fn text(&self, sections: &Sections, sizes: &[(u8, Size)]) -> String {
-        let mut text = String::new();
-        for section in &sections.wanted {
-            let break_before = if text.is_empty() { "" } else { "\r\n" };
-            write!(text, "{break_before}# {}\r\n", section.title())
-                .expect("a string takes all writes");
-            self.section(*section, sizes, &mut text);
-        }
-        text
-    }
-
-    fn section(&self, section: Section, sizes: &[(u8, Size)], text: &mut String) {
-        match section {
-            Section::Server => self.server(text),
-            Section::Clients => {
-                line(text, "connected_clients", self.clients);
-                line(text, "maxclients", self.clients_max);
-            }
-            Section::Memory => {
-                line(text, "used_memory", self.memtable_bytes);
-                line(text, "maxmemory", 0);
-                line(text, "maxmemory_policy", "noeviction");
-            }
-            Section::Persistence => {
-                line(text, "loading", u8::from(self.loading));
-                line(text, "loading_eta_seconds", u8::from(self.loading));
-                line(text, "aof_enabled", 1);
-            }
-            Section::Stats => {
-                line(text, "total_connections_received", self.connections);
-                line(text, "total_commands_processed", self.commands);
-            }
-            Section::Replication => {
-                line(text, "role", "master");
-                line(text, "connected_slaves", 0);
-            }
-            Section::Kelp => self.kelp(text),
-            Section::Keyspace => {
-                for (database, size) in sizes {
-                    let exact = u8::from(size.exact);
-                    let value = format!("keys={},expires=0,avg_ttl=0,exact={exact}", size.keys);
-                    line(text, &format!("db{database}"), value);
-                }
-            }
-        }
-    }
-
-    fn server(&self, text: &mut String) {
-        line(text, "redis_version", REDIS_VERSION);
-        line(text, "redis_mode", "standalone");
-        line(text, "kelp_version", env!("CARGO_PKG_VERSION"));
-        line(text, "process_id", std::process::id());
-        line(text, "tcp_port", self.port);
-        line(text, "uptime_in_seconds", self.uptime_seconds);
-        line(text, "uptime_in_days", self.uptime_seconds / 86_400);
-    }
-
-    fn kelp(&self, text: &mut String) {
-        line(text, "node", self.node);
-        line(text, "leader", self.leader.map_or(0, NodeId::get));
-        line(text, "leads", u8::from(self.leads));
-        line(text, "term", self.term);
-        if let Some(applied) = self.applied {
-            line(text, "applied", applied);
-        }
-        line(text, "members", self.members);
-    }
-}
-
-fn line(text: &mut String, name: &str, value: impl std::fmt::Display) {
-    write!(text, "{name}:{value}\r\n").expect("a string takes all writes");
-}
+/// Keyspace, which reads the disk, follows them.
+const SECTIONS: [Section; 11] = [
+    ("Server", server),
+    ("Clients", clients),
+    ("Memory", memory),
+    ("Persistence", persistence),
+    ("Stats", stats),
+    (
+        "Replication",
+        |_| lines!(role: "master", connected_slaves: 0, master_repl_offset: 0),
+    ),
+    ("Modules", |_| Vec::new()),
+    ("Commandstats", |context| context.statistics.command_lines()),
+    ("Errorstats", |context| context.statistics.error_lines()),
+    ("Cluster", |_| lines!(cluster_enabled: 0)),
+    ("Kelp", kelp),
+];
 
 impl RedisContext {
+    /// The named sections, or the default ones. Unknown names are ignored.
+    pub(super) async fn info(&self, names: &[Bytes]) -> Result<Reply> {
+        let has = |word: &str| names.iter().any(|name| is(name, word));
+        let (has_all, has_default) = (
+            has("all") || has("everything"),
+            names.is_empty() || has("default"),
+        );
+        let wants = |title: &str| has_all || (has_default && title != "Commandstats") || has(title);
+        let mut sections: Vec<_> = SECTIONS
+            .iter()
+            .filter(|(title, _)| wants(title))
+            .map(|(title, lines)| (*title, lines(self)))
+            .collect();
+        if wants("Keyspace") {
+            let (view, storage_bytes) = (self.replica().raft.state().view(), self.storage_bytes());
+            sections.push((
+                "Keyspace",
+                self.on_disk(move || keyspace(&view, storage_bytes)).await?,
+            ));
+        }
+        let sections = sections.into_iter().map(|(title, lines)| {
+            lines
+                .iter()
+                .fold(format!("# {title}\r\n"), |text, line| text + line + "\r\n")
+        });
+        Ok(Reply::text(sections.collect::<Vec<_>>().join("\r\n")))
+    }
+
     /// The approximate size of the engine's data, in memory and on disk.
     pub(super) fn storage_bytes(&self) -> usize {
         let metrics = self.database.metrics();
@@ -207,69 +82,167 @@ impl RedisContext {
             .saturating_add(usize::try_from(on_disk).unwrap_or(usize::MAX))
     }
 
-    /// The key counts of the non-empty databases.
-    pub(super) fn sizes(&self, view: &StateView) -> Result<Vec<(u8, Size)>, StateError> {
-        let storage_bytes = self.storage_bytes();
-        let mut sizes = Vec::new();
-        for database in 0..super::session::DATABASE_COUNT {
-            let size = size(view, database, SIZE_EXACT_MAX, storage_bytes)?;
-            if size.keys > 0 {
-                sizes.push((database, size));
-            }
-        }
-        Ok(sizes)
+    /// The bytes of memtables, of client buffers, and of all data.
+    pub(super) fn memory_use(&self) -> [usize; 3] {
+        let held = self
+            .port
+            .slots
+            .metrics()
+            .held_bytes()
+            .load(Ordering::Relaxed);
+        [
+            self.database.metrics().memtable_bytes,
+            held,
+            self.storage_bytes(),
+        ]
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn server(context: &RedisContext) -> Vec<String> {
+    let port = &context.port;
+    let uptime = port
+        .clock
+        .monotonic()
+        .saturating_duration_since(context.started)
+        .as_secs();
+    let run = Sha256::digest(format!(
+        "{} {} {}",
+        port.cluster,
+        port.node,
+        context.registry().boot.get()
+    ));
+    lines!(
+        redis_version: REDIS_VERSION,
+        redis_git_sha1: "00000000",
+        redis_git_dirty: 0,
+        redis_mode: "standalone",
+        kelp_version: env!("CARGO_PKG_VERSION"),
+        os: std::env::consts::OS,
+        arch_bits: usize::BITS,
+        process_id: std::process::id(),
+        run_id: &format!("{run:x}")[..40],
+        tcp_port: context.address.port(),
+        server_time_usec: port.clock.wall().get().saturating_mul(1_000),
+        uptime_in_seconds: uptime,
+        uptime_in_days: uptime / 86_400,
+    )
+}
 
-    fn report() -> Report {
-        Report {
-            node: NodeId::new(2),
-            port: 6379,
-            uptime_seconds: 90_000,
-            clients: 3,
-            clients_max: 10,
-            commands: 7,
-            connections: 4,
-            memtable_bytes: 1_000,
-            loading: true,
-            leader: None,
-            leads: false,
-            term: 5,
-            applied: None,
-            members: 3,
+fn clients(context: &RedisContext) -> Vec<String> {
+    let registry = context.registry();
+    let [keys, keys_on_removal] = registry.waiting.key_counts();
+    let [tracking, ..] = lock(&registry.tracking).counts();
+    let blocked = registry.clients.select(|_, details| details.is_blocked);
+    let subscribers = registry
+        .clients
+        .select(|_, details| details.is_subscriber());
+    lines!(
+        connected_clients: context.metrics.connections(),
+        maxclients: context.port.slots.client_count_max(),
+        blocked_clients: blocked.len(),
+        tracking_clients: tracking,
+        pubsub_clients: subscribers.len(),
+        total_blocking_keys: keys,
+        total_blocking_keys_on_nokey: keys_on_removal,
+    )
+}
+
+fn memory(context: &RedisContext) -> Vec<String> {
+    let [memtables, clients, data] = context.memory_use();
+    let settings = context.replica().raft.redis_settings().unwrap_or_default();
+    lines!(
+        used_memory: memtables,
+        used_memory_human: human(memtables as u64),
+        used_memory_dataset: data,
+        // The interpreter keeps no objects between scripts.
+        used_memory_lua: 0,
+        maxmemory: settings.maxmemory,
+        maxmemory_human: human(settings.maxmemory),
+        maxmemory_policy: settings.policy(),
+        mem_clients_normal: clients,
+        mem_not_counted_for_evict: 0,
+        mem_allocator: "mimalloc",
+        lazyfree_pending_objects: 0,
+    )
+}
+
+fn persistence(context: &RedisContext) -> Vec<String> {
+    // A client that sees this waits and asks again.
+    let loading = u8::from(context.replica().leadership.route().is_none());
+    lines!(
+        loading: loading,
+        loading_eta_seconds: loading,
+        async_loading: 0,
+        rdb_changes_since_last_save: 0,
+        rdb_bgsave_in_progress: 0,
+        aof_enabled: 1,
+        aof_rewrite_in_progress: 0,
+    )
+}
+
+fn stats(context: &RedisContext) -> Vec<String> {
+    let (commands, errors) = context.statistics.totals();
+    let [channels, patterns, shards] = lock(&context.registry().subscriptions).counts();
+    let [_, keys, items, prefixes] = lock(&context.registry().tracking).counts();
+    lines!(
+        total_connections_received: context.clients.load(Ordering::Relaxed),
+        total_commands_processed: commands,
+        expired_keys: context.replica().proposer.metrics().expired_keys(),
+        pubsub_channels: channels,
+        pubsub_patterns: patterns,
+        pubsubshard_channels: shards,
+        tracking_total_keys: keys,
+        tracking_total_items: items,
+        tracking_total_prefixes: prefixes,
+        total_error_replies: errors,
+    )
+}
+
+fn kelp(context: &RedisContext) -> Vec<String> {
+    let status = context.replica().raft.status();
+    lines!(
+        node: status.node,
+        leader: status.leader.map_or(0, NodeId::get),
+        leads: u8::from(status.role == Role::Leader),
+        term: status.term.get(),
+        applied: status.applied.map_or(0, LogIndex::get),
+        members: status.members.len(),
+    )
+}
+
+fn keyspace(
+    view: &StateView,
+    storage_bytes: usize,
+) -> std::result::Result<Vec<String>, StateError> {
+    let mut lines = Vec::new();
+    for database in 0..DATABASE_COUNT {
+        let Size {
+            keys,
+            expiring,
+            exact,
+        } = size(view, database, SIZE_EXACT_MAX, storage_bytes)?;
+        if keys > 0 {
+            lines.push(format!(
+                "db{database}:keys={keys},expires={expiring},avg_ttl=0,exact={}",
+                u8::from(exact)
+            ));
         }
     }
+    Ok(lines)
+}
 
-    #[test]
-    fn sections_are_chosen_by_name_and_all_without_one() {
-        let named = |names: &[&'static str]| {
-            let names: Vec<&[u8]> = names.iter().map(|name| name.as_bytes()).collect();
-            Sections::new(&names)
-        };
-        assert_eq!(named(&[]).wanted, Section::ALL);
-        assert_eq!(named(&["server", "ALL"]), named(&[]));
-        let one = named(&["Server", "nothing"]);
-        assert!(!one.need_the_state());
-        let text = report().text(&one, &[]);
-        assert!(text.starts_with("# Server\r\nredis_version:7."), "{text}");
-        assert!(!text.contains("# Clients"), "{text}");
-    }
-
-    #[test]
-    fn a_node_without_a_leader_says_that_it_is_loading_and_sizes_say_if_they_are_exact() {
-        let size = Size {
-            keys: 12,
-            exact: false,
-        };
-        let text = report().text(&Sections::new(&[]), &[(3, size)]);
-        assert!(text.contains("\r\nloading:1\r\n"), "{text}");
-        assert!(
-            text.contains("\r\ndb3:keys=12,expires=0,avg_ttl=0,exact=0\r\n"),
-            "{text}"
-        );
+/// A size such as `1.50M`.
+pub(super) fn human(bytes: u64) -> String {
+    match bytes.max(1).ilog(1_024) as usize {
+        0 => format!("{bytes}B"),
+        power => {
+            let hundredths = (u128::from(bytes) * 100) >> (10 * power);
+            format!(
+                "{}.{:02}{}",
+                hundredths / 100,
+                hundredths % 100,
+                &"BKMGTPE"[power..=power]
+            )
+        }
     }
 }

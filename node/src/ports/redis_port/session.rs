@@ -1,40 +1,53 @@
 //! One connection's commands, and their replies in the order of the commands.
 //!
 //! A command is answered immediately or through the connection's [`Lane`]; its reply waits in a
-//! slot for earlier replies. Some commands block parsing until they finish: flushes and very large
-//! deletes, which take several log entries, and a scan whose cursor is on another node.
+//! slot for earlier replies. Some commands block parsing until they finish: those that take
+//! several steps, and those that change the connection.
 //!
 //! The session has no socket: the connection feeds it bytes, mailbox messages and ReadIndex
 //! results, and sends its output.
 
 mod client;
-mod config;
 mod deletion;
+mod dispatch;
 mod expiry;
 mod flush;
 mod greetings;
 mod guard;
 mod keys;
+mod messages;
+mod monitor;
 mod pass;
+mod reads;
 mod replies;
 mod reply_clock;
+mod scan;
 mod server;
+mod subscribe;
+mod tasks;
+mod tracking;
+mod transaction;
+mod writes;
 
-use std::fmt::Write;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use kelp_raft::{ReadError, StateView};
+use kelp_redis::table::Spec;
 use kelp_seams::Monotonic;
-use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
+use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 
 use super::RedisContext;
 use super::answer::Answer;
-use super::commands::{self, COMMANDS, Kind, Spec};
-use super::read::{ReadJob, ScanJob};
+use super::clients::Client;
+use super::execute::Call;
+use super::read::Read;
 use super::slots::Slots;
 use crate::observe::ReadAhead;
 use crate::ports::connections::KeyStart;
+use crate::ports::connections::caller::Caller;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
@@ -43,11 +56,10 @@ use crate::ports::connections::mailbox::Mailbox;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
 
-pub(super) use client::Client;
 use deletion::Deletion;
 use flush::Flush;
-pub(super) use greetings::DATABASE_COUNT;
 use pass::Pass;
+pub(super) use reply_clock::REPLY_TIME_MAX;
 use reply_clock::ReplyClock;
 
 /// The deadline of a command, even if earlier replies keep restarting the reply timer.
@@ -57,15 +69,21 @@ const DEADLINE: Duration = Duration::from_mins(1);
 /// commits 2 MiB per second answers them all in time.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
+/// Enough for the largest transaction, or for 100,000 subscriptions.
+const STATE_BYTES_MAX: usize = 96 << 20;
+
+/// State that a connection may hold even when the node's budget is exhausted.
+const STATE_BYTES_FREE: usize = 64 << 10;
+
 /// The result that a command waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wait {
     Write(Answer),
     Read,
-    /// A cursor lookup on another node.
-    Cursor,
-    /// A change of the configuration.
-    Config,
+    /// A read that is repeated after the replicated clock was advanced.
+    SecondRead,
+    /// A Redis request in the log.
+    Request,
     /// One chunk of a flush.
     Flush,
     /// One chunk of a large delete.
@@ -76,8 +94,7 @@ enum Wait {
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     slot: u64,
-    /// The index in the command table.
-    command: usize,
+    spec: Option<&'static Spec>,
     version: RespVersion,
     wait: Wait,
     started: Monotonic,
@@ -89,23 +106,33 @@ struct Mark {
 
 pub(super) struct Session {
     context: Arc<RedisContext>,
-    client: Client,
+    client: Arc<Client>,
+    caller: Caller,
     parser: RespParser,
     version: RespVersion,
     database: u8,
-    lane: Lane<Mark, ReadJob>,
+    lane: Lane<Mark, Read>,
     slots: Slots,
     memory_use: MemoryUse,
     flush: Option<Flush>,
     deletion: Option<Deletion>,
     reply_clock: ReplyClock,
     pass: Pass,
-    /// Set while CONFIG SET runs: later commands rely on its effect.
-    is_configuring: bool,
-    /// Set from a refused MULTI to the end of that transaction.
-    in_transaction: bool,
-    /// A scan that waits for its cursor lookup.
-    scan: Option<ScanJob>,
+    tasks: tasks::Tasks,
+    messages: messages::Messages,
+    transaction: transaction::Transaction,
+    subscribed: subscribe::Subscribed,
+    tracking: Option<Box<tracking::Tracking>>,
+    reply_mode: client::ReplyMode,
+    /// The slot of the last command. Only that one may be repeated, or the order would change.
+    last_slot: u64,
+    /// The request of that command, while it may be repeated.
+    repeatable: Option<Arc<Call>>,
+    /// The commands in flight by slot, while SLOWLOG has a lowered threshold.
+    observed: BTreeMap<u64, Vec<Bytes>>,
+    /// Set when input ends: whether that is because the node stops.
+    ending: Option<bool>,
+
     _slot: ClientSlot,
 }
 
@@ -138,8 +165,9 @@ impl ProtocolSession for Session {
         };
         self.flush.is_none()
             && self.deletion.is_none()
-            && self.scan.is_none()
-            && !self.is_configuring
+            && !self.tasks.pause_input()
+            && !self.client.is_quitting()
+            && !self.holds_invalidations()
             && memory_use.accepts_input(self.slots.len())
             && (self.slots.len() == 0 || may_take())
     }
@@ -149,7 +177,7 @@ impl ProtocolSession for Session {
     }
 
     fn ran_ahead(&mut self, bytes: usize) {
-        let address = self.client.address();
+        let address = self.caller.address();
         tracing::warn!(%address, bytes, "a Redis client is cut off: it sent too much ahead");
         self.context.metrics.failed();
     }
@@ -159,14 +187,24 @@ impl ProtocolSession for Session {
     }
 
     fn is_timed(&self) -> bool {
-        self.slots.len() > 0
+        self.messages.are_waiting || (self.slots.len() > 0 && !self.tasks.is_blocking)
+    }
+
+    fn input_ends(&mut self, is_stopping: bool) {
+        self.ending = Some(is_stopping && self.ending.is_none());
+        self.client.details().interrupt = None;
+    }
+
+    fn is_killed(&self) -> bool {
+        self.client.is_killed()
+            || (self.client.is_quitting() && self.is_idle() && self.output().is_empty())
     }
 
     /// Input beyond 64 KiB counts only as read-ahead, so partial commands do not block others.
     fn report_held(&mut self, input_bytes: usize) {
         let input_bytes = input_bytes.min(64 << 10);
         self.memory_use
-            .report(input_bytes + self.parser.allocated());
+            .report(input_bytes + self.parser.allocated() + self.state_bytes());
     }
 
     fn has_budget(&self) -> bool {
@@ -218,18 +256,19 @@ impl ProtocolSession for Session {
     }
 
     fn take_completions(&mut self) {
-        self.lane.take_completions();
+        if self.lane.take_completions() {
+            self.messages.are_waiting = true;
+            self.finish_tasks();
+        }
         self.reply_finished();
     }
 
     fn advance(&mut self) {
-        while self.memory_use.may_serve()
-            && let Some((mark, job, view)) = self.lane.next_ready()
-        {
-            self.serve(mark, job, view);
-        }
+        self.serve_ready();
         self.lane.release();
         self.reply_finished();
+        self.start_deferred();
+        self.send_messages();
         self.end_pass();
     }
 
@@ -256,143 +295,67 @@ impl ProtocolSession for Session {
 }
 
 impl Session {
-    pub(super) fn new(context: Arc<RedisContext>, client: Client, slot: ClientSlot) -> Self {
+    pub(super) fn new(context: Arc<RedisContext>, caller: Caller, slot: ClientSlot) -> Self {
         let port = &context.port;
+        let lane = Lane::waiting_for_proposer(port);
+        let (addresses, mailbox) = (
+            (caller.address(), context.address),
+            Arc::clone(lane.mailbox()),
+        );
         Self {
-            client,
+            client: context.registry().clients.add(
+                context.next_client(),
+                addresses,
+                port.clock.monotonic(),
+                mailbox,
+            ),
+            caller,
             parser: RespParser::new(RespLimits::NODE),
             version: RespVersion::default(),
             database: 0,
-            lane: Lane::waiting_for_proposer(port),
+            lane,
             slots: Slots::default(),
             memory_use: MemoryUse::new(port),
             flush: None,
             deletion: None,
             reply_clock: ReplyClock::new(port.clock.monotonic()),
             pass: Pass::default(),
-            is_configuring: false,
-            in_transaction: false,
-            scan: None,
+            tasks: tasks::Tasks::new(),
+            messages: messages::Messages::default(),
+            transaction: transaction::Transaction::default(),
+            subscribed: subscribe::Subscribed::default(),
+            tracking: None,
+            reply_mode: client::ReplyMode::On,
+            last_slot: 0,
+            repeatable: None,
+            observed: BTreeMap::new(),
+            ending: None,
             _slot: slot,
             context,
         }
     }
 
-    /// Handles one command of length `bytes`.
-    fn command(&mut self, name: &[u8], arguments: RespArguments<'_>, bytes: usize) -> Flow {
-        if guard::is_http(name) {
-            return self.reject_http();
-        }
-        let found = commands::find(name);
-        if let Some((
-            command,
-            Spec {
-                kind: Kind::Get, ..
-            },
-        )) = found
-            && self.get_directly(command, arguments).is_some()
-        {
-            return Flow::Continue;
-        }
-        let mark = Mark {
-            slot: self.slots.open(),
-            command: found.map_or(COMMANDS.len(), |(place, _)| place),
-            version: self.version,
-            wait: Wait::Read,
-            started: self.now(),
-            bytes,
-            key: KeyStart::of(key_of(found, arguments)),
-            is_major: found.is_some_and(|(_, spec)| spec.deletes_much(arguments.len())),
-        };
-        self.memory_use.in_flight_bytes += bytes;
-        if self.slots.len() == 1 {
-            self.reply_clock.begin(mark.started);
-        }
-        if self.refuses_transaction(name, mark) {
-            return Flow::Continue;
-        }
-        let Some((_, spec)) = found else {
-            self.error(mark, &unknown_command(name, arguments));
-            return Flow::Continue;
-        };
-        if !spec.takes(arguments.len()) {
-            self.error(mark, &wrong_count(spec.name));
-            return Flow::Continue;
-        }
-        self.dispatch(mark, spec, arguments)
+    /// The memory of its queued commands, watched keys and subscriptions.
+    fn state_bytes(&self) -> usize {
+        self.transaction.bytes() + self.subscribed.bytes
     }
 
-    fn dispatch(&mut self, mark: Mark, spec: &Spec, arguments: RespArguments<'_>) -> Flow {
-        match spec.kind {
-            Kind::Get | Kind::StrLen | Kind::Type | Kind::MGet | Kind::Exists => {
-                self.read_keys(mark, spec.kind, arguments);
-            }
-            Kind::DbSize => self.database_size(mark),
-            Kind::Scan => self.scan(mark, arguments),
-            Kind::Set => self.set(mark, arguments),
-            Kind::SetNx => self.set_if_absent(mark, arguments),
-            Kind::SetEx | Kind::PSetEx => self.set_with_time(mark, spec.kind, arguments),
-            Kind::Expire | Kind::PExpire | Kind::ExpireAt | Kind::PExpireAt => {
-                self.expire(mark, spec.kind, arguments);
-            }
-            Kind::Persist => self.persist(mark, arguments),
-            Kind::Ttl | Kind::PTtl => self.time_left(mark, spec.kind, arguments),
-            Kind::MSet => self.set_all(mark, arguments),
-            Kind::Del => self.delete(mark, arguments),
-            Kind::Append => self.append(mark, arguments),
-            Kind::Incr | Kind::Decr | Kind::IncrBy | Kind::DecrBy => {
-                self.add(mark, spec.kind, arguments);
-            }
-            Kind::FlushDb | Kind::FlushAll => self.flush(mark, spec.kind, arguments),
-            Kind::Ping => self.ping(mark, arguments),
-            Kind::Echo => {
-                let text = arguments.get(1).unwrap_or_default();
-                self.reply(mark, |encoder| encoder.bulk(text));
-            }
-            Kind::Hello => self.hello(mark, arguments),
-            Kind::Auth => self.auth(mark, arguments),
-            Kind::Select => self.select(mark, arguments),
-            Kind::Reset => self.reset(mark),
-            Kind::Quit => {
-                self.reply(mark, |encoder| encoder.simple("OK"));
-                return Flow::Close;
-            }
-            Kind::Client => self.client_command(mark, arguments),
-            Kind::Command => self.command_command(mark, arguments),
-            Kind::Config => self.config(mark, arguments),
-            Kind::Info => self.info(mark, arguments),
+    /// Refuses to grow that state by `bytes` beyond the connection's limit or the node's budget.
+    fn may_hold(&self, bytes: usize) -> kelp_redis::Result<()> {
+        let bytes = self.state_bytes() + bytes;
+        if bytes > STATE_BYTES_MAX || (bytes > STATE_BYTES_FREE && !self.has_budget()) {
+            return Err(kelp_redis::Error::of(
+                "OOM too many queued commands, watched keys or subscriptions on this connection",
+            ));
         }
-        Flow::Continue
+        Ok(())
     }
 }
 
-/// The first key of a command that is known to have one.
-fn key_of<'a>(found: Option<(usize, &Spec)>, arguments: RespArguments<'a>) -> &'a [u8] {
-    let first = found.map_or(0, |(_, spec)| spec.keys.first);
-    let first = usize::try_from(first).unwrap_or_default();
-    let key = arguments.get(first).filter(|_| first > 0);
-    key.unwrap_or_default()
-}
-
-/// The Redis error for an unknown command, with the same length limits.
-fn unknown_command(name: &[u8], arguments: RespArguments<'_>) -> String {
-    const SHOWN_BYTES_MAX: usize = 128;
-    let shown = |bytes: &[u8], most: usize| {
-        let bytes = bytes.get(..most).unwrap_or(bytes);
-        String::from_utf8_lossy(bytes).into_owned()
-    };
-    let mut list = String::new();
-    for argument in arguments.from(1) {
-        if list.len() >= SHOWN_BYTES_MAX {
-            break;
-        }
-        let argument = shown(argument, SHOWN_BYTES_MAX - list.len());
-        write!(list, "'{argument}' ").expect("a string takes all writes");
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.reset();
+        self.client.details().interrupt = None;
+        self.context.registry().clients.remove(self.client.id);
     }
-    let name = shown(name, SHOWN_BYTES_MAX);
-    format!("ERR unknown command '{name}', with args beginning with: {list}")
-}
-
-fn wrong_count(name: &str) -> String {
-    format!("ERR wrong number of arguments for '{name}' command")
 }

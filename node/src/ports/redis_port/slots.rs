@@ -1,6 +1,6 @@
 //! Keeps replies in command order, as RESP requires.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
 
@@ -15,6 +15,8 @@ pub(super) struct Slots {
     first: u64,
     waiting: VecDeque<Option<BytesMut>>,
     bytes: usize,
+    /// The slots whose reply is dropped, for CLIENT REPLY.
+    silent: BTreeSet<u64>,
 }
 
 impl Slots {
@@ -23,6 +25,15 @@ impl Slots {
         let slot = self.first + u64::try_from(self.waiting.len()).expect("few commands wait");
         self.waiting.push_back(None);
         slot
+    }
+
+    /// Sets whether the reply in an open slot is dropped.
+    pub(super) fn set_silent(&mut self, slot: u64, is_silent: bool) {
+        if is_silent {
+            self.silent.insert(slot);
+        } else {
+            self.silent.remove(&slot);
+        }
     }
 
     /// Passes over a command that is answered at once. No slot may be open.
@@ -59,19 +70,22 @@ impl Slots {
         output: &mut Output,
         encode: impl FnOnce(&mut BytesMut) -> Option<T>,
     ) -> Option<T> {
-        if slot == self.first {
+        if slot == self.first && self.silent.is_empty() {
             let result = encode(&mut output.bytes)?;
             self.pass(output);
             return Some(result);
         }
         let mut reply = BytesMut::new();
         let result = encode(&mut reply)?;
-        self.keep(slot, reply);
+        self.answer_with(slot, output, reply);
         Some(result)
     }
 
     /// Like [`answer`](Self::answer), for a reply that was encoded elsewhere.
-    pub(super) fn answer_with(&mut self, slot: u64, output: &mut Output, reply: BytesMut) {
+    pub(super) fn answer_with(&mut self, slot: u64, output: &mut Output, mut reply: BytesMut) {
+        if self.silent.remove(&slot) {
+            reply = BytesMut::new();
+        }
         if slot == self.first {
             output.append(reply);
             self.pass(output);

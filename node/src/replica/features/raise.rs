@@ -16,6 +16,9 @@ use crate::replica::proposer::outbox::WriteOutcome;
 /// Poll interval while the leader supports a newer version than the cluster uses.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
+/// The first interval after a change of leader or members. It doubles from there.
+const ASK_FIRST_AFTER: Duration = Duration::from_millis(10);
+
 /// Time for a member to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -31,8 +34,15 @@ pub(crate) struct RaiseParts {
 /// Runs until the node stops.
 pub(crate) async fn raise(parts: RaiseParts) {
     let own = parts.replica.raft.known_features();
+    let mut changes = parts.replica.leadership.changes();
+    let mut pause = ASK_FIRST_AFTER;
     loop {
-        sleep(ASK_EVERY).await;
+        // A new cluster has no Redis collections until this is done, so a new leader asks soon.
+        pause = tokio::select! {
+            biased;
+            () = sleep(pause) => ASK_EVERY.min(2 * pause),
+            Ok(()) = changes.changed() => ASK_FIRST_AFTER,
+        };
         let used = match parts.replica.raft.state().view().features() {
             Ok(used) => used,
             Err(error) => {

@@ -3,18 +3,18 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_raft::{Operation, StateView};
+use kelp_raft::{Command, StateView};
 use kelp_seams::Clock;
 use tokio::sync::oneshot;
 
 use super::outbox::{ConnectionOrder, Refusal, WriteOutcome};
 use super::{Proposer, Ticket, Waiter};
 
-/// Writes `operation` and waits for its outcome, as a client would.
+/// Writes `command` and waits for its outcome, as a client would.
 pub(crate) async fn execute(
     proposer: &Proposer,
     clock: &dyn Clock,
-    operation: &Operation,
+    command: &Command,
     deadline: Duration,
 ) -> WriteOutcome {
     let (sender, completion) = oneshot::channel();
@@ -25,7 +25,6 @@ pub(crate) async fn execute(
         waiter: Arc::new(waiter),
         token: 0,
     };
-    let command = operation.command(0);
     let mut order = ConnectionOrder::default();
     let deadline = clock.monotonic() + deadline;
     match proposer.write(&mut order, false, deadline, ticket, |out| {

@@ -38,9 +38,36 @@ impl Wire {
 
     /// Sends a command in words and returns its reply as text, see [`Wire::next`].
     pub(super) async fn ask(&mut self, line: &str) -> String {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        self.send(&encode(&words)).await;
+        self.start(line).await;
         self.next().await.expect("every command has a reply")
+    }
+
+    /// Sends commands, separated by `; `, in one write.
+    pub(super) async fn start(&mut self, lines: &str) {
+        let commands = lines
+            .split("; ")
+            .flat_map(|line| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()));
+        self.send(&commands.collect::<Vec<_>>()).await;
+    }
+
+    /// Asserts the next replies, separated by `; `, without their quotes.
+    pub(super) async fn expect(&mut self, replies: &str) {
+        for expected in replies.split("; ") {
+            let reply = tokio::time::timeout(std::time::Duration::from_mins(1), self.next()).await;
+            let reply = reply.ok().flatten().map(|reply| reply.replace('"', ""));
+            assert_eq!(reply.as_deref(), Some(expected), "in {replies}");
+        }
+    }
+
+    pub(super) async fn check(&mut self, lines: &str, replies: &str) {
+        self.start(lines).await;
+        self.expect(replies).await;
+    }
+
+    /// Repeats a command until its reply contains `part`.
+    pub(super) async fn until(&mut self, line: &str, part: &str) {
+        crate::cluster::eventually(async || self.ask(line).await.contains(part).then_some(()))
+            .await;
     }
 
     /// The next reply: `OK`, `-ERR ...`, `:1`, `"bytes"`, `nil`, `[a b]`, `{k: v}`, `(a b)`; `None`
@@ -58,7 +85,7 @@ impl Wire {
             "+" => rest.to_owned(),
             "-" | ":" => line.to_owned(),
             "_" => "nil".to_owned(),
-            "$" if rest == "-1" => "nil".to_owned(),
+            "$" | "*" if rest == "-1" => "nil".to_owned(),
             "$" | "=" => {
                 let length: usize = rest.parse().expect("a length");
                 let mut bytes = vec![0; length + 2];
@@ -67,6 +94,7 @@ impl Wire {
                 format!("\"{}\"", String::from_utf8_lossy(&bytes[..length]))
             }
             "*" => format!("[{}]", self.several(rest).await.join(" ")),
+            ">" => format!(">[{}]", self.several(rest).await.join(" ")),
             "~" => format!("({})", self.several(rest).await.join(" ")),
             "%" => {
                 let count: usize = rest.parse().expect("a count");

@@ -180,7 +180,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
     }
 }
 
-fn start_round(replica: &Arc<Replica>) -> Round {
+pub(crate) fn start_round(replica: &Arc<Replica>) -> Round {
     let replica = Arc::clone(replica);
     Box::pin(async move {
         let view = read_view(&replica.raft).await;

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 
 use kelp_raft::{Batch, BatchBuilder, ENTRY_BYTES_TARGET, OperationRef, ReplyStatus};
+use kelp_redis::{Error, Reply};
 use kelp_wire::RespArguments;
 
 use super::flush::begun_text;
@@ -75,7 +76,7 @@ impl Session {
         deletion.deleted = Some(deleted);
         if deletion.pieces.is_empty() {
             self.deletion = None;
-            return self.reply(mark, |encoder| encoder.count(deleted));
+            return self.answer(mark, Ok(Reply::count(deleted)));
         }
         self.delete_piece(mark);
     }
@@ -84,7 +85,7 @@ impl Session {
     pub(super) fn give_up_deleting(&mut self, mark: Mark, text: &str) {
         let deletion = self.deletion.take();
         if deletion.is_some_and(|deletion| deletion.deleted.is_some()) {
-            self.failure(mark, &begun_text(text));
+            self.answer(mark, Err(Error::new(begun_text(text))));
         } else {
             self.error(mark, text);
         }

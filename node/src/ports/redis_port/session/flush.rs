@@ -1,4 +1,4 @@
-//! FLUSHDB and FLUSHALL, executed in chunks.
+//! FLUSHDB and FLUSHALL, executed in chunks while the feature version has no Redis requests.
 //!
 //! One log command deletes a bounded number of keys, so a flush is not atomic for other clients. At
 //! its end all keys that existed at its start are gone, unless they were written again. Later
@@ -6,13 +6,11 @@
 
 use bytes::Bytes;
 use kelp_raft::{CommandReply, OperationRef, ReplyStatus};
+use kelp_redis::{DATABASE_COUNT, Error, Reply};
 use kelp_wire::RespArguments;
 
-use super::greetings::DATABASE_COUNT;
 use super::{Mark, Session, Wait};
-use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::redis_port::answer::{SYNTAX, outcome_text, refusal_text};
-use crate::ports::redis_port::commands::Kind;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// Bytes of the count in the answer to a removed range; the next key follows.
@@ -30,24 +28,16 @@ pub(super) struct Flush {
 
 impl Session {
     /// FLUSHDB [ASYNC | SYNC] and FLUSHALL alike; both are done when they are answered.
-    pub(super) fn flush(&mut self, mut mark: Mark, kind: Kind, arguments: RespArguments<'_>) {
+    pub(super) fn flush(&mut self, mut mark: Mark, name: &str, arguments: RespArguments<'_>) {
         let mode = arguments.get(1).unwrap_or(b"sync");
         let known = mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async");
         if !known || arguments.len() > 2 {
             return self.error(mark, SYNTAX);
         }
-        let (database, database_last) = match kind {
-            Kind::FlushAll => (0, DATABASE_COUNT - 1),
+        let (database, database_last) = match name {
+            "flushall" => (0, DATABASE_COUNT - 1),
             _ => (self.database, self.database),
         };
-        let by = &self.client.caller;
-        tracing::info!(
-            target: AUDIT_TARGET,
-            %by,
-            database,
-            database_last,
-            "a client clears databases"
-        );
         mark.wait = Wait::Flush;
         self.flush = Some(Flush {
             database,
@@ -105,8 +95,8 @@ impl Session {
     pub(super) fn end_flush(&mut self, mark: Mark, error: Option<&str>) {
         let has_begun = self.flush.take().is_some_and(|flush| flush.has_begun);
         match error {
-            None => self.reply(mark, |encoder| encoder.simple("OK")),
-            Some(text) if has_begun => self.failure(mark, &begun_text(text)),
+            None => self.answer(mark, Ok(Reply::ok())),
+            Some(text) if has_begun => self.answer(mark, Err(Error::new(begun_text(text)))),
             Some(text) => self.error(mark, text),
         }
     }

@@ -1,23 +1,15 @@
-//! Early checks that reject transactions and other protocols.
+//! Early checks that reject other protocols.
 
 use std::fmt::Display;
 
 use kelp_wire::MAGIC;
 
-use super::{Flow, Mark, Session};
+use super::{Flow, Session};
 use crate::ports::redis_port::PORT;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
 const BINARY: &str =
     "ERR Protocol error: this port speaks the protocol of Redis; the client port is another one";
-
-const NO_TRANSACTIONS: &str =
-    "ERR transactions are not supported yet; nothing is executed until EXEC or DISCARD";
-
-const IN_TRANSACTION: &str =
-    "ERR not executed: it follows a MULTI, and transactions are not supported yet";
-
-const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
 
 /// Detects cross-protocol attacks: a web page can make a browser send commands in an HTTP body.
 const HTTP: [&[u8]; 2] = [b"POST", b"Host:"];
@@ -28,34 +20,6 @@ pub(super) fn is_http(name: &[u8]) -> bool {
 }
 
 impl Session {
-    /// Refuses every command of a transaction: clients send them without waiting for the reply to
-    /// MULTI, and expect none to run if it fails. Returns false outside a transaction.
-    pub(super) fn refuses_transaction(&mut self, name: &[u8], mark: Mark) -> bool {
-        let is = |command: &str| name.eq_ignore_ascii_case(command.as_bytes());
-        if is("MULTI") {
-            self.in_transaction = true;
-            self.error(mark, NO_TRANSACTIONS);
-            return true;
-        }
-        if !self.in_transaction {
-            return false;
-        }
-        if is("RESET") || is("QUIT") {
-            self.in_transaction = false;
-            return false;
-        }
-        if is("EXEC") {
-            self.in_transaction = false;
-            self.error(mark, ABORTED);
-        } else if is("DISCARD") {
-            self.in_transaction = false;
-            self.reply(mark, |encoder| encoder.simple("OK"));
-        } else {
-            self.error(mark, IN_TRANSACTION);
-        }
-        true
-    }
-
     /// Closes an HTTP connection without a reply that a web page could read.
     pub(super) fn reject_http(&mut self) -> Flow {
         self.note_wrong_protocol(&"it sent an HTTP request");
@@ -76,7 +40,7 @@ impl Session {
     /// Counts and logs a client that does not speak the protocol of Redis.
     pub(super) fn note_wrong_protocol(&self, detail: &dyn Display) {
         let connections = self.context.port.slots.metrics();
-        let address = self.client.address();
+        let address = self.caller.address();
         connections.rejected(PORT, HandshakeRefusal::Protocol, address, None, detail);
     }
 }

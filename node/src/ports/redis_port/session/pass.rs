@@ -3,17 +3,23 @@
 //! A pass ends with [`Session::end_pass`], before the socket is read again. So all its commands had
 //! arrived when its view was taken.
 
-use kelp_raft::{CachedRecord, StateView};
+use kelp_raft::StateView;
+use kelp_redis::Settings;
+use kelp_redis::table::{self, Spec};
 use kelp_seams::Monotonic;
-use kelp_wire::{RespArguments, RespEncoder};
+use kelp_wire::RespArguments;
 
 use super::Session;
 use crate::observe::CommandResult;
+use crate::ports::redis_port::commands::label_of;
+use crate::ports::redis_port::read::cached_value;
 
 #[derive(Default)]
 pub(super) struct Pass {
     now: Option<Monotonic>,
     view: Option<StateView>,
+    settings: Option<Settings>,
+    pub(super) last_command: Option<&'static Spec>,
     /// The newest finished commands that the metrics do not have yet, and their count.
     uncounted: Option<(Finished, u64)>,
 }
@@ -21,7 +27,8 @@ pub(super) struct Pass {
 /// Commands that are equal in this are counted together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Finished {
-    pub(super) command: usize,
+    /// The index in the command table.
+    pub(super) command: Option<usize>,
     pub(super) result: CommandResult,
     pub(super) started: Monotonic,
 }
@@ -35,34 +42,48 @@ impl Session {
             .get_or_insert_with(|| self.context.port.clock.monotonic())
     }
 
+    /// The replicated settings; `None` while the feature version has no Redis requests.
+    pub(super) fn settings(&mut self) -> Option<Settings> {
+        self.pass.settings = self
+            .pass
+            .settings
+            .or_else(|| self.lane.replica().raft.redis_settings());
+        self.pass.settings
+    }
+
+    /// Updates what CLIENT LIST shows.
+    pub(super) fn update_details(&mut self) {
+        let last_command = self
+            .pass
+            .last_command
+            .take()
+            .map(|spec| (spec.name, self.now()));
+        let mut details = self.client.details();
+        details.last_command = last_command.or(details.last_command);
+        (details.database, details.version) = (self.database, self.version);
+        (details.queued, details.watched) = self.transaction.counts();
+    }
+
     /// Answers a GET without the lane, if no earlier command is in flight, the node is the only
     /// voter and the value is in memory. Otherwise, and on errors, it does nothing and returns `None`.
     pub(super) fn get_directly(
         &mut self,
-        command: usize,
+        spec: &'static Spec,
         arguments: RespArguments<'_>,
     ) -> Option<()> {
-        let is_next = self.slots.len() == 0 && !self.in_transaction && self.memory_use.may_serve();
-        let key = arguments
-            .get(1)
-            .filter(|_| is_next && arguments.len() == 2)?;
+        let is_next = self.slots.len() == 0 && self.memory_use.may_serve();
+        let key = arguments.get(1).filter(|_| is_next)?;
         let started = self.now();
         if self.pass.view.is_none() {
             self.pass.view = self.lane.replica().raft.view_alone();
         }
-        let Ok(CachedRecord::Hit(record)) = self.pass.view.as_ref()?.get_cached(self.database, key)
-        else {
-            return None;
-        };
+        let reply = cached_value(self.pass.view.as_ref()?, self.database, key)?;
         self.slots.skip();
-        let mut encoder = RespEncoder::new(&mut self.memory_use.output.bytes, self.version);
-        match record {
-            Some(record) => encoder.bulk(&record.value),
-            None => encoder.null(),
-        }
+        self.pass.last_command = Some(spec);
+        reply.encode_into(self.version, &mut self.memory_use.output.bytes);
         let result = CommandResult::Success;
         self.count(Finished {
-            command,
+            command: Some(spec.index),
             result,
             started,
         });
@@ -88,14 +109,24 @@ impl Session {
                 .clock
                 .monotonic()
                 .saturating_duration_since(finished.started);
+            let spec = finished.command.map(|index| &table::all()[index]);
+            if let Some(spec) = spec {
+                self.context
+                    .statistics
+                    .finished(spec, finished.result, elapsed, count);
+            }
             self.context
                 .metrics
-                .finished(finished.command, finished.result, elapsed, count);
+                .finished(label_of(spec), finished.result, elapsed, count);
         }
     }
 
     pub(super) fn end_pass(&mut self) {
         self.update_metrics();
+        if self.pass.now.is_some() {
+            self.update_details();
+        }
+        self.pass.settings = None;
         self.pass.now = None;
         self.pass.view = None;
     }

@@ -1,27 +1,24 @@
 //! Turns the results of commands into replies, metrics and slow log entries.
 
-use std::error::Error;
-
-use kelp_raft::{StateError, StateView};
-use kelp_wire::{RespEncoder, Status};
+use bytes::BytesMut;
+use kelp_redis::{Error, Reply, Result};
+use kelp_wire::RespEncoder;
 
 use super::pass::Finished;
 use super::{Mark, Session, Wait};
 use crate::observe::CommandResult;
 use crate::ports::connections::Answered;
 use crate::ports::connections::lane::RequestOutcome;
-use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::{self, Answer};
-use crate::ports::redis_port::commands::COMMANDS;
-use crate::ports::redis_port::read::{Access, ReadJob};
 use crate::replica::proposer::outbox::WriteOutcome;
-
-const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
 
 impl Session {
     /// Replies to all commands that the lane has completed.
     pub(super) fn reply_finished(&mut self) {
         while let Some((mark, completed)) = self.lane.next_outcome() {
+            if let RequestOutcome::Written(WriteOutcome::Done { reply, .. }) = &completed {
+                self.note_own_write(reply.revision);
+            }
             match (completed, mark.wait) {
                 (RequestOutcome::Written(outcome), Wait::Flush) => {
                     self.continue_flush(mark, &outcome);
@@ -32,11 +29,7 @@ impl Session {
                 (RequestOutcome::Written(outcome), Wait::Write(answer)) => {
                     self.written(mark, answer, &outcome);
                 }
-                (RequestOutcome::Served(result), Wait::Cursor) => self.continue_scan(mark, result),
-                (RequestOutcome::Served(result), Wait::Config) => {
-                    self.is_configuring = false;
-                    self.served(mark, result);
-                }
+                (RequestOutcome::Written(outcome), Wait::Request) => self.proposed(mark, outcome),
                 (RequestOutcome::Served(result), _) => self.served(mark, result),
                 (RequestOutcome::Refused(refusal), wait) => {
                     let text = answer::lane_text(refusal, &self.context.port);
@@ -46,94 +39,83 @@ impl Session {
                         _ => self.error(mark, &text),
                     }
                 }
-                (RequestOutcome::Written(_), Wait::Read | Wait::Cursor | Wait::Config) => {
+                (RequestOutcome::Written(_), Wait::Read | Wait::SecondRead) => {
                     unreachable!("a write waits for its outcome")
                 }
             }
         }
     }
 
-    fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
-        let result = self
-            .slots
-            .answer(mark.slot, &mut self.memory_use.output, |out| {
-                let encoder = &mut RespEncoder::new(out, mark.version);
-                Some(answer::write_outcome(
-                    encoder,
-                    answer,
-                    outcome,
-                    &self.context.port,
-                ))
-            });
-        self.finished(mark, result.unwrap_or(CommandResult::Refusal));
-    }
-
-    /// Answers from memory, or sends the read to the disk.
-    pub(super) fn serve(&mut self, mark: Mark, job: ReadJob, view: StateView) {
-        let mut failure = None;
-        let output = &mut self.memory_use.output;
-        let served = self.slots.answer(mark.slot, output, |out| {
-            let served = job.serve(&view, Access::Memory, out);
-            served.unwrap_or_else(|error| {
-                failure = Some(error);
-                None
-            })
+    pub(super) fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
+        self.append(mark, |out, context| {
+            answer::write_outcome(
+                &mut RespEncoder::new(out, mark.version),
+                answer,
+                outcome,
+                &context.port,
+            )
         });
-        match (served, failure) {
-            (Some(status), _) => self.finished(mark, result_of(status)),
-            (None, Some(error)) => self.served(mark, Err(error)),
-            (None, None) => self.lane.read_from_disk(mark, move |reply| {
-                let status = job.serve(&view, Access::Disk, reply)?;
-                Ok(status.expect("nothing is out of reach at the disk"))
-            }),
-        }
     }
 
-    fn served(&mut self, mark: Mark, result: Result<ServedRead, StateError>) {
-        match result {
-            Ok(ServedRead { status, reply }) => {
-                let output = &mut self.memory_use.output;
-                self.slots.answer_with(mark.slot, output, reply);
-                self.finished(mark, result_of(status));
-            }
-            Err(error) => {
-                let error: &(dyn Error + 'static) = &error;
-                tracing::error!(error, "a read failed in the storage engine");
-                self.error(mark, BROKEN_READ);
-            }
-        }
-    }
-
-    /// Replies with a success.
-    pub(super) fn reply(&mut self, mark: Mark, encode: impl FnOnce(&mut RespEncoder<'_>)) {
-        self.encode(mark, |encoder| {
-            encode(encoder);
+    /// Replies to a command that was executed.
+    pub(super) fn answer(&mut self, mark: Mark, result: Result<Reply>) {
+        self.append(mark, |out, _| {
+            result
+                .unwrap_or_else(Reply::from)
+                .encode_into(mark.version, out);
             CommandResult::Success
         });
     }
 
-    /// Replies to a command that was executed in part, or may have been.
-    pub(super) fn failure(&mut self, mark: Mark, text: &str) {
-        self.encode(mark, |encoder| {
-            encoder.error(text);
-            CommandResult::Failure
+    /// Like `answer`, with a short reply that is already encoded.
+    pub(super) fn answer_copy(&mut self, mark: Mark, reply: &[u8]) {
+        self.append(mark, |out, _| {
+            out.extend_from_slice(reply);
+            CommandResult::Success
         });
     }
 
+    /// Like `answer_copy`, for a reply that may be long.
+    pub(super) fn answer_encoded(&mut self, mark: Mark, reply: BytesMut) {
+        if reply.starts_with(b"-") {
+            return self.answer_copy(mark, &reply);
+        }
+        self.slots
+            .answer_with(mark.slot, &mut self.memory_use.output, reply);
+        self.finished(mark, CommandResult::Success);
+    }
+
     /// Replies to a command that was not executed.
-    pub(super) fn error(&mut self, mark: Mark, text: &str) {
-        self.encode(mark, |encoder| {
-            encoder.error(text);
+    pub(super) fn refuse(&mut self, mark: Mark, error: Error) {
+        self.append(mark, |out, _| {
+            Reply::from(error).encode_into(mark.version, out);
             CommandResult::Refusal
         });
     }
 
-    /// Replies with what `encode` appends.
-    fn encode(&mut self, mark: Mark, encode: impl FnOnce(&mut RespEncoder<'_>) -> CommandResult) {
-        let output = &mut self.memory_use.output;
-        let result = self.slots.answer(mark.slot, output, |out| {
-            Some(encode(&mut RespEncoder::new(out, mark.version)))
-        });
+    /// Like `refuse`, with the text.
+    pub(super) fn error(&mut self, mark: Mark, text: &str) {
+        self.refuse(mark, Error::new(text.to_owned()));
+    }
+
+    /// Replies with what `encode` appends. An error is never counted as a success.
+    fn append(
+        &mut self,
+        mark: Mark,
+        encode: impl FnOnce(&mut BytesMut, &super::RedisContext) -> CommandResult,
+    ) {
+        let result = self
+            .slots
+            .answer(mark.slot, &mut self.memory_use.output, |out| {
+                let start = out.len();
+                let result = encode(out, &self.context);
+                let is_error = self.context.statistics.count_error(&out[start..]);
+                Some(if is_error && result == CommandResult::Success {
+                    CommandResult::Failure
+                } else {
+                    result
+                })
+            });
         self.finished(mark, result.unwrap_or(CommandResult::Refusal));
     }
 
@@ -160,15 +142,16 @@ impl Session {
         };
         self.reply_clock.replied(self.slots.next_reply(), now);
         let elapsed = now.saturating_duration_since(mark.started);
-        let Mark {
-            command, started, ..
-        } = mark;
+        let Mark { spec, started, .. } = mark;
         self.count(Finished {
-            command,
+            command: spec.map(|spec| spec.index),
             result,
             started,
         });
-        let spec = COMMANDS.get(mark.command);
+        self.note_if_slow(&mark, elapsed);
+        if mark.slot == self.last_slot {
+            self.repeatable = None;
+        }
         let request = Answered {
             operation: spec.map_or("unknown", |spec| spec.name),
             status: match result {
@@ -177,17 +160,10 @@ impl Session {
             },
             bytes: mark.bytes,
             key: mark.key,
-            caller: &self.client.caller,
+            caller: &self.caller,
             took: elapsed,
             is_major: mark.is_major,
         };
         self.context.port.slow_log.note(request, now);
-    }
-}
-
-fn result_of(status: Status) -> CommandResult {
-    match status {
-        Status::Ok => CommandResult::Success,
-        _ => CommandResult::Failure,
     }
 }

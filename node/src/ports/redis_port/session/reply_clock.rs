@@ -9,7 +9,7 @@ use std::time::Duration;
 use kelp_seams::Monotonic;
 
 /// Checked every 50 ms, so replies come within 2.5 s.
-pub(super) const REPLY_TIME_MAX: Duration = Duration::from_millis(2_400);
+pub(crate) const REPLY_TIME_MAX: Duration = Duration::from_millis(2_400);
 
 /// Timeout for each chunk of a command that takes several log entries.
 pub(super) const PIECE_TIME_MAX: Duration = Duration::from_secs(10);

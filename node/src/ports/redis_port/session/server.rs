@@ -1,122 +1,195 @@
-//! Server commands: COMMAND and INFO.
+//! The commands that the node executes: those with `Handler::Node`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kelp_wire::{RespArguments, RespEncoder, Status};
+use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kelp_raft::SyncMode;
+use kelp_redis::arguments::integer;
+use kelp_redis::table::Spec;
+use kelp_redis::{Error, Reply, Result};
 
-use super::{Mark, Session};
-use crate::ports::redis_port::commands::{self, COMMANDS, Spec};
-use crate::ports::redis_port::info::{Report, Sections};
-
-const COMMAND_HELP: &[&str] = &[
-    "COMMAND <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "(no subcommand)",
-    "    Return details about all commands.",
-    "COUNT",
-    "    Return the number of commands.",
-    "DOCS [<command-name> ...]",
-    "    Return what commands do.",
-    "INFO [<command-name> ...]",
-    "    Return details about commands.",
-    "LIST",
-    "    Return the names of all commands.",
-    "HELP",
-    "    Print this help.",
-];
+use super::greetings::auth;
+use super::{Client, Mark, RedisContext, Session};
+use crate::observe::logs::AUDIT_TARGET;
+use crate::ports::redis_port::info::{REDIS_VERSION, human};
+use crate::ports::redis_port::peers::bytes_of;
 
 impl Session {
-    pub(super) fn command_command(&mut self, mark: Mark, arguments: RespArguments<'_>) {
-        let lower = arguments.get(1).map(<[u8]>::to_ascii_lowercase);
-        match (lower.as_deref(), arguments.len()) {
-            (None, _) | (Some(b"info"), 2) => self.reply(mark, |encoder| {
-                encoder.array(COMMANDS.len());
-                for spec in COMMANDS {
-                    describe(spec, encoder);
-                }
-            }),
-            (Some(b"info"), count) => self.reply(mark, |encoder| {
-                encoder.array(count - 2);
-                for name in arguments.from(2) {
-                    match commands::find(name) {
-                        Some((_, spec)) => describe(spec, encoder),
-                        None => encoder.null(),
-                    }
-                }
-            }),
-            (Some(b"count"), 2) => self.reply(mark, |encoder| encoder.count(COMMANDS.len())),
-            (Some(b"list"), 2) => self.reply(mark, |encoder| {
-                encoder.array(COMMANDS.len());
-                for spec in COMMANDS {
-                    encoder.bulk(spec.name.as_bytes());
-                }
-            }),
-            (Some(b"docs"), _) => self.reply(mark, |encoder| {
-                let named = arguments
-                    .from(2)
-                    .filter_map(|name| commands::find(name).map(|(_, spec)| spec));
-                let specs: Vec<_> = if arguments.len() == 2 {
-                    COMMANDS.iter().collect()
-                } else {
-                    named.collect()
-                };
-                encoder.map(specs.len());
-                for spec in specs {
-                    document(spec, encoder);
-                }
-            }),
-            (Some(b"help"), 2) => self.help(mark, COMMAND_HELP),
-            _ => self.unknown_subcommand(mark, "COMMAND", arguments),
-        }
-    }
-
-    /// INFO [section ...]. Uses only local state, so it works without a leader.
-    pub(super) fn info(&mut self, mark: Mark, arguments: RespArguments<'_>) {
-        let names: Vec<_> = arguments.from(1).collect();
-        let sections = Sections::new(&names);
+    /// Changes the connection now, and returns the rest of the work with the encoded reply. All
+    /// earlier commands are answered.
+    pub(super) fn node_command(
+        &mut self,
+        mark: Mark,
+        spec: &'static Spec,
+        arguments: Vec<Bytes>,
+    ) -> BoxFuture<'static, BytesMut> {
         self.update_metrics();
-        let report = Report::new(&self.context, mark.started);
-        if !sections.need_the_state() {
-            let text = report.text(&sections, &[]);
-            return self.reply(mark, |encoder| encoder.verbatim(&text));
+        self.update_details();
+        let result = match spec.name.split_once('|').unwrap_or((spec.name, "")) {
+            ("hello", _) => self.hello(&arguments[1..]),
+            ("auth", _) => auth(&arguments[1..]),
+            ("unwatch", _) => Ok(Reply::ok()),
+            ("quit", _) => {
+                self.client.quit();
+                Ok(Reply::ok())
+            }
+            ("reset", _) => {
+                self.send_messages_first();
+                self.reset();
+                self.slots.set_silent(mark.slot, false);
+                Ok(Reply::simple("RESET"))
+            }
+            ("monitor", _) => {
+                self.set_monitor(true);
+                Ok(Reply::ok())
+            }
+            ("client", name)
+                if !matches!(name, "list" | "kill" | "unblock" | "pause" | "unpause") =>
+            {
+                self.client_command(mark, name, &arguments[2..])
+            }
+            (name, _) if name.ends_with("subscribe") => {
+                match self.change_subscriptions(name, &arguments[1..]) {
+                    Ok(replies) => {
+                        self.slots.set_silent(mark.slot, false);
+                        return std::future::ready(replies).boxed();
+                    }
+                    Err(error) => Err(error),
+                }
+            }
+            _ => {
+                let (context, client, by, version) = (
+                    Arc::clone(&self.context),
+                    Arc::clone(&self.client),
+                    self.caller.to_string(),
+                    self.version,
+                );
+                return async move {
+                    about_server(&context, (&client, &by), spec.name, &arguments)
+                        .await
+                        .unwrap_or_else(Reply::from)
+                        .encode(version)
+                }
+                .boxed();
+            }
+        };
+        std::future::ready(result.unwrap_or_else(Reply::from).encode(self.version)).boxed()
+    }
+}
+
+async fn about_server(
+    context: &RedisContext,
+    (client, by): (&Client, &str),
+    command: &str,
+    arguments: &[Bytes],
+) -> Result<Reply> {
+    let rest = arguments.get(2..).unwrap_or_default();
+    Ok(match command {
+        "info" => context.info(&arguments[1..]).await?,
+        "config|get" => context.config_get(rest).await?,
+        "config|set" => context.config_set(by, rest).await?,
+        "config|resetstat" => {
+            context.statistics.reset();
+            Reply::ok()
         }
-        let view = self.context.port.ranges.first().raft.state().view();
-        let context = Arc::clone(&self.context);
-        self.lane.read_from_disk(mark, move |out| {
-            let sizes = context.sizes(&view)?;
-            let text = report.text(&sections, &sizes);
-            RespEncoder::new(out, mark.version).verbatim(&text);
-            Ok(Status::Ok)
-        });
-    }
+        "lastsave" => Reply::count(context.port.clock.wall().get() / 1_000),
+        "latency|histogram" => context.statistics.histograms(rest),
+        "lolwut" => Reply::text(format!(
+            "Kelp {}, for clients of Redis ver. {REDIS_VERSION}\n",
+            env!("CARGO_PKG_VERSION")
+        )),
+        "memory|doctor" => {
+            let [memtables, clients, data] = context.memory_use().map(|bytes| human(bytes as u64));
+            Reply::text(format!(
+                "This node stores {data}. In memory it holds {memtables} of recent writes and {clients} for clients.\n"
+            ))
+        }
+        "memory|stats" => Reply::fields(
+            ["memtables.bytes", "clients.normal", "dataset.bytes"]
+                .into_iter()
+                .zip(context.memory_use().map(Reply::count)),
+        ),
+        "module|list" => Reply::Array(Vec::new()),
+        "role" => Reply::Array(vec![
+            Reply::bulk("master"),
+            Reply::Integer(0),
+            Reply::Array(Vec::new()),
+        ]),
+        "wait" | "waitaof" => copies(context, &arguments[1..])?,
+        _ if command.starts_with("slowlog|") || command.starts_with("latency|") => {
+            context.slow_commands.answer(command, rest)?
+        }
+        _ => {
+            let answers = context.ask_all(client.id, arguments).await?;
+            if matches!(command, "client|kill" | "client|pause") {
+                tracing::info!(target: AUDIT_TARGET, %by, command, "a client stops other clients");
+            }
+            merge(client, command, rest, &answers)?
+        }
+    })
 }
 
-/// One element of COMMAND. ACL categories, tips, key specifications and subcommands are empty.
-fn describe(spec: &Spec, encoder: &mut RespEncoder<'_>) {
-    encoder.array(10);
-    encoder.bulk(spec.name.as_bytes());
-    encoder.integer(spec.arity);
-    encoder.set(spec.flags.len());
-    for flag in spec.flags {
-        encoder.simple(flag);
+/// WAIT and WAITAOF: an acknowledged write is already on a majority.
+fn copies(context: &RedisContext, numbers: &[Bytes]) -> Result<Reply> {
+    if numbers.iter().try_fold(0, |_, number| integer(number))? < 0 {
+        return Err(Error::of("ERR timeout is negative"));
     }
-    encoder.integer(spec.keys.first);
-    encoder.integer(spec.keys.last);
-    encoder.integer(spec.keys.step);
-    encoder.set(0);
-    for _ in 0..3 {
-        encoder.array(0);
-    }
+    let raft = &context.replica().raft;
+    let others = Reply::count(
+        raft.status()
+            .members
+            .values()
+            .filter(|member| member.voter)
+            .count()
+            / 2,
+    );
+    Ok(if numbers.len() == 2 {
+        others
+    } else {
+        Reply::Array(vec![
+            Reply::count(raft.sync_mode() == SyncMode::Always),
+            others,
+        ])
+    })
 }
 
-fn document(spec: &Spec, encoder: &mut RespEncoder<'_>) {
-    encoder.bulk(spec.name.as_bytes());
-    encoder.map(3);
-    for (key, value) in [
-        ("summary", spec.summary),
-        ("since", spec.since),
-        ("group", spec.group),
-    ] {
-        encoder.bulk(key.as_bytes());
-        encoder.bulk(value.as_bytes());
+/// Makes one reply of the joined answers of all nodes.
+fn merge(client: &Client, command: &str, arguments: &[Bytes], answers: &[Reply]) -> Result<Reply> {
+    let texts = answers.iter().filter_map(bytes_of);
+    if command == "client|kill" && answers.contains(&Reply::count(client.id)) {
+        client.quit();
     }
+    Ok(match command {
+        "client|list" => Reply::text(texts.collect::<Vec<_>>().concat()),
+        "client|kill" if arguments.len() == 1 => answers
+            .first()
+            .map(|_| Reply::ok())
+            .ok_or(Error::of("ERR No such client"))?,
+        "client|kill" | "client|unblock" => Reply::count(answers.len()),
+        "pubsub|channels" | "pubsub|shardchannels" => Reply::bulks(texts.collect::<BTreeSet<_>>()),
+        "pubsub|numpat" => Reply::count(texts.collect::<BTreeSet<_>>().len()),
+        "pubsub|numsub" | "pubsub|shardnumsub" => Reply::Array(
+            arguments
+                .iter()
+                .enumerate()
+                .flat_map(|(at, name)| {
+                    let counts = answers.iter().skip(at).step_by(arguments.len());
+                    let sum = counts
+                        .map(|count| {
+                            if let Reply::Integer(count) = count {
+                                *count
+                            } else {
+                                0
+                            }
+                        })
+                        .fold(0, i64::saturating_add);
+                    [Reply::Bulk(name.clone()), Reply::Integer(sum)]
+                })
+                .collect(),
+        ),
+        _ => Reply::ok(),
+    })
 }

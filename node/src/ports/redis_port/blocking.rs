@@ -1,0 +1,166 @@
+//! Blocking commands. The node keeps the waiters; the log sees only commands that saw an element.
+//!
+//! ```text
+//! read -> something there, no earlier waiter: propose -> lost to another node: read again
+//!      -> otherwise: queue -> a key changes -> dispatcher
+//! ```
+//!
+//! The dispatcher runs a key's waiters on a view, oldest first, each seeing the pops before it. It
+//! proposes those that got something. One that comes back empty keeps its place.
+
+mod put_back;
+mod queues;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use kelp_raft::{StateError, StateView};
+use kelp_redis::{Error, Reply, Result};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::RedisContext;
+use super::clients::{Client, Interrupt};
+use super::execute::{Call, Executed};
+use super::registry::WAIT_MAX;
+use super::session::REPLY_TIME_MAX;
+use super::watches::Key;
+pub(super) use put_back::PutBack;
+pub(super) use queues::WaitQueues;
+use queues::Waiter;
+
+impl RedisContext {
+    /// Runs a blocking command. Returns `None` if `interrupt` is dropped before it takes anything.
+    pub(super) async fn block(
+        &self,
+        client: &Client,
+        call: &Arc<Call>,
+        interrupt: oneshot::Receiver<Interrupt>,
+    ) -> Result<Option<Executed>> {
+        let (queues, started) = (&self.registry().waiting, Instant::now());
+        // Pops of lists and sorted sets block on an empty state, which shows what they wait for.
+        let on_empty = call.without_state()?;
+        let (blocked, timed_out) = loop {
+            let outcome = self.trial(call).await?;
+            let has_earlier = on_empty
+                .blocked
+                .as_ref()
+                .filter(|blocked| queues.has_waiters(call.database, &blocked.keys));
+            if let Some(blocked) = has_earlier.filter(|_| outcome.needs_log) {
+                break (blocked.clone(), None);
+            }
+            if outcome.needs_log {
+                let executed = self.propose(call).await?;
+                if !executed.is_blocked {
+                    return Ok(Some(executed));
+                }
+            }
+            match outcome.blocked {
+                Some(blocked) => break (blocked, Some(outcome.reply)),
+                None if outcome.needs_log => {}
+                None => return Ok(Some(call.answered(&outcome.reply))),
+            }
+        };
+        let end = started + blocked.timeout.unwrap_or(WAIT_MAX).min(WAIT_MAX);
+        let (id, mut served) = queues.join(call, blocked);
+        client.details().is_blocked = true;
+        let ending = tokio::select! {
+            biased;
+            Ok(result) = &mut served => return result.map(Some),
+            ending = interrupt => ending.ok(),
+            () = tokio::time::sleep_until(end) => Some(Interrupt::Timeout),
+        };
+        queues.leave(id);
+        match (served.await, ending, timed_out) {
+            (Ok(result), ..) => result.map(Some),
+            (_, None, _) => Ok(None),
+            (_, Some(Interrupt::Error), _) => {
+                Err(Error::of("UNBLOCKED client unblocked via CLIENT UNBLOCK"))
+            }
+            (.., Some(reply)) => Ok(Some(call.answered(&reply))),
+            // It never saw the keys empty, so it may not say that they were.
+            (.., None) => self.execute(call).await.map(Some),
+        }
+    }
+}
+
+/// Serves the waiters of changed keys, until the port closes.
+pub(super) async fn dispatch(context: Arc<RedisContext>) {
+    let (queues, raft) = (&context.registry().waiting, &context.replica().raft);
+    loop {
+        let changed = queues.next_changed().await;
+        let all: Vec<_> = changed
+            .iter()
+            .flat_map(|(_, waiters)| waiters)
+            .map(|waiter| waiter.id)
+            .collect();
+        let (view, seed) = (raft.state().view(), context.next_seed());
+        let admitted = context
+            .on_disk(move || admit(&view, seed, changed))
+            .await
+            .unwrap_or_else(|error| {
+                for id in all {
+                    queues.release(id, Some(Err(error.clone())));
+                }
+                Vec::new()
+            });
+        let context = &context;
+        let serve = |(waiter, reply): (Arc<Waiter>, Option<Reply>)| async move {
+            // If it takes nothing, the next waiter may.
+            queues.wake(&waiter);
+            queues.claim(waiter.id).then_some(())?;
+            let result = match reply {
+                Some(reply) => Ok(waiter.call.answered(&reply)),
+                None => context.propose(&waiter.call).await,
+            };
+            let (position, is_blocked) = result
+                .as_ref()
+                .map_or((None, false), |done| (done.position, done.is_blocked));
+            queues.release(waiter.id, (!is_blocked).then_some(result));
+            position
+        };
+        if let Some((last, _)) = join_all(admitted.into_iter().map(serve))
+            .await
+            .into_iter()
+            .flatten()
+            .max()
+        {
+            // A view without these pops would only cause more pops that come back empty.
+            let _applied_or_late = raft.wait_applied(last, REPLY_TIME_MAX).await;
+        }
+    }
+}
+
+/// A waiter that would not block, with its reply if it needs no write.
+type Admitted = (Arc<Waiter>, Option<Reply>);
+
+fn admit(
+    view: &StateView,
+    seed: u64,
+    changed: Vec<(Key, Vec<Arc<Waiter>>)>,
+) -> std::result::Result<Vec<Admitted>, StateError> {
+    let mut view = view.redis(seed)?;
+    let (mut admitted, mut tried, mut has_written) = (Vec::new(), BTreeSet::new(), false);
+    for ((database, key), waiters) in changed {
+        let mut found = view.lookup(database, &key)?;
+        for waiter in waiters {
+            let has_type = found
+                .as_ref()
+                .is_some_and(|value| value.kind == waiter.blocked.kind);
+            if !(has_type || waiter.blocked.wakes_on_removal) || !tried.insert(waiter.id) {
+                continue;
+            }
+            let outcome = view.execute(database, &waiter.call.request)?;
+            has_written |= outcome.needs_log;
+            if outcome.blocked.is_none() {
+                // An error may follow from a write that only this view has.
+                let needs_log =
+                    outcome.needs_log || (has_written && matches!(outcome.reply, Reply::Error(_)));
+                admitted.push((waiter, (!needs_log).then_some(outcome.reply)));
+                found = view.lookup(database, &key)?;
+            }
+        }
+    }
+    Ok(admitted)
+}

@@ -1,0 +1,235 @@
+//! The connections of this node, as other tasks see them: their details and their inboxes.
+
+mod listing;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+use kelp_raft::Revision;
+use kelp_redis::Reply;
+use kelp_seams::Monotonic;
+use kelp_wire::RespVersion;
+use tokio::sync::oneshot;
+
+use crate::base::lock::lock;
+use crate::ports::connections::mailbox::{Completion, Mailbox};
+
+/// A client with this many bytes of unsent messages is closed, as in Redis.
+const INBOX_BYTES_MAX: usize = 32 << 20;
+/// While all inboxes together hold more than this, the limit of each is `CROWDED_BYTES_MAX`.
+const NODE_BYTES_MAX: usize = 512 << 20;
+const CROWDED_BYTES_MAX: usize = 256 << 10;
+/// The memory of a queued message besides its content.
+const MESSAGE_OVERHEAD_BYTES: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Clients {
+    by_id: Mutex<BTreeMap<u64, Arc<Client>>>,
+    inbox_bytes: Arc<AtomicUsize>,
+    pub(super) monitor_count: AtomicUsize,
+}
+
+pub(super) struct Client {
+    pub(super) id: u64,
+    address: SocketAddr,
+    listener: SocketAddr,
+    since: Monotonic,
+    mailbox: Arc<Mailbox>,
+    is_killed: AtomicBool,
+    is_quitting: AtomicBool,
+    details: Mutex<Details>,
+    /// The messages with their sizes, and the sum of those.
+    inbox: Mutex<(VecDeque<(Delivery, usize)>, usize)>,
+    node_inbox_bytes: Arc<AtomicUsize>,
+}
+
+/// What CLIENT LIST shows.
+#[derive(Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a letter in the listing"
+)]
+pub(super) struct Details {
+    pub(super) name: String,
+    pub(super) library: String,
+    pub(super) library_version: String,
+    pub(super) database: u8,
+    pub(super) version: RespVersion,
+    pub(super) last_command: Option<(&'static str, Monotonic)>,
+    /// Channels, patterns and shard channels.
+    pub(super) subscriptions: [usize; 3],
+    pub(super) watched: usize,
+    pub(super) queued: Option<usize>,
+    /// Set while it tracks keys; 0 if it receives the invalidations itself.
+    pub(super) redirect: Option<u64>,
+    pub(super) is_blocked: bool,
+    pub(super) is_monitor: bool,
+    pub(super) no_evict: bool,
+    pub(super) no_touch: bool,
+    /// Ends its blocking command.
+    pub(super) interrupt: Option<oneshot::Sender<Interrupt>>,
+}
+
+/// How a blocking command ends early. Dropping the sender closes the connection instead.
+pub(super) enum Interrupt {
+    Timeout,
+    Error,
+}
+
+/// Output that answers no command.
+pub(super) enum Delivery {
+    Message(Arc<Reply>),
+    /// These tracked keys, or all, have changed at this revision.
+    Invalidation(Option<Vec<Bytes>>, Revision),
+    /// The keys of an invalidation that another connection has redirected.
+    Redirected(Reply),
+}
+
+impl Details {
+    pub(super) fn is_subscriber(&self) -> bool {
+        self.subscriptions != [0; 3]
+    }
+}
+
+impl Clients {
+    pub(super) fn add(
+        &self,
+        id: u64,
+        (address, listener): (SocketAddr, SocketAddr),
+        since: Monotonic,
+        mailbox: Arc<Mailbox>,
+    ) -> Arc<Client> {
+        let client = Arc::new(Client {
+            id,
+            address,
+            listener,
+            since,
+            mailbox,
+            is_killed: AtomicBool::new(false),
+            is_quitting: AtomicBool::new(false),
+            details: Mutex::default(),
+            inbox: Mutex::default(),
+            node_inbox_bytes: Arc::clone(&self.inbox_bytes),
+        });
+        lock(&self.by_id).insert(id, Arc::clone(&client));
+        client
+    }
+
+    pub(super) fn remove(&self, id: u64) {
+        lock(&self.by_id).remove(&id);
+    }
+
+    pub(super) fn get(&self, id: u64) -> Option<Arc<Client>> {
+        lock(&self.by_id)
+            .get(&id)
+            .filter(|client| !client.is_killed())
+            .cloned()
+    }
+
+    pub(super) fn select(&self, matches: impl Fn(&Client, &Details) -> bool) -> Vec<Arc<Client>> {
+        let all = lock(&self.by_id);
+        all.values()
+            .filter(|client| !client.is_killed() && matches(client, &client.details()))
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn kill_where(&self, matches: impl Fn(&Client, &Details) -> bool) -> usize {
+        let selected = self.select(matches);
+        for client in &selected {
+            client.kill();
+        }
+        selected.len()
+    }
+}
+
+impl Client {
+    pub(super) fn details(&self) -> MutexGuard<'_, Details> {
+        lock(&self.details)
+    }
+
+    pub(super) fn wake(&self) {
+        self.mailbox.post(Completion::Wake);
+    }
+
+    /// Ends the input. The connection closes after its pending replies.
+    pub(super) fn quit(&self) {
+        self.is_quitting.store(true, Ordering::Release);
+    }
+
+    pub(super) fn is_quitting(&self) -> bool {
+        self.is_quitting.load(Ordering::Acquire)
+    }
+
+    /// Closes the connection now.
+    pub(super) fn kill(&self) {
+        self.quit();
+        self.is_killed.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    pub(super) fn is_killed(&self) -> bool {
+        self.is_killed.load(Ordering::Acquire)
+    }
+
+    /// Queues a message, or closes a client that reads too slowly.
+    pub(super) fn deliver(&self, delivery: Delivery) {
+        let bytes = MESSAGE_OVERHEAD_BYTES
+            + match &delivery {
+                Delivery::Message(reply) => reply.bytes(),
+                Delivery::Redirected(reply) => reply.bytes(),
+                Delivery::Invalidation(keys, _) => keys
+                    .iter()
+                    .flatten()
+                    .map(|key| size_of::<Bytes>() + key.len())
+                    .sum(),
+            };
+        let (queue, queued_bytes) = &mut *lock(&self.inbox);
+        if self.is_killed() {
+            return;
+        }
+        let is_crowded = self.node_inbox_bytes.load(Ordering::Relaxed) > NODE_BYTES_MAX;
+        if *queued_bytes
+            > if is_crowded {
+                CROWDED_BYTES_MAX
+            } else {
+                INBOX_BYTES_MAX
+            }
+        {
+            return self.kill_as_slow();
+        }
+        *queued_bytes += bytes;
+        self.node_inbox_bytes.fetch_add(bytes, Ordering::Relaxed);
+        queue.push_back((delivery, bytes));
+        if queue.len() == 1 {
+            self.wake();
+        }
+    }
+
+    pub(super) fn kill_as_slow(&self) {
+        tracing::warn!(address = %self.address, "closing a Redis client that reads its messages too slowly");
+        self.kill();
+    }
+
+    pub(super) fn inbox_bytes(&self) -> usize {
+        lock(&self.inbox).1
+    }
+
+    pub(super) fn next_delivery(&self) -> Option<Delivery> {
+        let (queue, queued_bytes) = &mut *lock(&self.inbox);
+        let (delivery, bytes) = queue.pop_front()?;
+        *queued_bytes -= bytes;
+        self.node_inbox_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        Some(delivery)
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        self.node_inbox_bytes
+            .fetch_sub(self.inbox_bytes(), Ordering::Relaxed);
+    }
+}

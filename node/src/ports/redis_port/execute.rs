@@ -1,0 +1,281 @@
+//! Linearizable reads and writes for commands that take several steps.
+//!
+//! These functions do not order requests: the session runs them when nothing else of its connection
+//! is in flight.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::{
+    COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, CommandReply, LogIndex, Operation, REDIS_FEATURES,
+    ReplyStatus, Revision, StateError, StateView,
+};
+use kelp_redis::{
+    Context, Environment, Error, MemoryStore, Outcome, Overlay, Reply, Request, Result,
+};
+
+use super::RedisContext;
+use super::answer::{BROKEN_READ, lane_text, outcome_text, refusal_text};
+use super::session::REPLY_TIME_MAX;
+use crate::base::lock::lock;
+use crate::ports::connections::connection::start_round;
+use crate::ports::connections::lane::LaneRefusal;
+use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
+use crate::replica::proposer::own_write;
+
+/// The largest encoded request.
+pub(super) const REQUEST_BYTES_MAX: usize = COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES_MAX;
+
+/// The pause before a write that was not executed is sent again: about one commit.
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
+
+/// A request with its database.
+#[derive(Clone)]
+pub(super) struct Call {
+    pub(super) database: u8,
+    pub(super) request: Request,
+}
+
+/// An encoded reply, from the log or from a view.
+pub(super) struct Executed {
+    pub(super) reply: Bytes,
+    pub(super) is_blocked: bool,
+    /// Set if it went through the log.
+    pub(super) position: Option<(LogIndex, Revision)>,
+}
+
+impl Call {
+    /// The body of the log command, and the time that it may take.
+    pub(super) fn encode(&self) -> Result<(Bytes, Duration)> {
+        let body = self.request.encode();
+        if body.len() > REQUEST_BYTES_MAX {
+            return Err(request_too_large());
+        }
+        let arguments: usize = self.request.commands.iter().map(Vec::len).sum();
+        let seconds = (body.len() >> 20) + arguments / 4_000;
+        Ok((body, REPLY_TIME_MAX + Duration::from_secs(seconds as u64)))
+    }
+
+    /// Runs it on an empty state.
+    pub(super) fn without_state(&self) -> Result<Outcome> {
+        Context::new(
+            &MemoryStore::default(),
+            &mut Overlay::default(),
+            Environment::new(1, 1),
+            self.database,
+        )
+        .execute(&self.request)
+    }
+
+    /// A reply that did not come from the log.
+    pub(super) fn answered(&self, reply: &Reply) -> Executed {
+        Executed {
+            reply: reply.encode(self.request.version).freeze(),
+            is_blocked: false,
+            position: None,
+        }
+    }
+}
+
+impl RedisContext {
+    /// A view with all writes that were acknowledged before this call.
+    pub(super) async fn view(&self) -> Result<StateView> {
+        let replica = self.replica();
+        if let Some(view) = replica.raft.view_alone() {
+            return Ok(view);
+        }
+        let rounds = async {
+            loop {
+                match start_round(replica).await {
+                    Ok(view) => return Ok(view),
+                    Err(_) if replica.leadership.is_lost() => return Err(LaneRefusal::Leaderless),
+                    Err(_) => {}
+                }
+            }
+        };
+        let view = tokio::time::timeout(REPLY_TIME_MAX, rounds)
+            .await
+            .unwrap_or(Err(LaneRefusal::LateRead));
+        view.map_err(|refusal| Error::new(lane_text(refusal, &self.port)))
+    }
+
+    /// Waits until the registry and the settings reflect all writes acknowledged before this call.
+    pub(super) async fn catch_up(&self) -> Result<()> {
+        let view = self.view().await?;
+        let applied = self
+            .on_disk(move || view.applied())
+            .await?
+            .unwrap_or(LogIndex::new(0));
+        let waited = self
+            .replica()
+            .raft
+            .wait_applied(applied, REPLY_TIME_MAX)
+            .await;
+        waited.map_err(|_| Error::new(lane_text(LaneRefusal::LateRead, &self.port)))
+    }
+
+    /// Runs a read on a thread that may block.
+    pub(super) async fn on_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> std::result::Result<T, StateError> + Send + 'static,
+    ) -> Result<T> {
+        let result = kelp_seams::blocking(&*self.port.executor, read).await;
+        result
+            .map_err(|_| Error::new(lane_text(LaneRefusal::Stopping, &self.port)))?
+            .map_err(|error| {
+                tracing::error!(
+                    error = &error as &dyn std::error::Error,
+                    "a read failed in the storage engine"
+                );
+                Error::of(BROKEN_READ)
+            })
+    }
+
+    /// Runs a request on a view and drops its writes.
+    pub(super) async fn trial(&self, call: &Arc<Call>) -> Result<Outcome> {
+        let (view, seed, call) = (self.view().await?, self.next_seed(), Arc::clone(call));
+        self.on_disk(move || {
+            view.redis(seed)?
+                .for_trials()
+                .execute(call.database, &call.request)
+        })
+        .await
+    }
+
+    /// Answers from a view if the request writes nothing there, and otherwise through the log.
+    pub(super) async fn execute(&self, call: &Arc<Call>) -> Result<Executed> {
+        let outcome = self.trial(call).await?;
+        if outcome.has_changed_data {
+            self.writing_scripts.add(call);
+        }
+        if outcome.needs_log || outcome.saw_overdue {
+            self.propose(call).await
+        } else {
+            Ok(call.answered(&outcome.reply))
+        }
+    }
+
+    /// Executes a request through the log. Calls that are first polled in order are queued in order.
+    pub(super) async fn propose(&self, call: &Call) -> Result<Executed> {
+        let replica = self.replica();
+        if replica.raft.redis_settings().is_none()
+            && !replica.raft.wait_for_redis(REPLY_TIME_MAX).await
+        {
+            return Err(Error::new(format!(
+                "TRYAGAIN this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
+            )));
+        }
+        let (request, time_max) = call.encode()?;
+        let (command, end) = (
+            Operation::Redis { request }.command(call.database),
+            replica.clock.monotonic() + time_max,
+        );
+        loop {
+            let left = end.saturating_duration_since(replica.clock.monotonic());
+            match own_write::execute(&replica.proposer, &*replica.clock, &command, left).await {
+                WriteOutcome::NotExecuted(Refusal::Overloaded)
+                | WriteOutcome::Done {
+                    reply:
+                        CommandReply {
+                            status: ReplyStatus::TryAgain,
+                            ..
+                        },
+                    ..
+                } if left > RETRY_PAUSE => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                outcome => return self.executed(outcome).await,
+            }
+        }
+    }
+
+    /// The reply to a Redis request in the log. It is ready at once unless it is large.
+    pub(super) async fn executed(&self, outcome: WriteOutcome) -> Result<Executed> {
+        let unknown = || Error::new(outcome_text(&outcome, &self.port));
+        let WriteOutcome::Done { reply, index } = &outcome else {
+            return Err(unknown());
+        };
+        if reply.value.is_empty() {
+            return Err(refusal_text(reply).map_or_else(unknown, Error::new));
+        }
+        Ok(Executed {
+            reply: self
+                .replica()
+                .raft
+                .whole_reply(reply, *index)
+                .await
+                .ok_or_else(unknown)?,
+            is_blocked: reply.status == ReplyStatus::NotFound,
+            position: Some((*index, reply.revision)),
+        })
+    }
+
+    /// Moves the replicated clock to now with a command that changes nothing.
+    pub(super) async fn advance_clock(&self) {
+        self.replica()
+            .execute(&Operation::RaiseFeatures { version: 1 }, REPLY_TIME_MAX)
+            .await;
+    }
+
+    /// Copies a collection that is over the budget in steps. Returns `None` for other commands.
+    pub(super) async fn stage(&self, call: &Call) -> Result<Option<Executed>> {
+        if call.request.is_transaction {
+            return Ok(None);
+        }
+        let mut step = call.clone();
+        step.request.commands[0].splice(..0, [Bytes::from("kelp.stage"), Bytes::new()]);
+        loop {
+            let executed = self.propose(&step).await?;
+            match Reply::decode(&mut executed.reply.clone()) {
+                Some(Reply::Null) => return Ok(None),
+                Some(Reply::Push(state) | Reply::Array(state)) => {
+                    step.request.commands[0][1] = state
+                        .first()
+                        .and_then(super::peers::bytes_of)
+                        .ok_or(Error::Corrupt("staging reply"))?;
+                }
+                _ => return Ok(Some(executed)),
+            }
+        }
+    }
+}
+
+/// Hashes of the scripts and functions that were seen to write. They skip the trial on a view.
+#[derive(Default)]
+pub(super) struct WritingScripts(Mutex<BTreeSet<u64>>);
+
+impl WritingScripts {
+    /// Ten times the EVAL sources in the state. Beyond it, all are tried once more.
+    const COUNT_MAX: usize = 10_000;
+
+    pub(super) fn contains(&self, call: &Call) -> bool {
+        lock(&self.0).contains(&Self::hash(call))
+    }
+
+    fn add(&self, call: &Call) {
+        let mut known = lock(&self.0);
+        if known.len() >= Self::COUNT_MAX {
+            known.clear();
+        }
+        known.insert(Self::hash(call));
+    }
+
+    fn hash(call: &Call) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        call.request
+            .commands
+            .first()
+            .and_then(|command| command.get(..2))
+            .hash(&mut hasher);
+        hasher.finish()
+    }
+}
+
+pub(super) fn request_too_large() -> Error {
+    Error::new(format!(
+        "ERR the keys and values are over {REQUEST_BYTES_MAX} bytes together"
+    ))
+}

@@ -1,0 +1,275 @@
+//! CONFIG GET and CONFIG SET.
+//!
+//! A parameter is replicated (`kelp_redis::Settings`), local to this node until it restarts, or
+//! fixed. Setting a fixed one succeeds only with the value that it has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use bytes::Bytes;
+use kelp_raft::{SyncMode, SyncModeError, VALUE_BYTES_MAX};
+use kelp_redis::arguments::{integer, is, keyword, shown};
+use kelp_redis::settings::refusal;
+use kelp_redis::{DATABASE_COUNT, Error, Glob, Reply, Request, Result, Settings};
+use kelp_wire::RespVersion;
+
+use super::RedisContext;
+use super::execute::Call;
+use crate::base::lock::lock;
+use crate::observe::logs::AUDIT_TARGET;
+
+/// More than there are parameters.
+const PATTERN_COUNT_MAX: usize = 128;
+
+/// The default of `slowlog-log-slower-than`, which is also the threshold of `kelp slowlog`.
+pub(super) const SLOW_MICROS: i64 = 100_000;
+
+/// An index into `NUMBERS`.
+#[derive(Clone, Copy)]
+pub(super) enum Local {
+    SlowMicros,
+    SlowCountMax,
+    SpikeMillis,
+    TrackedKeysMax,
+}
+
+/// Name, default, lowest and highest value. A slow log entry has up to 6 KiB.
+const NUMBERS: [(&str, i64, i64, i64); 4] = [
+    ("slowlog-log-slower-than", SLOW_MICROS, -1, i64::MAX),
+    ("slowlog-max-len", 128, 0, 10_000),
+    ("latency-monitor-threshold", 0, 0, i64::MAX),
+    ("tracking-table-max-keys", 1_000_000, 0, i64::MAX),
+];
+
+/// Parameters that only tune Redis' memory layout or scheduling, with their defaults. Setup scripts
+/// set them, so they are remembered; they have no effect. `ziplist` is an old name of `listpack`.
+const TUNING: [(&str, &str); 25] = [
+    ("activerehashing", "yes"),
+    ("busy-reply-threshold", "5000"),
+    ("hash-max-listpack-entries", "512"),
+    ("hash-max-listpack-value", "64"),
+    ("hll-sparse-max-bytes", "3000"),
+    ("hz", "10"),
+    ("lazyfree-lazy-eviction", "no"),
+    ("lazyfree-lazy-expire", "no"),
+    ("lazyfree-lazy-server-del", "no"),
+    ("lazyfree-lazy-user-del", "no"),
+    ("lazyfree-lazy-user-flush", "no"),
+    ("list-compress-depth", "0"),
+    ("list-max-listpack-size", "-2"),
+    ("lua-time-limit", "5000"),
+    ("maxmemory-samples", "5"),
+    ("rdbcompression", "yes"),
+    ("dynamic-hz", "yes"),
+    ("sanitize-dump-payload", "yes"),
+    ("set-max-intset-entries", "512"),
+    ("set-max-listpack-entries", "128"),
+    ("set-max-listpack-value", "64"),
+    ("stream-node-max-bytes", "4096"),
+    ("stream-node-max-entries", "100"),
+    ("zset-max-listpack-entries", "128"),
+    ("zset-max-listpack-value", "64"),
+];
+
+/// The local parameters.
+pub(super) struct Parameters {
+    numbers: [AtomicI64; NUMBERS.len()],
+    tuning: Mutex<BTreeMap<String, String>>,
+}
+
+/// A checked CONFIG SET.
+#[derive(Default)]
+struct Update {
+    replicated: Vec<Bytes>,
+    sync_mode: Option<SyncMode>,
+    numbers: Vec<(usize, i64)>,
+    tuning: Vec<(String, String)>,
+}
+
+impl Default for Parameters {
+    fn default() -> Self {
+        Self {
+            numbers: NUMBERS.map(|(_, default, ..)| AtomicI64::new(default)),
+            tuning: Mutex::new(
+                TUNING
+                    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                    .into(),
+            ),
+        }
+    }
+}
+
+impl Parameters {
+    /// -1, which turns a threshold off, becomes the largest number.
+    pub(super) fn get(&self, parameter: Local) -> u64 {
+        self.numbers[parameter as usize]
+            .load(Ordering::Relaxed)
+            .cast_unsigned()
+    }
+}
+
+impl RedisContext {
+    pub(super) async fn config_get(&self, patterns: &[Bytes]) -> Result<Reply> {
+        if patterns.len() > PATTERN_COUNT_MAX {
+            return Err(Error::new(format!(
+                "ERR CONFIG GET takes at most {PATTERN_COUNT_MAX} patterns"
+            )));
+        }
+        let patterns: Vec<_> = patterns
+            .iter()
+            .map(|pattern| Glob::new(&keyword(pattern)))
+            .collect();
+        let matches = |name: &str| {
+            patterns
+                .iter()
+                .any(|pattern| pattern.matches(name.as_bytes()))
+        };
+        // Clients ask when they connect, so without a leader they get what this node knows.
+        if Settings::default()
+            .parameters()
+            .iter()
+            .any(|(name, _)| matches(name))
+            && self.replica().leadership.route().is_some()
+        {
+            self.catch_up().await?;
+        }
+        let found = self
+            .all_parameters()
+            .into_iter()
+            .filter(|(name, _)| matches(name));
+        Ok(Reply::Map(
+            found
+                .flat_map(|(name, value)| [name, value].map(Reply::bulk))
+                .collect(),
+        ))
+    }
+
+    /// Checks all pairs before it applies the first.
+    pub(super) async fn config_set(&self, by: &str, pairs: &[Bytes]) -> Result<Reply> {
+        let Update {
+            mut replicated,
+            sync_mode,
+            numbers,
+            tuning,
+        } = self.check(pairs)?;
+        if let Some(mode) = sync_mode {
+            self.replica()
+                .raft
+                .set_sync_mode(mode)
+                .await
+                .map_err(|error| sync_refusal(&error))?;
+            tracing::info!(target: AUDIT_TARGET, %by, %mode, "a client set the sync mode");
+        }
+        if !replicated.is_empty() {
+            let values: Vec<_> = replicated.iter().map(|text| shown(text)).collect();
+            tracing::info!(target: AUDIT_TARGET, %by, ?values, "a client sets Redis parameters");
+            replicated.insert(0, "kelp.configure".into());
+            self.propose(&Call {
+                database: 0,
+                request: Request::command(replicated, RespVersion::V2),
+            })
+            .await?;
+            // It is executed; this only lets the connection's next command see it.
+            let _applied_or_late = self.catch_up().await;
+        }
+        for (at, number) in numbers {
+            self.parameters.numbers[at].store(number, Ordering::Relaxed);
+        }
+        lock(&self.parameters.tuning).extend(tuning);
+        lock(&self.registry().tracking).trim(self.parameters.get(Local::TrackedKeysMax));
+        Ok(Reply::ok())
+    }
+
+    fn check(&self, pairs: &[Bytes]) -> Result<Update> {
+        if !pairs.len().is_multiple_of(2) {
+            return Err(Error::syntax());
+        }
+        let (current, mut update, mut seen) =
+            (self.all_parameters(), Update::default(), BTreeSet::new());
+        for pair in pairs.chunks_exact(2) {
+            let (name, value) = (
+                shown(&pair[0])
+                    .to_lowercase()
+                    .replace("ziplist", "listpack"),
+                &pair[1],
+            );
+            let refuse = |reason: &str| Err(refusal(&pair[0], reason));
+            let Some(now) = current.get(&name) else {
+                return Err(Error::new(format!(
+                    "ERR Unknown option or number of arguments for CONFIG SET - '{}'",
+                    shown(&pair[0])
+                )));
+            };
+            if !seen.insert(name.clone()) {
+                return refuse("duplicate parameter");
+            } else if Settings::default().set(name.as_bytes(), value)? {
+                update.replicated.extend_from_slice(pair);
+            } else if name == "appendfsync" {
+                update.sync_mode =
+                    Some(shown(value).parse().map_err(|error| sync_refusal(&error))?);
+            } else if let Some(at) = NUMBERS.iter().position(|number| number.0 == name) {
+                let (.., lowest, highest) = NUMBERS[at];
+                match integer(value) {
+                    Ok(number) if (lowest..=highest).contains(&number) => {
+                        update.numbers.push((at, number));
+                    }
+                    Ok(_) => {
+                        return refuse(&format!(
+                            "argument must be between {lowest} and {highest} inclusive"
+                        ));
+                    }
+                    Err(_) => return refuse("argument couldn't be parsed into an integer"),
+                }
+            } else if TUNING.iter().any(|(known, _)| *known == name) {
+                update.tuning.push((name, shown(value).into_owned()));
+            } else if !is(value, now) {
+                return refuse("can't set immutable config");
+            }
+        }
+        Ok(update)
+    }
+
+    fn all_parameters(&self) -> BTreeMap<String, String> {
+        let raft = &self.replica().raft;
+        let fixed = [
+            ("appendonly", "yes"),
+            ("latency-tracking", "yes"),
+            ("min-replicas-to-write", "0"),
+            ("replica-read-only", "no"),
+            ("save", ""),
+            ("timeout", "0"),
+        ];
+        let own = [
+            ("appendfsync", raft.sync_mode().to_string()),
+            ("bind", self.address.ip().to_string()),
+            ("databases", DATABASE_COUNT.to_string()),
+            ("maxclients", self.port.slots.client_count_max().to_string()),
+            ("port", self.address.port().to_string()),
+            ("proto-max-bulk-len", VALUE_BYTES_MAX.to_string()),
+        ];
+        let numbers = NUMBERS
+            .iter()
+            .zip(&self.parameters.numbers)
+            .map(|((name, ..), number)| (*name, number.load(Ordering::Relaxed).to_string()));
+        let named = numbers
+            .chain(own)
+            .chain(fixed.map(|(name, value)| (name, value.to_owned())))
+            .chain(raft.redis_settings().unwrap_or_default().parameters());
+        let tuning = lock(&self.parameters.tuning).clone();
+        let old_names = tuning
+            .clone()
+            .into_iter()
+            .filter(|(name, _)| !name.starts_with("set-"))
+            .map(|(name, value)| (name.replace("listpack", "ziplist"), value));
+        named
+            .map(|(name, value)| (name.to_owned(), value))
+            .chain(tuning)
+            .chain(old_names)
+            .collect()
+    }
+}
+
+fn sync_refusal(error: &SyncModeError) -> Error {
+    refusal(b"appendfsync", &error.to_string())
+}

@@ -1,0 +1,152 @@
+//! The peer message of the Redis port: published messages, and commands that concern all nodes.
+//!
+//! Bodies are RESP3 values. Format: docs/formats/peer.md.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use kelp_raft::{
+    HandleError, NODE_KIND_FIRST, NodeId, PeerBus, PeerClass, PeerReply, PeerRequest,
+    REDIS_FEATURES, SendPermit,
+};
+use kelp_redis::{Error, Reply, Result};
+use kelp_wire::RespVersion;
+
+use super::{RedisContext, Registry};
+use crate::base::lock::lock;
+
+/// The kind of the message.
+pub(crate) const REDIS: u8 = NODE_KIND_FIRST + 9;
+
+/// A node that takes longer is treated as unreachable, well within the clients' timeouts.
+const CALL_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The largest command or answer, so that it fits a peer frame.
+pub(super) const BODY_BYTES_MAX: usize = 10 << 20;
+
+impl RedisContext {
+    pub(super) fn other_members(&self) -> Vec<NodeId> {
+        self.replica()
+            .raft
+            .status()
+            .members
+            .into_keys()
+            .filter(|node| *node != self.node())
+            .collect()
+    }
+
+    /// `None` if the node does not answer, or runs a version without this message.
+    pub(super) async fn call(&self, node: NodeId, body: &Reply) -> Option<Reply> {
+        let body = body.encode(RespVersion::V3).freeze();
+        let request = PeerRequest {
+            kind: REDIS,
+            group: self.peers.group,
+            body,
+        }
+        .encode();
+        let permit = SendPermit::for_features(REDIS_FEATURES);
+        let called = self
+            .peers
+            .links
+            .call_permitted(
+                node,
+                PeerClass::Forward,
+                request,
+                CALL_TIME_MAX,
+                permit.clone(),
+            )
+            .await;
+        // A request that still waits for a connection must not arrive much later.
+        permit.withdraw();
+        let mut reply = PeerReply::decode(called.ok()?)
+            .ok()
+            .filter(|reply| reply.kind == REDIS)?;
+        Reply::decode(&mut reply.body)
+    }
+
+    /// Runs [`Registry::answer`] on this node and all that are reachable, and joins their arrays.
+    pub(super) async fn ask_all(&self, sender: u64, arguments: &[Bytes]) -> Result<Vec<Reply>> {
+        let body = Reply::Array(vec![
+            Reply::simple("ask"),
+            Reply::count(sender),
+            Reply::bulks(arguments.to_vec()),
+        ]);
+        if body.bytes() > BODY_BYTES_MAX {
+            return Err(too_large());
+        }
+        let own = self.registry().answer(sender, arguments)?;
+        let others = join_all(
+            self.other_members()
+                .into_iter()
+                .map(|node| self.call(node, &body)),
+        )
+        .await;
+        let mut all = Vec::new();
+        for answer in [own].into_iter().chain(others.into_iter().flatten()) {
+            match answer {
+                Reply::Array(items) => all.extend(items),
+                Reply::Error(text) => return Err(Error::Reply(text)),
+                other => all.push(other),
+            }
+        }
+        Ok(all)
+    }
+}
+
+impl Registry {
+    /// Handles the message and returns the encoded reply.
+    pub(crate) fn answer_peer(
+        &self,
+        from: NodeId,
+        mut body: Bytes,
+    ) -> std::result::Result<Bytes, HandleError> {
+        let answer = match Reply::decode(&mut body) {
+            Some(Reply::Array(items)) if body.is_empty() => self.handle(from, &items),
+            _ => None,
+        };
+        let answer =
+            answer.ok_or_else(|| HandleError::Malformed("malformed Redis message".to_owned()))?;
+        let body = answer.encode(RespVersion::V3).freeze();
+        Ok(PeerReply {
+            kind: REDIS,
+            wall: self.clock.wall(),
+            body,
+        }
+        .encode())
+    }
+
+    fn handle(&self, from: NodeId, items: &[Reply]) -> Option<Reply> {
+        match items {
+            [Reply::Simple(name), batch @ ..] if name == "publish" => {
+                lock(&self.received).take(self, from, batch)
+            }
+            [
+                Reply::Simple(name),
+                Reply::Integer(sender),
+                Reply::Array(arguments),
+            ] if name == "ask" => {
+                let arguments: Vec<_> = arguments.iter().map(bytes_of).collect::<Option<_>>()?;
+                Some(match self.answer(sender.cast_unsigned(), &arguments) {
+                    Ok(answer) if answer.bytes() <= BODY_BYTES_MAX => answer,
+                    other => other.err().unwrap_or_else(too_large).into(),
+                })
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn bytes_of(reply: &Reply) -> Option<Bytes> {
+    if let Reply::Bulk(bytes) = reply {
+        Some(bytes.clone())
+    } else {
+        None
+    }
+}
+
+pub(super) fn too_large() -> Error {
+    Error::new(format!(
+        "ERR a message between nodes has at most {BODY_BYTES_MAX} bytes"
+    ))
+}

@@ -1,0 +1,238 @@
+//! Sends published messages to the other nodes, in one numbered stream for each.
+//!
+//! One batch per node is in flight, and it is resent until it is acknowledged; the receiver skips
+//! numbers that it has seen. A publisher waits only for nodes whose last batch arrived. For the
+//! others a bounded backlog is kept. If that overflows, the receiver closes its subscribers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::{Boot, NodeId};
+use kelp_redis::Reply;
+use kelp_seams::Monotonic;
+use tokio::sync::{Notify, oneshot};
+use tokio::task::JoinSet;
+
+use super::subscriptions::Message;
+use super::{RedisContext, Registry};
+use crate::base::lock::lock;
+
+/// The backlog for an unreachable node: seconds of heavy traffic.
+const BACKLOG_BYTES_MAX: usize = 8 << 20;
+/// A batch stops growing at this size, so that it does not delay forwarded writes.
+const BATCH_BYTES_TARGET: usize = 512 << 10;
+const MESSAGE_OVERHEAD_BYTES: usize = 128;
+/// The pause after a failed call, which is about the time to reconnect.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+#[derive(Default)]
+pub(super) struct Publisher {
+    /// The streams, and the count of Raft status changes at which they matched the members.
+    streams: Mutex<(BTreeMap<NodeId, Stream>, Option<u64>)>,
+    has_work: Notify,
+}
+
+#[derive(Default)]
+struct Stream {
+    /// The number of the first queued message.
+    first: u64,
+    /// Messages below this number were dropped without an acknowledgement.
+    dropped_below: u64,
+    queue: VecDeque<(Message, Option<oneshot::Sender<i64>>)>,
+    bytes: usize,
+    is_sending: bool,
+    is_down: bool,
+}
+
+impl RedisContext {
+    /// Delivers and queues a message now. The future returns the number of receivers.
+    pub(super) fn publish(&self, message: &Message) -> impl Future<Output = Reply> + use<> {
+        let (streams, known) = &mut *lock(&self.publisher.streams);
+        let changes = *self.replica().leadership.changes().borrow();
+        if known.replace(changes) != Some(changes) {
+            let members = self.other_members().into_iter();
+            *streams = members
+                .map(|node| (node, streams.remove(&node).unwrap_or_default()))
+                .collect();
+        }
+        // Under the lock, so that all nodes see one order.
+        let local = lock(&self.registry().subscriptions).deliver(message);
+        let counts: Vec<_> = streams
+            .values_mut()
+            .filter_map(|stream| stream.push(message.clone()))
+            .collect();
+        if !streams.is_empty() {
+            self.publisher.has_work.notify_one();
+        }
+        async move {
+            let mut sum = i64::try_from(local).unwrap_or(i64::MAX);
+            for count in counts {
+                sum = sum.saturating_add(count.await.unwrap_or(0));
+            }
+            Reply::Integer(sum)
+        }
+    }
+}
+
+/// Runs until the port closes.
+pub(super) async fn send_to_peers(context: Arc<RedisContext>) {
+    let mut calls = JoinSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = calls.join_next() => {}
+            () = context.publisher.has_work.notified() => {}
+        }
+        for (node, stream) in &mut lock(&context.publisher.streams).0 {
+            if !stream.is_sending && (stream.is_down || !stream.queue.is_empty()) {
+                stream.is_sending = true;
+                let batch = stream.batch(context.registry().boot, context.port.clock.monotonic());
+                calls.spawn(send(Arc::clone(&context), *node, stream.first, batch));
+            }
+        }
+    }
+}
+
+async fn send(context: Arc<RedisContext>, node: NodeId, first: u64, batch: Reply) {
+    let update = |change: &dyn Fn(&mut Stream)| {
+        lock(&context.publisher.streams)
+            .0
+            .get_mut(&node)
+            .map(change)
+    };
+    if let Some(Reply::Array(counts)) = context.call(node, &batch).await {
+        update(&|stream| stream.acknowledge(first, &counts));
+    } else {
+        update(&Stream::fail);
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    update(&|stream| stream.is_sending = false);
+}
+
+impl Stream {
+    fn push(&mut self, message: Message) -> Option<oneshot::Receiver<i64>> {
+        while self.is_down && self.bytes > BACKLOG_BYTES_MAX {
+            self.pop();
+            self.dropped_below = self.first;
+        }
+        let (sender, receiver) = (!self.is_down).then(oneshot::channel).unzip();
+        self.bytes += bytes_of(&message);
+        self.queue.push_back((message, sender));
+        receiver
+    }
+
+    fn pop(&mut self) -> Option<oneshot::Sender<i64>> {
+        let (message, sender) = self.queue.pop_front()?;
+        self.first += 1;
+        self.bytes -= bytes_of(&message);
+        sender
+    }
+
+    /// An unreachable node gets an empty batch, until it answers one.
+    fn batch(&self, boot: Boot, now: Monotonic) -> Reply {
+        let mut items = vec![Reply::simple("publish")];
+        items.extend([boot.get(), self.first, self.dropped_below].map(Reply::count));
+        let mut bytes = 0;
+        for (message, _) in &self.queue {
+            if self.is_down || bytes >= BATCH_BYTES_TARGET {
+                break;
+            }
+            bytes += bytes_of(message);
+            items.extend([
+                Reply::count(now.saturating_duration_since(message.sent).as_millis()),
+                Reply::Boolean(message.is_sharded),
+                Reply::Bulk(message.channel.clone()),
+                Reply::Bulk(message.payload.clone()),
+            ]);
+        }
+        Reply::Array(items)
+    }
+
+    fn acknowledge(&mut self, first: u64, counts: &[Reply]) {
+        self.is_down = false;
+        if self.dropped_below <= first {
+            self.dropped_below = 0;
+        }
+        for count in counts {
+            if let (Some(sender), Reply::Integer(count)) = (self.pop(), count) {
+                let _publisher_may_be_gone = sender.send(*count);
+            }
+        }
+    }
+
+    fn fail(&mut self) {
+        if !std::mem::replace(&mut self.is_down, true) {
+            self.queue.iter_mut().for_each(|(_, sender)| *sender = None);
+        }
+    }
+}
+
+fn bytes_of(message: &Message) -> usize {
+    MESSAGE_OVERHEAD_BYTES + message.channel.len() + message.payload.len()
+}
+
+/// The boot and the next message number of each sender.
+#[derive(Default)]
+pub(super) struct Received(BTreeMap<NodeId, (i64, i64)>);
+
+impl Received {
+    /// Delivers a batch and returns the receivers of each message; `None` if it is malformed.
+    pub(super) fn take(
+        &mut self,
+        registry: &Registry,
+        from: NodeId,
+        batch: &[Reply],
+    ) -> Option<Reply> {
+        let [
+            Reply::Integer(boot),
+            Reply::Integer(first),
+            Reply::Integer(dropped_below),
+            messages @ ..,
+        ] = batch
+        else {
+            return None;
+        };
+        let next = self.0.entry(from).or_default();
+        if *dropped_below > 0 && *next < (*boot, *dropped_below) {
+            *next = (*boot, *dropped_below);
+            registry.close_subscribers("another node could not reach this one");
+        }
+        let (now, mut number) = (registry.clock.monotonic(), *first);
+        let counts = messages.chunks(4).map(|message| {
+            let [
+                Reply::Integer(age),
+                Reply::Boolean(is_sharded),
+                Reply::Bulk(channel),
+                Reply::Bulk(payload),
+            ] = message
+            else {
+                return None;
+            };
+            number = number.checked_add(1)?;
+            if (*boot, number) <= *next {
+                return Some(Reply::Integer(0));
+            }
+            *next = (*boot, number);
+            let sent = Monotonic::from_nanos(
+                now.as_nanos()
+                    .saturating_sub(age.unsigned_abs().saturating_mul(1_000_000)),
+            );
+            // Copies, so that a queued message does not retain its whole batch.
+            let [channel, payload] = [channel, payload].map(|part| Bytes::copy_from_slice(part));
+            Some(Reply::count(lock(&registry.subscriptions).deliver(
+                &Message {
+                    channel,
+                    payload,
+                    is_sharded: *is_sharded,
+                    sent,
+                },
+            )))
+        });
+        counts.collect::<Option<_>>().map(Reply::Array)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,92 @@
+//! A stream of messages over a link that loses batches and acknowledgements.
+
+use kelp_raft::PeerReply;
+use kelp_seams::ManualClock;
+use kelp_wire::RespVersion;
+
+use super::*;
+use crate::ports::redis_port::clients::Client;
+use crate::ports::redis_port::subscriptions::Scope;
+
+const START: Monotonic = Monotonic::from_nanos(0);
+
+fn subscribed() -> (Registry, Arc<Client>) {
+    let registry = Registry::new(NodeId::new(2), Boot::new(1), Arc::new(ManualClock::new()));
+    let address = ([127, 0, 0, 1], 1).into();
+    let client = registry
+        .clients
+        .add(1, (address, address), START, Arc::default());
+    client.details().subscriptions[0] = 1;
+    lock(&registry.subscriptions).add(Scope::Channel, "c".into(), &client, START);
+    (registry, client)
+}
+
+fn message(bytes: usize) -> Message {
+    Message {
+        channel: "c".into(),
+        payload: vec![b'm'; bytes].into(),
+        is_sharded: false,
+        sent: START,
+    }
+}
+
+fn encoded(stream: &Stream) -> Bytes {
+    stream
+        .batch(Boot::new(7), START)
+        .encode(RespVersion::V3)
+        .freeze()
+}
+
+fn exchange(stream: &mut Stream, registry: &Registry) {
+    let reply = registry
+        .answer_peer(NodeId::new(1), encoded(stream))
+        .unwrap();
+    let Some(Reply::Array(counts)) = Reply::decode(&mut PeerReply::decode(reply).unwrap().body)
+    else {
+        panic!("a batch is answered with counts");
+    };
+    stream.acknowledge(stream.first, &counts);
+}
+
+#[test]
+fn a_resent_message_is_delivered_once() {
+    let ((registry, client), mut stream) = (subscribed(), Stream::default());
+    stream.push(message(1));
+    crate::golden::check("redis_publish.bin", &encoded(&stream));
+    registry
+        .answer_peer(NodeId::new(1), encoded(&stream))
+        .unwrap();
+    stream.fail();
+    assert!(
+        stream.push(message(2)).is_none(),
+        "the publisher does not wait"
+    );
+    exchange(&mut stream, &registry);
+    exchange(&mut stream, &registry);
+    assert_eq!(std::iter::from_fn(|| client.next_delivery()).count(), 2);
+    assert!(stream.queue.is_empty() && !client.is_killed());
+}
+
+#[test]
+fn a_dropped_message_closes_the_subscribers() {
+    let ((registry, client), mut stream) = (subscribed(), Stream::default());
+    stream.fail();
+    stream.push(message(BACKLOG_BYTES_MAX));
+    stream.push(message(1));
+    exchange(&mut stream, &registry);
+    assert!(client.is_killed());
+}
+
+#[test]
+fn a_cut_batch_is_refused() {
+    let ((registry, _), mut stream) = (subscribed(), Stream::default());
+    stream.push(message(1));
+    let whole = encoded(&stream);
+    for length in 0..whole.len() {
+        assert!(
+            registry
+                .answer_peer(NodeId::new(1), whole.slice(..length))
+                .is_err()
+        );
+    }
+}

@@ -1,0 +1,193 @@
+//! The state of this node's Redis clients that the applier and other nodes act on.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::{Boot, Change, ChangeListener, NodeId};
+use kelp_redis::arguments::{integer, is};
+use kelp_redis::{Error, Event, Reply, Result, table};
+use kelp_seams::{Clock, Monotonic};
+use tokio::sync::watch;
+
+use super::RedisContext;
+use super::blocking::WaitQueues;
+use super::clients::Clients;
+use super::cursors::Cursors;
+use super::publish::Received;
+use super::subscriptions::{Message, Subscriptions};
+use super::tracking::TrackingTable;
+use super::watches::Watches;
+use crate::base::lock::lock;
+
+/// Without a leader for this many seconds, a node closes the clients that wait for messages, so that
+/// they move to another node. An election takes under a second.
+const ISOLATED_SECONDS_MAX: u32 = 5;
+
+/// Longer pauses and blocking timeouts are cut to ten years, which no timer overflows.
+pub(super) const WAIT_MAX: Duration = Duration::from_hours(87_600);
+
+/// Lock order: `received`, then one of the other tables, then a client's own locks.
+pub(crate) struct Registry {
+    pub(crate) cursors: Cursors,
+    pub(super) boot: Boot,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) clients: Clients,
+    pub(super) subscriptions: Mutex<Subscriptions>,
+    pub(super) received: Mutex<Received>,
+    pub(super) tracking: Mutex<TrackingTable>,
+    pub(super) watches: Mutex<Watches>,
+    pub(super) waiting: WaitQueues,
+    /// Until when reads and writes are paused.
+    pause: watch::Sender<[Monotonic; 2]>,
+    may_be_paused: AtomicBool,
+}
+
+impl Registry {
+    pub(crate) fn new(node: NodeId, boot: Boot, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            cursors: Cursors::new(node, boot),
+            boot,
+            clock,
+            clients: Clients::default(),
+            subscriptions: Mutex::default(),
+            received: Mutex::default(),
+            tracking: Mutex::default(),
+            watches: Mutex::default(),
+            waiting: WaitQueues::default(),
+            pause: watch::Sender::new([Monotonic::from_nanos(0); 2]),
+            may_be_paused: AtomicBool::new(false),
+        }
+    }
+
+    /// This node's part of a command that concerns all nodes. `sender` is a client id.
+    pub(super) fn answer(&self, sender: u64, arguments: &[Bytes]) -> Result<Reply> {
+        let (name, rest) = (
+            table::resolve(arguments)?.name,
+            arguments.get(2..).unwrap_or_default(),
+        );
+        match name {
+            "client|list" => self.clients.list(rest, self.clock.monotonic()),
+            "client|kill" => self.clients.kill(sender, rest, self.clock.monotonic()),
+            "client|unblock" => self.clients.unblock(rest),
+            "client|pause" => self.pause(rest),
+            "client|unpause" => {
+                self.pause.send_replace([Monotonic::from_nanos(0); 2]);
+                Ok(Reply::ok())
+            }
+            _ => lock(&self.subscriptions).describe(name, rest),
+        }
+    }
+
+    /// How much longer a read or a write must wait.
+    pub(super) fn pause_left(&self, is_write: bool) -> Option<Duration> {
+        if !self.may_be_paused.load(Ordering::Acquire) {
+            return None;
+        }
+        let (until, now) = (self.pause.borrow(), self.clock.monotonic());
+        self.may_be_paused.store(until[1] > now, Ordering::Release);
+        Some(until[usize::from(is_write)].saturating_duration_since(now))
+            .filter(|left| !left.is_zero())
+    }
+
+    pub(super) async fn pause_ended(&self, is_write: bool) {
+        let mut changes = self.pause.subscribe();
+        while let Some(left) = self.pause_left(is_write) {
+            let _changed_or_over = tokio::time::timeout(left, changes.changed()).await;
+        }
+    }
+
+    /// Closes the subscribers, because they may miss messages.
+    pub(super) fn close_subscribers(&self, reason: &str) {
+        let count = self
+            .clients
+            .kill_where(|_, details| details.is_subscriber());
+        if count > 0 {
+            tracing::warn!(
+                count,
+                reason,
+                "closing Redis subscribers, which may miss messages"
+            );
+        }
+    }
+
+    fn pause(&self, arguments: &[Bytes]) -> Result<Reply> {
+        let first = match &arguments[1..] {
+            [] => 0,
+            [mode] if is(mode, "all") => 0,
+            [mode] if is(mode, "write") => 1,
+            _ => return Err(Error::of("ERR CLIENT PAUSE mode must be WRITE or ALL")),
+        };
+        let millis = integer(&arguments[0])
+            .map_err(|_| Error::of("ERR timeout is not an integer or out of range"))?;
+        let millis = u64::try_from(millis).map_err(|_| Error::of("ERR timeout is negative"))?;
+        let end = self.clock.monotonic() + WAIT_MAX.min(Duration::from_millis(millis));
+        self.pause.send_modify(|until| {
+            for until in &mut until[first..] {
+                *until = end.max(*until);
+            }
+            self.may_be_paused.store(true, Ordering::Release);
+        });
+        Ok(Reply::ok())
+    }
+}
+
+impl ChangeListener for Registry {
+    fn applied(&self, changes: &[Change], events: &[Event]) {
+        for event in events {
+            match event.clone() {
+                Event::Message {
+                    channel,
+                    payload,
+                    is_sharded,
+                } => {
+                    let message = Message {
+                        channel,
+                        payload,
+                        is_sharded,
+                        sent: self.clock.monotonic(),
+                    };
+                    lock(&self.subscriptions).deliver(&message);
+                }
+                Event::Flushed { .. } => {
+                    lock(&self.tracking).invalidate_all();
+                    self.waiting.wake_all();
+                }
+                Event::Changed { .. } | Event::Configured(_) => {}
+            }
+        }
+        lock(&self.watches).changed(changes);
+        lock(&self.tracking).changed(changes);
+        self.waiting.changed(changes);
+    }
+
+    fn skipped(&self) {
+        lock(&self.watches).change_all();
+        lock(&self.tracking).invalidate_all();
+        self.waiting.wake_all();
+        self.close_subscribers("a snapshot was installed");
+    }
+}
+
+/// Closes subscribed, tracking and blocked clients while this node has no leader.
+pub(super) async fn close_when_isolated(context: Arc<RedisContext>) {
+    let mut seconds = 0;
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        seconds = if context.replica().leadership.route().is_none() {
+            seconds + 1
+        } else {
+            0
+        };
+        if seconds >= ISOLATED_SECONDS_MAX {
+            context
+                .registry()
+                .close_subscribers("this node has no leader");
+            context
+                .registry()
+                .clients
+                .kill_where(|_, details| details.redirect.is_some() || details.is_blocked);
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! Decides where a command runs, from its row in the table and the state of the connection.
+//!
+//! ```text
+//! GET, SET, INCR ... on a plain connection   parsed in place, with opcodes of their own (keys)
+//! Handler::Node                              on this node, after earlier commands (server)
+//! Blocking                                   blocking
+//! Write, or a script that has written        the log (writes)
+//! MayWrite                                   on a view, then the log if it wrote
+//! all others                                 on a view (reads)
+//! ```
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use kelp_redis::table::{self, Flag, Handler, Keys, Spec};
+use kelp_redis::{Error, Reply, Request, arguments};
+use kelp_wire::{RespArguments, RespVersion};
+
+use super::client::ReplyMode;
+use super::{Call, Flow, KeyStart, Mark, Read, Session, Wait, guard};
+use crate::observe::logs::AUDIT_TARGET;
+use crate::ports::client_port::KEYS_MANY;
+
+impl Session {
+    /// Handles one command of length `bytes`.
+    pub(super) fn command(
+        &mut self,
+        name: &[u8],
+        arguments: RespArguments<'_>,
+        bytes: usize,
+    ) -> Flow {
+        if guard::is_http(name) {
+            return self.reject_http();
+        }
+        let found = table::find(name).filter(|spec| !spec.has(Flag::Internal));
+        let plain = found.filter(|spec| spec.takes(arguments.len()) && self.is_plain());
+        if plain
+            .is_some_and(|spec| spec.name == "get" && self.get_directly(spec, arguments).is_some())
+        {
+            return Flow::Continue;
+        }
+        let mut mark = self.open(found, arguments, bytes);
+        if plain.is_some_and(|spec| self.with_own_opcode(mark, spec, arguments).is_some()) {
+            return Flow::Continue;
+        }
+        let arguments = copied(arguments);
+        match table::resolve(&arguments) {
+            Ok(spec) => {
+                mark.spec = Some(spec);
+                self.admit(mark, spec, arguments);
+            }
+            Err(error) => self.reject(mark, error),
+        }
+        Flow::Continue
+    }
+
+    pub(super) fn call_of(&self, mut request: Request) -> Arc<Call> {
+        request.is_disk_full = self.context.port.disk_space.refusal().is_some();
+        Arc::new(Call {
+            database: self.database,
+            request,
+        })
+    }
+
+    /// Whether nothing needs to see, queue or delay the connection's commands.
+    fn is_plain(&self) -> bool {
+        !self.transaction.is_open()
+            && self.subscribed.bytes == 0
+            && self.tracking.is_none()
+            && self.reply_mode == ReplyMode::On
+            && !self.is_observed()
+            && self.context.registry().pause_left(true).is_none()
+    }
+
+    fn open(
+        &mut self,
+        spec: Option<&'static Spec>,
+        arguments: RespArguments<'_>,
+        bytes: usize,
+    ) -> Mark {
+        let has_key =
+            spec.is_some_and(|spec| matches!(spec.keys, Keys::OneKey | Keys::Range(1, ..)));
+        let mark = Mark {
+            slot: self.slots.open(),
+            spec,
+            version: self.version,
+            wait: Wait::Read,
+            started: self.now(),
+            bytes,
+            key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
+            is_major: spec.is_some_and(|spec| self.audit(spec, arguments.len() - 1)),
+        };
+        (self.last_slot, self.repeatable) = (mark.slot, None);
+        self.pass.last_command = spec;
+        self.memory_use.in_flight_bytes += bytes;
+        if self.slots.len() == 1 {
+            self.reply_clock.begin(mark.started);
+        }
+        if self.reply_mode != ReplyMode::On {
+            self.slots.set_silent(mark.slot, true);
+            if self.reply_mode == ReplyMode::Skip {
+                self.reply_mode = ReplyMode::On;
+            }
+        }
+        mark
+    }
+
+    /// Logs a bulk delete, and returns whether the command is one.
+    fn audit(&self, spec: &Spec, keys: usize) -> bool {
+        let by = &self.caller;
+        let (database, database_last) = match spec.name {
+            "flushall" => (0, kelp_redis::DATABASE_COUNT - 1),
+            "flushdb" => (self.database, self.database),
+            "del" | "unlink" if keys >= KEYS_MANY => {
+                tracing::info!(target: AUDIT_TARGET, %by, keys, "a client deletes many keys");
+                return true;
+            }
+            _ => return false,
+        };
+        tracing::info!(target: AUDIT_TARGET, %by, database, database_last, "a client clears databases");
+        true
+    }
+
+    /// Refuses, delays, queues or runs a command.
+    fn admit(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
+        let name = spec.name;
+        self.pass.last_command = Some(spec);
+        if self.only_receives()
+            && !(name.ends_with("subscribe") || matches!(name, "ping" | "quit" | "reset"))
+        {
+            let allowed = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+            return self.reject(
+                mark,
+                Error::new(format!("ERR Can't execute '{name}': {allowed}")),
+            );
+        }
+        if spec.has(Flag::DenyOom)
+            && let Some(reason) = self.context.port.disk_space.refusal()
+        {
+            return self.reject(mark, Error::new(format!("OOM {reason}")));
+        }
+        let is_write = if name == "exec" {
+            self.transaction.may_write()
+        } else {
+            may_write(spec)
+        };
+        if self.context.registry().pause_left(is_write).is_some() && name != "client|unpause" {
+            self.client.details().is_blocked = true;
+            let context = Arc::clone(&self.context);
+            let ended = async move { context.registry().pause_ended(is_write).await };
+            return self.alone(mark, ended, move |session, ()| {
+                session.client.details().is_blocked = false;
+                let started = session.now();
+                session.admit(Mark { started, ..mark }, spec, arguments);
+            });
+        }
+        self.observe(mark, spec, &arguments);
+        if self.transaction.is_open()
+            && !matches!(
+                name,
+                "exec" | "discard" | "multi" | "watch" | "quit" | "reset"
+            )
+        {
+            return self.queue(mark, spec, arguments);
+        }
+        self.track(spec, &arguments);
+        self.run(mark, spec, arguments);
+        self.forget_caching(spec);
+    }
+
+    fn run(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
+        match spec.name {
+            "multi" | "discard" | "unwatch" => {
+                let result = self.control_transaction(spec.name);
+                self.answer(mark, result);
+            }
+            "exec" => self.exec(mark),
+            "watch" => self.watch(mark, &arguments[1..]),
+            "publish" | "spublish" => self.publish(mark, &arguments),
+            "scan" => self.scan(mark, &arguments),
+            "dbsize" => self.read(mark, Read::Size(self.database)),
+            "select" => {
+                let result =
+                    arguments::database(&arguments[1]).map(|database| self.database = database);
+                self.answer(mark, result.map(|()| Reply::ok()));
+            }
+            "ping" if self.only_receives() && arguments.len() <= 2 => {
+                self.answer(
+                    mark,
+                    Ok(Reply::bulks([
+                        "pong".into(),
+                        arguments.get(1).cloned().unwrap_or_default(),
+                    ])),
+                );
+            }
+            _ if matches!(spec.handler, Handler::Node) => {
+                self.after_earlier(mark, move |session| {
+                    let reply = session.node_command(mark, spec, arguments);
+                    session.alone(mark, reply, move |session, reply| {
+                        session.answer_encoded(mark, reply);
+                    });
+                });
+            }
+            _ => self.run_on_state(
+                mark,
+                spec,
+                self.call_of(Request::command(arguments, self.version)),
+            ),
+        }
+    }
+
+    fn run_on_state(&mut self, mark: Mark, spec: &Spec, call: Arc<Call>) {
+        if spec.has(Flag::Loading) && matches!(spec.group, "connection" | "server") {
+            self.answer(mark, call.without_state().map(|outcome| outcome.reply));
+        } else if spec.has(Flag::Blocking) && may_block(spec, &call.request.commands[0]) {
+            self.after_earlier(mark, move |session| session.block(mark, call));
+        } else if spec.has(Flag::Write)
+            || spec.name == "time"
+            || (spec.has(Flag::MayWrite) && self.context.writing_scripts.contains(&call))
+        {
+            self.propose(mark, call);
+        } else if spec.has(Flag::MayWrite) {
+            self.try_on_view(mark, call);
+        } else {
+            self.read(mark, Read::Request(call));
+        }
+    }
+
+    /// In RESP2, a subscriber cannot tell replies from messages.
+    pub(super) fn only_receives(&self) -> bool {
+        self.version == RespVersion::V2 && self.subscribed.bytes > 0
+    }
+}
+
+pub(super) fn may_write(spec: &Spec) -> bool {
+    spec.has(Flag::Write) || spec.has(Flag::MayWrite)
+}
+
+/// Stream reads block only with an option.
+fn may_block(spec: &Spec, arguments: &[Bytes]) -> bool {
+    spec.group != "stream"
+        || arguments
+            .iter()
+            .any(|argument| arguments::is(argument, "block"))
+}
+
+/// All arguments in one allocation: there may be a million.
+fn copied(arguments: RespArguments<'_>) -> Vec<Bytes> {
+    let mut bytes = BytesMut::with_capacity(arguments.from(0).map(<[u8]>::len).sum());
+    arguments
+        .from(0)
+        .map(|argument| {
+            bytes.extend_from_slice(argument);
+            bytes.split().freeze()
+        })
+        .collect()
+}

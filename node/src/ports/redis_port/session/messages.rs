@@ -1,0 +1,81 @@
+//! Moves messages from the client's inbox to its output, as fast as the client reads.
+//!
+//! A message follows the replies to all commands so far, except to a blocked one. So an invalidation
+//! never precedes the value that it invalidates.
+
+use std::time::Duration;
+
+use kelp_redis::Reply;
+use kelp_seams::Monotonic;
+
+use super::Session;
+use crate::ports::redis_port::clients::Delivery;
+
+/// A client that stays this far behind for this long is closed, as in Redis.
+const BEHIND_BYTES: usize = 8 << 20;
+const BEHIND_TIME_MAX: Duration = Duration::from_mins(1);
+
+#[derive(Default)]
+pub(super) struct Messages {
+    /// Whether the inbox may hold any.
+    pub(super) are_waiting: bool,
+    behind_since: Option<Monotonic>,
+}
+
+impl Session {
+    pub(super) fn send_messages(&mut self) {
+        if !self.messages.are_waiting
+            || (self.tasks.pause_input() && !self.tasks.is_blocking)
+            || self.holds_invalidations()
+        {
+            return;
+        }
+        while self.messages.are_waiting && self.memory_use.may_serve() {
+            self.messages.are_waiting = self.send_next(self.tasks.is_blocking);
+        }
+        if self.client.inbox_bytes() < BEHIND_BYTES {
+            self.messages.behind_since = None;
+            return;
+        }
+        let now = self.now();
+        if now > *self.messages.behind_since.get_or_insert(now) + BEHIND_TIME_MAX {
+            self.client.kill_as_slow();
+        }
+    }
+
+    /// Sends the queued messages ahead of the running command, which ends subscriptions.
+    pub(super) fn send_messages_first(&mut self) {
+        let end = self.memory_use.output.len() + self.client.inbox_bytes();
+        while self.memory_use.output.len() < end && self.send_next(true) {}
+    }
+
+    /// Returns false if there is none.
+    fn send_next(&mut self, goes_first: bool) -> bool {
+        let made = match self.client.next_delivery() {
+            None => return false,
+            Some(Delivery::Message(message)) => {
+                self.push(&message, goes_first);
+                None
+            }
+            Some(Delivery::Invalidation(keys, revision)) => {
+                self.route_invalidation(keys.map_or(Reply::Null, Reply::bulks), revision)
+            }
+            Some(Delivery::Redirected(keys)) => self.invalidation(keys),
+        };
+        if let Some(message) = made {
+            self.push(&message, goes_first);
+        }
+        true
+    }
+
+    fn push(&mut self, message: &Reply, goes_first: bool) {
+        let output = &mut self.memory_use.output;
+        if goes_first || self.slots.len() == 0 {
+            return message.encode_into(self.version, &mut output.bytes);
+        }
+        let slot = self.slots.open();
+        self.slots
+            .answer_with(slot, output, message.encode(self.version));
+        self.memory_use.waiting_bytes = self.slots.bytes();
+    }
+}

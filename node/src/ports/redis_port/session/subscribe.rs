@@ -1,0 +1,139 @@
+//! A connection's subscriptions, and PUBLISH.
+
+use std::collections::BTreeSet;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
+use kelp_redis::arguments::is;
+use kelp_redis::{Reply, Result};
+
+use super::{Mark, Session};
+use crate::base::lock::lock;
+use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
+use crate::ports::redis_port::subscriptions::{Message, Scope};
+
+/// The memory of a subscription besides its name.
+const SUBSCRIPTION_BYTES: usize = 512;
+
+#[derive(Default)]
+pub(super) struct Subscribed {
+    names: [BTreeSet<Bytes>; 3],
+    /// Their memory; 0 without any.
+    pub(super) bytes: usize,
+}
+
+impl Session {
+    /// A subscriber that reads after the message sees the publisher's earlier writes. Later commands
+    /// do not wait.
+    pub(super) fn publish(&mut self, mark: Mark, arguments: &[Bytes]) {
+        if mark.bytes > BODY_BYTES_MAX {
+            return self.refuse(mark, too_large());
+        }
+        let (channel, payload, is_sharded) = (
+            arguments[1].clone(),
+            arguments[2].clone(),
+            is(&arguments[0], "spublish"),
+        );
+        let send = move |session: &mut Self| {
+            let sent = session.context.port.clock.monotonic();
+            let count = session.context.publish(&Message {
+                channel,
+                payload,
+                is_sharded,
+                sent,
+            });
+            session.spawn(count.boxed(), move |session, count| {
+                session.answer(mark, Ok(count));
+            });
+        };
+        if self.lane.in_flight_count() == 0 {
+            send(self);
+        } else {
+            self.after_earlier(mark, send);
+        }
+    }
+
+    /// Runs one of the six commands that start or end subscriptions. It has a reply for each name.
+    pub(super) fn change_subscriptions(
+        &mut self,
+        command: &'static str,
+        names: &[Bytes],
+    ) -> Result<BytesMut> {
+        let scope = match command {
+            "subscribe" | "unsubscribe" => Scope::Channel,
+            "psubscribe" | "punsubscribe" => Scope::Pattern,
+            _ => Scope::Shard,
+        };
+        let ends = command.ends_with("unsubscribe");
+        if !ends {
+            self.may_hold(
+                names
+                    .iter()
+                    .map(|name| SUBSCRIPTION_BYTES + name.len())
+                    .sum(),
+            )?;
+        }
+        let names = if names.is_empty() {
+            self.subscribed.names[scope as usize]
+                .iter()
+                .cloned()
+                .collect()
+        } else {
+            names.to_vec()
+        };
+        let mut out = BytesMut::new();
+        for name in names
+            .iter()
+            .map(Some)
+            .chain(names.is_empty().then_some(None))
+        {
+            match name {
+                Some(name) if ends => self.unsubscribe(scope, name),
+                Some(name) => self.subscribe(scope, Bytes::copy_from_slice(name)),
+                None => {}
+            }
+            let counts @ [channels, patterns, shards] =
+                self.subscribed.names.each_ref().map(BTreeSet::len);
+            self.client.details().subscriptions = counts;
+            let count = if scope == Scope::Shard {
+                shards
+            } else {
+                channels + patterns
+            };
+            Reply::Push(vec![
+                Reply::bulk(command),
+                Reply::optional(name.cloned()),
+                Reply::count(count),
+            ])
+            .encode_into(self.version, &mut out);
+        }
+        if ends {
+            self.send_messages_first();
+        }
+        Ok(out)
+    }
+
+    pub(super) fn unsubscribe_all(&mut self) {
+        for scope in [Scope::Channel, Scope::Pattern, Scope::Shard] {
+            while let Some(name) = self.subscribed.names[scope as usize].first().cloned() {
+                self.unsubscribe(scope, &name);
+            }
+        }
+        self.client.details().subscriptions = [0; 3];
+    }
+
+    fn subscribe(&mut self, scope: Scope, name: Bytes) {
+        if self.subscribed.names[scope as usize].insert(name.clone()) {
+            self.subscribed.bytes += SUBSCRIPTION_BYTES + name.len();
+            let now = self.now();
+            lock(&self.context.registry().subscriptions).add(scope, name, &self.client, now);
+        }
+    }
+
+    fn unsubscribe(&mut self, scope: Scope, name: &[u8]) {
+        if self.subscribed.names[scope as usize].remove(name) {
+            self.subscribed.bytes -= SUBSCRIPTION_BYTES + name.len();
+            lock(&self.context.registry().subscriptions).remove(scope, name, self.client.id);
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Commands that wait for earlier ones, or whose work runs in a task of its own.
+//!
+//! Tasks are detached, so a change is completed even if its client disconnects. Each ends within
+//! its deadlines; a blocking command ends when the session drops its interrupt.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use tokio::sync::mpsc;
+
+use super::{Mark, Session};
+
+type Step = Box<dyn FnOnce(&mut Session) + Send>;
+
+pub(super) struct Tasks {
+    /// The step that runs once all commands before this slot are answered.
+    deferred: Option<(u64, Step)>,
+    /// Whether a task runs that later commands wait for.
+    is_running: bool,
+    /// Whether that task is a blocking command.
+    pub(super) is_blocking: bool,
+    /// At most one step for each command in flight.
+    finished: (mpsc::UnboundedSender<Step>, mpsc::UnboundedReceiver<Step>),
+}
+
+impl Tasks {
+    pub(super) fn new() -> Self {
+        Self {
+            deferred: None,
+            is_running: false,
+            is_blocking: false,
+            finished: mpsc::unbounded_channel(),
+        }
+    }
+
+    pub(super) fn pause_input(&self) -> bool {
+        self.deferred.is_some() || self.is_running
+    }
+}
+
+impl Session {
+    /// Runs `step` when all earlier commands are answered. `mark` is of the last command.
+    pub(super) fn after_earlier(
+        &mut self,
+        mark: Mark,
+        step: impl FnOnce(&mut Self) + Send + 'static,
+    ) {
+        if self.slots.next_reply() == mark.slot {
+            step(self);
+        } else {
+            self.tasks.deferred = Some((mark.slot, Box::new(step)));
+        }
+    }
+
+    /// Runs `work` after all earlier commands and before all later ones.
+    pub(super) fn alone<T: Send + 'static>(
+        &mut self,
+        mark: Mark,
+        work: impl Future<Output = T> + Send + 'static,
+        then: impl FnOnce(&mut Self, T) + Send + 'static,
+    ) {
+        let work = work.boxed();
+        self.after_earlier(mark, |session| {
+            session.tasks.is_running = true;
+            session.spawn(work, |session, result| {
+                session.tasks.is_running = false;
+                let now = session.now();
+                session.reply_clock.begin(now);
+                then(session, result);
+            });
+        });
+    }
+
+    /// Runs `work` beside other commands. If it is ready at once, it needs no task.
+    pub(super) fn spawn<T: Send + 'static>(
+        &mut self,
+        mut work: futures_util::future::BoxFuture<'static, T>,
+        then: impl FnOnce(&mut Self, T) + Send + 'static,
+    ) {
+        if let Some(result) = (&mut work).now_or_never() {
+            return then(self, result);
+        }
+        let (finished, client) = (self.tasks.finished.0.clone(), Arc::clone(&self.client));
+        tokio::spawn(async move {
+            let result = work.await;
+            if finished
+                .send(Box::new(|session| then(session, result)))
+                .is_ok()
+            {
+                client.wake();
+            }
+        });
+    }
+
+    pub(super) fn finish_tasks(&mut self) {
+        while let Ok(step) = self.tasks.finished.1.try_recv() {
+            step(self);
+        }
+    }
+
+    pub(super) fn start_deferred(&mut self) {
+        if let Some((_, step)) = self
+            .tasks
+            .deferred
+            .take_if(|(slot, _)| *slot == self.slots.next_reply())
+        {
+            step(self);
+            // Parsing has already had its turn in this pass.
+            self.client.wake();
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Redis requests that may write: through the lane, after a trial, or blocking.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use kelp_raft::{OperationRef, ReplyStatus, is_digest};
+use kelp_redis::Result;
+use tokio::sync::oneshot;
+
+use super::{Call, Mark, Session, Wait};
+use crate::ports::redis_port::answer::Answer;
+use crate::ports::redis_port::blocking::PutBack;
+use crate::ports::redis_port::execute::Executed;
+use crate::replica::proposer::outbox::WriteOutcome;
+
+impl Session {
+    /// Sends a request to the log, pipelined with the connection's other commands.
+    pub(super) fn propose(&mut self, mut mark: Mark, call: Arc<Call>) {
+        if self.settings().is_none() {
+            return self.try_on_view(mark, call);
+        }
+        match call.encode() {
+            Ok((request, time_max)) => {
+                mark.wait = Wait::Request;
+                self.reply_clock.allow(time_max);
+                self.submit(
+                    mark,
+                    call.database,
+                    &[OperationRef::Redis { request: &request }],
+                );
+                self.repeatable = Some(call);
+            }
+            Err(error) => self.refuse(mark, error),
+        }
+    }
+
+    pub(super) fn try_on_view(&mut self, mark: Mark, call: Arc<Call>) {
+        let context = Arc::clone(&self.context);
+        self.alone(
+            mark,
+            async move { context.execute(&call).await },
+            move |session, result| session.executed(mark, result),
+        );
+    }
+
+    /// Takes the outcome of [`Session::propose`].
+    pub(super) fn proposed(&mut self, mark: Mark, outcome: WriteOutcome) {
+        let WriteOutcome::Done { reply, .. } = &outcome else {
+            return self.written(mark, Answer::Number, &outcome);
+        };
+        let status = reply.status;
+        if status == ReplyStatus::Ok && !is_digest(reply) {
+            return self.answer_copy(mark, &reply.value);
+        }
+        let context = Arc::clone(&self.context);
+        let then = move |session: &mut Self, result| session.executed(mark, result);
+        match (
+            status,
+            self.repeatable.take_if(|_| mark.slot == self.last_slot),
+        ) {
+            (ReplyStatus::TryAgain, Some(call)) => {
+                self.alone(mark, async move { context.propose(&call).await }, then);
+            }
+            (ReplyStatus::TransactionTooLarge, Some(call)) => {
+                let staged = async move {
+                    match context.stage(&call).await? {
+                        Some(executed) => Ok(executed),
+                        None => context.executed(outcome).await,
+                    }
+                };
+                self.alone(mark, staged, then);
+            }
+            _ => self.spawn(async move { context.executed(outcome).await }.boxed(), then),
+        }
+    }
+
+    pub(super) fn executed(&mut self, mark: Mark, result: Result<Executed>) {
+        match result {
+            Ok(Executed {
+                reply, position, ..
+            }) => {
+                if let Some((_, revision)) = position {
+                    self.note_own_write(revision);
+                }
+                self.answer_encoded(mark, reply.into());
+            }
+            Err(error) => self.answer(mark, Err(error)),
+        }
+    }
+
+    /// Runs a blocking command. All earlier commands are answered.
+    pub(super) fn block(&mut self, mark: Mark, call: Arc<Call>) {
+        if self.ending.is_some() {
+            return self.client.kill();
+        }
+        let (interrupt, interrupted) = oneshot::channel();
+        self.client.details().interrupt = Some(interrupt);
+        self.tasks.is_blocking = true;
+        let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
+        let work = async move {
+            let reply = context
+                .block(&client, &call, interrupted)
+                .await?
+                .map(|executed| executed.reply);
+            Ok(PutBack {
+                context,
+                call,
+                reply,
+            })
+        };
+        self.alone(mark, work, move |session, result: Result<PutBack>| {
+            session.tasks.is_blocking = false;
+            let mut details = session.client.details();
+            (details.is_blocked, details.interrupt) = (false, None);
+            drop(details);
+            // The wait is not latency.
+            let mark = Mark {
+                started: session.now(),
+                ..mark
+            };
+            let is_gone = session.ending == Some(false) || session.client.is_killed();
+            match result.map(|mut popped| popped.reply.take_if(|_| !is_gone)) {
+                Ok(Some(reply)) => session.answer_encoded(mark, reply.into()),
+                Ok(None) => session.client.kill(),
+                Err(error) => session.answer(mark, Err(error)),
+            }
+        });
+    }
+}

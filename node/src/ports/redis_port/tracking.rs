@@ -1,0 +1,130 @@
+//! The keys and prefixes that clients cache, for CLIENT TRACKING.
+//!
+//! A key is registered before the view of its read is taken, so no later change is missed. As in
+//! Redis, keys are tracked across databases, and once per read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_raft::{Change, Revision};
+
+use super::clients::{Client, Delivery};
+
+/// The memory of a million short keys. Beyond it, keys are invalidated without a change.
+const BYTES_MAX: usize = 192 << 20;
+const KEY_OVERHEAD_BYTES: usize = 128;
+
+#[derive(Default)]
+pub(super) struct TrackingTable {
+    clients: BTreeMap<u64, Arc<Client>>,
+    /// The prefixes of each broadcasting client, none a prefix of another.
+    prefixes: BTreeMap<u64, BTreeSet<Bytes>>,
+    /// The sorted ids of each key's readers. Some may have stopped tracking.
+    keys: BTreeMap<Bytes, Vec<u64>>,
+    item_count: usize,
+    key_bytes: usize,
+}
+
+impl TrackingTable {
+    pub(super) fn enable(&mut self, client: &Arc<Client>, prefixes: BTreeSet<Bytes>) {
+        self.clients.insert(client.id, Arc::clone(client));
+        if !prefixes.is_empty() {
+            self.prefixes.insert(client.id, prefixes);
+        }
+    }
+
+    pub(super) fn disable(&mut self, client: u64) {
+        self.clients.remove(&client);
+        self.prefixes.remove(&client);
+        if self.clients.is_empty() {
+            *self = Self::default();
+        }
+    }
+
+    pub(super) fn remember(&mut self, client: u64, key: &[u8], count_max: u64) {
+        let readers = self.keys.entry(Bytes::copy_from_slice(key)).or_default();
+        if readers.is_empty() {
+            self.key_bytes += KEY_OVERHEAD_BYTES + key.len();
+        }
+        if let Err(at) = readers.binary_search(&client) {
+            readers.insert(at, client);
+            self.item_count += 1;
+        }
+        self.trim(count_max);
+    }
+
+    /// Invalidates keys until the table is within its limits. A `count_max` of 0 is none.
+    pub(super) fn trim(&mut self, count_max: u64) {
+        while (self.key_bytes + 16 * self.item_count > BYTES_MAX
+            || (1..self.keys.len() as u64).contains(&count_max))
+            && let Some(key) = self.keys.keys().next().cloned()
+        {
+            self.invalidate(&key, Revision::ABSENT);
+        }
+    }
+
+    /// Clients, keys, pairs of both, and prefixes.
+    pub(super) fn counts(&self) -> [usize; 4] {
+        [
+            self.clients.len(),
+            self.keys.len(),
+            self.item_count,
+            self.prefixes.values().map(BTreeSet::len).sum(),
+        ]
+    }
+
+    pub(super) fn changed(&mut self, changes: &[Change]) {
+        if self.clients.is_empty() {
+            return;
+        }
+        for change in changes {
+            self.invalidate(&change.key, change.revision);
+        }
+        for (id, prefixes) in &self.prefixes {
+            for together in changes.chunk_by(|one, other| one.revision == other.revision) {
+                let mut by_prefix: BTreeMap<_, Vec<_>> = BTreeMap::new();
+                for Change { key, .. } in together {
+                    if let Some(prefix) = prefix_of(prefixes, key) {
+                        by_prefix
+                            .entry(prefix)
+                            .or_default()
+                            .push(Bytes::copy_from_slice(key));
+                    }
+                }
+                for keys in by_prefix.into_values() {
+                    self.clients[id]
+                        .deliver(Delivery::Invalidation(Some(keys), together[0].revision));
+                }
+            }
+        }
+    }
+
+    pub(super) fn invalidate_all(&mut self) {
+        for client in self.clients.values() {
+            client.deliver(Delivery::Invalidation(None, Revision::ABSENT));
+        }
+        self.keys.clear();
+        (self.item_count, self.key_bytes) = (0, 0);
+    }
+
+    fn invalidate(&mut self, key: &[u8], revision: Revision) {
+        let Some((key, readers)) = self.keys.remove_entry(key) else {
+            return;
+        };
+        self.key_bytes -= KEY_OVERHEAD_BYTES + key.len();
+        self.item_count -= readers.len();
+        let readers = readers.iter().filter(|id| !self.prefixes.contains_key(id));
+        for client in readers.filter_map(|id| self.clients.get(id)) {
+            client.deliver(Delivery::Invalidation(Some(vec![key.clone()]), revision));
+        }
+    }
+}
+
+/// The one of `prefixes` that `key` starts with.
+pub(super) fn prefix_of<'a>(prefixes: &'a BTreeSet<Bytes>, key: &Bytes) -> Option<&'a Bytes> {
+    prefixes
+        .range::<Bytes, _>(..=key)
+        .next_back()
+        .filter(|prefix| key.starts_with(prefix))
+}

@@ -1,0 +1,106 @@
+//! Published messages, keyspace notifications and invalidations, across nodes.
+
+use super::*;
+
+#[test]
+fn subscribers_on_all_nodes_get_each_message_once_and_in_order() {
+    on_three(async |[mut publisher, mut one, mut other], _| {
+        one.check("SUBSCRIBE news", "[subscribe news :1]").await;
+        other
+            .check(
+                "PSUBSCRIBE n*; SSUBSCRIBE news",
+                "[psubscribe n* :1]; [ssubscribe news :1]",
+            )
+            .await;
+        publisher
+            .check(
+                "PUBSUB NUMSUB news none; PUBSUB NUMPAT",
+                "[news :1 none :0]; :1",
+            )
+            .await;
+        let lines: Vec<_> = (0..200)
+            .map(|number| format!("PUBLISH news {number}"))
+            .collect();
+        publisher
+            .check(&lines.join("; "), &[":2"; 200].join("; "))
+            .await;
+        publisher
+            .check("MULTI; PUBLISH news 200; EXEC", "OK; QUEUED; [:0]")
+            .await;
+        for number in 0..=200 {
+            one.expect(&format!("[message news {number}]")).await;
+            other.expect(&format!("[pmessage n* news {number}]")).await;
+        }
+        publisher.check("SPUBLISH news shard", ":1").await;
+        other.expect("[smessage news shard]").await;
+        assert!(
+            one.ask("GET k")
+                .await
+                .starts_with("-ERR Can't execute 'get'")
+        );
+        one.check(
+            "PING; UNSUBSCRIBE; GET k",
+            "[pong ]; [unsubscribe news :0]; nil",
+        )
+        .await;
+    });
+}
+
+#[test]
+fn notifications_cover_both_protocols_and_expiry() {
+    on_three(async |[mut writer, mut listener, _], cluster| {
+        writer
+            .check("CONFIG SET notify-keyspace-events KA", "OK")
+            .await;
+        listener
+            .check("CONFIG GET notify*", "[notify-keyspace-events AK]")
+            .await;
+        listener.ask("SUBSCRIBE __keyspace@0__:k").await;
+        cluster.client(2).put(b"k", b"v").await.unwrap();
+        writer
+            .check("DEL k; HSET k f v; PEXPIRE k 1", ":1; :1; :1")
+            .await;
+        for event in ["set", "del", "hset", "expire", "expired"] {
+            listener
+                .expect(&format!("[message __keyspace@0__:k {event}]"))
+                .await;
+        }
+    });
+}
+
+#[test]
+fn a_cached_key_is_invalidated_once_and_with_noloop_not_by_its_own_write() {
+    on_three(async |[mut cache, mut writer, _], _| {
+        cache.ask("HELLO 3").await;
+        cache
+            .check(
+                "CLIENT TRACKING ON NOLOOP; MGET a b own; SET own 1",
+                "OK; [nil nil nil]; OK",
+            )
+            .await;
+        writer
+            .check("SET a 1; SET a 2; LPUSH b 1", "OK; OK; :1")
+            .await;
+        cache.expect(">[invalidate [a]]; >[invalidate [b]]").await;
+        writer.check("FLUSHALL", "OK").await;
+        cache.expect(">[invalidate nil]").await;
+    });
+}
+
+#[test]
+fn a_subscriber_that_does_not_read_is_closed() {
+    let cluster = TestCluster::start(1);
+    crate::cluster::runtime().block_on(async {
+        let (mut slow, mut publisher) = (
+            Wire::open(&cluster.nodes[0].resp).await,
+            Wire::open(&cluster.nodes[0].resp).await,
+        );
+        slow.ask("SUBSCRIBE c").await;
+        let message = wire::encode(&[b"PUBLISH", b"c", &vec![b'x'; 4 << 20]]);
+        for _ in 0..24 {
+            publisher.send(&message).await;
+            publisher.next().await;
+        }
+        publisher.check("CLIENT LIST TYPE pubsub", "").await;
+    });
+}

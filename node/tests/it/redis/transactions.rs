@@ -1,0 +1,55 @@
+//! MULTI, EXEC and WATCH.
+
+use super::*;
+
+#[test]
+fn watch_sees_every_change_through_another_node() {
+    on_three(async |[mut here, mut there, _], _| {
+        for (change, replies, outcome) in [
+            ("SET unrelated 1", "OK", "[:1]"),
+            ("SET k 1; DEL k", "OK; :1", "nil"),
+            ("SADD k a", ":1", "nil"),
+            ("SADD k a", ":0", "[:2]"),
+            ("EXPIRE k 1000", ":1", "nil"),
+            ("FLUSHDB", "OK", "nil"),
+        ] {
+            here.check("WATCH k", "OK").await;
+            there.check(change, replies).await;
+            here.check("MULTI; INCR n; EXEC", &format!("OK; QUEUED; {outcome}"))
+                .await;
+        }
+    });
+}
+
+#[test]
+fn a_queuing_error_discards_all_and_a_runtime_error_only_its_command() {
+    alone(async |mut wire| {
+        wire.check(
+            "MULTI; SET k v; GET",
+            "OK; QUEUED; -ERR wrong number of arguments for 'get' command",
+        )
+        .await;
+        wire.check(
+            "EXEC; EXISTS k",
+            "-EXECABORT Transaction discarded because of previous errors.; :0",
+        )
+        .await;
+        wire.check(
+            "MULTI; SET k v; INCR k; BLPOP q 0",
+            "OK; QUEUED; QUEUED; QUEUED",
+        )
+        .await;
+        wire.check(
+            "CLIENT SETNAME me; SELECT 2; RPUSH k x",
+            "QUEUED; QUEUED; QUEUED",
+        )
+        .await;
+        wire.check(
+            "EXEC",
+            "[OK -ERR value is not an integer or out of range nil OK OK :1]",
+        )
+        .await;
+        wire.check("TYPE k; CLIENT GETNAME; SELECT 0; GET k", "list; me; OK; v")
+            .await;
+    });
+}
