@@ -1,0 +1,245 @@
+//! The `cjson` library: its options and the encoder. Options last until the run ends.
+
+use super::{Functions, json_decode, shape};
+use crate::{Error, Id, Result, Value, Vm, number};
+
+/// The counted size of an open array or object.
+pub(super) const LEVEL_BYTES: usize = 64;
+const OPTION_MAX: usize = i32::MAX as usize;
+const SWITCH: &[&str] = &["off", "on"];
+pub(super) const OFF: usize = 0;
+const ON: usize = 1;
+
+pub(super) const FUNCTIONS: Functions = &[
+    ("encode", encode),
+    ("decode", json_decode::decode),
+    ("encode_sparse_array", |vm| {
+        choice(vm, SWITCH, |options| &mut options.sparse_as_object)?;
+        integer(vm, 2, (0, OPTION_MAX), |options| &mut options.sparse_ratio)?;
+        integer(vm, 3, (0, OPTION_MAX), |options| &mut options.sparse_safe)
+    }),
+    ("encode_max_depth", |vm| {
+        integer(vm, 1, (1, OPTION_MAX), |options| {
+            &mut options.encode_depth_max
+        })
+    }),
+    ("decode_max_depth", |vm| {
+        integer(vm, 1, (1, OPTION_MAX), |options| {
+            &mut options.decode_depth_max
+        })
+    }),
+    ("encode_number_precision", |vm| {
+        integer(vm, 1, (1, number::DIGITS), |options| &mut options.digits)
+    }),
+    ("encode_keep_buffer", |vm| {
+        choice(vm, SWITCH, |options| &mut options.keep_buffer)
+    }),
+    ("encode_invalid_numbers", |vm| {
+        choice(vm, &["off", "on", "null"], |options| {
+            &mut options.encode_invalid
+        })
+    }),
+    ("decode_invalid_numbers", |vm| {
+        choice(vm, SWITCH, |options| &mut options.decode_invalid)
+    }),
+];
+
+pub(crate) struct JsonOptions {
+    sparse_as_object: usize,
+    sparse_ratio: usize,
+    sparse_safe: usize,
+    encode_depth_max: usize,
+    pub(super) decode_depth_max: usize,
+    digits: usize,
+    keep_buffer: usize,
+    encode_invalid: usize,
+    pub(super) decode_invalid: usize,
+}
+
+impl Default for JsonOptions {
+    fn default() -> Self {
+        Self {
+            sparse_as_object: OFF,
+            sparse_ratio: 2,
+            sparse_safe: 10,
+            encode_depth_max: 1000,
+            decode_depth_max: 1000,
+            digits: number::DIGITS,
+            keep_buffer: ON,
+            encode_invalid: OFF,
+            decode_invalid: ON,
+        }
+    }
+}
+
+type Selector = fn(&mut JsonOptions) -> &mut usize;
+
+/// Sets an option if the argument is given, and pushes its value.
+fn integer(
+    vm: &mut Vm<'_>,
+    position: usize,
+    (low, high): (usize, usize),
+    option: Selector,
+) -> Result {
+    let current = *option(&mut vm.json);
+    let value = vm.integer_or(position, current as i64)? as usize;
+    if !(low..=high).contains(&value) {
+        return Err(vm.argument_error(1, &format!("expected integer between {low} and {high}")));
+    }
+    *option(&mut vm.json) = value;
+    vm.push(value)
+}
+
+fn choice(vm: &mut Vm<'_>, choices: &[&str], option: Selector) -> Result {
+    let value = match vm.argument(1) {
+        Value::Nil => *option(&mut vm.json),
+        Value::Boolean(on) => on.into(),
+        _ => vm.choice_argument(1, choices)?,
+    };
+    *option(&mut vm.json) = value;
+    if value > ON {
+        vm.push_string(choices[value])
+    } else {
+        vm.push(value == ON)
+    }
+}
+
+/// A table whose closing bracket is not yet written.
+struct Level {
+    table: Id,
+    /// `None` for an object.
+    length: Option<usize>,
+    cursor: usize,
+}
+
+fn encode(vm: &mut Vm<'_>) -> Result {
+    vm.require(vm.arguments().len() == 1, 1, "expected 1 argument")?;
+    let (mut output, mut levels) = (Vec::with_capacity(128), Vec::new());
+    let mut next = Some(vm.argument(1));
+    loop {
+        match next {
+            Some(Value::Table(table)) => {
+                let depth = levels.len() + 1;
+                if depth > vm.json.encode_depth_max {
+                    return Err(vm.error(format!("Cannot serialise, excessive nesting ({depth})")));
+                }
+                vm.heap.meter.admit(depth * LEVEL_BYTES)?;
+                let length = array_length(vm, table)?;
+                vm.append(&mut output, if length.is_some() { b"[" } else { b"{" })?;
+                levels.push(Level {
+                    table,
+                    length,
+                    cursor: 0,
+                });
+            }
+            Some(value) => write_scalar(vm, &mut output, value)?,
+            None => {
+                levels.pop();
+            }
+        }
+        let Some(level) = levels.last_mut() else {
+            return vm.push_string(output);
+        };
+        next = advance(vm, &mut output, level)?;
+    }
+}
+
+/// Writes what precedes the next value and returns that value, or writes the closing bracket.
+fn advance(vm: &mut Vm<'_>, output: &mut Vec<u8>, level: &mut Level) -> Result<Option<Value>> {
+    let separator: &[u8] = if level.cursor == 0 { b"" } else { b"," };
+    if let Some(length) = level.length {
+        level.cursor += 1;
+        let more = level.cursor <= length;
+        vm.append(output, if more { separator } else { b"]" })?;
+        return Ok(more.then(|| vm.get(level.table, level.cursor)));
+    }
+    let Some((key, value)) = vm.next(level.table, &mut level.cursor) else {
+        return vm.append(output, b"}").map(|()| None);
+    };
+    vm.append(output, separator)?;
+    let quote = match key {
+        Value::String(_) => None,
+        Value::Number(_) => Some(b'"'),
+        _ => return Err(refuse(vm, key, "table key must be a number or string")),
+    };
+    output.extend(quote);
+    write_scalar(vm, output, key)?;
+    output.extend(quote);
+    output.push(b':');
+    Ok(Some(value))
+}
+
+fn array_length(vm: &mut Vm<'_>, table: Id) -> Result<Option<usize>> {
+    let (count, Some(largest @ 1..)) = shape(vm, table) else {
+        return Ok(None);
+    };
+    let JsonOptions {
+        sparse_ratio,
+        sparse_safe,
+        ..
+    } = vm.json;
+    if sparse_ratio == 0 || largest <= count.saturating_mul(sparse_ratio).max(sparse_safe) {
+        Ok(Some(largest))
+    } else if vm.json.sparse_as_object == ON {
+        Ok(None)
+    } else {
+        Err(refuse(vm, Value::Table(table), "excessively sparse array"))
+    }
+}
+
+fn write_scalar(vm: &mut Vm<'_>, output: &mut Vec<u8>, value: Value) -> Result {
+    match value {
+        Value::String(string) => write_string(vm, output, vm.text(string)),
+        Value::Boolean(value) => vm.append(output, if value { b"true" } else { b"false" }),
+        Value::Number(number) if number.is_finite() || vm.json.encode_invalid == ON => {
+            if vm.json.digits == number::DIGITS {
+                return vm.append(output, &vm.to_text(value).unwrap_or_default());
+            }
+            vm.charge(number::FRACTION_STEPS)?;
+            vm.append(
+                output,
+                number::general(number, vm.json.digits, false).as_bytes(),
+            )
+        }
+        Value::Number(_) if vm.json.encode_invalid == OFF => {
+            Err(refuse(vm, value, "must not be NaN or Inf"))
+        }
+        Value::Nil | Value::Null | Value::Number(_) => vm.append(output, b"null"),
+        _ => Err(refuse(vm, value, "type not supported")),
+    }
+}
+
+/// Bytes, and the letters that stand for them after a backslash.
+pub(super) const ESCAPES: [(u8, u8); 8] = [
+    (b'"', b'"'),
+    (b'\\', b'\\'),
+    (b'/', b'/'),
+    (8, b'b'),
+    (12, b'f'),
+    (b'\n', b'n'),
+    (b'\r', b'r'),
+    (b'\t', b't'),
+];
+
+fn write_string(vm: &Vm<'_>, output: &mut Vec<u8>, mut text: &[u8]) -> Result {
+    vm.charge(text.len() / 8)?;
+    output.push(b'"');
+    let needs_escape = |byte: &u8| matches!(byte, 0..32 | b'"' | b'\\' | b'/' | 127);
+    while let Some(index) = text.iter().position(needs_escape) {
+        vm.append(output, &text[..index])?;
+        if let Some((_, letter)) = ESCAPES.iter().find(|(byte, _)| *byte == text[index]) {
+            vm.append(output, &[b'\\', *letter])?;
+        } else {
+            let digit = |value: u8| b"0123456789abcdef"[usize::from(value & 15)];
+            vm.append(output, b"\\u00")?;
+            output.extend([digit(text[index] >> 4), digit(text[index])]);
+        }
+        text = &text[index + 1..];
+    }
+    vm.append(output, text)?;
+    vm.append(output, b"\"")
+}
+
+fn refuse(vm: &mut Vm<'_>, value: Value, reason: &str) -> Error {
+    vm.error(format!("Cannot serialise {}: {reason}", value.type_name()))
+}
