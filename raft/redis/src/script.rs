@@ -1,7 +1,129 @@
-//! Commands of the group scripting.
+//! Lua scripts and functions. A script is one command of the log, and every replica runs it.
+//!
+//! An error of the script keeps its earlier writes, as in Redis. An exceeded limit takes them back.
 
-use crate::table::commands;
+mod api;
+mod cache;
+mod convert;
+mod engine;
+mod functions;
+mod header;
+mod libraries;
+mod register;
+mod sources;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+
+use crate::arguments::{integer, is, shown};
+use crate::table::{commands, help};
+use crate::{Context, Error, Reply, Result};
+use cache::Digest;
+use engine::Invocation;
+use sources::Retention;
 
 commands! {
     "scripting":
+    "eval" -3 [NoScript MayWrite] Counted(2), Data(eval), "2.6.0"
+        "Runs a Lua script atomically.";
+    "eval_ro" -3 [NoScript ReadOnly MayWrite] Counted(2), Data(eval), "7.0.0"
+        "Runs a Lua script that may not write.";
+    "evalsha" -3 [NoScript MayWrite] Counted(2), Data(eval_stored), "2.6.0"
+        "Runs a stored script.";
+    "evalsha_ro" -3 [NoScript ReadOnly MayWrite] Counted(2), Data(eval_stored), "7.0.0"
+        "Runs a stored script that may not write.";
+    "fcall" -3 [NoScript MayWrite] Counted(2), Data(functions::call), "7.0.0"
+        "Runs a function atomically.";
+    "fcall_ro" -3 [NoScript ReadOnly MayWrite] Counted(2), Data(functions::call), "7.0.0"
+        "Runs a function that has the flag no-writes.";
+    "function" -2 [] NoKey, Container, "7.0.0"
+        "Manages libraries of functions.";
+    "function|delete" 3 [Write NoScript] NoKey, Data(functions::delete), "7.0.0"
+        "Removes a library.";
+    "function|dump" 2 [NoScript] NoKey, Data(functions::dump), "7.0.0"
+        "Returns all libraries as a payload for FUNCTION RESTORE.";
+    "function|flush" -2 [Write NoScript] NoKey, Data(functions::flush), "7.0.0"
+        "Removes all libraries.";
+    "function|help" 2 [Loading] NoKey, Data(help), "7.0.0"
+        "Lists the subcommands.";
+    "function|kill" 2 [NoScript] NoKey, Data(kill), "7.0.0"
+        "Returns NOTBUSY, because the step limit ends a long function.";
+    "function|list" -2 [NoScript] NoKey, Data(functions::list), "7.0.0"
+        "Describes the libraries.";
+    "function|load" -3 [Write DenyOom NoScript] NoKey, Data(functions::load), "7.0.0"
+        "Stores a library.";
+    "function|restore" -3 [Write DenyOom NoScript] NoKey, Data(functions::restore), "7.0.0"
+        "Stores the libraries of a payload.";
+    "function|stats" 2 [NoScript] NoKey, Data(functions::stats), "7.0.0"
+        "Counts libraries and functions.";
+    "script" -2 [] NoKey, Container, "2.6.0"
+        "Manages stored scripts.";
+    "script|debug" 3 [NoScript] NoKey, Data(debug), "3.2.0"
+        "Accepts only NO, because there is no debugger.";
+    "script|exists" -3 [NoScript] NoKey, Data(exists), "2.6.0"
+        "Returns whether scripts are stored.";
+    "script|flush" -2 [NoScript MayWrite] NoKey, Data(flush), "2.6.0"
+        "Removes all stored scripts.";
+    "script|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "script|kill" 2 [NoScript] NoKey, Data(kill), "2.6.0"
+        "Returns NOTBUSY, because the step limit ends a long script.";
+    "script|load" 3 [NoScript MayWrite] NoKey, Data(load), "2.6.0"
+        "Stores a script until SCRIPT FLUSH, and returns its SHA-1.";
+}
+
+fn eval(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let invocation = Invocation::new(arguments, integer(&arguments[2])?)?;
+    let program = sources::store(context, &arguments[1], Retention::Recent)?;
+    engine::run_script(context, &program, &invocation)
+}
+
+fn eval_stored(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let unknown = || Error::of("NOSCRIPT No matching script. Please use EVAL.");
+    let digest = Digest::parse(&arguments[1]).ok_or_else(unknown)?;
+    let invocation = Invocation::new(arguments, integer(&arguments[2])?)?;
+    let program = sources::find(context, digest)?.ok_or_else(unknown)?;
+    engine::run_script(context, &program, &invocation)
+}
+
+fn load(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let program = sources::store(context, &arguments[2], Retention::UntilFlush)?;
+    Ok(Reply::bulk(program.digest.to_string()))
+}
+
+fn exists(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let replies = arguments[2..].iter().map(|text| match Digest::parse(text) {
+        Some(digest) => sources::contains(context, digest).map(Reply::count),
+        None => Ok(Reply::Integer(0)),
+    });
+    replies.collect::<Result<_>>().map(Reply::Array)
+}
+
+fn flush(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    if !is_flush_mode(&arguments[2..]) {
+        return Err(Error::of("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
+    }
+    sources::clear(context).map(|()| Reply::ok())
+}
+
+fn kill(_: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
+    Err(Error::of("NOTBUSY No scripts in execution right now."))
+}
+
+fn debug(_: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    if is(&arguments[2], "no") {
+        return Ok(Reply::ok());
+    }
+    Err(Error::new(format!(
+        "ERR SCRIPT DEBUG {} is not supported",
+        shown(&arguments[2])
+    )))
+}
+
+fn is_flush_mode(options: &[Bytes]) -> bool {
+    options.len() <= 1
+        && options
+            .iter()
+            .all(|mode| is(mode, "sync") || is(mode, "async"))
 }

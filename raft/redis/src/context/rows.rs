@@ -25,6 +25,11 @@ impl Context<'_> {
         Ok(value)
     }
 
+    /// A read that only a cache miss causes. Replicas differ in those, so it is not charged.
+    pub(crate) fn get_for_cache(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        self.overlay.get(self.store, key)
+    }
+
     /// The rows of `span`, which may be empty or crossed. The caller must stop at the first error,
     /// so it must not use `skip`, `nth` or `count`.
     pub(crate) fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {

@@ -1,0 +1,337 @@
+//! The `redis` library, and the global variables of scripts, functions and libraries.
+
+use std::cell::{Cell, RefCell};
+
+use bytes::Bytes;
+use kelp_lua::{self as lua, Host, Id, Value, Vm, truncate};
+use kelp_wire::RespVersion;
+
+use super::cache::Digest;
+use super::convert::{error_table, record, to_argument, to_value};
+use super::register::{self, Registry};
+use crate::arguments::is;
+use crate::context::caught;
+use crate::table::{self, Flag, Handler, Spec};
+use crate::{Context, Error, Reply, Result};
+
+/// The steps of `redis.call`, besides the work that the command charges.
+const CALL_STEPS: usize = 20;
+const ARGUMENT_STEPS: usize = 6;
+const VERSION: (&str, i64) = ("7.4.0", 0x07_04_00);
+
+type HostFunction = fn(&ScriptHost<'_, '_>, &mut Vm<'_>) -> lua::Result;
+
+/// Bits for the kinds of code that see a function.
+const SCRIPT: u8 = 1;
+const FUNCTION: u8 = 2;
+const LIBRARY: u8 = 4;
+const RUNNING: u8 = SCRIPT | FUNCTION;
+
+const FUNCTIONS: &[(&str, u8, HostFunction)] = &[
+    // It comes first, and is the `__index` metamethod of the globals.
+    ("", 0, missing_global),
+    ("call", RUNNING, |host, vm| call(host, vm, true)),
+    ("pcall", RUNNING, |host, vm| call(host, vm, false)),
+    ("error_reply", RUNNING, |_, vm| make_reply(vm, true)),
+    ("status_reply", RUNNING, |_, vm| make_reply(vm, false)),
+    ("sha1hex", RUNNING, sha1_hex),
+    ("setresp", RUNNING, set_protocol),
+    ("set_repl", RUNNING, set_replication),
+    ("acl_check_cmd", RUNNING, check_command),
+    ("log", RUNNING | LIBRARY, log),
+    ("replicate_commands", SCRIPT, |_, vm| vm.push(true)),
+    ("breakpoint", SCRIPT, |_, vm| vm.push(false)),
+    ("debug", SCRIPT, |_, _| Ok(())),
+    ("register_function", LIBRARY, register::register),
+];
+
+const CONSTANTS: &[(&str, i64)] = &[
+    ("LOG_DEBUG", 0),
+    ("LOG_VERBOSE", 1),
+    ("LOG_NOTICE", 2),
+    ("LOG_WARNING", 3),
+    ("REPL_NONE", 0),
+    ("REPL_AOF", 1),
+    ("REPL_SLAVE", 2),
+    ("REPL_REPLICA", 2),
+    ("REPL_ALL", 3),
+    ("REDIS_VERSION_NUM", VERSION.1),
+];
+
+/// The tables of global variables besides the default one, which scripts use.
+pub(super) struct Globals {
+    pub(super) function: Id,
+    /// For the top level of a library.
+    pub(super) library: Id,
+}
+
+impl Globals {
+    pub(super) fn install(vm: &mut Vm<'_>) -> lua::Result<Self> {
+        let (script, function, library) =
+            (vm.globals(), vm.table(Vec::new())?, vm.table(Vec::new())?);
+        let mut cursor = 0;
+        while let Some((name, value)) = vm.next(script, &mut cursor) {
+            vm.set(function, name, value)?;
+        }
+        vm.set_field(function, "_G", Value::Table(function))?;
+        vm.set_field(script, "KEYS", false.into())?;
+        vm.set_field(script, "ARGV", false.into())?;
+        let (strict, handler) = (vm.table(Vec::new())?, vm.host_function(0)?);
+        vm.set_field(strict, "__index", handler)?;
+        for (globals, kind) in [(script, SCRIPT), (function, FUNCTION), (library, LIBRARY)] {
+            let redis = redis_table(vm, kind)?;
+            vm.set_metatable(redis, (kind == LIBRARY).then_some(strict))?;
+            vm.set_field(globals, "redis", Value::Table(redis))?;
+            vm.set_metatable(globals, Some(strict))?;
+        }
+        Ok(Self { function, library })
+    }
+}
+
+fn redis_table(vm: &mut Vm<'_>, kind: u8) -> lua::Result<Id> {
+    let redis = vm.table(Vec::new())?;
+    for (index, (name, kinds, _)) in FUNCTIONS.iter().enumerate() {
+        if kinds & kind != 0 {
+            let function = vm.host_function(index)?;
+            vm.set_field(redis, name, function)?;
+        }
+    }
+    for (name, number) in CONSTANTS {
+        vm.set_field(redis, name, (*number).into())?;
+    }
+    let version = vm.string(VERSION.0)?;
+    vm.set_field(redis, "REDIS_VERSION", version)?;
+    Ok(redis)
+}
+
+/// The commands that a script may call.
+#[derive(Clone, Copy)]
+pub(super) enum Access {
+    ReadOnly,
+    /// The store is full. After its first write the script may finish without restriction.
+    NoGrowth,
+    Full,
+}
+
+/// Connects one run to its request.
+pub(super) struct ScriptHost<'c, 'a> {
+    context: RefCell<&'c mut Context<'a>>,
+    access: Cell<Access>,
+    /// Present while the top level of a library runs.
+    pub(super) registry: RefCell<Option<Registry>>,
+    /// The cause of [`lua::Error::Host`].
+    pub(super) failure: Cell<Option<Error>>,
+    pub(super) is_in_command: Cell<bool>,
+}
+
+impl Host for ScriptHost<'_, '_> {
+    fn call(&self, vm: &mut Vm<'_>, index: usize) -> lua::Result {
+        FUNCTIONS[index].2(self, vm)
+    }
+}
+
+impl<'c, 'a> ScriptHost<'c, 'a> {
+    pub(super) fn new(context: &'c mut Context<'a>, access: Access) -> Self {
+        Self {
+            context: RefCell::new(context),
+            access: Cell::new(access),
+            registry: RefCell::new(None),
+            failure: Cell::new(None),
+            is_in_command: Cell::new(false),
+        }
+    }
+
+    pub(super) fn version(&self) -> RespVersion {
+        self.context.borrow().version
+    }
+
+    /// Ends the run with an error that the script cannot catch.
+    pub(super) fn fail(&self, error: Error) -> lua::Error {
+        self.failure.set(Some(error));
+        lua::Error::Host
+    }
+
+    fn execute(&self, arguments: &[Bytes]) -> Result<Reply> {
+        let spec =
+            find(arguments).ok_or(Error::of("ERR Unknown Redis command called from script"))?;
+        if !spec.takes(arguments.len()) {
+            return Err(Error::of(
+                "ERR Wrong number of args calling Redis command from script",
+            ));
+        }
+        if spec.has(Flag::NoScript) {
+            return Err(Error::of(
+                "ERR This Redis command is not allowed from script",
+            ));
+        }
+        match self.access.get() {
+            Access::ReadOnly
+                if spec.has(Flag::Write)
+                    || matches!(spec.name, "publish" | "spublish" | "pfcount") =>
+            {
+                return Err(Error::of(
+                    "ERR Write commands are not allowed from read-only scripts.",
+                ));
+            }
+            Access::NoGrowth if spec.has(Flag::DenyOom) => return Err(Error::out_of_memory()),
+            Access::NoGrowth if spec.has(Flag::Write) => self.access.set(Access::Full),
+            _ => {}
+        }
+        match spec.name {
+            // The script's own writes are not acknowledged before it ends.
+            "wait" => Ok(Reply::Integer(0)),
+            name @ ("xread" | "xreadgroup") if has_block_option(&arguments[1..]) => {
+                Err(Error::new(format!(
+                    "ERR {name} command is not allowed with BLOCK option from scripts"
+                )))
+            }
+            _ => self.context.borrow_mut().call(spec, arguments),
+        }
+    }
+}
+
+/// Finds a command without checking its arity.
+fn find(arguments: &[Bytes]) -> Option<&'static Spec> {
+    /// Longer than the name of any subcommand.
+    const NAME_BYTES_MAX: usize = 64;
+    let spec = table::find(&arguments[0]).filter(|spec| !spec.name.contains('|'))?;
+    let spec = match (spec.handler, arguments.get(1)) {
+        (Handler::Container, Some(child)) if child.len() > NAME_BYTES_MAX => return None,
+        (Handler::Container, Some(child)) => {
+            table::find(&[spec.name.as_bytes(), b"|", child].concat())?
+        }
+        _ => spec,
+    };
+    (!spec.has(Flag::Internal)).then_some(spec)
+}
+
+fn has_block_option(mut options: &[Bytes]) -> bool {
+    loop {
+        options = match options {
+            [word, _, _, rest @ ..] if is(word, "group") => rest,
+            [word, _, ..] if is(word, "block") => return true,
+            [word, rest @ ..] if !is(word, "streams") => rest,
+            _ => return false,
+        };
+    }
+}
+
+/// The arguments of the running function as a command, or why they are none.
+fn command(vm: &Vm<'_>) -> lua::Result<std::result::Result<Vec<Bytes>, &'static str>> {
+    let values = vm.arguments();
+    vm.charge(CALL_STEPS + ARGUMENT_STEPS * values.len())?;
+    let mut arguments = Vec::with_capacity(values.len());
+    arguments.extend(values.iter().map_while(|value| to_argument(vm, *value)));
+    Ok(if values.is_empty() {
+        Err("Please specify at least one argument for this redis lib call")
+    } else if arguments.len() < values.len() {
+        Err("Lua redis lib command arguments must be strings or integers")
+    } else {
+        Ok(arguments)
+    })
+}
+
+fn call(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>, raises: bool) -> lua::Result {
+    let arguments = command(vm)?.map_err(|problem| Error::new(format!("ERR {problem}")));
+    host.is_in_command.set(true);
+    let result = caught(arguments.and_then(|arguments| host.execute(&arguments)));
+    host.is_in_command.set(false);
+    let reply = result.map_err(|error| host.fail(error))?;
+    let value = to_value(vm, &reply, host.version())?;
+    if raises && matches!(reply, Reply::Error(_)) {
+        return Err(lua::Error::Raised(value));
+    }
+    vm.push(value)
+}
+
+/// Raises an error with the code `ERR`.
+pub(super) fn raise(vm: &mut Vm<'_>, message: &str) -> lua::Result {
+    Err(lua::Error::Raised(error_table(
+        vm,
+        format!("ERR {message}").as_bytes(),
+    )?))
+}
+
+fn missing_global(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    Err(match vm.to_text(vm.argument(2)) {
+        Some(name) => vm.error(
+            [
+                b"Script attempted to access nonexistent global variable '",
+                &*name,
+                b"'",
+            ]
+            .concat(),
+        ),
+        None => vm.error("Second argument to luaProtectedTableError must be a string or number"),
+    })
+}
+
+fn make_reply(vm: &mut Vm<'_>, is_error: bool) -> lua::Result {
+    let table = match *vm.arguments() {
+        [Value::String(string)] if is_error => {
+            let text = vm.text(string).clone();
+            error_table(vm, text.strip_prefix(b"-").unwrap_or(&text))
+        }
+        [status @ Value::String(_)] => record(vm, &[("ok", status)]),
+        _ => error_table(vm, b"ERR wrong number or type of arguments"),
+    }?;
+    vm.push(table)
+}
+
+fn sha1_hex(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    let [value] = *vm.arguments() else {
+        return raise(vm, "wrong number of arguments");
+    };
+    let text = vm.to_text(value).unwrap_or_default();
+    vm.charge(80 + text.len() / 4)?;
+    vm.push_string(Digest::of(&text).to_string())
+}
+
+/// The number of arguments, and the first one as an integer.
+fn first_integer(vm: &Vm<'_>) -> (usize, Option<i64>) {
+    (
+        vm.arguments().len(),
+        vm.to_number(vm.argument(1)).map(truncate),
+    )
+}
+
+fn set_protocol(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    host.context.borrow_mut().version = match first_integer(vm) {
+        (1, Some(2)) => RespVersion::V2,
+        (1, Some(3)) => RespVersion::V3,
+        (1, _) => return raise(vm, "RESP version must be 2 or 3."),
+        _ => return raise(vm, "redis.setresp() requires one argument."),
+    };
+    Ok(())
+}
+
+/// Every write is replicated, whatever the script asks for.
+fn set_replication(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    match first_integer(vm) {
+        (1, None | Some(0..=3)) => Ok(()),
+        (1, _) => raise(
+            vm,
+            "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
+        ),
+        _ => raise(vm, "redis.set_repl() requires one argument."),
+    }
+}
+
+/// A client that may run scripts may run every command.
+fn check_command(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    match command(vm)? {
+        Ok(arguments) if find(&arguments).is_some() => vm.push(true),
+        Ok(_) => raise(vm, "Invalid command passed to redis.acl_check_cmd()"),
+        Err(problem) => raise(vm, problem),
+    }
+}
+
+/// The message is dropped: each replica would repeat it, also when it replays its log.
+fn log(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    match first_integer(vm) {
+        (..2, _) => raise(vm, "redis.log() requires two arguments or more."),
+        (_, None) => raise(vm, "First argument must be a number (log level)."),
+        (_, Some(0..=3)) => Ok(()),
+        _ => raise(vm, "Invalid debug level."),
+    }
+}

@@ -1,0 +1,220 @@
+//! Runs a program in the interpreter of this thread, and turns its end into a reply.
+//!
+//! Nothing of a run is left for the next one. FCALL therefore runs the top level of the library
+//! again to get its function.
+
+use std::cell::Cell;
+use std::fmt::Display;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+use bytes::Bytes;
+use kelp_lua::{self as lua, Limit, Lua, RunOptions, Value, Vm};
+use kelp_wire::RespVersion;
+
+use super::api::{Access, Globals, ScriptHost};
+use super::cache::Program;
+use super::convert::{self, until_zero};
+use super::header::Flags;
+use super::libraries::Function;
+use super::register::Registry;
+use crate::{Context, Error, Reply, Result};
+
+/// The work of one step. A script that only computes reaches its step limit before the budget.
+const STEP_WORK: u64 = 4;
+/// Steps of a library's top level, which each FCALL repeats: about 10 ms.
+const LOAD_STEPS_MAX: u64 = 1_000_000;
+
+thread_local! {
+    static INTERPRETER: Cell<Option<Box<(Lua, Globals)>>> = const { Cell::new(None) };
+}
+
+/// The arguments of EVAL, EVALSHA or FCALL.
+pub(super) struct Invocation<'a> {
+    keys: &'a [Bytes],
+    values: &'a [Bytes],
+    is_read_only: bool,
+}
+
+impl<'a> Invocation<'a> {
+    pub(super) fn new(arguments: &'a [Bytes], key_count: i64) -> Result<Self> {
+        let key_count = usize::try_from(key_count)
+            .map_err(|_| Error::of("ERR Number of keys can't be negative"))?;
+        let (keys, values) = arguments[3..].split_at_checked(key_count).ok_or(Error::of(
+            "ERR Number of keys can't be greater than number of args",
+        ))?;
+        // Of these commands, only the `_RO` forms have an underscore.
+        Ok(Self {
+            keys,
+            values,
+            is_read_only: arguments[0].contains(&b'_'),
+        })
+    }
+
+    /// A script with flags is refused before it starts, and one without at its first write.
+    fn access(&self, context: &Context<'_>, flags: Option<Flags>) -> Result<Access> {
+        match flags {
+            None if self.is_read_only => Ok(Access::ReadOnly),
+            None if context.is_full => Ok(Access::NoGrowth),
+            Some(flags) if flags.forbids_writes() => Ok(Access::ReadOnly),
+            Some(flags) if context.is_full && !flags.allows_full_store() => {
+                Err(Error::out_of_memory())
+            }
+            Some(_) if self.is_read_only => Err(Error::of(
+                "ERR Can not execute a script with write flag using *_ro command.",
+            )),
+            _ => Ok(Access::Full),
+        }
+    }
+
+    fn tables(&self, vm: &mut Vm<'_>) -> lua::Result<[Value; 2]> {
+        let mut table = |items: &[Bytes]| {
+            let mut elements = Vec::with_capacity(items.len());
+            for item in items {
+                elements.push(vm.string(&item[..])?);
+            }
+            vm.table(elements).map(Value::Table)
+        };
+        Ok([table(self.keys)?, table(self.values)?])
+    }
+}
+
+pub(super) fn run_script(
+    context: &mut Context<'_>,
+    program: &Program,
+    invocation: &Invocation<'_>,
+) -> Result<Reply> {
+    let access = invocation.access(context, program.flags)?;
+    run(context, access, RunOptions::default(), |vm, host, _| {
+        let [keys, values] = invocation.tables(vm)?;
+        vm.replace_field(vm.globals(), "KEYS", keys)?;
+        vm.replace_field(vm.globals(), "ARGV", values)?;
+        let main = vm.load(&program.chunk)?;
+        let result = vm.call(main, &[]);
+        reply(vm, host, result, &program.digest)
+    })
+}
+
+pub(super) fn run_function(
+    context: &mut Context<'_>,
+    program: &Program,
+    function: &Function,
+    invocation: &Invocation<'_>,
+) -> Result<Reply> {
+    let access = invocation.access(context, Some(function.flags))?;
+    run(
+        context,
+        access,
+        RunOptions::default(),
+        |vm, host, globals| {
+            let registry = run_top_level(vm, host, globals, program)?;
+            let callback = registry
+                .get(&function.name.to_ascii_lowercase())
+                .map(|entry| entry.1);
+            let callback = callback.ok_or_else(|| host.fail(Error::Corrupt("function")))?;
+            vm.use_globals(globals.function);
+            let tables = invocation.tables(vm)?;
+            let result = vm.call(callback, &tables);
+            reply(vm, host, result, &function.name.escape_ascii())
+        },
+    )
+}
+
+/// The functions that a library registers, sorted by name.
+pub(super) fn functions_of(context: &mut Context<'_>, program: &Program) -> Result<Vec<Function>> {
+    let options = RunOptions {
+        steps_max: LOAD_STEPS_MAX,
+        ..RunOptions::default()
+    };
+    run(context, Access::ReadOnly, options, |vm, host, globals| {
+        let message = match run_top_level(vm, host, globals, program) {
+            Ok(registry) => return Ok(registry.into_values().map(|entry| entry.0).collect()),
+            Err(lua::Error::Raised(error)) => error_text(vm, error)?,
+            Err(lua::Error::Limit(Limit::Steps)) => b"ERR FUNCTION LOAD timeout".to_vec(),
+            Err(other) => return Err(other),
+        };
+        Err(host.fail(Error::new(
+            [b"ERR Error registering functions: ", &message[..]].concat(),
+        )))
+    })
+}
+
+fn run_top_level(
+    vm: &mut Vm<'_>,
+    host: &ScriptHost<'_, '_>,
+    globals: &Globals,
+    program: &Program,
+) -> lua::Result<Registry> {
+    host.registry.replace(Some(Registry::new()));
+    vm.use_globals(globals.library);
+    let main = vm.load(&program.chunk)?;
+    vm.call(main, &[])?;
+    Ok(host.registry.take().unwrap_or_default())
+}
+
+fn run<T>(
+    context: &mut Context<'_>,
+    access: Access,
+    options: RunOptions,
+    body: impl FnOnce(&mut Vm<'_>, &ScriptHost<'_, '_>, &Globals) -> lua::Result<T>,
+) -> Result<T> {
+    let options = RunOptions {
+        seed: context.random(),
+        ..options
+    };
+    let outer = (context.database, context.version, context.is_nested);
+    (context.version, context.is_nested) = (RespVersion::V2, true);
+    let host = ScriptHost::new(context, access);
+    let ended = catch_unwind(AssertUnwindSafe(|| {
+        let mut interpreter = INTERPRETER.take().unwrap_or_else(|| {
+            Box::new(Lua::new(Globals::install).expect("the libraries are within the limits"))
+        });
+        let (lua, globals) = &mut *interpreter;
+        let ended = lua.run(&host, &options, |vm| (body(vm, &host, globals), vm.steps()));
+        INTERPRETER.set(Some(interpreter));
+        ended
+    }));
+    let (failure, is_in_command) = (host.failure.take(), host.is_in_command.get());
+    (context.database, context.version, context.is_nested) = outer;
+    let abort =
+        |cause: &dyn Display| Error::Abort(format!("ERR {cause}; nothing was changed").into());
+    let (result, steps) = match ended {
+        Ok(ended) => ended,
+        // A defect of the interpreter affects all replicas alike. One of the store may not.
+        Err(panic) if is_in_command => resume_unwind(panic),
+        Err(_) => return Err(abort(&"the Lua interpreter failed")),
+    };
+    let charged = context.charge(steps.min(options.steps_max) * STEP_WORK);
+    match result.map_err(|error| failure.unwrap_or_else(|| abort(&error))) {
+        result @ (Ok(_) | Err(Error::Reply(_))) => charged.and(result),
+        fatal => fatal,
+    }
+}
+
+fn reply(
+    vm: &mut Vm<'_>,
+    host: &ScriptHost<'_, '_>,
+    result: lua::Result<Value>,
+    name: &dyn Display,
+) -> lua::Result<Reply> {
+    let Err(lua::Error::Raised(error)) = result else {
+        return convert::to_reply(vm, result?, host.version(), 0);
+    };
+    let place = match vm.position(0).or_else(|| vm.position(1)) {
+        Some((source, line)) => format!("{}:{line}", String::from_utf8_lossy(&source)),
+        None => "=[C]:-1".into(),
+    };
+    let mut text = error_text(vm, error)?;
+    text.extend(format!(" script: {name}, on {place}.").bytes());
+    Ok(Reply::Error(text.into()))
+}
+
+fn error_text(vm: &mut Vm<'_>, error: Value) -> lua::Result<Vec<u8>> {
+    let (code, message) = match error {
+        Value::Table(table) => ("", vm.field(table, "err")),
+        other => ("ERR ", vm.display(other)?),
+    };
+    let message = vm
+        .to_text(message)
+        .unwrap_or_else(|| "ERR unknown error".into());
+    Ok([code.as_bytes(), until_zero(&message)].concat())
+}

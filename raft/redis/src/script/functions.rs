@@ -1,0 +1,235 @@
+//! FCALL and the subcommands of FUNCTION.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::cache::{COMPILE_WORK, Digest, Program, SourceKind};
+use super::engine::{self, Invocation};
+use super::libraries::{IndexEntry, Library};
+use super::{header, is_flush_mode};
+use crate::arguments::{is, keyword, shown};
+use crate::number::parse_integer;
+use crate::rdb::{self, Decoder, OPCODE_FUNCTION};
+use crate::{Context, Error, Glob, Reply, Result, WORK_MAX};
+
+/// The decompressed sources of one payload. The budget could not compile more.
+const RESTORE_BYTES_MAX: u64 = WORK_MAX / COMPILE_WORK;
+
+/// What happens to stored libraries when others are added.
+#[derive(Clone, Copy, PartialEq)]
+enum Policy {
+    Append,
+    Replace,
+    Flush,
+}
+
+pub(super) fn call(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let entry =
+        IndexEntry::find(context, &arguments[1])?.ok_or(Error::of("ERR Function not found"))?;
+    let key_count =
+        parse_integer(&arguments[2]).ok_or(Error::of("ERR Bad number of keys provided"))?;
+    let invocation = Invocation::new(arguments, key_count)?;
+    let program = entry.program(context)?;
+    engine::run_function(context, &program, &entry.function, &invocation)
+}
+
+pub(super) fn load(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (options, sources) = arguments[2..].split_at(arguments.len() - 3);
+    if let Some(option) = options.iter().find(|option| !is(option, "replace")) {
+        return Err(Error::new(format!(
+            "ERR Unknown option given: {}",
+            shown(option)
+        )));
+    }
+    let name = header::library_name(&sources[0])?;
+    if options.is_empty() && Library::find(context, &name)?.is_some() {
+        return Err(library_exists(&name));
+    }
+    install(context, sources, Policy::Replace)?;
+    Ok(Reply::Bulk(name))
+}
+
+pub(super) fn delete(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let library =
+        Library::find(context, &arguments[2])?.ok_or(Error::of("ERR Library not found"))?;
+    library.remove(context).map(|()| Reply::ok())
+}
+
+pub(super) fn flush(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    check_count(arguments, 3)?;
+    if !is_flush_mode(&arguments[2..]) {
+        return Err(Error::of(
+            "ERR FUNCTION FLUSH only supports SYNC|ASYNC option",
+        ));
+    }
+    Library::remove_all(context).map(|()| Reply::ok())
+}
+
+pub(super) fn list(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (mut with_code, mut pattern) = (false, None);
+    let mut options = arguments[2..].iter();
+    while let Some(option) = options.next() {
+        match &keyword(option)[..] {
+            b"withcode" if !with_code => with_code = true,
+            b"libraryname" if pattern.is_none() => {
+                let text = options
+                    .next()
+                    .ok_or(Error::of("ERR library name argument was not given"))?;
+                pattern = Some(Glob::new(&text.to_ascii_lowercase()));
+            }
+            _ => {
+                return Err(Error::new(format!(
+                    "ERR Unknown argument {}",
+                    shown(option)
+                )));
+            }
+        }
+    }
+    let mut replies = Vec::new();
+    for library in Library::all(context)? {
+        if let Some(pattern) = &pattern
+            && !pattern.matches_in(context, &library.name.to_ascii_lowercase())?
+        {
+            continue;
+        }
+        let code = with_code.then(|| library.source(context)).transpose()?;
+        let functions = library.functions.into_iter().map(|function| {
+            Reply::fields([
+                ("name", Reply::Bulk(function.name)),
+                ("description", Reply::optional(function.description)),
+                (
+                    "flags",
+                    Reply::Set(function.flags.names().map(Reply::simple).collect()),
+                ),
+            ])
+        });
+        let fields = [
+            ("library_name", Reply::Bulk(library.name)),
+            ("engine", Reply::bulk("LUA")),
+            ("functions", Reply::Array(functions.collect())),
+        ];
+        let code = code.map(|code| ("library_code", Reply::Bulk(code)));
+        replies.push(Reply::fields(fields.into_iter().chain(code)));
+    }
+    Ok(Reply::Array(replies))
+}
+
+pub(super) fn stats(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
+    let libraries = Library::all(context)?;
+    let function_count: usize = libraries
+        .iter()
+        .map(|library| library.functions.len())
+        .sum();
+    let counts = Reply::fields([
+        ("libraries_count", Reply::count(libraries.len())),
+        ("functions_count", Reply::count(function_count)),
+    ]);
+    Ok(Reply::fields([
+        ("running_script", Reply::Null),
+        ("engines", Reply::fields([("LUA", counts)])),
+    ]))
+}
+
+pub(super) fn dump(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
+    let mut body = Vec::new();
+    for library in Library::all(context)? {
+        body.push(OPCODE_FUNCTION);
+        rdb::put_string(&mut body, &library.source(context)?);
+    }
+    Ok(Reply::Bulk(rdb::seal(body)))
+}
+
+pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    check_count(arguments, 4)?;
+    let policy = match arguments.get(3).map(|word| keyword(word)).as_deref() {
+        None | Some(b"append") => Policy::Append,
+        Some(b"replace") => Policy::Replace,
+        Some(b"flush") => Policy::Flush,
+        _ => {
+            return Err(Error::of(
+                "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
+            ));
+        }
+    };
+    let (body, _) = rdb::unseal(&arguments[2])
+        .ok_or(Error::of("ERR DUMP payload version or checksum are wrong"))?;
+    let (mut decoder, mut sources) = (Decoder::new(body, RESTORE_BYTES_MAX), Vec::new());
+    while !decoder.is_empty() {
+        if !matches!(decoder.byte(), Ok(OPCODE_FUNCTION)) {
+            return Err(Error::of("ERR given type is not a function"));
+        }
+        let source = decoder
+            .string()
+            .map_err(|_| Error::of("ERR Failed loading library payload"))?;
+        context.charge(crate::context::ROW_WORK + source.len() as u64)?;
+        sources.push(source);
+    }
+    install(context, &sources, policy).map(|()| Reply::ok())
+}
+
+/// Stores all of the libraries or none.
+fn install(context: &mut Context<'_>, sources: &[Bytes], policy: Policy) -> Result<()> {
+    let (mut added, mut replaced) = (BTreeMap::new(), Vec::new());
+    for source in sources {
+        let library = examine(context, source)?;
+        match Library::find(context, &library.name)? {
+            Some(old) if policy == Policy::Append => {
+                return Err(Error::new(format!(
+                    "ERR Library {} already exists",
+                    shown(&old.name)
+                )));
+            }
+            old => replaced.extend(old),
+        }
+        if let Some((twin, _)) = added.insert(library.name.clone(), (library, source)) {
+            return Err(library_exists(&twin.name));
+        }
+    }
+    let mut names = BTreeSet::new();
+    for function in added.values().flat_map(|(library, _)| &library.functions) {
+        let stays = |old: IndexEntry| policy != Policy::Flush && !added.contains_key(&old.library);
+        if !names.insert(function.name.to_ascii_lowercase())
+            || IndexEntry::find(context, &function.name)?.is_some_and(stays)
+        {
+            return Err(Error::new(format!(
+                "ERR Function {} already exists",
+                shown(&function.name)
+            )));
+        }
+    }
+    if policy == Policy::Flush {
+        Library::remove_all(context)?;
+    } else {
+        replaced.iter().try_for_each(|old| old.remove(context))?;
+    }
+    added
+        .values()
+        .try_for_each(|(library, source)| library.store(context, source))
+}
+
+/// Runs the top level of a library to find its functions.
+fn examine(context: &mut Context<'_>, source: &[u8]) -> Result<Library> {
+    context.charge(COMPILE_WORK * source.len() as u64)?;
+    let name = header::library_name(source)?;
+    let program = Program::new(SourceKind::Library, Digest::of(source), source)?;
+    let functions = engine::functions_of(context, &program)?;
+    if functions.is_empty() {
+        return Err(Error::of("ERR No functions registered"));
+    }
+    Ok(Library { name, functions })
+}
+
+fn library_exists(name: &[u8]) -> Error {
+    Error::new(format!("ERR Library '{}' already exists", shown(name)))
+}
+
+fn check_count(arguments: &[Bytes], count_max: usize) -> Result<()> {
+    if arguments.len() <= count_max {
+        return Ok(());
+    }
+    Err(Error::new(format!(
+        "ERR unknown subcommand or wrong number of arguments for '{}'. Try FUNCTION HELP.",
+        shown(&arguments[1])
+    )))
+}
