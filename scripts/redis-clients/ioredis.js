@@ -25,7 +25,7 @@ async function check(port) {
   assert.equal(await client.ttl("k"), 50);
   assert.equal(await client.set("k", "w", "PX", 50000, "XX"), "OK");
   assert.equal(await client.ttl("k"), 50);
-  await assert.rejects(client.hget("k", "f"), /unknown command/);
+  await assert.rejects(client.call("nosuch"), /unknown command/);
 
   const binary = Buffer.from([0, 255, 13, 10]);
   await client.set("binary", binary);

@@ -44,7 +44,7 @@ def strings(client):
     check(client.persist("k"), True, "persist")
     check(client.pttl("k"), -1, "pttl without a deadline")
     check(client.expire("k", 9), True, "expire")
-    refused(lambda: client.set("k", "v", get=True), "not supported", "set get")
+    refused(lambda: client.execute_command("SET", "k", "v", "NOSUCH"), "syntax error", "set option")
     check(client.mset({"a": 1, "b": 2}), True, "mset")
     check(client.mget("a", "absent", "b"), [b"1", None, b"2"], "mget")
     check(client.exists("a", "b", "absent"), 2, "exists")

@@ -494,7 +494,10 @@ fn series_are_bounded_however_many_peers_there_are() {
     let series = text.lines().filter(|line| !line.starts_with('#')).count();
     // Each operation has its statuses and its histogram.
     let of_operations = OPERATIONS * (STATUSES + BUCKETS + 2);
-    assert!(series < 1_360 + of_operations, "{series} series");
+    assert!(
+        series < 1_321 + of_operations + command_names().len(),
+        "{series} series"
+    );
     assert!(
         series > 900,
         "{series} series: do the families still export?"

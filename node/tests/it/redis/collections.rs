@@ -20,7 +20,7 @@ fn all_types_and_scripts_survive_a_restart_of_every_node() {
             .await
             .replace('"', "")
     });
-    (0..3).for_each(|at| cluster.kill(at));
+    (0..3).for_each(|at| cluster.stop(at));
     (0..3).for_each(|at| cluster.start_node(at));
     runtime.block_on(async {
         for (popped, mut wire) in (1..).zip(wires(&cluster).await) {

@@ -25,7 +25,7 @@ fn values_are_set_read_and_deleted() {
             ("SET a 3 xx", "OK"),
             ("SET a 3 NX XX", "-ERR syntax error"),
             ("SET a 3 WHAT", "-ERR syntax error"),
-            ("SET a 3 GET", "-ERR the option GET of SET is not supported"),
+            ("SET a 3 GET", "\"3\""),
             ("SETNX a 4", ":0"),
             ("SETNX c 4", ":1"),
             ("MGET a b absent a", "[\"3\" \"2\" nil \"3\"]"),
@@ -72,7 +72,7 @@ fn keys_are_given_deadlines() {
             ("PTTL a", ":-1"),
             ("PERSIST absent", ":0"),
             ("EXPIRE absent 50", ":0"),
-            ("EXPIRE a 50 NX", "-ERR options of EXPIRE are not supported"),
+            ("EXPIRE a 50 XX", ":0"),
             ("EXPIRE a x", "-ERR value is not an integer or out of range"),
             ("EXPIRE a -1", ":1"),
             ("EXPIRE a -1", ":0"),
@@ -166,8 +166,8 @@ fn unknown_commands_are_refused_and_the_connection_stays_open() {
                 "-ERR unknown command 'NOSUCH', with args beginning with: 'a' 'b' ",
             ),
             (
-                "CLIENT KILL x",
-                "-ERR unknown subcommand 'KILL'. Try CLIENT HELP.",
+                "CLIENT NOSUCH x",
+                "-ERR unknown subcommand 'NOSUCH'. Try CLIENT HELP.",
             ),
             (
                 "CLIENT SETNAME",
@@ -231,32 +231,7 @@ fn keys_and_values_over_the_limits_are_refused_by_a_reply() {
         let reply = wire.next().await.expect("a reply");
         assert!(reply.contains("bytes together"), "{reply}");
         assert_eq!(wire.ask("MGET a b").await, "[nil nil]");
-        for key in [b"l1", b"l2", b"l3", b"l4"] {
-            wire.send(&wire::encode(&[b"SET", key, &large])).await;
-            assert_eq!(wire.next().await.as_deref(), Some("OK"));
-        }
-        let reply = wire.ask("MGET k l1 l2 l3 l4").await;
-        assert!(reply.contains("the most for one reply"), "{reply}");
-    });
-}
-
-#[test]
-fn a_refused_transaction_executes_nothing() {
-    alone(async |mut wire| {
-        for end in ["EXEC", "DISCARD"] {
-            assert!(wire.ask("multi").await.starts_with("-ERR transactions"));
-            assert!(wire.ask("SET t 1").await.starts_with("-ERR not executed"));
-            assert!(wire.ask("NOSUCH").await.starts_with("-ERR not executed"));
-            let expected = match end {
-                "EXEC" => "-EXECABORT Transaction discarded because of previous errors.",
-                _ => "OK",
-            };
-            assert_eq!(wire.ask(end).await, expected);
-            assert_eq!(wire.ask("EXISTS t").await, ":0");
-        }
-        assert!(wire.ask("MULTI").await.starts_with("-ERR transactions"));
-        assert_eq!(wire.ask("RESET").await, "RESET");
-        assert_eq!(wire.ask("SET t 1").await, "OK");
-        assert!(wire.ask("EXEC").await.starts_with("-ERR unknown command"));
+        let reply = wire.ask(&format!("MGET{}", " k".repeat(17))).await;
+        assert!(reply.starts_with("-ERR the reply is over"), "{reply}");
     });
 }

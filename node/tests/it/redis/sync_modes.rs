@@ -29,7 +29,7 @@ fn the_sync_mode_is_set_in_order_and_reported() {
             for (command, expected) in [
                 ("CONFIG SET appendfsync often", "always, everysec or no"),
                 ("CONFIG SET appendfsync", "wrong number of arguments"),
-                ("CONFIG SET appendfsync no maxmemory 1", "only appendfsync"),
+                ("CONFIG SET appendfsync no port 1", "immutable"),
             ] {
                 let reply = wire.ask(command).await;
                 assert!(
