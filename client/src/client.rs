@@ -8,6 +8,7 @@ mod attempts;
 mod builder;
 mod conditional;
 mod lane;
+mod redis;
 mod session;
 
 use std::future::Future;
@@ -17,7 +18,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_wire::{
-    Executed, Expiry, ReadOptions, Request, Revision, SessionToken, Status, WriteOptions,
+    Executed, Expiry, ExtendedRequest, ReadOptions, Request, Revision, SessionToken, Status,
+    WriteOptions,
 };
 
 use crate::connection::Reply;
@@ -145,7 +147,8 @@ impl Client {
         self.read(key.as_ref(), false, options).await
     }
 
-    /// Reads a key's metadata and leaves the value empty; `None` if the key is absent.
+    /// Reads a key's metadata and leaves the value empty; `None` if the key is absent. Unlike a get,
+    /// it also works on a collection.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -346,6 +349,15 @@ impl Client {
         request: Request<'a>,
         options: &RequestOptions,
     ) -> impl Future<Output = Result<Reply, ClientError>> + Send + 'a {
+        self.call_extended(ExtendedRequest::Plain(request), options)
+    }
+
+    /// As [`Client::call`], for any request.
+    pub(crate) fn call_extended<'a>(
+        &'a self,
+        request: ExtendedRequest<'a>,
+        options: &RequestOptions,
+    ) -> impl Future<Output = Result<Reply, ClientError>> + Send + use<'a> {
         let timeout = options.timeout.unwrap_or(self.inner.settings.timeout);
         let request = match self.inner.seen() {
             Some(token) => request.with_token(token),
@@ -358,7 +370,7 @@ impl Client {
     async fn call_on(
         &self,
         lane: &Arc<Lane>,
-        request: Request<'_>,
+        request: ExtendedRequest<'_>,
         timeout: Duration,
     ) -> Result<Reply, ClientError> {
         let reply = attempts::run(&self.inner, lane, request, timeout).await?;
@@ -398,7 +410,7 @@ impl PrivateLane {
     /// As [`Client::call`].
     pub(crate) async fn call(
         &self,
-        request: Request<'_>,
+        request: ExtendedRequest<'_>,
         options: &RequestOptions,
     ) -> Result<Reply, ClientError> {
         let timeout = options

@@ -28,7 +28,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kelp_wire::{ClusterId, Executed, FrameError, HelloReply, Request, RequestError};
+use kelp_wire::{
+    ClusterId, Executed, ExtendedRequest, FrameError, HelloReply, Request, RequestError,
+};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use thiserror::Error;
@@ -195,7 +197,7 @@ struct Handle {
 impl Handle {
     fn try_start(
         self: &Arc<Self>,
-        request: &Request<'_>,
+        request: &ExtendedRequest<'_>,
         deadline: Instant,
     ) -> Result<Option<PendingReply>, CallError> {
         Ok(match self.shared.enter(request, deadline)? {
@@ -263,7 +265,17 @@ impl Connection {
     /// Dropping the future abandons the reply, not the request. Use
     /// [`CallError::executed`] before sending it again.
     pub async fn call(&self, request: &Request<'_>, deadline: Instant) -> Result<Reply, CallError> {
-        if let Some(pending) = self.try_start(request, deadline)? {
+        self.call_extended(&ExtendedRequest::Plain(*request), deadline)
+            .await
+    }
+
+    /// As [`Connection::call`]. The caller checks the node's features.
+    pub(crate) async fn call_extended(
+        &self,
+        request: &ExtendedRequest<'_>,
+        deadline: Instant,
+    ) -> Result<Reply, CallError> {
+        if let Some(pending) = self.handle.try_start(request, deadline)? {
             return pending.await;
         }
         self.start_when_ready(request, deadline).await?.await
@@ -278,12 +290,13 @@ impl Connection {
         request: &Request<'_>,
         deadline: Instant,
     ) -> Result<Option<PendingReply>, CallError> {
-        self.handle.try_start(request, deadline)
+        self.handle
+            .try_start(&ExtendedRequest::Plain(*request), deadline)
     }
 
     async fn start_when_ready(
         &self,
-        request: &Request<'_>,
+        request: &ExtendedRequest<'_>,
         deadline: Instant,
     ) -> Result<PendingReply, CallError> {
         let shared = &self.handle.shared;
@@ -292,7 +305,7 @@ impl Connection {
         loop {
             // Enabled before the attempt, so that capacity freed in between is not missed.
             capacity_freed.as_mut().enable();
-            if let Some(pending) = self.try_start(request, deadline)? {
+            if let Some(pending) = self.handle.try_start(request, deadline)? {
                 shared.wake_next_waiter();
                 return Ok(pending);
             }

@@ -1,6 +1,6 @@
 //! Client errors, grouped by how the caller should react.
 
-use kelp_wire::{Executed, RequestError, Status};
+use kelp_wire::{CollectionType, Executed, RequestError, Status};
 use thiserror::Error;
 
 /// Why a call of a [`Client`](crate::Client) has no result.
@@ -59,6 +59,14 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// The type of the key, if the call was refused because it needs a plain value.
+    pub fn wrong_type(&self) -> Option<CollectionType> {
+        let Self::Refused { message, .. } = self else {
+            return None;
+        };
+        CollectionType::from_name(message.strip_prefix(CollectionType::REFUSAL)?)
+    }
+
     /// Whether the call may have changed anything. Reads never do: always `No` for them.
     pub fn executed(&self) -> Executed {
         match self {

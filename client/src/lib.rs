@@ -49,8 +49,8 @@ pub use connection::{
 pub use error::ClientError;
 pub use kelp_wire as wire;
 pub use kelp_wire::{
-    ClusterId, Condition, Consistency, Executed, Expiry, NodeId, Operation, Revision, SessionToken,
-    Status,
+    ClusterId, CollectionType, Condition, Consistency, Executed, Expiry, NodeId, Operation,
+    Revision, SessionToken, Status, Typed,
 };
 pub use options::{RequestOptions, ScanOptions, ScanRange, WatchOptions, WatchedKeys};
 pub use scan::{Scan, ScanPage, ScanRecord};

@@ -9,7 +9,8 @@
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
 use kelp_wire::{
-    Executed, ReadOptions, Request, Revision, Scan as WireScan, ScanBound, ScanEntries, Status,
+    Executed, ExtendedRequest, ReadOptions, Request, Revision, Scan as WireScan, ScanBound,
+    ScanEntries, Status, Typed,
 };
 
 use crate::client::{Client, PrivateLane};
@@ -63,18 +64,41 @@ impl Scan {
     }
 
     /// Reads the next page; `None` after the last. May be called again after an error. Cancel-safe:
-    /// a page that was not returned is read again.
+    /// a page that was not returned is read again. Collections are skipped.
     ///
     /// # Errors
     /// As for any read; see [`ClientError`].
     pub async fn next_page(&mut self) -> Result<Option<ScanPage>, ClientError> {
+        let page = self.advance(false).await?;
+        Ok(page.map(|page| ScanPage {
+            records: page.into_iter().map(|(record, _)| record).collect(),
+        }))
+    }
+
+    /// As [`Scan::next_page`], including collections, each with its type and an empty value.
+    ///
+    /// # Errors
+    /// As for any read; see [`ClientError`].
+    pub async fn next_typed_page(&mut self) -> Result<Option<Vec<Typed<ScanRecord>>>, ClientError> {
+        self.advance(true).await
+    }
+
+    async fn advance(
+        &mut self,
+        is_typed: bool,
+    ) -> Result<Option<Vec<Typed<ScanRecord>>>, ClientError> {
         if self.is_done {
             return Ok(None);
         }
-        let (request, options) = (Request::Scan(self.request()), &self.options.request);
+        let request = if is_typed {
+            ExtendedRequest::TypedScan(self.request())
+        } else {
+            ExtendedRequest::Plain(Request::Scan(self.request()))
+        };
+        let options = &self.options.request;
         let reply = match &self.lane {
             Some(lane) => lane.call(request, options).await?,
-            None => self.client.call(request, options).await?,
+            None => self.client.call_extended(request, options).await?,
         };
         if reply.status != Status::Ok {
             return Err(unexpected("status of a scan"));
@@ -83,7 +107,7 @@ impl Scan {
         if !reply.cursor.is_empty() && reply.cursor == self.cursor {
             return Err(unexpected("scan cursor stands still"));
         }
-        let count = u64::try_from(page.records.len()).unwrap_or(u64::MAX);
+        let count = u64::try_from(page.len()).unwrap_or(u64::MAX);
         self.records_left = self.records_left.saturating_sub(count);
         self.is_done = reply.cursor.is_empty() || self.records_left == 0;
         self.cursor = reply.cursor;
@@ -155,23 +179,26 @@ impl Scan {
         }
     }
 
-    fn read_page(&self, reply: &Reply) -> Result<ScanPage, ClientError> {
+    fn read_page(&self, reply: &Reply) -> Result<Vec<Typed<ScanRecord>>, ClientError> {
         let value = &reply.value;
-        let records: Vec<ScanRecord> = ScanEntries::new(value)
+        let records: Vec<_> = ScanEntries::new(value)
+            .typed()
             .map(|entry| {
-                let entry = entry.map_err(|_| unexpected("scan page is cut short"))?;
-                Ok(ScanRecord {
+                let (entry, collection) =
+                    entry.map_err(|_| unexpected("scan page is cut short"))?;
+                let record = ScanRecord {
                     key: value.slice_ref(entry.key),
                     value: value.slice_ref(entry.value),
                     revision: entry.revision,
-                })
+                };
+                Ok((record, collection))
             })
             .collect::<Result<_, ClientError>>()?;
         let count = u64::try_from(records.len()).unwrap_or(u64::MAX);
         if count > self.records_left {
             return Err(unexpected("scan page is longer than asked for"));
         }
-        Ok(ScanPage { records })
+        Ok(records)
     }
 }
 

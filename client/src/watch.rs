@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
-use kelp_wire::{Executed, Request, Revision, Status, Watch as WireWatch, WatchChanges};
+use kelp_wire::{
+    Executed, ExtendedRequest, Revision, Status, Typed, Watch as WireWatch, WatchChanges,
+};
 use tokio::time::sleep;
 
 use crate::client::Client;
@@ -21,7 +23,7 @@ use crate::options::{RequestOptions, WatchOptions, WatchedKeys};
 pub struct Change {
     /// The key.
     pub key: Bytes,
-    /// Its new value; `None` when it is gone.
+    /// Its new value; `None` when it is gone or holds a collection.
     pub value: Option<Bytes>,
     /// When it changed. Keys that were written together have one revision.
     pub revision: Revision,
@@ -89,6 +91,17 @@ impl Watch {
     /// # Errors
     /// As [`Watch::next`].
     pub async fn try_next(&mut self) -> Result<Changes, ClientError> {
+        let (changes, revision) = self.try_next_typed().await?;
+        let changes = changes.into_iter().map(|(change, _)| change).collect();
+        Ok(Changes { changes, revision })
+    }
+
+    /// As [`Watch::try_next`], with the type of each key that now holds a collection. Also returns
+    /// the revision up to which all changes have been returned.
+    ///
+    /// # Errors
+    /// As [`Watch::next`].
+    pub async fn try_next_typed(&mut self) -> Result<(Vec<Typed<Change>>, Revision), ClientError> {
         let (key, is_prefix) = match &self.options.keys {
             WatchedKeys::Key(key) => (key, false),
             WatchedKeys::Prefix(prefix) => (prefix, true),
@@ -101,24 +114,29 @@ impl Watch {
             ..WireWatch::default()
         };
         let options = RequestOptions::default();
-        let reply = self.client.call(Request::Watch(watch), &options).await?;
+        let reply = self
+            .client
+            .call_extended(ExtendedRequest::TypedWatch(watch), &options)
+            .await?;
         let (Status::Ok, Some(revision)) = (reply.status, reply.revision) else {
             return Err(unexpected("answer to a watch"));
         };
         let value = &reply.value;
-        let changes = WatchChanges::new(value).map(|change| {
-            let change = change.map_err(|_| unexpected("watched change is cut short"))?;
+        let changes = WatchChanges::new(value).typed().map(|change| {
+            let (change, collection) =
+                change.map_err(|_| unexpected("watched change is cut short"))?;
             let entry = change.entry;
-            Ok(Change {
+            let change = Change {
                 key: value.slice_ref(entry.key),
                 value: (!change.is_gone).then(|| value.slice_ref(entry.value)),
                 revision: entry.revision,
-            })
+            };
+            Ok((change, collection))
         });
         let changes = changes.collect::<Result<_, ClientError>>()?;
         self.options.after = Some(revision);
         self.has_begun = true;
-        Ok(Changes { changes, revision })
+        Ok((changes, revision))
     }
 
     /// The changes as a stream that ends only after the first error.

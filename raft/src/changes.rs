@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use kelp_redis::Kind;
 use tokio::sync::oneshot;
 
 use crate::model::Revision;
@@ -30,9 +31,12 @@ pub struct Change {
     pub database: u8,
     /// The user's key.
     pub key: Bytes,
-    /// The new value; `None` if the key was removed.
+    /// The new value; `None` if the key was removed or holds a collection.
     pub value: Option<Bytes>,
 }
+
+/// A change, with the type of its key if that now holds a collection.
+pub type TypedChange = (Change, Option<Kind>);
 
 /// The keys covered by a watch.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,7 +84,7 @@ pub struct Changes {
 }
 
 struct State {
-    kept: VecDeque<Change>,
+    kept: VecDeque<TypedChange>,
     bytes: usize,
     bytes_max: usize,
     /// Changes up to this revision were dropped.
@@ -123,6 +127,21 @@ impl Changes {
         after: Revision,
         bytes_max: usize,
     ) -> Result<Changed, Trimmed> {
+        let (changes, through) = self.read_typed(watched, after, bytes_max)?;
+        let changes = changes.into_iter().map(|(change, _)| change).collect();
+        Ok(Changed { changes, through })
+    }
+
+    /// Like [`Changes::read`], with the types. The changes are complete up to the revision.
+    ///
+    /// # Errors
+    /// Some of the changes are no longer kept.
+    pub fn read_typed(
+        &self,
+        watched: &Watched,
+        after: Revision,
+        bytes_max: usize,
+    ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
         let state = self.lock();
         if after < state.trimmed {
             let kept_from = state.trimmed;
@@ -130,25 +149,22 @@ impl Changes {
         }
         let first = state
             .kept
-            .partition_point(|change| change.revision <= after);
-        let mut changes: Vec<Change> = Vec::new();
+            .partition_point(|(change, _)| change.revision <= after);
+        let mut changes: Vec<TypedChange> = Vec::new();
         let mut bytes = 0;
-        for change in state.kept.range(first..) {
+        for (change, kind) in state.kept.range(first..) {
             let is_full = bytes >= bytes_max;
-            let last = changes.last().map(|last| last.revision);
+            let last = changes.last().map(|(last, _)| last.revision);
             if is_full && last != Some(change.revision) {
                 let through = last.unwrap_or(after);
-                return Ok(Changed { changes, through });
+                return Ok((changes, through));
             }
             if watched.includes(change) {
                 bytes += bytes_of(change);
-                changes.push(change.clone());
+                changes.push((change.clone(), *kind));
             }
         }
-        Ok(Changed {
-            changes,
-            through: state.through.max(after),
-        })
+        Ok((changes, state.through.max(after)))
     }
 
     /// Resolves at the next change to the watched keys. Resolves immediately if the replica is
@@ -196,15 +212,18 @@ impl Changes {
     }
 
     /// Publishes the changes of the next entry, whose last revision is `through`.
-    pub(crate) fn push(&self, changes: Vec<Change>, through: Revision) {
+    pub(crate) fn push(&self, changes: Vec<TypedChange>, through: Revision) {
         let mut state = self.lock();
         state.through = through;
         if !state.waiting.is_empty() {
-            for change in &changes {
+            for (change, _) in &changes {
                 state.wake(change);
             }
         }
-        state.bytes += changes.iter().map(bytes_of).sum::<usize>();
+        state.bytes += changes
+            .iter()
+            .map(|(change, _)| bytes_of(change))
+            .sum::<usize>();
         // A ring buffer touches all its capacity, so it grows by an eighth instead of doubling.
         let kept_count = state.kept.len();
         if state.kept.capacity() < kept_count + changes.len() {
@@ -284,13 +303,13 @@ impl State {
 
     fn trim(&mut self) {
         while self.bytes > self.bytes_max
-            && let Some(oldest) = self.kept.pop_front()
+            && let Some((oldest, _)) = self.kept.pop_front()
         {
             self.bytes -= bytes_of(&oldest);
             self.trimmed = oldest.revision;
         }
         // Never keep part of a revision.
-        while let Some(next) = self.kept.front()
+        while let Some((next, _)) = self.kept.front()
             && next.revision <= self.trimmed
         {
             self.bytes -= bytes_of(next);

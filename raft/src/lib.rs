@@ -77,7 +77,7 @@ mod testing_state;
 pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
-pub use changes::{Change, Changed, Changes, Trimmed, Watched};
+pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
 pub use error::{ProposeError, RaftError, ReadError, StartError};
 pub use features::{KnownFeatures, REDIS_FEATURES, UnknownFeatures, sstable_format};
 pub use inspect::{

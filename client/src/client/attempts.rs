@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kelp_seams::mutant;
-use kelp_wire::{Executed, Request, SessionAction, SessionId, Status};
+use kelp_wire::{
+    Executed, ExtendedRequest, FEATURE_REDIS, Request, SessionAction, SessionId, Status,
+};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::Instrument;
 
@@ -37,7 +39,7 @@ fn answer_time(timeout: Duration) -> Duration {
 pub(super) async fn run(
     inner: &Arc<Inner>,
     lane: &Arc<Lane>,
-    request: Request<'_>,
+    request: ExtendedRequest<'_>,
     timeout: Duration,
 ) -> Result<Reply, ClientError> {
     let span = tracing::debug_span!("kelp call", operation = request.opcode().name());
@@ -47,13 +49,13 @@ pub(super) async fn run(
 async fn decide(
     inner: &Arc<Inner>,
     lane: &Arc<Lane>,
-    request: Request<'_>,
+    request: ExtendedRequest<'_>,
     timeout: Duration,
 ) -> Result<Reply, ClientError> {
     let settings = &inner.settings;
     let mut retries = Retries::new(settings, timeout);
     let is_numbered = settings.exactly_once && request.takes_session();
-    let opens_session = matches!(request, Request::Session { .. });
+    let opens_session = matches!(request, ExtendedRequest::Plain(Request::Session { .. }));
     let mut number = None;
     loop {
         if is_numbered && number.is_none() {
@@ -116,7 +118,13 @@ fn open_session(inner: Arc<Inner>, lane: Arc<Lane>) -> BoxFuture<'static, ()> {
             action: SessionAction::Open,
             deadline: None,
         };
-        let reply = run(&inner, &lane, open, inner.settings.timeout).await;
+        let reply = run(
+            &inner,
+            &lane,
+            ExtendedRequest::Plain(open),
+            inner.settings.timeout,
+        )
+        .await;
         let name = reply.and_then(|reply| {
             reply.revision.ok_or(ClientError::UnexpectedReply {
                 problem: "session without id",
@@ -223,7 +231,7 @@ impl Failure {
 async fn attempt(
     settings: &Settings,
     lane: &Lane,
-    request: Request<'_>,
+    request: ExtendedRequest<'_>,
     retries: &Retries<'_>,
     is_numbered: bool,
 ) -> Verdict {
@@ -235,6 +243,19 @@ async fn attempt(
                 Err(error) => Verdict::Decided(Err(error)),
             };
         }
+    };
+    let request = if connection.hello().features & FEATURE_REDIS != 0 {
+        request
+    } else if let Some(plain) = request.plain() {
+        ExtendedRequest::Plain(plain)
+    } else {
+        lane.pass(&connection);
+        let address = connection.address();
+        let reason = format!("{address} runs a release without Redis requests; upgrade all nodes");
+        return Verdict::Again(Failure {
+            by_node: true,
+            ..Failure::lost(reason)
+        });
     };
     let now = Instant::now();
     let kind = match (request.is_write(), is_numbered) {
@@ -255,7 +276,7 @@ async fn attempt(
         answer_time(remaining)
     };
     let request = request.with_deadline(remaining.saturating_sub(answer_time));
-    let result = connection.call(&request, attempt_deadline).await;
+    let result = connection.call_extended(&request, attempt_deadline).await;
     let verdict = classify(result, kind);
     let then = match &verdict {
         Verdict::Decided(Err(ClientError::OutcomeUnknown { .. })) => Then::Leave,

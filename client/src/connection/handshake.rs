@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use kelp_wire::{HELLO_VERSION, Hello, HelloReply, Request, Status};
+use kelp_wire::{
+    ExtendedRequest, FEATURE_REDIS, HELLO_VERSION, Hello, HelloReply, Request, Status,
+};
 use rustls::pki_types::ServerName;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -90,6 +92,7 @@ async fn say_hello(
     deadline: Instant,
 ) -> Result<Reply, CallError> {
     let hello = Hello {
+        features: FEATURE_REDIS,
         cluster: options.cluster,
         user: options.login.as_ref().map_or("", |login| &login.user),
         password: options
@@ -99,7 +102,7 @@ async fn say_hello(
         ..Hello::default()
     };
     handle
-        .try_start(&Request::Hello(hello), deadline)?
+        .try_start(&ExtendedRequest::Plain(Request::Hello(hello)), deadline)?
         .expect("a fresh connection has room for one request")
         .await
 }

@@ -17,14 +17,11 @@ mod tests;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use kelp_wire::{Executed, Opcode, RequestId, Response};
+use kelp_wire::{Executed, Opcode, REPLY_BYTES_MAX, RequestId, Response};
 use tokio::time::Instant;
 
 use super::reply::{Parts, Reply};
 use super::{CallError, CloseReason};
-
-/// A reply in several frames may grow to this: a scan page is at most 4 MiB beyond one entry.
-const REPLY_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// More slots would waste memory: the node's own window is far smaller.
 const SLOTS_MAX: usize = 65_536;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
-use kelp_wire::{Request, RequestId, Response, encode_request};
+use kelp_wire::{ExtendedRequest, Request, RequestId, Response, encode_extended, encode_request};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -82,7 +82,7 @@ impl Shared {
     /// Encodes a request and assigns it a slot, unless the in-flight limit is reached.
     pub(super) fn enter(
         &self,
-        request: &Request<'_>,
+        request: &ExtendedRequest<'_>,
         deadline: Instant,
     ) -> Result<Entry, CallError> {
         let mut guard = self.lock();
@@ -98,7 +98,7 @@ impl Shared {
         }
         let id = state.in_flight.next().request_id();
         let before = state.outgoing.len();
-        encode_request(&mut state.outgoing, id, request).map_err(CallError::Invalid)?;
+        encode_extended(&mut state.outgoing, id, request).map_err(CallError::Invalid)?;
         let frame_bytes = state.outgoing.len() - before;
         state.queued += u64::try_from(frame_bytes).expect("a frame is at most a few MiB");
         if !state.in_flight.has_pending() {

@@ -11,6 +11,7 @@ mod hello;
 mod limits;
 mod names;
 mod network;
+mod older_nodes;
 mod scan;
 mod silence;
 mod sockets;

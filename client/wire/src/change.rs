@@ -1,10 +1,11 @@
 //! The sequence of changes in the value of a watch response.
 //!
-//! Change: kind u8 (0 gone, 1 written), then an entry as in a scan page.
+//! Change: kind u8 (0 gone, 1 written), then an entry as in a scan page. A collection is
+//! "gone", because the key has no plain value; a typed watch has its type in the entry.
 
 use bytes::{BufMut, BytesMut};
 
-use crate::{ScanEntries, ScanEntry, ScanFault};
+use crate::{CollectionType, ScanEntries, ScanEntry, ScanFault, Typed};
 
 const GONE: u8 = 0;
 const WRITTEN: u8 = 1;
@@ -29,8 +30,13 @@ impl WatchChange<'_> {
     /// # Panics
     /// When the key or value is longer than the data model allows.
     pub fn encode(&self, out: &mut BytesMut) {
+        self.encode_typed(None, out);
+    }
+
+    /// As [`WatchChange::encode`], for the reply to a typed watch.
+    pub fn encode_typed(&self, collection: Option<CollectionType>, out: &mut BytesMut) {
         out.put_u8(if self.is_gone { GONE } else { WRITTEN });
-        self.entry.encode(out);
+        self.entry.encode_typed(collection, out);
     }
 }
 
@@ -46,17 +52,27 @@ impl<'a> WatchChanges<'a> {
         Self { rest: value }
     }
 
-    fn split(&mut self) -> Option<WatchChange<'a>> {
-        let (kind, rest) = self.rest.split_first()?;
+    /// Reads the reply to a typed watch.
+    pub fn typed(mut self) -> impl Iterator<Item = Result<Typed<WatchChange<'a>>, ScanFault>> {
+        std::iter::from_fn(move || self.take_change(true))
+    }
+
+    fn take_change(&mut self, is_typed: bool) -> Option<Result<Typed<WatchChange<'a>>, ScanFault>> {
+        (!self.rest.is_empty()).then(|| self.split(is_typed).ok_or(ScanFault))
+    }
+
+    /// Leaves nothing to read after a fault.
+    fn split(&mut self, is_typed: bool) -> Option<Typed<WatchChange<'a>>> {
+        let (kind, rest) = std::mem::take(&mut self.rest).split_first()?;
         let is_gone = match *kind {
             GONE => true,
             WRITTEN => false,
             _ => return None,
         };
         let mut entries = ScanEntries::new(rest);
-        let entry = entries.next()?.ok()?;
+        let (entry, collection) = entries.take_entry(is_typed)?.ok()?;
         self.rest = entries.rest();
-        Some(WatchChange { is_gone, entry })
+        Some((WatchChange { is_gone, entry }, collection))
     }
 }
 
@@ -64,13 +80,6 @@ impl<'a> Iterator for WatchChanges<'a> {
     type Item = Result<WatchChange<'a>, ScanFault>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let change = self.split();
-        if change.is_none() {
-            self.rest = &[];
-        }
-        Some(change.ok_or(ScanFault))
+        Some(self.take_change(false)?.map(|(change, _)| change))
     }
 }

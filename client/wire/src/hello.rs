@@ -9,6 +9,9 @@ use crate::{ClusterId, FrameFault, NodeId, RequestError};
 /// The protocol version that this crate speaks.
 pub const HELLO_VERSION: u8 = 1;
 
+/// The feature bit for all forms of [`ExtendedRequest`](crate::ExtendedRequest).
+pub const FEATURE_REDIS: u32 = 1;
+
 const REPLY_BYTES: usize = 1 + 4 + 16 + 2;
 
 /// The client's first request on a connection.
@@ -20,7 +23,7 @@ pub struct Hello<'a> {
     pub version_min: u8,
     /// Highest version that the client speaks.
     pub version_max: u8,
-    /// Feature bits of the client; none is defined.
+    /// Feature bits of the client, such as [`FEATURE_REDIS`].
     pub features: u32,
     /// The cluster that the client expects; `None` accepts any.
     pub cluster: Option<ClusterId>,

@@ -16,6 +16,7 @@
 //! - No input makes a decoder panic.
 
 mod change;
+mod collection;
 mod condition;
 mod datagram;
 mod error;
@@ -30,6 +31,7 @@ mod limits;
 mod opcode;
 mod operation;
 mod options;
+mod redis_commands;
 mod request;
 mod resp;
 mod response;
@@ -40,6 +42,7 @@ mod tlv;
 mod transaction;
 
 pub use change::{WatchChange, WatchChanges};
+pub use collection::{CollectionType, Typed};
 pub use condition::{Comparison, Condition};
 pub use datagram::{
     DATAGRAM_BYTES_MAX, DATAGRAM_HEADER_BYTES, Datagram, DatagramFault, DatagramHeader,
@@ -53,21 +56,24 @@ pub use heartbeat::{
     HEARTBEAT_BYTES_MAX, HEARTBEAT_MAC_BYTES, HEARTBEAT_VERSION, Heartbeat, HeartbeatEcho,
     HeartbeatKeyId, HeartbeatRole, HeartbeatStamp, SOFTWARE_VERSION_BYTES_MAX, SealedHeartbeat,
 };
-pub use hello::{HELLO_VERSION, Hello, HelloReply};
+pub use hello::{FEATURE_REDIS, HELLO_VERSION, Hello, HelloReply};
 pub use ids::{
     ClusterId, NodeId, ParseClusterIdError, RequestId, Revision, SessionId, SessionToken,
 };
 pub use limits::{
     CURSOR_BYTES_MAX, ERROR_TEXT_BYTES_MAX, EXPIRY_MILLIS_MAX, EXTRA_BYTES_MAX, FRAME_BYTES_MAX,
     FRAME_BYTES_MAX_BEFORE_HELLO, FrameLimits, ITEM_COUNT_MAX, KEY_BYTES_MAX,
-    LEADER_ADDRESS_BYTES_MAX, RESPONSE_VALUE_BYTES_MAX, SCAN_PAGE_BYTES_DEFAULT,
-    SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX, VALUE_BYTES_MAX,
+    LEADER_ADDRESS_BYTES_MAX, REDIS_COMMANDS_BYTES_MAX, REPLY_BYTES_MAX, RESPONSE_VALUE_BYTES_MAX,
+    SCAN_PAGE_BYTES_DEFAULT, SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX,
+    VALUE_BYTES_MAX,
 };
 pub use opcode::Opcode;
 pub use operation::{Operation, Operations};
 pub use options::{Consistency, ReadOptions, Session, WriteOptions};
+pub use redis_commands::RedisCommands;
 pub use request::{
-    Decode, Request, Scan, ScanBound, SessionAction, Watch, decode_request, encode_request,
+    Decode, ExtendedRequest, Request, Scan, ScanBound, SessionAction, Watch, decode_extended,
+    decode_request, encode_extended, encode_request,
 };
 pub use resp::{
     RespArguments, RespEncoder, RespError, RespLimits, RespParser, RespStep, RespVersion,

@@ -34,6 +34,12 @@ pub const FRAME_BYTES_MAX_BEFORE_HELLO: usize = 64 * 1024;
 /// The longest value of a response; the rest of the frame is for header, extra and key.
 pub const RESPONSE_VALUE_BYTES_MAX: usize = FRAME_BYTES_MAX - 256 * 1024;
 
+/// The longest reply of several frames: bounds what a client buffers for one request.
+pub const REPLY_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The longest list of Redis commands. It holds the longest value with its key, and fits a frame.
+pub const REDIS_COMMANDS_BYTES_MAX: usize = VALUE_BYTES_MAX + 512 * 1024;
+
 /// The longest text in an error frame.
 pub const ERROR_TEXT_BYTES_MAX: usize = 1024;
 

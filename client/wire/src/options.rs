@@ -28,6 +28,7 @@ pub(crate) mod tag {
     pub(crate) const PREFIX: u8 = 0x15;
     pub(crate) const SNAPSHOT: u8 = 0x16;
     pub(crate) const AFTER: u8 = 0x17;
+    pub(crate) const REDIS: u8 = 0x18;
     /// Every tag lies below this, so that a set of tags is one `u32`.
     pub(crate) const END: u8 = 0x20;
 }
@@ -80,6 +81,15 @@ pub struct ReadOptions {
     pub consistency: Consistency,
     /// The minimum log position that a stale read must include.
     pub token: Option<SessionToken>,
+}
+
+impl ReadOptions {
+    /// Adds `token` to a stale read that has none.
+    pub(crate) fn add_token(&mut self, token: SessionToken) {
+        if self.consistency != Consistency::Linearizable {
+            self.token.get_or_insert(token);
+        }
+    }
 }
 
 /// All options of one request, whichever opcode it has.
@@ -150,7 +160,12 @@ impl RawOptions {
             tag::AFTER => {
                 self.after = Some(Revision::new(u64::from_be_bytes(tlv::fixed(value)?)));
             }
-            tag::REVERSE | tag::KEYS_ONLY | tag::CURSOR | tag::PREFIX | tag::SNAPSHOT => {
+            tag::REVERSE
+            | tag::KEYS_ONLY
+            | tag::CURSOR
+            | tag::PREFIX
+            | tag::SNAPSHOT
+            | tag::REDIS => {
                 tlv::empty(value)?;
                 self.switch(tag, true);
             }
@@ -227,6 +242,9 @@ impl RawOptions {
         if let Some(after) = self.after {
             tlv::put(out, tag::AFTER, &after.get().to_be_bytes());
         }
+        if self.has(tag::REDIS) {
+            tlv::put(out, tag::REDIS, &[]);
+        }
     }
 }
 
@@ -256,21 +274,24 @@ const PAGE_TAGS: u32 = tag_bit(tag::LIMIT)
     | tag_bit(tag::PREFIX)
     | tag_bit(tag::SNAPSHOT);
 const EXPIRY_TAGS: u32 = tag_bit(tag::TTL) | tag_bit(tag::EXPIRE_AT) | tag_bit(tag::KEEP_TTL);
-const ALL_TAGS: u32 = WRITE_TAGS | READ_TAGS | PAGE_TAGS | EXPIRY_TAGS | tag_bit(tag::AFTER);
+const ALL_TAGS: u32 =
+    WRITE_TAGS | READ_TAGS | PAGE_TAGS | EXPIRY_TAGS | tag_bit(tag::AFTER) | tag_bit(tag::REDIS);
 
 const fn allowed_tags(opcode: Opcode) -> u32 {
     match opcode {
         Opcode::Put | Opcode::Cas => WRITE_TAGS | EXPIRY_TAGS,
         Opcode::Incr | Opcode::Expire => WRITE_TAGS | tag_bit(tag::TTL) | tag_bit(tag::EXPIRE_AT),
-        Opcode::Delete | Opcode::Batch | Opcode::Txn => WRITE_TAGS,
+        Opcode::Delete | Opcode::Batch => WRITE_TAGS,
+        Opcode::Txn => WRITE_TAGS | tag_bit(tag::REDIS),
         Opcode::Get => READ_TAGS | tag_bit(tag::KEYS_ONLY),
-        Opcode::Scan => READ_TAGS | PAGE_TAGS,
+        Opcode::Scan => READ_TAGS | PAGE_TAGS | tag_bit(tag::REDIS),
         Opcode::Watch => {
             tag_bit(tag::DATABASE)
                 | tag_bit(tag::DEADLINE)
                 | tag_bit(tag::BYTES)
                 | tag_bit(tag::PREFIX)
                 | tag_bit(tag::AFTER)
+                | tag_bit(tag::REDIS)
         }
         Opcode::Session | Opcode::Members | Opcode::Backup => tag_bit(tag::DEADLINE),
         Opcode::Echo | Opcode::Hello | Opcode::Status | Opcode::SlowLog | Opcode::Metrics => 0,

@@ -6,19 +6,21 @@
 mod check;
 mod decode;
 mod encode;
+mod extended;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-use crate::options::{Consistency, ReadOptions, Session, WriteOptions};
+use crate::options::{ReadOptions, Session, WriteOptions};
 use crate::{
     Condition, Hello, Opcode, Operations, Revision, SCAN_PAGE_BYTES_DEFAULT, SCAN_PAGE_BYTES_MAX,
     SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX, SessionId, SessionToken, Transaction,
 };
 
-pub use decode::{Decode, decode_request};
-pub use encode::encode_request;
+pub use decode::{Decode, decode_extended, decode_request};
+pub use encode::{encode_extended, encode_request};
+pub use extended::ExtendedRequest;
 
 /// The byte after the condition of a cas: put (the value follows) or delete.
 const CAS_PUT: u8 = 1;
@@ -262,9 +264,7 @@ impl Request<'_> {
             Self::Scan(scan) => &mut scan.options,
             _ => return self,
         };
-        if options.consistency != Consistency::Linearizable {
-            options.token.get_or_insert(token);
-        }
+        options.add_token(token);
         self
     }
 

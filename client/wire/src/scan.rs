@@ -1,11 +1,12 @@
 //! The sequence of entries in the value of a scan response.
 //!
 //! Entry: key length u16, value length u32, revision u64, key, value. A keys-only scan has value
-//! length 0. The list has no count: it ends with the value.
+//! length 0. The list has no count: it ends with the value. The first byte of the value length is 0
+//! or the type of a collection.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::{Revision, ScanFault};
+use crate::{CollectionType, Revision, ScanFault, Typed};
 
 /// The first key after all keys with `prefix`; `None` if the prefix is empty or all 0xFF.
 pub fn key_after_prefix(prefix: &[u8]) -> Option<Bytes> {
@@ -40,8 +41,17 @@ impl ScanEntry<'_> {
     /// # Panics
     /// When the key or value is longer than the data model allows.
     pub fn encode(&self, out: &mut BytesMut) {
+        self.encode_typed(None, out);
+    }
+
+    /// As [`ScanEntry::encode`], for the reply to a typed scan.
+    ///
+    /// # Panics
+    /// When the key or value is longer than the data model allows.
+    pub fn encode_typed(&self, collection: Option<CollectionType>, out: &mut BytesMut) {
+        let value_bytes = u32::try_from(self.value.len()).expect("values are at most 8 MiB");
         out.put_u16(u16::try_from(self.key.len()).expect("keys are at most 32 KiB"));
-        out.put_u32(u32::try_from(self.value.len()).expect("values are at most 8 MiB"));
+        out.put_u32(collection.map_or(0, |collection| (collection as u32) << 24) | value_bytes);
         out.put_u64(self.revision.get());
         out.put_slice(self.key);
         out.put_slice(self.value);
@@ -65,20 +75,46 @@ impl<'a> ScanEntries<'a> {
         self.rest
     }
 
-    fn split(&mut self) -> Option<ScanEntry<'a>> {
+    /// Reads the reply to a typed scan.
+    pub fn typed(mut self) -> impl Iterator<Item = Result<Typed<ScanEntry<'a>>, ScanFault>> {
+        std::iter::from_fn(move || self.take_entry(true))
+    }
+
+    pub(crate) fn take_entry(
+        &mut self,
+        is_typed: bool,
+    ) -> Option<Result<Typed<ScanEntry<'a>>, ScanFault>> {
+        if self.rest.is_empty() {
+            return None;
+        }
+        let found = self
+            .split()
+            .filter(|(_, collection)| is_typed || collection.is_none());
+        if found.is_none() {
+            self.rest = &[];
+        }
+        Some(found.ok_or(ScanFault))
+    }
+
+    fn split(&mut self) -> Option<Typed<ScanEntry<'a>>> {
         let (key_bytes, rest) = self.rest.split_first_chunk()?;
-        let (value_bytes, rest) = rest.split_first_chunk()?;
+        let (&[kind, high, middle, low], rest) = rest.split_first_chunk()?;
+        let collection = match kind {
+            0 => None,
+            kind => Some(CollectionType::from_byte(kind)?),
+        };
         let (revision, rest) = rest.split_first_chunk()?;
         let key_bytes = usize::from(u16::from_be_bytes(*key_bytes));
-        let value_bytes = usize::try_from(u32::from_be_bytes(*value_bytes)).ok()?;
+        let value_bytes = usize::try_from(u32::from_be_bytes([0, high, middle, low])).ok()?;
         let (key, rest) = rest.split_at_checked(key_bytes)?;
         let (value, rest) = rest.split_at_checked(value_bytes)?;
         self.rest = rest;
-        Some(ScanEntry {
+        let entry = ScanEntry {
             key,
             value,
             revision: Revision::new(u64::from_be_bytes(*revision)),
-        })
+        };
+        Some((entry, collection))
     }
 }
 
@@ -86,14 +122,7 @@ impl<'a> Iterator for ScanEntries<'a> {
     type Item = Result<ScanEntry<'a>, ScanFault>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let entry = self.split();
-        if entry.is_none() {
-            self.rest = &[];
-        }
-        Some(entry.ok_or(ScanFault))
+        Some(self.take_entry(false)?.map(|(entry, _)| entry))
     }
 }
 

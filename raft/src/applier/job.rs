@@ -348,8 +348,15 @@ fn publish_changes(changes: &Changes, done: &mut [Done], through: Revision) {
     {
         return changes.restart(through);
     }
-    let applied = done.iter_mut().map(|done| &mut done.applied.changes);
-    changes.push(applied.flat_map(std::mem::take).collect(), through);
+    let mut typed = Vec::new();
+    for done in done {
+        let first = typed.len();
+        typed.extend(done.applied.changes.drain(..).map(|change| (change, None)));
+        for (at, kind) in &done.effects.collections {
+            typed[first + at].1 = Some(*kind);
+        }
+    }
+    changes.push(typed, through);
 }
 
 fn notify_observer(

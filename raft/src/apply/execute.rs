@@ -193,7 +193,10 @@ impl Execution<'_> {
             }
         };
         match reply {
-            Err(StateError::WrongType(_)) => Ok(CommandReply::of(ReplyStatus::WrongType)),
+            Err(StateError::WrongType(kind)) => Ok(CommandReply {
+                value: kind.name().into(),
+                ..CommandReply::of(ReplyStatus::WrongType)
+            }),
             reply => reply,
         }
     }

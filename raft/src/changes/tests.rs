@@ -46,7 +46,10 @@ fn a_watcher_gets_complete_revisions_in_order_and_resumes_after_them() {
     let changes = Changes::new(1 << 20);
     let written = [(1, "a"), (2, "b"), (2, "a"), (2, "a"), (3, "ab")];
     let written = written.map(|(revision, key)| change(revision, key.as_bytes()));
-    changes.push(written.into(), Revision::new(10));
+    changes.push(
+        written.map(|change| (change, None)).into(),
+        Revision::new(10),
+    );
     assert_eq!(
         read(&changes, &prefix(b""), 0, usize::MAX),
         Ok((vec![1, 2, 2, 2, 3], 10))
@@ -77,7 +80,10 @@ fn trimmed_changes_are_reported() {
     let one = bytes_of(&change(1, b"a"));
     let changes = Changes::new(2 * one);
     let written = [1, 2, 2, 3].map(|revision| change(revision, b"a"));
-    changes.push(written.into(), Revision::new(3));
+    changes.push(
+        written.map(|change| (change, None)).into(),
+        Revision::new(3),
+    );
     // The second revision was dropped entirely.
     assert_eq!(read(&changes, &prefix(b""), 1, usize::MAX), Err(2));
     assert_eq!(
@@ -95,7 +101,7 @@ fn trimmed_changes_are_reported() {
 #[test]
 fn wait_returns_at_once_for_existing_changes_or_on_shutdown() {
     let changes = Changes::new(1 << 20);
-    changes.push(vec![change(1, b"a")], Revision::new(1));
+    changes.push(vec![(change(1, b"a"), None)], Revision::new(1));
     let late = changes.wait(&prefix(b"a"), Revision::new(0));
     assert_eq!(late.now_or_never(), Some(()));
     let mut waiting = Box::pin(changes.wait(&prefix(b"a"), Revision::new(1)));
@@ -128,7 +134,7 @@ proptest! {
             let waiting = changes.wait(&watched, Revision::ABSENT);
             // All others stay.
             let others = changes.clone();
-            others.push(vec![change.clone()], Revision::ABSENT);
+            others.push(vec![(change.clone(), None)], Revision::ABSENT);
             let woken = waiting.now_or_never().is_some();
             prop_assert_eq!(woken, watched.includes(&change), "{:?}", watched);
         }
@@ -149,7 +155,7 @@ proptest! {
                 (watched, waiting)
             })
             .collect();
-        changes.push(vec![change.clone()], Revision::new(1));
+        changes.push(vec![(change.clone(), None)], Revision::new(1));
         for (watched, waiting) in waiting {
             let woken = waiting.now_or_never().is_some();
             prop_assert_eq!(woken, watched.includes(&change), "{:?}", watched);
@@ -172,6 +178,6 @@ fn an_abandoned_wait_leaves_nothing_behind() {
     let counts: Vec<_> = changes.lock().waiting.values().map(BTreeMap::len).collect();
     assert_eq!(counts, [1]);
     assert!(kept.as_mut().now_or_never().is_none());
-    changes.push(vec![change(1, b"a")], Revision::new(1));
+    changes.push(vec![(change(1, b"a"), None)], Revision::new(1));
     assert!(kept.now_or_never().is_some());
 }

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use super::{Record, StateError, StateView};
-use crate::model::{CommandReply, OperationRef, ReplyStatus, TransactionAnswer, TransactionRef};
+use crate::model::{
+    CommandReply, ConditionRef, OperationRef, ReplyStatus, TransactionAnswer, TransactionRef,
+};
 
 impl StateView {
     /// Executes a transaction of gets with the same reply as through the log; `None` if the reply
@@ -15,7 +17,10 @@ impl StateView {
     ) -> Result<Option<Bytes>, StateError> {
         let mut holds = true;
         for (key, condition) in transaction.comparisons() {
-            let found = self.get(database, key)?;
+            let found = match condition {
+                ConditionRef::Value(_) => self.get(database, key)?,
+                _ => self.head(database, key)?,
+            };
             let found = found.as_ref();
             holds = condition.holds(found.map(|record| (record.revision, &record.value[..])));
             if !holds {

@@ -129,14 +129,29 @@ impl StateView {
     /// Reads `key`; `None` if it is absent or has expired by the replicated clock.
     /// A collection is [`StateError::WrongType`].
     pub fn get(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
+        self.stored(database, key)?
+            .map_or(Ok(None), |(kind, record)| self.plain(kind, record))
+    }
+
+    /// Reads the revision and the deadline of a key of any type. The value is left empty.
+    pub fn head(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
+        let Some((_, mut record)) = self.stored(database, key)? else {
+            return Ok(None);
+        };
+        record.value = Bytes::new();
+        Ok(self.is_live(&record)?.then_some(record))
+    }
+
+    /// The record of `key`, even if it has expired.
+    fn stored(&self, database: u8, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
         let mut buffer = [0; SHORT_KEY_BYTES];
         let key = record_key_in(&mut buffer, database, key);
         let Some(value) = self.view.get(&key)? else {
             return Ok(None);
         };
-        let (kind, record) =
-            Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
-        self.plain(kind, record)
+        Record::decode_typed(value)
+            .map(Some)
+            .map_err(|source| StateError::corrupt(&key, source))
     }
 
     /// As [`StateView::get`], but from memory alone.
@@ -180,10 +195,10 @@ impl StateView {
         Page::collect(self.scan(range), limits)
     }
 
-    /// The number of records in `range`, counted up to `count_max`.
+    /// The number of keys of any type in `range`, counted up to `count_max`.
     pub fn count(&self, range: ScanRange, count_max: usize) -> Result<usize, StateError> {
         let mut count = 0;
-        for record in self.scan(range).take(count_max) {
+        for record in self.scan(range).with_collections().take(count_max) {
             record?;
             count += 1;
         }

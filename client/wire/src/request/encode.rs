@@ -4,11 +4,11 @@ use bytes::{BufMut, BytesMut};
 
 use super::check::{check_parts, check_request, check_value};
 use super::{
-    CAS_DELETE, CAS_PUT, Request, SESSION_CLOSE, SESSION_OPEN, Scan, ScanBound, SessionAction,
-    Watch,
+    CAS_DELETE, CAS_PUT, ExtendedRequest, Request, SESSION_CLOSE, SESSION_OPEN, Scan, ScanBound,
+    SessionAction, Watch,
 };
 use crate::options::{RawOptions, ReadOptions, WriteOptions, tag};
-use crate::{FrameLimits, HEADER_BYTES, MAGIC, RequestError, RequestHeader, RequestId};
+use crate::{FrameLimits, HEADER_BYTES, MAGIC, Opcode, RequestError, RequestHeader, RequestId};
 
 /// The parts of a request as they go into a frame.
 struct Parts<'a> {
@@ -232,6 +232,39 @@ pub fn encode_request(
     id: RequestId,
     request: &Request<'_>,
 ) -> Result<(), RequestError> {
+    let parts = checked_parts(request)?;
+    put_frame(out, id, request.opcode(), &parts, |out| {
+        encode_value(request, parts.value, out)
+    })
+}
+
+/// As [`encode_request`], for any request.
+///
+/// # Errors
+/// The request breaks a limit of the protocol; `out` is as it was.
+pub fn encode_extended(
+    out: &mut BytesMut,
+    id: RequestId,
+    request: &ExtendedRequest<'_>,
+) -> Result<(), RequestError> {
+    let mut parts = match request {
+        ExtendedRequest::Plain(request) => return encode_request(out, id, request),
+        ExtendedRequest::TypedScan(scan) => checked_parts(&Request::Scan(*scan))?,
+        ExtendedRequest::TypedWatch(watch) => checked_parts(&Request::Watch(*watch))?,
+        ExtendedRequest::Redis {
+            database,
+            commands,
+            options,
+        } => Parts::of_value(raw_write(*database, *options), commands.as_bytes()),
+    };
+    parts.options.switch(tag::REDIS, true);
+    put_frame(out, id, request.opcode(), &parts, |out| {
+        out.put_slice(parts.value);
+        Ok(())
+    })
+}
+
+fn checked_parts<'a>(request: &Request<'a>) -> Result<Parts<'a>, RequestError> {
     if let Request::Scan(Scan {
         bound: ScanBound::Before([]),
         ..
@@ -250,6 +283,16 @@ pub fn encode_request(
         &FrameLimits::FULL,
     )?;
     check_request(request, &FrameLimits::FULL)?;
+    Ok(parts)
+}
+
+fn put_frame(
+    out: &mut BytesMut,
+    id: RequestId,
+    opcode: Opcode,
+    parts: &Parts<'_>,
+    put_value: impl FnOnce(&mut BytesMut) -> Result<(), RequestError>,
+) -> Result<(), RequestError> {
     let start = out.len();
     out.reserve(HEADER_BYTES + 64 + parts.key.len() + parts.value.len());
     out.put_bytes(0, HEADER_BYTES);
@@ -257,7 +300,7 @@ pub fn encode_request(
     let extra_bytes = out.len() - start - HEADER_BYTES;
     out.put_slice(parts.key);
     let value_start = out.len();
-    if let Err(error) = encode_value(request, parts.value, out) {
+    if let Err(error) = put_value(out) {
         out.truncate(start);
         return Err(error);
     }
@@ -268,7 +311,7 @@ pub fn encode_request(
         id,
         key_bytes: u16::try_from(parts.key.len()).expect("keys and cursors fit a u16"),
         extra_bytes: u16::try_from(extra_bytes).expect("known options need under 200 bytes"),
-        value_bytes: u32::try_from(out.len() - value_start).expect("values are at most 8 MiB"),
+        value_bytes: u32::try_from(out.len() - value_start).expect("values fit a frame"),
     };
     out[start..start + HEADER_BYTES].copy_from_slice(&header.encode());
     Ok(())

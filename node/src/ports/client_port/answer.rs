@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_raft::{CommandReply, LogIndex, ReplyStatus};
 use kelp_wire::{
-    HELLO_VERSION, HelloReply, LeaderHint, Response, ResponseFields, SessionToken, Status,
-    encode_error, encode_response,
+    CollectionType, FEATURE_REDIS, HELLO_VERSION, HelloReply, LeaderHint, REPLY_BYTES_MAX,
+    Response, ResponseFields, SessionToken, Status, encode_error, encode_response,
 };
 
-use super::read::EPOCH;
+use super::read::{EPOCH, FRAME_BYTES_TARGET};
 use super::session::RequestMark;
 use crate::ports::connections::PortContext;
 use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
@@ -20,10 +20,10 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 const ANSWER_LOST: &str = "the write was executed, but its answer is no longer known";
 
 /// Answers a hello.
-pub(super) fn hello_reply(port: &PortContext) -> HelloReply {
+pub(super) fn hello_reply(port: &PortContext, client_features: u32) -> HelloReply {
     HelloReply {
         version: HELLO_VERSION,
-        features: 0,
+        features: client_features & FEATURE_REDIS,
         cluster: port.cluster,
         node: port.node,
     }
@@ -112,6 +112,11 @@ fn command_reply(
     index: LogIndex,
 ) -> Status {
     let status = status_of(reply.status);
+    if reply.status == ReplyStatus::WrongType {
+        let text = wrong_type_text(&String::from_utf8_lossy(&reply.value));
+        plain_refusal(out, mark, status, &text);
+        return status;
+    }
     if status.is_error() {
         return refused_command(out, mark, reply.status);
     }
@@ -133,6 +138,63 @@ fn command_reply(
     status
 }
 
+/// The refusal to treat a collection of the named type as a plain value.
+pub(super) fn wrong_type_text(name: &str) -> String {
+    [CollectionType::REFUSAL, name].concat()
+}
+
+/// Appends the RESP reply to Redis commands that were read from a view.
+pub(super) fn redis_read(
+    out: &mut BytesMut,
+    mark: RequestMark,
+    value: &[u8],
+    token: Option<SessionToken>,
+) -> Status {
+    if value.len() > REPLY_BYTES_MAX {
+        let text = format!("the reply is over {REPLY_BYTES_MAX} bytes; ask for less");
+        plain_refusal(out, mark, Status::TooLarge, &text);
+        return Status::TooLarge;
+    }
+    put_frames(out, mark, value, token);
+    Status::Ok
+}
+
+/// Appends the RESP reply to Redis commands that the entry at `index` executed, if it is known.
+pub(super) fn redis_written(
+    out: &mut BytesMut,
+    mark: RequestMark,
+    value: Option<&[u8]>,
+    index: LogIndex,
+) -> Status {
+    let text = match value {
+        Some(value) if value.len() <= REPLY_BYTES_MAX => {
+            let token = SessionToken {
+                index: index.get(),
+                epoch: EPOCH,
+            };
+            put_frames(out, mark, value, Some(token));
+            return Status::Ok;
+        }
+        Some(_) => {
+            &format!("the write was executed, but its answer is over {REPLY_BYTES_MAX} bytes")
+        }
+        None => ANSWER_LOST,
+    };
+    plain_refusal(out, mark, Status::AnswerLost, text);
+    Status::AnswerLost
+}
+
+/// Appends a value that is not empty, in as many frames as it needs.
+fn put_frames(out: &mut BytesMut, mark: RequestMark, value: &[u8], token: Option<SessionToken>) {
+    let mut response = Response::new(mark.id, mark.opcode, Status::Ok);
+    response.fields.token = token;
+    let mut parts = value.chunks(FRAME_BYTES_TARGET);
+    while let Some(part) = parts.next() {
+        (response.value, response.more) = (part, parts.len() > 0);
+        encode_response(out, &response);
+    }
+}
+
 /// Appends the error of a refused command.
 pub(super) fn refused_command(out: &mut BytesMut, mark: RequestMark, reply: ReplyStatus) -> Status {
     let status = status_of(reply);
@@ -147,7 +209,6 @@ fn text_of(status: ReplyStatus) -> &'static str {
         ReplyStatus::SequenceTooFar => {
             "1,024 writes of the session before it have no answer yet; nothing was executed"
         }
-        ReplyStatus::WrongType => "the key holds another type than the command works on",
         ReplyStatus::NotANumber => "the value is not a whole number in decimal digits",
         ReplyStatus::OutOfRange => "the sum would not fit 64 bits",
         ReplyStatus::SessionExpired => "the session is forgotten; open a new one",

@@ -3,20 +3,20 @@
 //! A page is sent as several frames to limit memory use on both sides. The key field of the last
 //! frame holds the cursor for the next page; it is empty at the end of the range.
 
+mod bounds;
 mod cursor;
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_raft::{
-    CachedRecord, NodeId, Record, ReplyStatus, ScanRange, ScanStep, StateError, StateView,
-    Transaction,
+    CachedRecord, NodeId, Record, ReplyStatus, ScanRange, ScanStep, ScanSteps, StateError,
+    StateView, Transaction,
 };
 use kelp_seams::Monotonic;
 use kelp_wire::{
-    Response, ResponseFields, Revision, SCAN_ENTRY_HEADER_BYTES, Scan, ScanBound, ScanEntry,
-    SessionToken, Status, encode_response, key_after_prefix,
+    CollectionType, Response, ResponseFields, Revision, SCAN_ENTRY_HEADER_BYTES, Scan, ScanEntry,
+    SessionToken, Status, encode_response,
 };
 
 use super::answer;
@@ -25,6 +25,7 @@ use super::session::RequestMark;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::lane::footprint::Footprint;
 
+use bounds::Bounds;
 use cursor::Cursor;
 
 /// Entries are collected into frames of about this size.
@@ -62,6 +63,11 @@ pub(super) enum Read {
         database: u8,
         transaction: Transaction,
     },
+    /// Redis commands that only read.
+    Redis {
+        database: u8,
+        request: kelp_redis::Request,
+    },
 }
 
 /// One page of a scan.
@@ -96,7 +102,7 @@ impl Read {
     pub(super) fn footprint(&self) -> Footprint {
         match self {
             Self::Get { database, key, .. } => Footprint::of_key(*database, key),
-            Self::Scan(_) | Self::Transaction { .. } => Footprint::Everything,
+            Self::Scan(_) | Self::Transaction { .. } | Self::Redis { .. } => Footprint::Everything,
         }
     }
 
@@ -104,7 +110,7 @@ impl Read {
     /// `None`: [`Read::serve`] must then run on a blocking thread.
     ///
     /// # Errors
-    /// The storage engine failed; nothing was appended.
+    /// The storage engine failed, or a key has the wrong type; nothing was appended.
     pub(super) fn serve_cached(
         &self,
         view: &StateView,
@@ -116,22 +122,26 @@ impl Read {
                 database,
                 key,
                 without_value,
-            } => match view.get_cached(*database, key)? {
-                CachedRecord::Hit(record) => get(view, record, *without_value, mark, out).map(Some),
-                CachedRecord::NeedsDisk => Ok(None),
+            } => match view.get_cached(*database, key) {
+                Ok(CachedRecord::Hit(record)) => {
+                    get(view, record, *without_value, mark, out).map(Some)
+                }
+                Ok(CachedRecord::NeedsDisk) => Ok(None),
+                Err(StateError::WrongType(_)) if *without_value => Ok(None),
+                Err(error) => Err(error),
             },
             Self::Scan(job) if view.is_in_memory() => job.serve_quickly(view, mark, out),
             Self::Transaction { .. } if view.is_in_memory() => {
                 self.serve(view, mark, out).map(Some)
             }
-            Self::Scan(_) | Self::Transaction { .. } => Ok(None),
+            Self::Scan(_) | Self::Transaction { .. } | Self::Redis { .. } => Ok(None),
         }
     }
 
     /// Appends the reply to `out`; may read the disk.
     ///
     /// # Errors
-    /// The storage engine failed; nothing was appended.
+    /// The storage engine failed, or a key has the wrong type; nothing was appended.
     pub(super) fn serve(
         &self,
         view: &StateView,
@@ -144,7 +154,11 @@ impl Read {
                 key,
                 without_value,
             } => {
-                let record = view.get(*database, key)?;
+                let record = if *without_value {
+                    view.head(*database, key)?
+                } else {
+                    view.get(*database, key)?
+                };
                 get(view, record, *without_value, mark, out)
             }
             Self::Scan(job) => {
@@ -157,6 +171,12 @@ impl Read {
             } => {
                 let answer = view.transaction(*database, transaction.borrow())?;
                 Ok(answered(answer.as_deref(), mark, out))
+            }
+            Self::Redis { database, request } => {
+                let seed = mark.started.as_nanos();
+                let outcome = view.redis(seed)?.execute(*database, request)?;
+                let reply = outcome.reply.encode(request.version);
+                Ok(answer::redis_read(out, mark, &reply, token(view)?))
             }
         }
     }
@@ -300,7 +320,8 @@ impl ScanJob {
         let mut last_key = Bytes::new();
         let (mut entry_count, mut bytes, mut passed) = (0, 0, 0);
         let mut cursor = Bytes::new();
-        for found in view.scan(self.range.clone()).steps(SKIPPED_STEP) {
+        let mut steps = self.steps(view, mark);
+        while let Some(found) = steps.next() {
             let (key, record) = match found? {
                 ScanStep::Record(key, record) => (key, record),
                 ScanStep::Passed(count, through) => {
@@ -320,9 +341,11 @@ impl ScanJob {
                     break;
                 }
             };
+            let collection = CollectionType::from_byte(steps.kind() as u8);
+            let has_value = !self.keys_only && collection.is_none();
             let entry = ScanEntry {
                 key: &key,
-                value: if self.keys_only { &[] } else { &record.value },
+                value: if has_value { &record.value } else { &[] },
                 revision: record.revision,
             };
             let full = entry_count >= self.entry_count_max
@@ -338,20 +361,34 @@ impl ScanJob {
                 put_frame(out, mark, &frame, None);
                 frame.clear();
             }
-            entry.encode(&mut frame);
+            entry.encode_typed(collection, &mut frame);
             entry_count += 1;
             bytes += SCAN_ENTRY_HEADER_BYTES + key.len() + entry.value.len();
             last_key = key;
         }
-        if cursor.is_empty()
-            && let Some(snapshot) = &self.snapshot
-            && let Some(held) = snapshot.held
-        {
-            snapshot.scan_snapshots.release(held);
+        if cursor.is_empty() {
+            self.release();
         }
         let revision = view.revision()?;
         put_frame(out, mark, &frame, Some((&cursor, revision)));
         Ok(Some(Status::Ok))
+    }
+
+    fn steps(&self, view: &StateView, mark: RequestMark) -> ScanSteps {
+        let mut scan = view.scan(self.range.clone());
+        if mark.is_redis {
+            scan = scan.with_collections();
+        }
+        scan.steps(SKIPPED_STEP)
+    }
+
+    /// Releases the view that an earlier page pinned.
+    fn release(&self) {
+        if let Some(snapshot) = &self.snapshot
+            && let Some(held) = snapshot.held
+        {
+            snapshot.scan_snapshots.release(held);
+        }
     }
 
     /// The cursor for the page after `last_key`.
@@ -401,65 +438,6 @@ fn put_frame(
         ..Response::new(mark.id, mark.opcode, Status::Ok)
     };
     encode_response(out, &response);
-}
-
-struct Bounds {
-    start: Bound<Bytes>,
-    end: Bound<Bytes>,
-    prefix_bytes: u16,
-    snapshot_id: Option<(NodeId, u64)>,
-}
-
-impl Bounds {
-    fn of(scan: &Scan<'_>) -> Result<Self, &'static str> {
-        let mut bounds = Self {
-            start: Bound::Unbounded,
-            end: Bound::Unbounded,
-            prefix_bytes: 0,
-            snapshot_id: None,
-        };
-        if !scan.start.is_empty() {
-            bounds.start = Bound::Included(Bytes::copy_from_slice(scan.start));
-        }
-        match scan.bound {
-            ScanBound::Unbounded => {}
-            ScanBound::Before(end) => {
-                if scan.cursor.is_none() && scan.start > end {
-                    return Err("the end of the scan lies before its start");
-                }
-                bounds.end = Bound::Excluded(Bytes::copy_from_slice(end));
-            }
-            ScanBound::Prefix(prefix) => bounds.narrow_to_prefix(scan.start, prefix)?,
-        }
-        if let Some(cursor) = scan.cursor {
-            let cursor = Cursor::decode(cursor)
-                .ok_or("the cursor is not one of this cluster's; start the scan again")?;
-            bounds.resume(scan, &cursor)?;
-        }
-        Ok(bounds)
-    }
-
-    fn narrow_to_prefix(&mut self, start: &[u8], prefix: &[u8]) -> Result<(), &'static str> {
-        self.prefix_bytes = u16::try_from(prefix.len()).map_err(|_| "the prefix is too long")?;
-        if start < prefix {
-            self.start = Bound::Included(Bytes::copy_from_slice(prefix));
-        }
-        self.end = key_after_prefix(prefix).map_or(Bound::Unbounded, Bound::Excluded);
-        Ok(())
-    }
-
-    fn resume(&mut self, scan: &Scan<'_>, cursor: &Cursor<'_>) -> Result<(), &'static str> {
-        let last_key = Bytes::copy_from_slice(cursor.last_key);
-        self.snapshot_id = cursor.snapshot_id;
-        if scan.reverse {
-            let prefix = &cursor.last_key[..usize::from(cursor.prefix_bytes)];
-            self.narrow_to_prefix(scan.start, prefix)?;
-            self.end = Bound::Excluded(last_key);
-        } else {
-            self.start = Bound::Excluded(last_key);
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 //! results, and sends its output.
 
 mod deletions;
+mod redis;
 mod request;
 mod translate;
 
@@ -16,7 +17,8 @@ use std::sync::Arc;
 use kelp_raft::{LogIndex, ReadError, StateError, StateView};
 use kelp_seams::Monotonic;
 use kelp_wire::{
-    Decode, FrameError, FrameFault, FrameLimits, Opcode, RequestId, Status, decode_request,
+    Decode, FrameError, FrameFault, FrameLimits, Opcode, RequestId, Status, decode_extended,
+    decode_request,
 };
 
 use super::PORT;
@@ -54,6 +56,8 @@ pub(crate) struct RequestMark {
     pub(crate) is_major: bool,
     /// A watch or a relayed report. Its duration is not this node's, so the slow log ignores it.
     pub(crate) waits: bool,
+    /// Whether it has the option `redis`: a scan or watch with types, or Redis commands.
+    pub(crate) is_redis: bool,
 }
 
 pub(crate) struct Session {
@@ -116,6 +120,7 @@ impl ProtocolSession for Session {
                 opcode,
                 request,
             }) => {
+                let request = decode_extended(request, &input[..consumed], &limits);
                 let flow = self.request(id, opcode, consumed, request);
                 Frame::Taken {
                     bytes: consumed,
@@ -222,14 +227,14 @@ impl Session {
                 let text = "the token is ahead of this cluster's log; it is another cluster's";
                 return self.refuse(mark, Status::BadRequest, text);
             }
-            Err(error) => return self.refuse_broken(mark, &error),
+            Err(error) => return self.refuse_read(mark, &error),
         }
         match read.serve_cached(&view, mark, &mut self.memory_use.output.bytes) {
             Ok(Some(status)) => self.finished(mark, status),
             Ok(None) => self
                 .lane
                 .read_from_disk(mark, move |reply| read.serve(&view, mark, reply)),
-            Err(error) => self.refuse_broken(mark, &error),
+            Err(error) => self.refuse_read(mark, &error),
         }
     }
 
@@ -239,17 +244,30 @@ impl Session {
                 self.memory_use.output.append(reply);
                 self.finished(mark, status);
             }
-            Err(error) => self.refuse_broken(mark, &error),
+            Err(error) => self.refuse_read(mark, &error),
         }
     }
 
-    fn refuse_broken(&mut self, mark: RequestMark, error: &StateError) {
+    fn refuse_read(&mut self, mark: RequestMark, error: &StateError) {
+        if let StateError::WrongType(kind) = error {
+            return self.refuse(
+                mark,
+                Status::BadRequest,
+                &answer::wrong_type_text(kind.name()),
+            );
+        }
         let error: &(dyn Error + 'static) = error;
         tracing::error!(error, "a read failed in the storage engine");
         self.refuse(mark, Status::Unavailable, BROKEN_READ);
     }
 
     fn reply_write(&mut self, mark: RequestMark, outcome: &WriteOutcome) {
+        if let WriteOutcome::Done { reply, index } = outcome
+            && mark.is_redis
+            && !reply.value.is_empty()
+        {
+            return self.reply_redis(mark, reply.clone(), *index);
+        }
         let out = &mut self.memory_use.output.bytes;
         let status = answer::write_outcome(out, mark, outcome, &self.port);
         self.finished(mark, status);

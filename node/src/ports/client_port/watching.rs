@@ -8,8 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{Change, Changed, ReadError, Revision, Trimmed, Watched};
-use kelp_wire::{Response, ResponseFields, ScanEntry, Status, Watch, WatchChange, encode_response};
+use kelp_raft::{Change, ReadError, Revision, Trimmed, TypedChange, Watched};
+use kelp_wire::{
+    CollectionType, Response, ResponseFields, ScanEntry, Status, Watch, WatchChange,
+    encode_response,
+};
 
 use super::answer;
 use super::read::FRAME_BYTES_TARGET;
@@ -77,8 +80,8 @@ impl WatchJob {
     pub(super) async fn serve(self) -> ServedRead {
         let mut reply = BytesMut::new();
         let status = match self.changed().await {
-            Ok(changed) => {
-                put_changed(&mut reply, self.mark, &changed);
+            Ok((changed, through)) => {
+                put_changed(&mut reply, self.mark, &changed, through);
                 Status::Ok
             }
             Err(Fault::Trimmed(Trimmed { kept_from })) => {
@@ -116,15 +119,12 @@ impl WatchJob {
             .of(self.watched.database, &self.watched.key)
     }
 
-    async fn changed(&self) -> Result<Changed, Fault> {
+    async fn changed(&self) -> Result<(Vec<TypedChange>, Revision), Fault> {
         let changes = self.replica().raft.changes();
         let Some(after) = self.after else {
             // A new watch: return the revision after which the client sees all changes.
             let through = self.confirmed(self.wait).await?;
-            return Ok(Changed {
-                changes: Vec::new(),
-                through,
-            });
+            return Ok((Vec::new(), through));
         };
         let quiet = self
             .wait
@@ -132,14 +132,11 @@ impl WatchJob {
         let change = async {
             let mut seen = after;
             loop {
-                let news = changes.read(&self.watched, after, self.bytes_max)?;
-                if !news.changes.is_empty() {
-                    return Ok::<_, Fault>(news);
+                let (news, through) = changes.read_typed(&self.watched, after, self.bytes_max)?;
+                if !news.is_empty() || changes.is_closed() {
+                    return Ok::<_, Fault>((news, through));
                 }
-                seen = news.through.max(seen);
-                if changes.is_closed() {
-                    return Ok(news);
-                }
+                seen = through.max(seen);
                 changes.wait(&self.watched, seen).await;
             }
         };
@@ -147,7 +144,7 @@ impl WatchJob {
             return changed;
         }
         self.confirmed(CONFIRM_TIME_MAX).await?;
-        Ok(changes.read(&self.watched, after, self.bytes_max)?)
+        Ok(changes.read_typed(&self.watched, after, self.bytes_max)?)
     }
 
     /// A revision that includes everything that is committed by now.
@@ -160,17 +157,18 @@ impl WatchJob {
 }
 
 /// Appends the frames of an answer.
-fn put_changed(out: &mut BytesMut, mark: RequestMark, changed: &Changed) {
+fn put_changed(out: &mut BytesMut, mark: RequestMark, changes: &[TypedChange], through: Revision) {
     let mut frame = BytesMut::new();
-    for change in &changed.changes {
+    for (change, kind) in changes {
+        let collection = kind.and_then(|kind| CollectionType::from_byte(kind as u8));
         let change = watch_change(change);
         if !frame.is_empty() && frame.len() + change.encoded_bytes() > FRAME_BYTES_TARGET {
             put_frame(out, mark, &frame, None);
             frame.clear();
         }
-        change.encode(&mut frame);
+        change.encode_typed(collection.filter(|_| mark.is_redis), &mut frame);
     }
-    put_frame(out, mark, &frame, Some(changed.through));
+    put_frame(out, mark, &frame, Some(through));
 }
 
 /// Appends one frame. The last one carries the revision up to which the changes are complete.

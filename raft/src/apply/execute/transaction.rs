@@ -2,8 +2,8 @@
 
 use super::Execution;
 use crate::model::{
-    CommandReply, NodeId, OperationRef, ReplyStatus, Revision, TRANSACTION_RANGE_KEYS_MAX,
-    TransactionAnswer, TransactionRef,
+    CommandReply, ConditionRef, NodeId, OperationRef, ReplyStatus, Revision,
+    TRANSACTION_RANGE_KEYS_MAX, TransactionAnswer, TransactionRef,
 };
 use crate::state::{StateError, reply_of};
 
@@ -29,7 +29,13 @@ impl Execution<'_> {
     ) -> Result<CommandReply, StateError> {
         let mut holds = true;
         for (key, condition) in transaction.comparisons() {
-            let found = self.get(database, key)?;
+            let found = match self.get(database, key) {
+                Err(StateError::WrongType(_)) if !matches!(condition, ConditionRef::Value(_)) => {
+                    let key = self.record_key(database, key);
+                    reply_of(self.read_live(&key)?.map(|(_, record)| record))
+                }
+                found => found?,
+            };
             holds = match found.status {
                 ReplyStatus::Ok => condition.holds(Some((found.revision, &found.value))),
                 ReplyStatus::NotFound => condition.holds(None),
@@ -55,7 +61,10 @@ impl Execution<'_> {
             self.batch.truncate(start.0);
             self.changes.truncate(start.1);
             self.redis.truncate(start.1);
-            return Ok(CommandReply::of(status));
+            return Ok(match status {
+                ReplyStatus::WrongType => reply,
+                _ => CommandReply::of(status),
+            });
         }
         Ok(CommandReply {
             value: answer.finish(),

@@ -1,5 +1,6 @@
 //! Tests scan pages over many deleted keys.
 
+use std::ops::Bound;
 use std::path::Path;
 
 use kelp_raft::{GroupId, StateKey, StateReader};
@@ -71,6 +72,7 @@ fn mark() -> RequestMark {
         key: KeyStart::default(),
         is_major: false,
         waits: false,
+        is_redis: false,
     }
 }
 

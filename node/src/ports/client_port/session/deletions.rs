@@ -27,6 +27,10 @@ impl Session {
         if !operations.iter().copied().any(delete_much) {
             return mark;
         }
+        self.note_bulk_delete(mark)
+    }
+
+    pub(super) fn note_bulk_delete(&self, mark: RequestMark) -> RequestMark {
         tracing::info!(target: AUDIT_TARGET, by = %self.caller, "a client deletes many keys");
         RequestMark {
             is_major: true,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use kelp_raft::{COMMAND_BYTES_MAX, CommandHead, LogIndex, OperationRef};
 use kelp_wire::{
-    Consistency, Hello, Opcode, ReadOptions, Request, RequestError, RequestId, ResponseFields,
-    Scan, SessionAction, Status, Watch, WriteOptions, encode_error,
+    Consistency, ExtendedRequest, Hello, Opcode, ReadOptions, Request, RequestError, RequestId,
+    ResponseFields, Scan, SessionAction, Status, Watch, WriteOptions, encode_error,
 };
 
 use super::{RequestMark, Session, translate};
@@ -36,7 +36,7 @@ impl Session {
         id: RequestId,
         opcode: u8,
         bytes: usize,
-        request: Result<Request<'_>, RequestError>,
+        request: Result<ExtendedRequest<'_>, RequestError>,
     ) -> Flow {
         let is_early = !self.is_greeted() && opcode != Opcode::Hello.to_byte();
         let request = match request {
@@ -52,21 +52,32 @@ impl Session {
             }
         };
         let started = self.port.clock.monotonic();
+        let plain = request.plain();
         let mark = RequestMark {
             id,
             opcode: request.opcode(),
             started,
             bytes,
             token: None,
-            key: KeyStart::of(request.key()),
+            key: KeyStart::of(plain.as_ref().map_or(&[], Request::key)),
             is_major: false,
             waits: opcode == Opcode::Watch.to_byte(),
+            is_redis: !matches!(request, ExtendedRequest::Plain(_)),
         };
         self.memory_use.in_flight_bytes += bytes;
-        if let Request::Hello(hello) = request {
-            return self.hello(mark, &hello);
+        match (plain, request) {
+            (Some(Request::Hello(hello)), _) => return self.hello(mark, &hello),
+            (Some(plain), _) => self.dispatch(mark, plain),
+            (
+                None,
+                ExtendedRequest::Redis {
+                    database,
+                    commands,
+                    options,
+                },
+            ) => self.redis(mark, database, commands, &options),
+            (None, _) => self.refuse(mark, Status::Unsupported, "the request is not supported"),
         }
-        self.dispatch(mark, request);
         Flow::Continue
     }
 
@@ -322,7 +333,7 @@ impl Session {
     }
 
     fn hello(&mut self, mark: RequestMark, hello: &Hello<'_>) -> Flow {
-        let reply = answer::hello_reply(&self.port);
+        let reply = answer::hello_reply(&self.port, hello.features);
         if !hello.version_matches() {
             let (metrics, reason) = (self.port.slots.metrics(), HandshakeRefusal::Protocol);
             let detail = "it speaks another version of the protocol";
@@ -364,7 +375,7 @@ impl Session {
     }
 
     /// Refuses the request and returns false if the memory budget is exhausted.
-    fn admits(&mut self, mark: RequestMark) -> bool {
+    pub(super) fn admits(&mut self, mark: RequestMark) -> bool {
         let has_budget = self.memory_use.has_budget();
         if !has_budget {
             let text = "this node holds too many bytes of requests and replies; try again";
@@ -373,7 +384,7 @@ impl Session {
         has_budget
     }
 
-    fn write(
+    pub(super) fn write(
         &mut self,
         mark: RequestMark,
         database: u8,
@@ -405,7 +416,7 @@ impl Session {
         });
     }
 
-    fn read(&mut self, mut mark: RequestMark, read: Read, options: ReadOptions) {
+    pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, options: ReadOptions) {
         if !self.admits(mark) {
             return;
         }
@@ -423,7 +434,7 @@ impl Session {
             Ok(Some(view)) => self.lane.serve(mark, read, view),
             // The local state is too stale: wait for a shared ReadIndex round.
             Ok(None) => self.lane.ask(mark, footprint, deadline, read),
-            Err(error) => self.refuse_broken(mark, &error),
+            Err(error) => self.refuse_read(mark, &error),
         }
     }
 }

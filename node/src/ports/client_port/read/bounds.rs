@@ -1,0 +1,68 @@
+//! The key range of a scan page, from the bounds and the cursor of its request.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use kelp_raft::NodeId;
+use kelp_wire::{Scan, ScanBound, key_after_prefix};
+
+use super::cursor::Cursor;
+
+pub(super) struct Bounds {
+    pub(super) start: Bound<Bytes>,
+    pub(super) end: Bound<Bytes>,
+    pub(super) prefix_bytes: u16,
+    pub(super) snapshot_id: Option<(NodeId, u64)>,
+}
+
+impl Bounds {
+    pub(super) fn of(scan: &Scan<'_>) -> Result<Self, &'static str> {
+        let mut bounds = Self {
+            start: Bound::Unbounded,
+            end: Bound::Unbounded,
+            prefix_bytes: 0,
+            snapshot_id: None,
+        };
+        if !scan.start.is_empty() {
+            bounds.start = Bound::Included(Bytes::copy_from_slice(scan.start));
+        }
+        match scan.bound {
+            ScanBound::Unbounded => {}
+            ScanBound::Before(end) => {
+                if scan.cursor.is_none() && scan.start > end {
+                    return Err("the end of the scan lies before its start");
+                }
+                bounds.end = Bound::Excluded(Bytes::copy_from_slice(end));
+            }
+            ScanBound::Prefix(prefix) => bounds.narrow_to_prefix(scan.start, prefix)?,
+        }
+        if let Some(cursor) = scan.cursor {
+            let cursor = Cursor::decode(cursor)
+                .ok_or("the cursor is not one of this cluster's; start the scan again")?;
+            bounds.resume(scan, &cursor)?;
+        }
+        Ok(bounds)
+    }
+
+    fn narrow_to_prefix(&mut self, start: &[u8], prefix: &[u8]) -> Result<(), &'static str> {
+        self.prefix_bytes = u16::try_from(prefix.len()).map_err(|_| "the prefix is too long")?;
+        if start < prefix {
+            self.start = Bound::Included(Bytes::copy_from_slice(prefix));
+        }
+        self.end = key_after_prefix(prefix).map_or(Bound::Unbounded, Bound::Excluded);
+        Ok(())
+    }
+
+    fn resume(&mut self, scan: &Scan<'_>, cursor: &Cursor<'_>) -> Result<(), &'static str> {
+        let last_key = Bytes::copy_from_slice(cursor.last_key);
+        self.snapshot_id = cursor.snapshot_id;
+        if scan.reverse {
+            let prefix = &cursor.last_key[..usize::from(cursor.prefix_bytes)];
+            self.narrow_to_prefix(scan.start, prefix)?;
+            self.end = Bound::Excluded(last_key);
+        } else {
+            self.start = Bound::Excluded(last_key);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Redis commands within the binary protocol: checks, the choice of view or log, and the reply.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use kelp_raft::{CommandReply, LogIndex, OperationRef, REDIS_FEATURES, is_digest};
+use kelp_redis::table::{self, Flag, Handler, Spec};
+use kelp_redis::{DATABASE_COUNT, Error, Request};
+use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
+
+use super::{KEYS_MANY, RequestMark, Session};
+use crate::ports::client_port::answer;
+use crate::ports::client_port::read::Read;
+use crate::ports::connections::mailbox::ServedRead;
+
+impl Session {
+    pub(super) fn redis(
+        &mut self,
+        mut mark: RequestMark,
+        database: u8,
+        commands: RedisCommands<'_>,
+        options: &WriteOptions,
+    ) {
+        if !self.admits(mark) {
+            return;
+        }
+        let commands = commands.to_vec();
+        let specs = match resolve(database, &commands) {
+            Ok(specs) => specs,
+            Err(text) => return self.refuse(mark, Status::BadRequest, &text),
+        };
+        let disk_refusal = self.port.disk_space.refusal();
+        let request = Request {
+            version: RespVersion::V2,
+            is_transaction: true,
+            is_disk_full: disk_refusal.is_some(),
+            watches: Vec::new(),
+            commands,
+        };
+        if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) {
+            let options = ReadOptions {
+                deadline: options.deadline,
+                ..ReadOptions::default()
+            };
+            return self.read(mark, Read::Redis { database, request }, options);
+        }
+        if self.lane.replica().raft.redis_settings().is_none() {
+            let text = format!(
+                "Redis writes need feature version {REDIS_FEATURES}, which starts once all members \
+                 are upgraded and reachable"
+            );
+            return self.refuse(mark, Status::Unavailable, &text);
+        }
+        if let Some(reason) = disk_refusal
+            && specs.iter().any(|spec| spec.has(Flag::DenyOom))
+        {
+            return self.refuse(mark, Status::Unavailable, &reason);
+        }
+        let mut calls = specs.iter().zip(&request.commands);
+        if calls.any(|(spec, command)| deletes_much(spec, command)) {
+            mark = self.note_bulk_delete(mark);
+        }
+        let request = &request.encode();
+        self.write(mark, database, OperationRef::Redis { request }, options);
+    }
+
+    /// Answers commands that the log has executed. A large reply comes from this node's own apply.
+    pub(super) fn reply_redis(&mut self, mark: RequestMark, done: CommandReply, index: LogIndex) {
+        if !is_digest(&done) {
+            let out = &mut self.memory_use.output.bytes;
+            let status = answer::redis_written(out, mark, Some(&done.value), index);
+            return self.finished(mark, status);
+        }
+        let pending_request = self.lane.pending_request(mark);
+        let replica = Arc::clone(self.port.ranges.first());
+        tokio::spawn(async move {
+            let value = replica.raft.whole_reply(&done, index).await;
+            let mut reply = BytesMut::new();
+            let status = answer::redis_written(&mut reply, mark, value.as_deref(), index);
+            pending_request.finish(Ok(ServedRead { status, reply }));
+        });
+    }
+}
+
+/// The table row of each command, or the text of the refusal.
+fn resolve(database: u8, commands: &[Vec<Bytes>]) -> Result<Vec<&'static Spec>, String> {
+    if database >= DATABASE_COUNT {
+        return Err(format!(
+            "Redis commands need a database below {DATABASE_COUNT}"
+        ));
+    }
+    let specs = commands
+        .iter()
+        .map(|command| match table::resolve(command) {
+            Ok(spec) if matches!(spec.handler, Handler::Data(_)) => Ok(spec),
+            Ok(spec) => Err(format!("'{}' works only on the Redis port", spec.name)),
+            Err(Error::Reply(text)) => Err(String::from_utf8_lossy(&text).into_owned()),
+            Err(error) => Err(error.to_string()),
+        });
+    specs.collect()
+}
+
+fn deletes_much(spec: &Spec, command: &[Bytes]) -> bool {
+    match spec.name {
+        "flushall" | "flushdb" => true,
+        "del" | "unlink" => command.len() > KEYS_MANY,
+        _ => false,
+    }
+}
