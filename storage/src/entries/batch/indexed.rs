@@ -1,7 +1,7 @@
 //! A batch that its writer can read back before it is written.
 
-use std::collections::HashMap;
-use std::ops::Range;
+use std::collections::{BTreeMap, HashMap};
+use std::ops::{Bound, Range};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
@@ -22,6 +22,8 @@ pub struct IndexedBatch {
     latest: OnceLock<HashMap<Bytes, usize, KeyHashing>>,
     /// The range deletes, with their positions in `batch`.
     ranges: Vec<(usize, Range<Bytes>)>,
+    /// The position of the latest range delete from each key up to the next.
+    deleted_from: BTreeMap<Bytes, Option<usize>>,
 }
 
 impl IndexedBatch {
@@ -44,11 +46,11 @@ impl IndexedBatch {
         self.batch.delete(key);
     }
 
-    /// Appends a delete of the keys in `start..end`, unless that is empty. Each later `get` checks it.
+    /// Appends a delete of the keys in `start..end`, unless that is empty.
     pub fn delete_range(&mut self, start: impl Into<Bytes>, end: impl Into<Bytes>) {
         let range = start.into()..end.into();
         if !range.is_empty() {
-            self.ranges.push((self.len(), range.clone()));
+            self.note_range(self.len(), range.clone());
             self.batch.delete_range(range.start, range.end);
         }
     }
@@ -62,12 +64,7 @@ impl IndexedBatch {
     pub fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
         let latest = self.latest.get_or_init(|| self.index());
         let position = latest.get(key).copied();
-        let mut later = self
-            .ranges
-            .iter()
-            .rev()
-            .take_while(|(at, _)| Some(*at) > position);
-        if later.any(|(_, range)| range.start[..] <= *key && *key < range.end[..]) {
+        if self.deleted_at(key) > position {
             return Some(None);
         }
         let (_, value) = point(&self.batch.operations[position?]);
@@ -89,7 +86,12 @@ impl IndexedBatch {
     /// Removes all but the first `length` operations.
     pub fn truncate(&mut self, length: usize) {
         self.batch.truncate(length);
-        self.ranges.retain(|(at, _)| *at < length);
+        self.deleted_from.clear();
+        for (position, range) in std::mem::take(&mut self.ranges) {
+            if position < length {
+                self.note_range(position, range);
+            }
+        }
         self.latest = OnceLock::new();
     }
 
@@ -119,6 +121,25 @@ impl IndexedBatch {
         if let Some(latest) = self.latest.get_mut() {
             latest.insert(key.clone(), self.batch.len());
         }
+    }
+
+    fn note_range(&mut self, position: usize, range: Range<Bytes>) {
+        self.deleted_from
+            .insert(range.end.clone(), self.deleted_at(&range.end));
+        self.deleted_from
+            .extract_if(range.clone(), |_, _| true)
+            .for_each(drop);
+        self.deleted_from
+            .insert(range.start.clone(), Some(position));
+        self.ranges.push((position, range));
+    }
+
+    fn deleted_at(&self, key: &[u8]) -> Option<usize> {
+        *self
+            .deleted_from
+            .range::<[u8], _>((Bound::Unbounded, Bound::Included(key)))
+            .next_back()?
+            .1
     }
 
     fn index(&self) -> HashMap<Bytes, usize, KeyHashing> {
