@@ -154,6 +154,7 @@ pub struct EntryApplier {
     nodes: BTreeMap<NodeId, NodeProgress>,
     sessions: Sessions,
     pub(crate) redis_settings: kelp_redis::Settings,
+    removals_since: Option<Revision>,
 }
 
 impl EntryApplier {
@@ -176,6 +177,7 @@ impl EntryApplier {
             },
             sessions: Sessions::load(view)?,
             redis_settings: load_settings(view)?,
+            removals_since: execute::removals::load_since(view)?,
         })
     }
 
@@ -265,7 +267,7 @@ impl EntryApplier {
             let first_revision = self.first_revision(index)?;
             let mut execution = Execution {
                 batch_start: batch.len(),
-                redis: RedisExecution::new(self.redis_settings),
+                redis: RedisExecution::new(self.redis_settings, self.removals_since),
                 view,
                 batch,
                 arena: BytesMut::with_capacity(arena_bytes(payload, &entry)),
@@ -294,6 +296,7 @@ impl EntryApplier {
             }
             *effects = execution.redis.effects;
             self.redis_settings = execution.redis.settings;
+            self.removals_since = execution.redis.removals_since;
             changes = execution.changes;
             hash_range = execution.hash_range;
             self.applied = Some(execution.applied);

@@ -23,7 +23,7 @@ pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK};
 pub const WORK_MAX: u64 = 512 << 20;
 
 /// The largest reply: a few million small elements.
-const REPLY_BYTES_MAX: usize = 128 << 20;
+pub const REPLY_BYTES_MAX: usize = 128 << 20;
 
 /// All inputs of a request besides the store.
 #[derive(Clone, Copy, Debug)]

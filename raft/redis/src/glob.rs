@@ -13,6 +13,12 @@ pub struct Glob {
     pattern: Bytes,
 }
 
+impl From<Bytes> for Glob {
+    fn from(pattern: Bytes) -> Self {
+        Self { pattern }
+    }
+}
+
 impl Glob {
     /// Reads a pattern; every pattern is valid.
     pub fn new(pattern: &[u8]) -> Self {
@@ -56,6 +62,9 @@ impl Glob {
                 1
             };
             *steps = steps.checked_sub(cost)?;
+            if pattern == b"*" {
+                return Some(true);
+            }
             if let [b'*', behind @ ..] = pattern {
                 star = Some((behind, rest));
                 pattern = behind;

@@ -42,7 +42,7 @@ pub mod table;
 mod testing;
 mod types;
 
-pub use context::{Blocked, Context, Environment, Outcome, WORK_MAX};
+pub use context::{Blocked, Context, Environment, Outcome, REPLY_BYTES_MAX, WORK_MAX};
 pub use error::{Error, Result};
 pub use event::{Class, Event};
 pub use glob::Glob;

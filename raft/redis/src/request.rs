@@ -21,6 +21,9 @@ pub struct Request {
     pub is_disk_full: bool,
     /// Nothing is executed unless these keys are unchanged.
     pub watches: Vec<Watch>,
+    /// The node has seen no write to the watched keys that are absent, up to this revision.
+    /// It is 0 without such keys.
+    pub absent_through: u64,
     /// The commands, each with its name first.
     pub commands: Vec<Vec<Bytes>>,
 }
@@ -36,6 +39,13 @@ pub struct Watch {
     pub revision: u64,
 }
 
+impl Watch {
+    /// Whether the key did not exist.
+    pub fn is_absent(&self) -> bool {
+        self.revision == 0
+    }
+}
+
 impl Request {
     /// A single command.
     pub fn command(arguments: Vec<Bytes>, version: RespVersion) -> Self {
@@ -44,6 +54,7 @@ impl Request {
             is_transaction: false,
             is_disk_full: false,
             watches: Vec::new(),
+            absent_through: 0,
             commands: vec![arguments],
         }
     }
@@ -74,6 +85,9 @@ impl Request {
             put_sized(&mut out, &watch.key);
             out.put_u64(watch.revision);
         }
+        if self.watches.iter().any(Watch::is_absent) {
+            out.put_u64(self.absent_through);
+        }
         for command in &self.commands {
             put_varint(&mut out, command.len() as u64);
             for argument in command {
@@ -93,7 +107,12 @@ impl Request {
                 revision: body.try_get_u64()?,
             })
         });
-        let watches = watches.collect::<Result<_>>()?;
+        let watches = watches.collect::<Result<Vec<_>>>()?;
+        let absent_through = if watches.iter().any(Watch::is_absent) {
+            body.try_get_u64()?
+        } else {
+            0
+        };
         let mut commands = Vec::with_capacity(1);
         while !body.is_empty() {
             let arguments = (0..take_varint(&mut body)?).map(|_| take_sized(&mut body));
@@ -117,6 +136,7 @@ impl Request {
             is_transaction,
             is_disk_full: flags & FLAG_DISK_FULL != 0,
             watches,
+            absent_through,
             commands,
         })
     }

@@ -41,6 +41,8 @@ commands! {
         "Describes this node.";
     "kelp.configure" -3 [Write Internal] NoKey, Data(configure), "7.2.0"
         "Changes replicated settings.";
+    "kelp.put-back" -4 [Write Internal] NoKey, Data(put_back), "7.2.0"
+        "Runs a push that undoes a pop, even if the store is full.";
     "lastsave" 1 [Loading Fast Dangerous] NoKey, Node, "1.0.0"
         "Returns the current time, because writes are saved continuously.";
     "latency" -2 [] NoKey, Container, "2.8.13"
@@ -123,4 +125,8 @@ fn configure(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         }
     }
     settings.save(context)
+}
+
+fn put_back(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    context.call(crate::table::resolve(&arguments[1..])?, &arguments[1..])
 }

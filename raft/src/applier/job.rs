@@ -32,6 +32,9 @@ const INLINE_BYTES_MAX: usize = 16 << 10;
 /// The Redis work that takes as long to replay as a byte of plain writes, roughly.
 const WORK_PER_LOG_BYTE: u64 = 32;
 
+/// A step ends after this much Redis work, because it holds the changes and replies of its entries.
+const STEP_WORK_MAX: u64 = 32 << 20;
+
 pub(super) struct ApplierJob {
     pub(super) mailbox: Arc<Mailbox>,
     pub(super) entries: EntryApplier,
@@ -97,7 +100,7 @@ impl Job for ApplierJob {
         if !self.failed && self.is_write_stalled() {
             return Step::then(Next::Idle);
         }
-        let (work, more) = {
+        let (work, mut more) = {
             let mut inbox = self.mailbox.lock();
             let work = inbox.waiting.pop_front();
             (work, !inbox.waiting.is_empty())
@@ -106,8 +109,17 @@ impl Job for ApplierJob {
             return Step::then(Next::Idle);
         };
         let completion: Completion = match task {
-            Task::Apply(chunk, apply_mode) => match self.apply(chunk, apply_mode) {
-                Ok(done) => self.completion(done, ticket),
+            Task::Apply(mut chunk, apply_mode) => match self.apply(&mut chunk, apply_mode) {
+                Ok(done) if chunk.entries.is_empty() => self.completion(done, Some(ticket)),
+                Ok(done) => {
+                    let task = Task::Apply(chunk, apply_mode);
+                    self.mailbox
+                        .lock()
+                        .waiting
+                        .push_front(Work { task, ticket });
+                    more = true;
+                    self.completion(done, None)
+                }
                 Err(error) => self.fail(error, ticket),
             },
             Task::Install(_) if self.failed => self.fail(TaskError::FailedBefore, ticket),
@@ -213,7 +225,8 @@ impl ApplierJob {
         Box::new(move || drop(ticket.send(Err(error))))
     }
 
-    fn apply(&mut self, chunk: Chunk, apply_mode: ApplyMode) -> Result<Vec<Done>, TaskError> {
+    /// Takes entries from `chunk` and applies them, up to [`STEP_WORK_MAX`].
+    fn apply(&mut self, chunk: &mut Chunk, apply_mode: ApplyMode) -> Result<Vec<Done>, TaskError> {
         if self.failed {
             return Err(TaskError::FailedBefore);
         }
@@ -222,7 +235,10 @@ impl ApplierJob {
         let mut before = self.keyspace.view();
         let mut batch = IndexedBatch::new();
         let mut applied = Vec::new();
-        for (entry, responder) in chunk.entries {
+        let (mut entries, mut work) = (std::mem::take(&mut chunk.entries).into_iter(), 0);
+        while work < STEP_WORK_MAX
+            && let Some((entry, responder)) = entries.next()
+        {
             let position = position_of(&entry.log_id);
             let bytes = payload::encode(&entry.payload);
             applied_bytes += bytes.len();
@@ -237,6 +253,7 @@ impl ApplierJob {
             // Each Redis entry would sort the batch again. Its work also counts towards the next flush,
             // because a restart repeats it.
             let has_redis = effects.work > 0;
+            work += effects.work;
             applied_bytes +=
                 usize::try_from(effects.work / WORK_PER_LOG_BYTE).unwrap_or(usize::MAX);
             applied.push((entry, effects, responder));
@@ -247,6 +264,7 @@ impl ApplierJob {
                 before = self.keyspace.view();
             }
         }
+        chunk.entries = entries.collect();
         if !applied.is_empty() {
             self.write(batch, applied, apply_mode, &mut done)?;
         }
@@ -304,7 +322,7 @@ impl ApplierJob {
     }
 
     /// The notifications to send once the chunk is visible.
-    fn completion(&self, mut done: Vec<Done>, ticket: Ticket) -> Completion {
+    fn completion(&self, mut done: Vec<Done>, ticket: Option<Ticket>) -> Completion {
         let now = progress_of(&self.entries);
         let progress = Arc::clone(&self.progress);
         let observer = Arc::clone(&self.observer);
@@ -334,7 +352,7 @@ impl ApplierJob {
                 }
             }
             // openraft's worker is gone only when the replica stops.
-            drop(ticket.send(Ok(())));
+            drop(ticket.map(|ticket| ticket.send(Ok(()))));
         })
     }
 }

@@ -11,6 +11,7 @@ mod once;
 mod pending;
 mod range;
 pub(super) mod redis;
+pub(super) mod removals;
 mod transaction;
 
 use bytes::{Bytes, BytesMut};
@@ -133,8 +134,9 @@ impl Execution<'_> {
         if !matches!(operation, OperationRef::Redis { .. }) {
             self.store_overlay();
         }
-        let first_change = self.changes.len();
+        let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
         let reply = self.execute(node, command.head.database, operation, revision)?;
+        self.record_removals(first_change, first_event);
         if self.redis.settings != Settings::default() {
             self.notify_keyspace(&operation, first_change);
         }

@@ -73,6 +73,8 @@ fn is_quick_request(request: &[u8], database: u8, state: &StateView) -> bool {
     Request::decode(Bytes::copy_from_slice(request)).is_ok_and(|request| {
         let is_fast =
             |command: &Vec<Bytes>| table::resolve(command).is_ok_and(|spec| spec.has(Flag::Fast));
-        request.commands.iter().all(is_fast) && state.redis_cached(0, database, &request).is_some()
+        request.watches.is_empty()
+            && request.commands.iter().all(is_fast)
+            && state.redis_cached(0, database, &request).is_some()
     })
 }

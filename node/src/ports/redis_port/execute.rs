@@ -42,6 +42,7 @@ pub(super) struct Call {
 /// An encoded reply, from the log or from a view.
 pub(super) struct Executed {
     pub(super) reply: Bytes,
+    /// It would block, or its watched keys must be checked again.
     pub(super) is_blocked: bool,
     /// Set if it went through the log.
     pub(super) position: Option<(LogIndex, Revision)>,
@@ -103,18 +104,20 @@ impl RedisContext {
     }
 
     /// Waits until the registry and the settings reflect all writes acknowledged before this call.
-    pub(super) async fn catch_up(&self) -> Result<()> {
+    /// Returns a revision up to which they do.
+    pub(super) async fn catch_up(&self) -> Result<Revision> {
         let view = self.view().await?;
-        let applied = self
-            .on_disk(move || view.applied())
-            .await?
-            .unwrap_or(LogIndex::new(0));
+        let (applied, revision) = self
+            .on_disk(move || Ok((view.applied()?, view.revision()?)))
+            .await?;
         let waited = self
             .replica()
             .raft
-            .wait_applied(applied, REPLY_TIME_MAX)
+            .wait_applied(applied.unwrap_or(LogIndex::new(0)), REPLY_TIME_MAX)
             .await;
-        waited.map_err(|_| Error::new(lane_text(LaneRefusal::LateRead, &self.port)))
+        waited
+            .map(|()| revision)
+            .map_err(|_| Error::new(lane_text(LaneRefusal::LateRead, &self.port)))
     }
 
     /// Runs a read on a thread that may block.
@@ -208,7 +211,10 @@ impl RedisContext {
                 .whole_reply(reply, *index)
                 .await
                 .ok_or_else(unknown)?,
-            is_blocked: reply.status == ReplyStatus::NotFound,
+            is_blocked: matches!(
+                reply.status,
+                ReplyStatus::NotFound | ReplyStatus::ConditionFalse
+            ),
             position: Some((*index, reply.revision)),
         })
     }

@@ -1,17 +1,18 @@
-//! Reads that wait for a view, and the two that walk the keys: SCAN and DBSIZE.
+//! Reads that wait for a view, and those that walk the keys: SCAN, KEYS and DBSIZE.
 
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::{CachedRecord, ScanRange, ScanStep, StateError, StateView};
-use kelp_redis::Glob;
 use kelp_redis::arguments::is;
+use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
 use kelp_wire::{RespEncoder, Status, key_after_prefix};
 
 use super::Registry;
 use super::cursors::Position;
 use super::execute::Call;
+use super::subscriptions::MATCH_STEPS_MAX;
 
 /// Maximum key bytes that a scan page examines, regardless of COUNT.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -41,6 +42,7 @@ pub(super) enum Read {
     Get(u8, Bytes),
     Request(Arc<Call>),
     Size(u8),
+    Keys(u8, Glob),
     Scan(u8, Box<ScanJob>),
 }
 
@@ -65,11 +67,7 @@ pub(super) enum Access {
 }
 
 /// A string or its absence, if that is in memory and not about to expire.
-pub(super) fn cached_value(
-    view: &StateView,
-    database: u8,
-    key: &[u8],
-) -> Option<kelp_redis::Reply> {
+pub(super) fn cached_value(view: &StateView, database: u8, key: &[u8]) -> Option<Reply> {
     let Ok(CachedRecord::Hit(record)) = view.get_cached(database, key) else {
         return None;
     };
@@ -81,9 +79,7 @@ pub(super) fn cached_value(
     {
         return None;
     }
-    Some(kelp_redis::Reply::optional(
-        record.map(|record| record.value),
-    ))
+    Some(Reply::optional(record.map(|record| record.value)))
 }
 
 impl ScanJob {
@@ -160,15 +156,45 @@ impl ScanJob {
 
     fn range(&self, database: u8) -> ScanRange {
         let prefix = self.pattern.as_ref().map_or(&[][..], Glob::prefix);
-        let mut range = ScanRange::all(database);
-        if !prefix.is_empty() {
-            range.start = Bound::Included(Bytes::copy_from_slice(prefix));
-            range.end = key_after_prefix(prefix).map_or(Bound::Unbounded, Bound::Excluded);
-        }
+        let mut range = prefix_range(database, prefix);
         if let Some(after) = self.after.as_ref().filter(|after| after[..] >= *prefix) {
             range.start = Bound::Excluded(after.clone());
         }
         range
+    }
+}
+
+/// KEYS. Unlike in a script, its work is not limited: it delays no write.
+pub(super) fn keys(view: &StateView, database: u8, pattern: &Glob) -> Result<Reply, StateError> {
+    let (mut found, mut bytes, mut steps) = (Vec::new(), 0, MATCH_STEPS_MAX);
+    for record in view
+        .scan(prefix_range(database, pattern.prefix()))
+        .with_collections()
+    {
+        let (key, _) = record?;
+        steps += 64 * key.len() as u64;
+        match pattern.matches_within(&key, &mut steps) {
+            None => return Ok(Error::of("ERR the pattern takes too long to match").into()),
+            Some(false) => continue,
+            // A copy, so that the key does not retain its block.
+            Some(true) => found.push(Reply::Bulk(Bytes::copy_from_slice(&key))),
+        }
+        bytes += key.len() + 16;
+        if bytes > REPLY_BYTES_MAX {
+            return Ok(Error::new(format!(
+                "ERR the reply is over {REPLY_BYTES_MAX} bytes; use SCAN"
+            ))
+            .into());
+        }
+    }
+    Ok(Reply::Array(found))
+}
+
+fn prefix_range(database: u8, prefix: &[u8]) -> ScanRange {
+    ScanRange {
+        start: Bound::Included(Bytes::copy_from_slice(prefix)),
+        end: key_after_prefix(prefix).map_or(Bound::Unbounded, Bound::Excluded),
+        ..ScanRange::all(database)
     }
 }
 

@@ -16,7 +16,7 @@ use super::blocking::WaitQueues;
 use super::clients::Clients;
 use super::cursors::Cursors;
 use super::publish::Received;
-use super::subscriptions::{Message, Subscriptions};
+use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
 use super::watches::Watches;
 use crate::base::lock::lock;
@@ -135,6 +135,7 @@ impl Registry {
 
 impl ChangeListener for Registry {
     fn applied(&self, changes: &[Change], events: &[Event]) {
+        let mut steps = MATCH_STEPS_MAX;
         for event in events {
             match event.clone() {
                 Event::Message {
@@ -148,7 +149,7 @@ impl ChangeListener for Registry {
                         is_sharded,
                         sent: self.clock.monotonic(),
                     };
-                    lock(&self.subscriptions).deliver(&message);
+                    lock(&self.subscriptions).deliver_within(&message, &mut steps);
                 }
                 Event::Flushed { .. } => {
                     lock(&self.tracking).invalidate_all();

@@ -187,7 +187,7 @@ impl ProtocolSession for Session {
     }
 
     fn is_timed(&self) -> bool {
-        self.messages.are_waiting || (self.slots.len() > 0 && !self.tasks.is_blocking)
+        self.messages.are_waiting || (self.slots.len() > 0 && !self.tasks.is_blocking())
     }
 
     fn input_ends(&mut self, is_stopping: bool) {
@@ -261,14 +261,20 @@ impl ProtocolSession for Session {
             self.finish_tasks();
         }
         self.reply_finished();
+        self.send_messages();
     }
 
     fn advance(&mut self) {
+        let next_reply = self.slots.next_reply();
         self.serve_ready();
         self.lane.release();
         self.reply_finished();
         self.start_deferred();
         self.send_messages();
+        if self.slots.next_reply() != next_reply && self.output().is_empty() {
+            // No output will be sent for silent replies, so nothing else resumes parsing.
+            self.client.wake();
+        }
         self.end_pass();
     }
 
@@ -337,7 +343,7 @@ impl Session {
 
     /// The memory of its queued commands, watched keys and subscriptions.
     fn state_bytes(&self) -> usize {
-        self.transaction.bytes() + self.subscribed.bytes
+        self.transaction.bytes() + self.subscribed.bytes + self.tasks.blocking_bytes
     }
 
     /// Refuses to grow that state by `bytes` beyond the connection's limit or the node's budget.

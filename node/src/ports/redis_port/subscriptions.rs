@@ -9,8 +9,11 @@ use kelp_seams::Monotonic;
 
 use super::clients::{Client, Delivery};
 
-/// Matching steps for one message or listing, about 50 ms: enough for a million usual patterns.
-const MATCH_STEPS_MAX: u64 = 32 << 20;
+/// Matching steps for one log entry, message or listing: about half a second.
+pub(super) const MATCH_STEPS_MAX: u64 = 256 << 20;
+
+/// The steps that trying a pattern costs at least.
+const PATTERN_STEPS: u64 = 16;
 
 /// What a subscription names. The number is its index in tables.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,7 +63,12 @@ impl Subscriptions {
     }
 
     /// Returns the number of receivers.
-    pub(super) fn deliver(&self, message: &Message) -> usize {
+    pub(super) fn deliver(&mut self, message: &Message) -> usize {
+        self.deliver_within(message, &mut { MATCH_STEPS_MAX })
+    }
+
+    /// If `steps` run out, the subscribers of the patterns that were not tried are closed.
+    pub(super) fn deliver_within(&mut self, message: &Message, steps: &mut u64) -> usize {
         let (scope, name) = if message.is_sharded {
             (Scope::Shard, "smessage")
         } else {
@@ -73,28 +81,32 @@ impl Subscriptions {
         if message.is_sharded {
             return count;
         }
-        let patterns = &self.scopes[Scope::Pattern as usize];
-        let share = MATCH_STEPS_MAX / (1 + patterns.len() as u64) + 1_024;
-        for (pattern, subscribers) in patterns {
-            match Glob::new(pattern).matches_within(&message.channel, &mut { share }) {
-                Some(true) => {
-                    count += send(
-                        subscribers,
-                        vec![Reply::bulk("pmessage"), Reply::Bulk(pattern.clone())],
-                        message,
-                    );
-                }
-                Some(false) => {}
-                None => {
+        self.scopes[Scope::Pattern as usize].retain(|pattern, subscribers| {
+            // One pattern cannot use up the steps of the others.
+            let share = (*steps).min(MATCH_STEPS_MAX / 8);
+            let mut left = share;
+            let matches = Glob::from(pattern.clone()).matches_within(&message.channel, &mut left);
+            *steps = steps.saturating_sub(PATTERN_STEPS + share - left);
+            if matches == Some(true) {
+                count += send(
+                    subscribers,
+                    vec![Reply::bulk("pmessage"), Reply::Bulk(pattern.clone())],
+                    message,
+                );
+            } else if matches.is_none() {
+                for (client, _) in subscribers
+                    .values()
+                    .filter(|(client, _)| !client.is_killed())
+                {
                     tracing::warn!(
-                        "closing Redis subscribers whose pattern takes too long to match"
+                        client = client.id,
+                        "closing a Redis subscriber: matching patterns takes too long"
                     );
-                    for (client, _) in subscribers.values() {
-                        client.kill();
-                    }
+                    client.kill();
                 }
             }
-        }
+            matches.is_some()
+        });
         count
     }
 

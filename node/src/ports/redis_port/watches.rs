@@ -1,7 +1,8 @@
 //! The last change of each key that a connection watches.
 //!
 //! Apply compares revisions, which cannot show that an absent key was created and removed again. So
-//! the node checks that case here before it proposes the transaction.
+//! the node checks that case here before it proposes the transaction, and apply covers the entries
+//! in between (`raft/src/apply/execute/removals.rs`).
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

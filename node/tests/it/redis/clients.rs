@@ -26,6 +26,14 @@ fn replies_can_be_turned_off_and_the_slow_log_hides_passwords() {
     alone(async |mut wire| {
         wire.check("CLIENT REPLY OFF; INCR n; RPUSH l a; CLIENT REPLY ON", "OK")
             .await;
+        wire.check(
+            &format!(
+                "CLIENT REPLY OFF; {}CLIENT REPLY ON",
+                "GET n; ".repeat(10_000)
+            ),
+            "OK",
+        )
+        .await;
         wire.check("CLIENT REPLY SKIP; INCR n; GET n", "2").await;
         wire.check(
             "CONFIG SET slowlog-log-slower-than 0; AUTH default secret",

@@ -90,10 +90,12 @@ fn named(vm: &Vm<'_>, table: Id) -> Parsed<(Function, Value)> {
             }
             (b"callback", Value::Function(_)) => callback = Some(value),
             (b"callback", _) => {
-                return Err("callback argument given to redis.register_function must be a function");
+                return Err(
+                    "callback argument given to redis.register_function must be a function",
+                );
             }
             (b"flags", Value::Table(list)) => {
-                flags = flags_of(vm, list).ok_or("unknown flag given")?
+                flags = flags_of(vm, list).ok_or("unknown flag given")?;
             }
             (b"flags", _) => {
                 return Err("flags argument to redis.register_function must be a table \

@@ -49,20 +49,32 @@ pub(crate) struct RedisEffects {
     pub(crate) work: u64,
 }
 
+impl RedisEffects {
+    pub(super) fn is_removal(&self, position: usize, change: &Change) -> bool {
+        change.value.is_none()
+            && self
+                .collections
+                .binary_search_by_key(&position, |(at, _)| *at)
+                .is_err()
+    }
+}
+
 /// The Redis part of an entry's execution.
 #[derive(Default)]
 pub(in crate::apply) struct RedisExecution {
     pub(in crate::apply) settings: Settings,
     pub(in crate::apply) effects: RedisEffects,
+    pub(in crate::apply) removals_since: Option<Revision>,
     overlay: Overlay,
     sorted: OnceCell<SortedBatch>,
     reply_bytes: usize,
 }
 
 impl RedisExecution {
-    pub(in crate::apply) fn new(settings: Settings) -> Self {
+    pub(in crate::apply) fn new(settings: Settings, removals_since: Option<Revision>) -> Self {
         Self {
             settings,
+            removals_since,
             ..Self::default()
         }
     }
@@ -77,7 +89,8 @@ impl RedisExecution {
 }
 
 impl Execution<'_> {
-    /// The value of the reply is RESP. The status is `NotFound` if the command would block.
+    /// The value of the reply is RESP. The status is `NotFound` if the command would block, and
+    /// `ConditionFalse` if the node must check its watched keys again.
     pub(super) fn redis(
         &mut self,
         node: NodeId,
@@ -89,6 +102,14 @@ impl Execution<'_> {
         };
         if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
+        }
+        if !self.confirms_absence(&request)? {
+            let value = Reply::NullArray.encode(request.version).freeze();
+            return Ok(CommandReply {
+                status: ReplyStatus::ConditionFalse,
+                revision: self.revision,
+                value,
+            });
         }
         let outcome = self.run_redis(database, |context| context.execute(&request))?;
         let mut value = outcome.reply.encode(request.version).freeze();
@@ -181,11 +202,7 @@ impl Execution<'_> {
             settings, effects, ..
         } = &mut self.redis;
         for (at, change) in (first..).zip(&self.changes[first..]) {
-            let is_gone = change.value.is_none()
-                && effects
-                    .collections
-                    .binary_search_by_key(&at, |(at, _)| *at)
-                    .is_err();
+            let is_gone = effects.is_removal(at, change);
             let (class, name) = match operation {
                 OperationRef::Redis { .. } | OperationRef::Sweep { .. } => return,
                 _ if is_gone => (Class::Generic, "del"),

@@ -35,6 +35,7 @@ impl Session {
             is_transaction: true,
             is_disk_full: disk_refusal.is_some(),
             watches: Vec::new(),
+            absent_through: 0,
             commands,
         };
         if specs.iter().all(|spec| spec.has(Flag::ReadOnly)) {

@@ -1,12 +1,17 @@
 //! Returns popped elements whose client has left before the reply.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_redis::arguments::{integer, is, keyword};
-use kelp_redis::{Reply, Request};
+use kelp_redis::{Error, Reply, Request};
 
 use super::{Call, RedisContext};
+
+/// A push that was not executed is tried for about ten minutes, in which a node can be restarted.
+const TRIES_MAX: usize = 600;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Puts the elements of `reply` back when it is dropped, unless the reply was taken.
 pub(in crate::ports::redis_port) struct PutBack {
@@ -27,20 +32,26 @@ impl Drop for PutBack {
         };
         let call = Call {
             database: *database,
-            request: Request::command(command, request.version),
+            request: Request::command(
+                [vec!["kelp.put-back".into()], command].concat(),
+                request.version,
+            ),
         };
         let context = Arc::clone(&self.context);
-        // Detached: it ends within the deadline of one write.
+        // Detached: it ends after a bounded number of tries.
         runtime.spawn(async move {
-            if !context
-                .propose(&call)
-                .await
-                .is_ok_and(|executed| executed.reply.starts_with(b":"))
-            {
-                tracing::warn!(
-                    "an element that was popped for a closed Redis connection may be lost"
-                );
+            for _ in 0..TRIES_MAX {
+                match context.propose(&call).await {
+                    Ok(executed) if executed.reply.starts_with(b":") => return,
+                    Err(Error::Reply(text))
+                        if text.starts_with(b"TRYAGAIN") || text.starts_with(b"CLUSTERDOWN") =>
+                    {
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
+                    _ => break,
+                }
             }
+            tracing::warn!("an element that was popped for a closed Redis connection may be lost");
         });
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use kelp_redis::table::{self, Flag, Handler, Keys, Spec};
 use kelp_redis::{Error, Reply, Request, arguments};
-use kelp_wire::{RespArguments, RespVersion};
+use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
 
 use super::client::ReplyMode;
 use super::{Call, Flow, KeyStart, Mark, Read, Session, Wait, guard};
@@ -169,7 +169,30 @@ impl Session {
     }
 
     fn run(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
+        if self.settings().is_none()
+            && self
+                .reparse_for_own_opcode(mark, spec, &arguments)
+                .is_some()
+        {
+            return;
+        }
         match spec.name {
+            "keys" => self.read(mark, Read::Keys(self.database, arguments[1].clone().into())),
+            "subscribe" | "psubscribe" | "ssubscribe"
+                if self.subscribed.bytes == 0
+                    && self.lane.replica().leadership.route().is_some() =>
+            {
+                // A node that lags would deliver messages from the log that the client already had elsewhere.
+                let context = Arc::clone(&self.context);
+                self.alone(
+                    mark,
+                    async move { context.catch_up().await },
+                    move |session, result| match result {
+                        Ok(_) => session.run_on_node(mark, spec, arguments),
+                        Err(error) => session.refuse(mark, error),
+                    },
+                );
+            }
             "multi" | "discard" | "unwatch" => {
                 let result = self.control_transaction(spec.name);
                 self.answer(mark, result);
@@ -195,11 +218,8 @@ impl Session {
             }
             _ if matches!(spec.handler, Handler::Node) => {
                 self.after_earlier(mark, move |session| {
-                    let reply = session.node_command(mark, spec, arguments);
-                    session.alone(mark, reply, move |session, reply| {
-                        session.answer_encoded(mark, reply);
-                    });
-                });
+                    session.run_on_node(mark, spec, arguments);
+                })
             }
             _ => self.run_on_state(
                 mark,
@@ -209,12 +229,33 @@ impl Session {
         }
     }
 
+    fn run_on_node(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
+        let reply = self.node_command(mark, spec, arguments);
+        self.alone(mark, reply, move |session, reply| {
+            session.answer_encoded(mark, reply);
+        });
+    }
+
+    /// During an upgrade only the older opcodes work, also for connections that are not plain.
+    fn reparse_for_own_opcode(
+        &mut self,
+        mark: Mark,
+        spec: &Spec,
+        arguments: &[Bytes],
+    ) -> Option<()> {
+        let encoded = Reply::bulks(arguments.to_vec()).encode(self.version);
+        match RespParser::new(RespLimits::NODE).parse(&encoded).ok()? {
+            RespStep::Command { arguments, .. } => self.with_own_opcode(mark, spec, arguments),
+            RespStep::Incomplete { .. } => None,
+        }
+    }
+
     fn run_on_state(&mut self, mark: Mark, spec: &Spec, call: Arc<Call>) {
         if spec.has(Flag::Loading) && matches!(spec.group, "connection" | "server") {
             self.answer(mark, call.without_state().map(|outcome| outcome.reply));
         } else if spec.has(Flag::Blocking) && may_block(spec, &call.request.commands[0]) {
             self.after_earlier(mark, move |session| session.block(mark, call));
-        } else if spec.has(Flag::Write)
+        } else if (spec.has(Flag::Write) && !lacks_store(spec, &call.request.commands[0]))
             || spec.name == "time"
             || (spec.has(Flag::MayWrite) && self.context.writing_scripts.contains(&call))
         {
@@ -233,7 +274,15 @@ impl Session {
 }
 
 pub(super) fn may_write(spec: &Spec) -> bool {
-    spec.has(Flag::Write) || spec.has(Flag::MayWrite)
+    spec.has(Flag::Write) || (spec.has(Flag::MayWrite) && !spec.has(Flag::ReadOnly))
+}
+
+/// Whether it is a command that writes only with the option STORE, without that option.
+fn lacks_store(spec: &Spec, arguments: &[Bytes]) -> bool {
+    matches!(spec.name, "sort" | "georadius" | "georadiusbymember")
+        && !arguments
+            .iter()
+            .any(|argument| arguments::keyword(argument).starts_with(b"store"))
 }
 
 /// Stream reads block only with an option.

@@ -25,13 +25,13 @@ pub(super) struct Messages {
 impl Session {
     pub(super) fn send_messages(&mut self) {
         if !self.messages.are_waiting
-            || (self.tasks.pause_input() && !self.tasks.is_blocking)
+            || (self.tasks.pause_input() && !self.tasks.is_blocking())
             || self.holds_invalidations()
         {
             return;
         }
         while self.messages.are_waiting && self.memory_use.may_serve() {
-            self.messages.are_waiting = self.send_next(self.tasks.is_blocking);
+            self.messages.are_waiting = self.send_next(self.tasks.is_blocking());
         }
         if self.client.inbox_bytes() < BEHIND_BYTES {
             self.messages.behind_since = None;

@@ -15,7 +15,7 @@ use super::{Call, DEADLINE, Mark, Read, Session, Wait};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::BROKEN_READ;
-use crate::ports::redis_port::read::{Access, SIZE_EXACT_MAX, cached_value, size};
+use crate::ports::redis_port::read::{Access, SIZE_EXACT_MAX, cached_value, keys, size};
 
 /// The status of a read that met an overdue key.
 const OVERDUE: Status = Status::NotFound;
@@ -77,6 +77,10 @@ impl Session {
                 self.serve_request(mark, Arc::new(Call { database, request }), view);
             }
             Read::Request(call) => self.serve_request(mark, call, view),
+            Read::Keys(database, pattern) => self.lane.read_from_disk(mark, move |out| {
+                *out = keys(&view, database, &pattern)?.encode(mark.version);
+                Ok(Status::Ok)
+            }),
             Read::Size(database) => {
                 let storage_bytes = self.context.storage_bytes();
                 self.lane.read_from_disk(mark, move |out| {

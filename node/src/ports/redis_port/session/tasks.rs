@@ -17,8 +17,8 @@ pub(super) struct Tasks {
     deferred: Option<(u64, Step)>,
     /// Whether a task runs that later commands wait for.
     is_running: bool,
-    /// Whether that task is a blocking command.
-    pub(super) is_blocking: bool,
+    /// The memory of that task if it is a blocking command, otherwise 0.
+    pub(super) blocking_bytes: usize,
     /// At most one step for each command in flight.
     finished: (mpsc::UnboundedSender<Step>, mpsc::UnboundedReceiver<Step>),
 }
@@ -28,9 +28,13 @@ impl Tasks {
         Self {
             deferred: None,
             is_running: false,
-            is_blocking: false,
+            blocking_bytes: 0,
             finished: mpsc::unbounded_channel(),
         }
+    }
+
+    pub(super) fn is_blocking(&self) -> bool {
+        self.blocking_bytes > 0
     }
 
     pub(super) fn pause_input(&self) -> bool {

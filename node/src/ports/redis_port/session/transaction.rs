@@ -25,6 +25,10 @@ const ITEM_BYTES: usize = 160;
 /// A queued command of the node counts with its reply, which no work budget limits.
 const NODE_REPLY_BYTES: usize = 1 << 20;
 
+/// Apply asks for another check when an unrelated key of the same bucket was removed, which is rare.
+/// After this many, EXEC reports a conflict.
+const CHECKS_MAX: usize = 8;
+
 type Queue = Vec<(&'static Spec, Vec<Bytes>)>;
 
 #[derive(Default)]
@@ -190,10 +194,7 @@ impl Session {
         let context = Arc::clone(&self.context);
         let work = async move {
             if let Some(watched) = absent {
-                context.catch_up().await?;
-                if watched.was_absent_key_written() {
-                    return Ok(call.answered(&Reply::NullArray));
-                }
+                return watched.propose(Arc::unwrap_or_clone(call)).await;
             }
             if writes {
                 context.propose(&call).await
@@ -291,6 +292,21 @@ impl Watched {
             .insert(key.clone(), (u64::MAX, Revision::new(u64::MAX)));
         lock(&self.context.registry().watches).add(key.clone());
         Some(key)
+    }
+
+    /// Proposes a transaction once no absent key was written up to now. Apply checks the rest.
+    async fn propose(&self, mut call: Call) -> Result<Executed> {
+        for _ in 0..CHECKS_MAX {
+            call.request.absent_through = self.context.catch_up().await?.get();
+            if self.was_absent_key_written() {
+                break;
+            }
+            let executed = self.context.propose(&call).await?;
+            if !executed.is_blocked {
+                return Ok(executed);
+            }
+        }
+        Ok(call.answered(&Reply::NullArray))
     }
 
     fn absent(&self) -> impl Iterator<Item = (&Key, Revision)> {

@@ -13,6 +13,9 @@ use crate::ports::redis_port::blocking::PutBack;
 use crate::ports::redis_port::execute::Executed;
 use crate::replica::proposer::outbox::WriteOutcome;
 
+/// The memory of one key of a blocked command.
+const WAITING_KEY_BYTES: usize = 512;
+
 impl Session {
     /// Sends a request to the log, pipelined with the connection's other commands.
     pub(super) fn propose(&mut self, mut mark: Mark, call: Arc<Call>) {
@@ -91,11 +94,15 @@ impl Session {
     /// Runs a blocking command. All earlier commands are answered.
     pub(super) fn block(&mut self, mark: Mark, call: Arc<Call>) {
         if self.ending.is_some() {
-            return self.client.kill();
+            return self.close_unanswered(mark);
+        }
+        let bytes = call.request.commands[0].len() * WAITING_KEY_BYTES;
+        if let Err(error) = self.may_hold(bytes) {
+            return self.refuse(mark, error);
         }
         let (interrupt, interrupted) = oneshot::channel();
         self.client.details().interrupt = Some(interrupt);
-        self.tasks.is_blocking = true;
+        self.tasks.blocking_bytes = bytes;
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
         let work = async move {
             let reply = context
@@ -109,7 +116,7 @@ impl Session {
             })
         };
         self.alone(mark, work, move |session, result: Result<PutBack>| {
-            session.tasks.is_blocking = false;
+            session.tasks.blocking_bytes = 0;
             let mut details = session.client.details();
             (details.is_blocked, details.interrupt) = (false, None);
             drop(details);
@@ -121,9 +128,15 @@ impl Session {
             let is_gone = session.ending == Some(false) || session.client.is_killed();
             match result.map(|mut popped| popped.reply.take_if(|_| !is_gone)) {
                 Ok(Some(reply)) => session.answer_encoded(mark, reply.into()),
-                Ok(None) => session.client.kill(),
+                Ok(None) => session.close_unanswered(mark),
                 Err(error) => session.answer(mark, Err(error)),
             }
         });
+    }
+
+    /// Closes once the earlier replies are sent.
+    fn close_unanswered(&mut self, mark: Mark) {
+        self.client.quit();
+        self.answer_copy(mark, &[]);
     }
 }
