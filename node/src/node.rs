@@ -51,6 +51,7 @@ use vital::VitalTasks;
 use write_failure::WriteFailure;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
+pub use crate::ports::redis_port::RedisListener;
 pub use crate::replica::discovery::Refusal;
 pub use error::{Port, StartError};
 pub use network::{NodeNetwork, ReplicaWatcher};
@@ -244,11 +245,24 @@ impl Node {
         seams: Seams,
         network: NodeNetwork,
     ) -> Result<Self, StartError> {
+        Self::start_with_cluster_port(options, seams, network, None).await
+    }
+
+    /// Like [`Node::start`], with an optional port for clients of Redis Cluster.
+    ///
+    /// # Errors
+    /// Those of [`Node::start`].
+    pub async fn start_with_cluster_port(
+        options: NodeOptions,
+        seams: Seams,
+        network: NodeNetwork,
+        resp_cluster: Option<RedisListener>,
+    ) -> Result<Self, StartError> {
         let core = Core::start(&options, &seams, network).await?;
         let mut writers = core.start_writes(options.node, &seams);
         writers.extend(startup::integrity::start(&core, &options));
         let refusal = core.start_search(&options);
-        Ok(core.open_ports(options, seams, writers, refusal))
+        Ok(core.open_ports(options, seams, resp_cluster, writers, refusal))
     }
 
     /// The replica, for white-box tests.

@@ -2,12 +2,15 @@
 
 pub(crate) mod discovery;
 pub(crate) mod disk_space;
+pub(crate) mod eviction;
 pub mod features;
 pub(crate) mod integrity;
 pub(crate) mod leadership;
+mod maintenance;
 pub(crate) mod proposer;
 pub(crate) mod quarantine;
 pub(crate) mod ranges;
+pub(crate) mod reclaim;
 pub(crate) mod rollback;
 
 use std::sync::Arc;

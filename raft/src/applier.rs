@@ -13,6 +13,7 @@
 mod chunk;
 mod job;
 mod large_replies;
+pub(crate) mod write_volume;
 
 use std::collections::VecDeque;
 use std::io;
@@ -79,6 +80,7 @@ struct Inbox {
     /// The job has stopped; new work is dropped.
     closed: bool,
     large_replies: large_replies::LargeReplies,
+    write_volume: write_volume::WriteVolume,
 }
 
 /// The inbox with the job that it belongs to.
@@ -263,6 +265,10 @@ impl Applier {
             self.mailbox.listener.set(listener).is_ok(),
             "a replica has one listener"
         );
+    }
+
+    pub(crate) fn write_volume(&self) -> write_volume::WriteVolume {
+        self.mailbox.lock().write_volume
     }
 
     pub(crate) fn take_large_reply(&self, revision: Revision) -> Option<bytes::Bytes> {

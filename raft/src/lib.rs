@@ -74,6 +74,7 @@ mod testing;
 mod testing_state;
 
 #[doc(hidden)]
+pub use applier::write_volume::WriteVolume;
 pub use apply::reference;
 pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};

@@ -58,6 +58,10 @@ pub(super) struct DevArgs {
     /// [default: 6379, or free ports with --base-port 0]
     #[arg(long, value_name = "PORT")]
     resp_port: Option<u16>,
+    /// First port for Redis Cluster clients: node 1 uses PORT, node 2 uses PORT+1, and so on
+    /// [default: none]
+    #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
+    resp_cluster_port: Option<u16>,
     /// Keep the temporary directory on exit
     #[arg(long)]
     keep: bool,
@@ -141,13 +145,16 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
             runtime.block_on(request(&args.dir, action, args.node))?;
             Ok(Exit::Done)
         }
-        None => runtime.block_on(cluster::run(&DevOptions {
-            nodes: args.nodes,
-            directory: args.dir,
-            base_port: args.base_port,
-            resp_port: args.resp_port,
-            keep: args.keep,
-            restart: args.restart,
-        })),
+        None => runtime.block_on(cluster::run_with_cluster_port(
+            &DevOptions {
+                nodes: args.nodes,
+                directory: args.dir,
+                base_port: args.base_port,
+                resp_port: args.resp_port,
+                keep: args.keep,
+                restart: args.restart,
+            },
+            args.resp_cluster_port,
+        )),
     }
 }

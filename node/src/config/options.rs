@@ -125,6 +125,13 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "resp-cluster",
+        value: "ADDR",
+        help: "Address for Redis Cluster clients, with the TLS rules of --resp. Disabled by default",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "insecure",
         value: "BOOL",
         help: "Allow plaintext without a login on addresses that other hosts can reach",

@@ -89,6 +89,8 @@ pub struct StartSettings {
     pub node: NodeSettings,
     /// The listener that answers `/livez` and `/readyz` without a certificate, if one is asked for.
     pub health: Option<SocketAddr>,
+    /// The listener for clients of Redis Cluster.
+    pub resp_cluster: Option<SocketAddr>,
     /// The sync mode at the start.
     pub sync: SyncMode,
     /// The number of worker threads; `None` derives it from the cores.
@@ -186,6 +188,7 @@ impl Reader<'_> {
         let health = self.text("health").is_some();
         let health = health.then(|| self.address("health"));
         let resp = self.text("resp").is_some().then(|| self.address("resp"));
+        let resp_cluster = self.address("resp-cluster");
         let name = self.name();
         let members = self.members();
         let has_join = self.text("join").is_some();
@@ -232,6 +235,7 @@ impl Reader<'_> {
         };
         Some(StartSettings {
             node,
+            resp_cluster,
             sync: sync?,
             workers,
             health: match health {
@@ -456,6 +460,11 @@ impl Reader<'_> {
             ("http", node.http),
         ];
         listeners.extend(node.resp.map(|address| ("resp", address)));
+        listeners.extend(
+            settings
+                .resp_cluster
+                .map(|address| ("resp-cluster", address)),
+        );
         listeners.extend(health.map(|address| ("health", address)));
         for (index, (option, address)) in listeners.iter().enumerate() {
             let same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;

@@ -37,7 +37,7 @@ use crate::ports::connections::PortContext;
 use crate::ports::connections::SlowLog;
 use crate::ports::http::ReadinessSource;
 use crate::ports::members::MemberService;
-use crate::ports::redis_port::{Registry, command_names};
+use crate::ports::redis_port::{RedisListener, Registry, command_names};
 use crate::replica::Replica;
 use crate::replica::discovery::{Refusal, SearchParts, search};
 use crate::replica::features::readable_by_all;
@@ -48,6 +48,7 @@ use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
 use crate::replica::quarantine::{Alarms, Fence};
 use crate::replica::ranges::Ranges;
 use crate::replica::rollback::{Gate, GatedBus};
+use crate::replica::{eviction, reclaim};
 use crate::security::tls::PeerTls;
 
 /// The components that start before clients are accepted.
@@ -205,6 +206,12 @@ impl Core {
         // Gated, because a write would expose a boot number that is not durable yet.
         let bus = GatedBus::new(Arc::new(self.links.clone()), Arc::clone(&self.gate));
         let executor = Arc::clone(&seams.executor);
+        let eviction = eviction::run(
+            replica(),
+            Arc::clone(&executor),
+            Arc::clone(&self.redis.usage),
+        );
+        let reclaim = reclaim::run(replica(), Arc::clone(&executor));
         let announcement = announce::run(replica(), node, self.database.id());
         vec![
             self.vitals.spawn("announcement", announcement),
@@ -214,6 +221,8 @@ impl Core {
                 .spawn("sender", sender::run(replica(), Arc::new(bus))),
             self.vitals
                 .spawn("sweeper", sweep::run(replica(), executor)),
+            self.vitals.spawn("eviction", eviction),
+            self.vitals.spawn("reclaim", reclaim),
         ]
     }
 
@@ -281,6 +290,7 @@ impl Core {
         self,
         options: NodeOptions,
         seams: Seams,
+        resp_cluster: Option<RedisListener>,
         writers: Vec<JoinHandle<()>>,
         refusal: watch::Receiver<Option<Refusal>>,
     ) -> Node {
@@ -316,6 +326,7 @@ impl Core {
                 .resp
                 .zip(self.addresses.resp)
                 .map(|(listener, address)| (listener, options.resp_tls, address)),
+            resp_cluster,
             context: Arc::new(port),
             database: self.database.clone(),
             links: self.links.clone(),

@@ -14,15 +14,18 @@
 mod answer;
 mod blocking;
 mod clients;
+mod cluster;
 mod commands;
 mod cursors;
 mod execute;
 mod info;
+mod listener;
 mod parameters;
 mod peers;
 mod publish;
 mod read;
 mod registry;
+mod samples;
 mod session;
 mod slots;
 mod slow_commands;
@@ -37,7 +40,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kelp_client::{BoxStream, Listener};
+use futures_util::future::join_all;
+use kelp_client::BoxStream;
 use kelp_raft::{GroupId, NodeId};
 use kelp_seams::Monotonic;
 use kelp_storage::Database;
@@ -60,9 +64,11 @@ use crate::security::tls::{Accepted, PortTls};
 
 pub(crate) use commands::command_names;
 pub(crate) use cursors::{CURSOR, decode_request, encode_reply};
+pub use listener::RedisListener;
 pub(crate) use peers::REDIS;
 pub(crate) use registry::Registry;
 
+use listener::PortMode;
 use session::Session;
 
 /// The name of the port in logs.
@@ -162,19 +168,46 @@ impl RedisContext {
 
 /// Accepts connections until `stop` is set, then waits until all are drained.
 pub(crate) async fn run(
-    listener: Box<dyn Listener>,
-    tls: PortTls,
+    listeners: Vec<RedisListener>,
+    context: Arc<RedisContext>,
+    stop: watch::Receiver<bool>,
+) {
+    // Dropped, and so ended, after the last connection.
+    let mut services = JoinSet::new();
+    services.spawn(blocking::dispatch(Arc::clone(&context)));
+    services.spawn(publish::send_to_peers(Arc::clone(&context)));
+    services.spawn(registry::close_when_isolated(Arc::clone(&context)));
+    services.spawn(samples::report(Arc::clone(&context)));
+    if let Some(port) = listeners.iter().find(|port| port.mode.is_cluster) {
+        context
+            .registry()
+            .topology
+            .own
+            .get_or_init(|| port.mode.address);
+        services.spawn(cluster::follow_peers(Arc::clone(&context)));
+    }
+    let ports = listeners
+        .into_iter()
+        .map(|port| accept(port, Arc::clone(&context), stop.clone()));
+    tokio::select! {
+        biased;
+        Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
+        _ = join_all(ports) => {}
+    }
+}
+
+async fn accept(
+    RedisListener {
+        listener,
+        tls,
+        mode,
+    }: RedisListener,
     context: Arc<RedisContext>,
     mut stop: watch::Receiver<bool>,
 ) {
     let mut accepting = AcceptLoop::new(listener, PORT);
     let mut connections = JoinSet::new();
     let mut rejected = JoinSet::new();
-    // Dropped, and so ended, after the last connection.
-    let mut services = JoinSet::new();
-    services.spawn(blocking::dispatch(Arc::clone(&context)));
-    services.spawn(publish::send_to_peers(Arc::clone(&context)));
-    services.spawn(registry::close_when_isolated(Arc::clone(&context)));
     loop {
         while rejected.try_join_next().is_some() {}
         let (stream, address) = tokio::select! {
@@ -182,14 +215,13 @@ pub(crate) async fn run(
                 log_panic(ended);
                 continue;
             }
-            Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
             () = asked_to_stop(&mut stop) => break,
             accepted = accepting.next() => accepted,
         };
         if let Some(slot) = context.port.slots.slot() {
             let (tls, context, stop) = (tls.clone(), Arc::clone(&context), stop.clone());
             connections.spawn(async move {
-                let ended = meet_and_serve(stream, address, slot, &tls, context, stop).await;
+                let ended = meet_and_serve(stream, address, slot, &tls, mode, context, stop).await;
                 tracing::debug!(?ended, "redis connection ended");
             });
         } else if rejected.len() < REJECTING_COUNT_MAX {
@@ -207,6 +239,7 @@ async fn meet_and_serve(
     address: SocketAddr,
     slot: ClientSlot,
     tls: &PortTls,
+    mode: PortMode,
     context: Arc<RedisContext>,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<End> {
@@ -229,7 +262,7 @@ async fn meet_and_serve(
             let caller = Caller::of(address, &stream);
             let port = Arc::clone(&context.port);
             let _counted = context.metrics.connected();
-            let session = Session::new(context, caller, slot);
+            let session = Session::new(context, caller, slot, mode);
             connection::serve(stream, None, session, port, stop).await
         }
         Accepted::NotTls(stream) => {

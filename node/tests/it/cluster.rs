@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kelp_client::{Client, ClientError, RequestOptions};
+use kelp_client::{Client, ClientError, RequestOptions, Transport as _};
 use kelp_node::certs::{Authority, NodeRequest};
 use kelp_node::features::KNOWN_FEATURES;
 use kelp_node::node::{
-    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, StartError, TelemetryMode,
-    database_options, resident_memory,
+    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, RedisListener, StartError,
+    TelemetryMode, database_options, resident_memory,
 };
 use kelp_node::status_report::StatusReport;
 use kelp_node::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
@@ -38,6 +38,8 @@ pub(crate) struct TestNode {
     pub(crate) transport: TestTransport,
     /// The Redis address.
     pub(crate) resp: String,
+    /// The address for Redis Cluster clients.
+    pub(crate) resp_cluster: Option<SocketAddr>,
     /// Overrides the advertised client address.
     advertised_client: Option<String>,
     /// Seed addresses, used instead of a list of initial members.
@@ -85,6 +87,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) compared_every: Option<Duration>,
     /// The node that advertises an unreachable client address.
     pub(crate) hidden: Option<u16>,
+    /// The nodes up to this id have a port for Redis Cluster clients.
+    pub(crate) cluster_port_count: u16,
 }
 
 impl ClusterOptions {
@@ -214,6 +218,7 @@ impl TestCluster {
             member,
             transport,
             resp: free_address().to_string(),
+            resp_cluster: (id.get() <= self.options.cluster_port_count).then(free_address),
             advertised_client: None,
             seeds,
             disk: LimitedFs::default(),
@@ -359,6 +364,20 @@ impl TestCluster {
         Some(node.damage()?.file_name())
     }
 
+    /// The number of rows that collections have outside their records, on a running node.
+    pub(crate) fn element_count(&self, at: usize) -> usize {
+        use kelp_redis::{Direction, layout};
+        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let (view, span) = (
+            node.raft().state().view(),
+            layout::prefix_span(vec![layout::ELEMENT].into()),
+        );
+        let count = view
+            .redis(0)
+            .and_then(|view| view.read(|store| Ok(store.scan(span, Direction::Forward).count())));
+        count.expect("the state can be read")
+    }
+
     /// The earliest key expiry in a running node's state.
     pub(crate) fn first_deadline(&self, at: usize) -> Option<Deadline> {
         let node = self.nodes[at].node.as_ref().expect("the node runs");
@@ -469,7 +488,21 @@ impl TestCluster {
             .build()
             .expect("a runtime can be made");
         let network = NodeNetwork::new(Arc::new(test_node.transport.clone()));
-        let node = runtime.block_on(Node::start(options, seams(test_node.disk.clone()), network));
+        let resp_cluster = test_node.resp_cluster.map(|address| {
+            let listener = runtime.block_on(async { test_node.transport.listen(address).await });
+            listener
+                .and_then(|listener| {
+                    RedisListener::cluster_mode(listener, options.resp_tls.clone())
+                })
+                .expect("the port is free")
+        });
+        let seams = seams(test_node.disk.clone());
+        let node = runtime.block_on(Node::start_with_cluster_port(
+            options,
+            seams,
+            network,
+            resp_cluster,
+        ));
         match node {
             Ok(node) => Ok((runtime, node)),
             Err(error) => {

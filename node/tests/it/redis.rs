@@ -3,11 +3,14 @@
 mod admission;
 mod blocking;
 mod clients;
+mod cluster_mode;
 mod collections;
 mod commands;
 mod connect;
+mod eviction;
 mod order;
 mod outcomes;
+mod peer_message;
 mod pipelines;
 mod pubsub;
 mod replicated;

@@ -32,6 +32,11 @@ pub enum Event {
     },
     /// The replicated settings have changed.
     Configured(Settings),
+    /// Keys were evicted. Each also has a `Changed` event.
+    Evicted {
+        /// Their number.
+        count: u64,
+    },
 }
 
 /// A letter of `notify-keyspace-events`. The order is part of the format.

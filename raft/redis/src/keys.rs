@@ -39,7 +39,7 @@ commands! {
     "rename" 3 [Write] Range(1, 2, 1), Data(transfer::transfer), "1.0.0" "Renames a key, replacing the destination.";
     "renamenx" 3 [Write] Range(1, 2, 1), Data(transfer::transfer), "1.0.0" "Renames a key if the destination is absent.";
     "scan" -2 [ReadOnly] NoKey, Data(listing::scan), "2.8.0" "Returns a page of keys and the next cursor.";
-    "touch" -2 [ReadOnly Fast] Range(1, -1, 1), Data(exists), "3.2.1" "The same as EXISTS.";
+    "touch" -2 [ReadOnly Fast] Range(1, -1, 1), Data(exists), "3.2.1" "Counts keys and marks them as used.";
     "ttl" 2 [ReadOnly Fast] OneKey, Data(expiry::ttl), "1.0.0" "Returns the TTL in seconds.";
     "type" 2 [ReadOnly Fast] OneKey, Data(kind), "1.0.0" "Returns the type of a key.";
     "unlink" -2 [Write Fast] Range(1, -1, 1), Data(del), "4.0.0" "The same as DEL.";

@@ -10,7 +10,7 @@ pub const RECORD: u8 = 0x01;
 pub const ELEMENT: u8 = 0x05;
 const EXPIRY_CLOCK: u8 = 0x02;
 const EXPIRY_DATE: u8 = 0x06;
-const GLOBAL: u8 = 0x07;
+pub(crate) const GLOBAL: u8 = 0x07;
 
 /// Kind, flags, revision and deadline.
 pub(crate) const HEAD_BYTES: usize = 18;

@@ -18,11 +18,13 @@
 //! - All work is charged to a budget, which bounds time and memory.
 
 pub mod arguments;
+pub mod cluster;
 mod collection;
 mod connection;
 mod context;
 mod error;
 mod event;
+pub mod eviction;
 mod glob;
 mod keys;
 pub mod layout;

@@ -124,7 +124,7 @@ fn configure(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
             return Err(Error::syntax());
         }
     }
-    settings.save(context)
+    crate::eviction::configure(context, settings)
 }
 
 fn put_back(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

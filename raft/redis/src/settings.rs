@@ -3,6 +3,7 @@
 use bytes::{Buf, Bytes};
 
 use crate::arguments::{self, shown};
+use crate::eviction::Order;
 use crate::layout::{Global, join};
 use crate::{Class, Context, Error, Event, Reply, Result, Store};
 
@@ -57,6 +58,18 @@ impl Settings {
     /// The name of the eviction policy.
     pub fn policy(&self) -> &'static str {
         POLICIES[usize::from(self.policy)]
+    }
+
+    /// Which keys are evicted first; `None` for `noeviction`.
+    pub fn eviction_order(&self) -> Option<Order> {
+        // `POLICIES` lists these for volatile keys, then for all keys.
+        const ORDERS: [Order; 4] = [
+            Order::Recency,
+            Order::Frequency,
+            Order::Random,
+            Order::Deadline,
+        ];
+        Some(ORDERS[usize::from(self.policy.checked_sub(1)?) % ORDERS.len()])
     }
 
     /// The names and values for CONFIG GET.

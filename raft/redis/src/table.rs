@@ -10,12 +10,15 @@ use bytes::Bytes;
 use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::number::parse_integer;
 use crate::{
-    Context, Error, Reply, Result, connection, keys, pubsub, rdb, script, server, sort, types,
+    Context, Error, Reply, Result, cluster, connection, eviction, keys, pubsub, rdb, script,
+    server, sort, types,
 };
 
 const PARTS: &[&[Spec]] = &[
+    cluster::COMMANDS,
     connection::COMMANDS,
     connection::transactions::COMMANDS,
+    eviction::COMMANDS,
     keys::COMMANDS,
     keys::database::COMMANDS,
     pubsub::COMMANDS,

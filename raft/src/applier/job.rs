@@ -287,7 +287,11 @@ impl ApplierJob {
         done: &mut Vec<Done>,
     ) -> Result<(), TaskError> {
         self.known.check(self.entries.features())?;
+        let mut volume = self.mailbox.lock().write_volume;
+        volume.add(&batch, self.entries.redis_settings.maxmemory != 0);
+        volume.revision = self.entries.last_revision().get();
         let written = self.keyspace.write(batch.into_batch())?;
+        self.mailbox.lock().write_volume = volume;
         for (entry, ..) in &applied {
             if let Some(range) = &entry.hash_range {
                 let index = entry.outcome.index;

@@ -31,6 +31,11 @@ impl Raft {
         (progress.features >= REDIS_FEATURES).then_some(progress.redis_settings)
     }
 
+    /// What this replica has written. A view that is taken later contains all of it.
+    pub fn write_volume(&self) -> crate::WriteVolume {
+        self.inner.applier.write_volume()
+    }
+
     /// Waits up to `deadline` for the feature version of Redis requests, and returns whether it came.
     pub async fn wait_for_redis(&self, deadline: Duration) -> bool {
         let mut progress = self.inner.progress.clone();

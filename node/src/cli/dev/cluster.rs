@@ -62,9 +62,17 @@ pub struct DevOptions {
 /// `Usage` for options that do not fit the directory, `Unavailable` for taken ports, `Refused` for
 /// a directory that is in use or a node that does not start.
 pub async fn run(options: &DevOptions) -> Result<Exit, Failure> {
+    run_with_cluster_port(options, None).await
+}
+
+/// Like [`run`], with the first port for clients of Redis Cluster.
+pub(crate) async fn run_with_cluster_port(
+    options: &DevOptions,
+    cluster_port: Option<u16>,
+) -> Result<Exit, Failure> {
     let mut signals = Signals::new().map_err(|error| broken(Path::new("/"), &error))?;
     let cluster_dir = ClusterDir::open(options)?;
-    let outcome = run_in(&cluster_dir.layout, options, &mut signals).await;
+    let outcome = run_in(&cluster_dir.layout, options, cluster_port, &mut signals).await;
     // After a failure the logs are worth reading; before the first start there are none.
     let has_logs = files::exists(&cluster_dir.layout.root().join(CLUSTER_FILE));
     cluster_dir.close(options.keep || (outcome.is_err() && has_logs));
@@ -74,6 +82,7 @@ pub async fn run(options: &DevOptions) -> Result<Exit, Failure> {
 async fn run_in(
     layout: &Layout,
     options: &DevOptions,
+    cluster_port: Option<u16>,
     signals: &mut Signals,
 ) -> Result<Exit, Failure> {
     let lock = files::lock(&layout.lock()).map_err(|error| broken(&layout.lock(), &error))?;
@@ -89,9 +98,15 @@ async fn run_in(
     let existing =
         ClusterFile::read(layout.root()).map_err(|error| broken(layout.root(), &error))?;
     if let Some(cluster) = existing {
-        return supervise(layout, options, resume(layout, cluster, options)?, signals)
-            .await
-            .map_err(|refusal| refusal.failure);
+        return supervise(
+            layout,
+            options,
+            cluster_port,
+            resume(layout, cluster, options)?,
+            signals,
+        )
+        .await
+        .map_err(|refusal| refusal.failure);
     }
     let mut attempts_left = if ports::are_any(options.base_port, options.resp_port) {
         FREE_PORT_ATTEMPTS
@@ -102,7 +117,7 @@ async fn run_in(
         let cluster = create(layout, options)?;
         let count = cluster.nodes.len();
         attempts_left -= 1;
-        match supervise(layout, options, cluster, signals).await {
+        match supervise(layout, options, cluster_port, cluster, signals).await {
             Ok(exit) => return Ok(exit),
             Err(refusal) if refusal.port_taken && attempts_left > 0 => forget(layout, count)?,
             Err(refusal) => return Err(refusal.failure),
@@ -139,16 +154,24 @@ impl From<Failure> for Refusal {
 async fn supervise(
     layout: &Layout,
     options: &DevOptions,
+    cluster_port: Option<u16>,
     cluster: ClusterFile,
     signals: &mut Signals,
 ) -> Result<Exit, Refusal> {
     let processes = cluster
         .nodes
         .iter()
-        .map(|node| NodeProcess::new(node.id, arguments(layout, node, &cluster), node.log.clone()))
+        .map(|node| {
+            NodeProcess::new(
+                node.id,
+                arguments(layout, node, &cluster, cluster_port),
+                node.log.clone(),
+            )
+        })
         .collect();
     let mut supervisor = Supervisor::new(processes, cluster, layout.clone(), options.restart)
         .map_err(|error| broken(layout.root(), &error))?;
+    supervisor.cluster_port = cluster_port;
     let outcome = match supervisor.start_all(signals, READY_DEADLINE).await {
         Ok(Started::Ready { leader }) => match announce(supervisor.cluster(), layout, leader) {
             Ok(()) => supervisor.run(signals).await,
@@ -398,7 +421,12 @@ fn certify(layout: &Layout, count: u16, rng: &dyn Rng) -> Result<Authority, cert
 }
 
 /// The child's arguments for `kelp start`.
-pub(crate) fn arguments(layout: &Layout, node: &ClusterNode, cluster: &ClusterFile) -> Vec<String> {
+pub(crate) fn arguments(
+    layout: &Layout,
+    node: &ClusterNode,
+    cluster: &ClusterFile,
+    cluster_port: Option<u16>,
+) -> Vec<String> {
     let mut arguments = Vec::new();
     let mut add = |flag: &str, value: String| {
         arguments.push(format!("--{flag}"));
@@ -412,6 +440,11 @@ pub(crate) fn arguments(layout: &Layout, node: &ClusterNode, cluster: &ClusterFi
     add("http", node.http.clone());
     if let Some(resp) = &node.resp {
         add("resp", resp.clone());
+    }
+    if let Some(first) = cluster_port {
+        // The node refuses a number that is too large for a port.
+        let port = u32::from(first) + u32::from(node.id) - 1;
+        add("resp-cluster", format!("127.0.0.1:{port}"));
     }
     if cluster.nodes.len() > 1 {
         add("workers", workers_per_node(cluster.nodes.len()).to_string());

@@ -96,6 +96,8 @@ pub(crate) struct Supervisor {
     cluster: ClusterFile,
     layout: Layout,
     inbox: ControlInbox,
+    /// The first port for clients of Redis Cluster, for nodes that are added.
+    pub(super) cluster_port: Option<u16>,
     restart: bool,
 }
 
@@ -116,6 +118,7 @@ impl Supervisor {
             cluster,
             layout,
             inbox,
+            cluster_port: None,
             restart,
         })
     }
@@ -349,7 +352,7 @@ impl Supervisor {
         }
         let node = growth::described(&self.layout, id)?;
         self.cluster.nodes.push(node.clone());
-        let arguments = cluster::arguments(&self.layout, &node, &self.cluster);
+        let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.cluster_port);
         let mut supervised =
             Supervised::new(NodeProcess::new(id, arguments, node.log), node.data_dir);
         let started = start(&mut supervised);

@@ -14,13 +14,14 @@ use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
 use crate::ports::client_port;
 use crate::ports::connections::PortContext;
-use crate::ports::redis_port::{self, RedisContext, RedisPeers, Registry};
+use crate::ports::redis_port::{self, RedisContext, RedisListener, RedisPeers, Registry};
 use crate::security::tls::PortTls;
 
 pub(crate) struct ClientPorts {
     pub(crate) client: (Box<dyn Listener>, PortTls),
     /// The Redis port and its bound address, if enabled.
     pub(crate) resp: Option<(Box<dyn Listener>, PortTls, SocketAddr)>,
+    pub(crate) resp_cluster: Option<RedisListener>,
     pub(crate) context: Arc<PortContext>,
     pub(crate) database: Database,
     pub(crate) links: PeerLinks,
@@ -36,7 +37,9 @@ impl ClientPorts {
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
         let mut ports = Vec::new();
-        if let Some((listener, tls, address)) = self.resp {
+        let standalone = self.resp.map(RedisListener::standalone);
+        let listeners: Vec<_> = standalone.into_iter().chain(self.resp_cluster).collect();
+        if let Some(address) = listeners.first().map(|first| first.mode.address) {
             let peers = RedisPeers {
                 links: self.links,
                 group: GROUP,
@@ -45,7 +48,7 @@ impl ClientPorts {
             let context = Arc::clone(&self.context);
             let metrics = self.resp_metrics;
             let context = RedisContext::new(context, self.database, peers, metrics, address);
-            let port = redis_port::run(listener, tls, Arc::new(context), stop.clone());
+            let port = redis_port::run(listeners, Arc::new(context), stop.clone());
             ports.push(vitals.spawn("redis port", port));
         }
         let (listener, tls) = self.client;

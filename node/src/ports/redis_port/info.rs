@@ -150,9 +150,13 @@ fn clients(context: &RedisContext) -> Vec<String> {
 fn memory(context: &RedisContext) -> Vec<String> {
     let [memtables, clients, data] = context.memory_use();
     let settings = context.replica().raft.redis_settings().unwrap_or_default();
+    let used = match settings.maxmemory {
+        0 => memtables as u64,
+        _ => context.registry().usage.live_bytes.load(Ordering::Relaxed),
+    };
     lines!(
-        used_memory: memtables,
-        used_memory_human: human(memtables as u64),
+        used_memory: used,
+        used_memory_human: human(used),
         used_memory_dataset: data,
         // The interpreter keeps no objects between scripts.
         used_memory_lua: 0,
@@ -188,6 +192,7 @@ fn stats(context: &RedisContext) -> Vec<String> {
         total_connections_received: context.clients.load(Ordering::Relaxed),
         total_commands_processed: commands,
         expired_keys: context.replica().proposer.metrics().expired_keys(),
+        evicted_keys: context.registry().usage.evicted_keys.load(Ordering::Relaxed),
         pubsub_channels: channels,
         pubsub_patterns: patterns,
         pubsubshard_channels: shards,

@@ -118,6 +118,12 @@ impl Registry {
 
     fn handle(&self, from: NodeId, items: &[Reply]) -> Option<Reply> {
         match items {
+            [Reply::Simple(name), Reply::Bulk(report)] if name == "used" => {
+                self.take_samples(report)
+            }
+            [Reply::Simple(name), address] if name == "port" => {
+                self.topology.exchange(from, address)
+            }
             [Reply::Simple(name), batch @ ..] if name == "publish" => {
                 lock(&self.received).take(self, from, batch)
             }

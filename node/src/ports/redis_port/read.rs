@@ -1,11 +1,12 @@
 //! Reads that wait for a view, and those that walk the keys: SCAN, KEYS and DBSIZE.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::{CachedRecord, ScanRange, ScanStep, StateError, StateView};
 use kelp_redis::arguments::is;
+use kelp_redis::cluster::slot_of;
 use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
 use kelp_wire::{RespEncoder, Status, key_after_prefix};
 
@@ -55,6 +56,8 @@ pub(super) struct ScanJob {
     pub(super) count: usize,
     /// The name of the only type that is returned.
     pub(super) kind: Option<Bytes>,
+    /// The only hash slots whose keys are returned.
+    pub(super) slots: Option<Range<usize>>,
 }
 
 /// The storage that a read may access.
@@ -144,6 +147,9 @@ impl ScanJob {
                 keys.push(key.clone());
             }
             last = Some(key);
+        }
+        if let Some(slots) = &self.slots {
+            keys.retain(|key| slots.contains(&slot_of(key)));
         }
         encoder.array(2);
         encoder.bulk(cursor.to_string().as_bytes());

@@ -14,12 +14,15 @@ use tokio::sync::watch;
 use super::RedisContext;
 use super::blocking::WaitQueues;
 use super::clients::Clients;
+use super::cluster::Topology;
 use super::cursors::Cursors;
 use super::publish::Received;
+use super::samples::Samples;
 use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
 use super::watches::Watches;
 use crate::base::lock::lock;
+use crate::replica::eviction::Usage;
 
 /// Without a leader for this many seconds, a node closes the clients that wait for messages, so that
 /// they move to another node. An election takes under a second.
@@ -39,6 +42,9 @@ pub(crate) struct Registry {
     pub(super) tracking: Mutex<TrackingTable>,
     pub(super) watches: Mutex<Watches>,
     pub(super) waiting: WaitQueues,
+    pub(crate) usage: Arc<Usage>,
+    pub(super) samples: Samples,
+    pub(super) topology: Topology,
     /// Until when reads and writes are paused.
     pause: watch::Sender<[Monotonic; 2]>,
     may_be_paused: AtomicBool,
@@ -56,6 +62,9 @@ impl Registry {
             tracking: Mutex::default(),
             watches: Mutex::default(),
             waiting: WaitQueues::default(),
+            usage: Arc::default(),
+            samples: Samples::default(),
+            topology: Topology::default(),
             pause: watch::Sender::new([Monotonic::from_nanos(0); 2]),
             may_be_paused: AtomicBool::new(false),
         }
@@ -150,6 +159,9 @@ impl ChangeListener for Registry {
                         sent: self.clock.monotonic(),
                     };
                     lock(&self.subscriptions).deliver_within(&message, &mut steps);
+                }
+                Event::Evicted { count } => {
+                    self.usage.evicted_keys.fetch_add(count, Ordering::Relaxed);
                 }
                 Event::Flushed { .. } => {
                     lock(&self.tracking).invalidate_all();

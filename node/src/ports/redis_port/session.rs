@@ -8,6 +8,7 @@
 //! results, and sends its output.
 
 mod client;
+mod cluster_mode;
 mod deletion;
 mod dispatch;
 mod expiry;
@@ -25,6 +26,7 @@ mod scan;
 mod server;
 mod subscribe;
 mod tasks;
+mod touch;
 mod tracking;
 mod transaction;
 mod writes;
@@ -43,6 +45,7 @@ use super::RedisContext;
 use super::answer::Answer;
 use super::clients::Client;
 use super::execute::Call;
+use super::listener::PortMode;
 use super::read::Read;
 use super::slots::Slots;
 use crate::observe::ReadAhead;
@@ -108,6 +111,8 @@ pub(super) struct Session {
     context: Arc<RedisContext>,
     client: Arc<Client>,
     caller: Caller,
+    /// Whether it came through the cluster-mode port.
+    is_cluster: bool,
     parser: RespParser,
     version: RespVersion,
     database: u8,
@@ -301,13 +306,15 @@ impl ProtocolSession for Session {
 }
 
 impl Session {
-    pub(super) fn new(context: Arc<RedisContext>, caller: Caller, slot: ClientSlot) -> Self {
+    pub(super) fn new(
+        context: Arc<RedisContext>,
+        caller: Caller,
+        slot: ClientSlot,
+        mode: PortMode,
+    ) -> Self {
         let port = &context.port;
         let lane = Lane::waiting_for_proposer(port);
-        let (addresses, mailbox) = (
-            (caller.address(), context.address),
-            Arc::clone(lane.mailbox()),
-        );
+        let (addresses, mailbox) = ((caller.address(), mode.address), Arc::clone(lane.mailbox()));
         Self {
             client: context.registry().clients.add(
                 context.next_client(),
@@ -316,6 +323,7 @@ impl Session {
                 mailbox,
             ),
             caller,
+            is_cluster: mode.is_cluster,
             parser: RespParser::new(RespLimits::NODE),
             version: RespVersion::default(),
             database: 0,

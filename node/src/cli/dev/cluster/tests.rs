@@ -69,7 +69,7 @@ fn children_are_configured_by_flags_alone() {
     let directory = tempfile::tempdir().unwrap();
     let layout = Layout::new(directory.path());
     let cluster = create(&layout, &options(directory.path())).unwrap();
-    let arguments = arguments(&layout, &cluster.nodes[0], &cluster);
+    let arguments = arguments(&layout, &cluster.nodes[0], &cluster, None);
     assert_eq!(
         arguments.iter().filter(|word| *word == "--member").count(),
         3

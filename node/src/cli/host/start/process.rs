@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_client::TokioTransport;
+use kelp_client::{TokioTransport, Transport as _};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SyncMode, SyncModeError, Timing};
 use kelp_seams::{Clock, OsRng, SystemClock, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, RealFs, Seams};
@@ -19,8 +19,8 @@ use crate::base::descriptors;
 use crate::cli::base::failure::{Exit, Failure};
 use crate::config::{MemberSettings, NodeSettings, StartSettings};
 use crate::node::{
-    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, Refusal, database_options,
-    resident_memory,
+    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
+    database_options, resident_memory,
 };
 use crate::observe::logs;
 use crate::ports::http::HealthPort;
@@ -60,6 +60,7 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
     let settings = StartSettings {
         node: settings.clone(),
         health: None,
+        resp_cluster: None,
         sync: SyncMode::Always,
         workers: None,
     };
@@ -123,8 +124,10 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
             .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
     let health = open_health(process.health).await?;
+    let resp_cluster = open_cluster_port(process, &options.material).await?;
+    let network = NodeNetwork::new(Arc::new(TokioTransport));
     let running = tokio::select! {
-        started = Node::start(options, seams, NodeNetwork::new(Arc::new(TokioTransport))) => {
+        started = Node::start_with_cluster_port(options, seams, network, resp_cluster) => {
             started.map_err(|error| start_failure(&error))?
         }
         end = shutdown.next() => return Ok(end.exit()),
@@ -236,20 +239,46 @@ pub(crate) fn identity(
     Ok((material, node, cluster))
 }
 
+/// Opens the port for clients of Redis Cluster, if one is configured.
+async fn open_cluster_port(
+    settings: &StartSettings,
+    material: &TlsMaterial,
+) -> Result<Option<RedisListener>, Failure> {
+    let Some(address) = settings.resp_cluster else {
+        return Ok(None);
+    };
+    let tls = port_tls(&settings.node, material, address, &[])?;
+    let listener = TokioTransport.listen(address).await;
+    listener
+        .and_then(|listener| RedisListener::cluster_mode(listener, tls))
+        .map(Some)
+        .map_err(|error| {
+            let named = io::Error::other(format!("cannot listen on {address}: {error}"));
+            listen_failure("resp-cluster", error.kind(), &named)
+        })
+}
+
+fn port_tls(
+    settings: &NodeSettings,
+    material: &TlsMaterial,
+    listener: SocketAddr,
+    alpn: &[&[u8]],
+) -> Result<PortTls, Failure> {
+    let plaintext = settings.allows_plaintext(listener);
+    let auth = if plaintext {
+        ClientAuth::Optional
+    } else {
+        ClientAuth::Required
+    };
+    PortTls::new(material, auth, alpn, plaintext)
+        .map_err(|error| Failure::caused(Exit::Usage, &error))
+}
+
 /// Builds the node's options from the settings and the identity in its certificate.
 fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOptions, Failure> {
     let (material, node, cluster) = identity(&settings.certs, clock)?;
     let initial_peers = initial_peers(settings, node, cluster)?;
-    let port = |listener, alpn| {
-        let plaintext = settings.allows_plaintext(listener);
-        let auth = if plaintext {
-            ClientAuth::Optional
-        } else {
-            ClientAuth::Required
-        };
-        PortTls::new(&material, auth, alpn, plaintext)
-            .map_err(|error| Failure::caused(Exit::Usage, &error))
-    };
+    let port = |listener, alpn| port_tls(settings, &material, listener, alpn);
     Ok(NodeOptions {
         node,
         cluster,

@@ -34,6 +34,9 @@ impl Session {
         }
         let found = table::find(name).filter(|spec| !spec.has(Flag::Internal));
         let plain = found.filter(|spec| spec.takes(arguments.len()) && self.is_plain());
+        if let Some(spec) = plain {
+            self.touch_in_place(spec, arguments);
+        }
         if plain
             .is_some_and(|spec| spec.name == "get" && self.get_directly(spec, arguments).is_some())
         {
@@ -139,6 +142,9 @@ impl Session {
         {
             return self.reject(mark, Error::new(format!("OOM {reason}")));
         }
+        if let Some(error) = self.cluster_refusal(spec, &arguments) {
+            return self.reject(mark, error);
+        }
         let is_write = if name == "exec" {
             self.transaction.may_write()
         } else {
@@ -155,6 +161,7 @@ impl Session {
             });
         }
         self.observe(mark, spec, &arguments);
+        self.touch(spec, &arguments);
         if self.transaction.is_open()
             && !matches!(
                 name,
@@ -177,6 +184,7 @@ impl Session {
             return;
         }
         match spec.name {
+            "keys" | "dbsize" if self.is_cluster => self.list_own_slots(mark, spec, arguments),
             "keys" => self.read(mark, Read::Keys(self.database, arguments[1].clone().into())),
             "subscribe" | "psubscribe" | "ssubscribe"
                 if self.subscribed.bytes == 0
@@ -219,7 +227,7 @@ impl Session {
             _ if matches!(spec.handler, Handler::Node) => {
                 self.after_earlier(mark, move |session| {
                     session.run_on_node(mark, spec, arguments);
-                })
+                });
             }
             _ => self.run_on_state(
                 mark,

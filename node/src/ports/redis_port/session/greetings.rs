@@ -51,13 +51,18 @@ impl Session {
             self.set_name(name)?;
         }
         self.version = version;
+        let mode = if self.is_cluster {
+            "cluster"
+        } else {
+            "standalone"
+        };
         Ok(Reply::fields([
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk(REDIS_VERSION)),
             ("proto", Reply::Integer(version.number())),
             ("id", Reply::count(self.client.id)),
             // Every node accepts every command, so each appears as a master.
-            ("mode", Reply::bulk("standalone")),
+            ("mode", Reply::bulk(mode)),
             ("role", Reply::bulk("master")),
             ("modules", Reply::Array(Vec::new())),
         ]))

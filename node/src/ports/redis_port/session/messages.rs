@@ -53,6 +53,7 @@ impl Session {
     fn send_next(&mut self, goes_first: bool) -> bool {
         let made = match self.client.next_delivery() {
             None => return false,
+            Some(Delivery::Message(message)) if self.is_for_other_slots(&message) => None,
             Some(Delivery::Message(message)) => {
                 self.push(&message, goes_first);
                 None

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -28,6 +29,9 @@ impl Session {
     ) -> BoxFuture<'static, BytesMut> {
         self.update_metrics();
         self.update_details();
+        if spec.group == "cluster" || (self.is_cluster && spec.name == "info") {
+            return self.cluster_command(spec, arguments);
+        }
         let result = match spec.name.split_once('|').unwrap_or((spec.name, "")) {
             ("hello", _) => self.hello(&arguments[1..]),
             ("auth", _) => auth(&arguments[1..]),
@@ -93,6 +97,11 @@ async fn about_server(
         "config|set" => context.config_set(by, rest).await?,
         "config|resetstat" => {
             context.statistics.reset();
+            context
+                .registry()
+                .usage
+                .evicted_keys
+                .store(0, Ordering::Relaxed);
             Reply::ok()
         }
         "lastsave" => Reply::count(context.port.clock.wall().get() / 1_000),

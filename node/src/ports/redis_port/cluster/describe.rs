@@ -1,0 +1,137 @@
+//! The replies that describe the nodes: CLUSTER SLOTS, SHARDS, NODES and INFO.
+
+use kelp_raft::NodeId;
+use kelp_redis::cluster::SLOT_COUNT;
+use kelp_redis::{Error, Reply, Result};
+use sha2::{Digest, Sha256};
+
+use crate::ports::redis_port::RedisContext;
+
+/// A node as cluster clients see it.
+struct Shard {
+    node: NodeId,
+    id: String,
+    host: String,
+    port: u16,
+    /// Its first and last slot.
+    slots: [usize; 2],
+}
+
+impl RedisContext {
+    pub(super) async fn describe_cluster(&self, command: &str) -> Result<Reply> {
+        self.ask_new_members().await;
+        let (shards, is_down) = (self.shards(), self.replica().leadership.is_lost());
+        Ok(match command {
+            "cluster|info" => Reply::text(format!(
+                "cluster_state:{}\r\ncluster_slots_assigned:{SLOT_COUNT}\r\n\
+                 cluster_slots_ok:{SLOT_COUNT}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n\
+                 cluster_known_nodes:{count}\r\ncluster_size:{count}\r\n\
+                 cluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n",
+                if is_down { "fail" } else { "ok" },
+                shards.last().map_or(0, |shard| shard.node.get()),
+                self.node().get(),
+                count = shards.len(),
+            )),
+            // An isolated node would claim all slots, and clients would forget the other nodes.
+            _ if is_down => return Err(Error::of("CLUSTERDOWN The cluster is down")),
+            "cluster|slots" => Reply::Array(shards.into_iter().map(Shard::into_range).collect()),
+            "cluster|shards" => Reply::Array(shards.into_iter().map(Shard::into_fields).collect()),
+            _ => Reply::text(
+                shards
+                    .iter()
+                    .map(|shard| shard.line(self.node()))
+                    .collect::<String>(),
+            ),
+        })
+    }
+
+    /// Forty hexadecimal digits that survive restarts.
+    pub(super) fn cluster_id_of(&self, node: NodeId) -> String {
+        let digest = Sha256::digest(format!("{} {node}", self.port.cluster));
+        format!("{digest:x}")[..40].to_owned()
+    }
+
+    /// Replaces the lines of INFO that depend on the port.
+    pub(super) fn with_cluster_mode(&self, info: Reply) -> Reply {
+        let (Reply::Verbatim(_, text), Some(address)) = (&info, self.registry().topology.own.get())
+        else {
+            return info;
+        };
+        let (text, port) = (
+            String::from_utf8_lossy(text),
+            format!("tcp_port:{}", address.port()),
+        );
+        let lines = text.split("\r\n").map(|line| match line.split_once(':') {
+            Some(("redis_mode", _)) => "redis_mode:cluster",
+            Some(("cluster_enabled", _)) => "cluster_enabled:1",
+            Some(("tcp_port", _)) => &port,
+            _ => line,
+        });
+        Reply::text(lines.collect::<Vec<_>>().join("\r\n"))
+    }
+
+    /// A port that listens on all interfaces gets the host of its node's client address.
+    fn shards(&self) -> Vec<Shard> {
+        let members = self.replica().raft.status().members;
+        let shards = self.slot_owners().map(|(node, address, slots)| {
+            let host = match members
+                .get(&node)
+                .and_then(|member| member.client.rsplit_once(':'))
+            {
+                Some((host, _)) if address.ip().is_unspecified() => {
+                    host.trim_matches(['[', ']']).to_owned()
+                }
+                _ => address.ip().to_string(),
+            };
+            Shard {
+                node,
+                id: self.cluster_id_of(node),
+                host,
+                port: address.port(),
+                slots: [slots.start, slots.end - 1],
+            }
+        });
+        shards.collect()
+    }
+}
+
+impl Shard {
+    fn into_range(self) -> Reply {
+        let [first, last] = self.slots.map(Reply::count);
+        let node = vec![
+            Reply::bulk(self.host),
+            Reply::count(self.port),
+            Reply::bulk(self.id),
+            Reply::Map(Vec::new()),
+        ];
+        Reply::Array(vec![first, last, Reply::Array(node)])
+    }
+
+    fn into_fields(self) -> Reply {
+        let node = Reply::fields([
+            ("id", Reply::bulk(self.id)),
+            ("port", Reply::count(self.port)),
+            ("ip", Reply::bulk(self.host.clone())),
+            ("endpoint", Reply::bulk(self.host)),
+            ("role", Reply::bulk("master")),
+            ("replication-offset", Reply::Integer(0)),
+            ("health", Reply::bulk("online")),
+        ]);
+        Reply::fields([
+            ("slots", Reply::Array(self.slots.map(Reply::count).into())),
+            ("nodes", Reply::Array(vec![node])),
+        ])
+    }
+
+    fn line(&self, own: NodeId) -> String {
+        let Self {
+            node,
+            id,
+            host,
+            port,
+            slots: [first, last],
+        } = self;
+        let (myself, epoch) = (if *node == own { "myself," } else { "" }, node.get());
+        format!("{id} {host}:{port}@0 {myself}master - 0 0 {epoch} connected {first}-{last}\n")
+    }
+}

@@ -1,0 +1,97 @@
+//! What differs for a connection to the cluster-mode port.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kelp_redis::arguments::{integer, is};
+use kelp_redis::cluster::slot_of;
+use kelp_redis::table::Spec;
+use kelp_redis::{Error, Reply};
+
+use super::{Mark, Session};
+
+impl Session {
+    /// The slots whose keys the connection lists; `None` on the ordinary port.
+    pub(super) fn own_slots(&self) -> Option<Range<usize>> {
+        self.is_cluster.then(|| self.context.own_slots())
+    }
+
+    /// The error for a command that names another database than 0.
+    pub(super) fn cluster_refusal(&self, spec: &Spec, arguments: &[Bytes]) -> Option<Error> {
+        let is_other = |database: &Bytes| integer(database).is_ok_and(|number| number != 0);
+        let subject = match self.is_cluster.then_some(spec.name)? {
+            "select" if is_other(&arguments[1]) => "SELECT",
+            "move" => "MOVE",
+            "swapdb" => "SWAPDB",
+            "copy"
+                if arguments[3..]
+                    .windows(2)
+                    .any(|pair| is(&pair[0], "db") && is_other(&pair[1])) =>
+            {
+                "Copying to another database"
+            }
+            _ => return None,
+        };
+        Some(Error::new(format!(
+            "ERR {subject} is not allowed in cluster mode"
+        )))
+    }
+
+    /// The encoded reply to a command that the cluster-mode port answers in its own way.
+    pub(super) fn cluster_command(
+        &self,
+        spec: &'static Spec,
+        arguments: Vec<Bytes>,
+    ) -> BoxFuture<'static, BytesMut> {
+        let (context, is_cluster, version) =
+            (Arc::clone(&self.context), self.is_cluster, self.version);
+        async move {
+            let result = if is_cluster {
+                context.cluster_command(spec.name, arguments).await
+            } else {
+                Err(Error::of("ERR This instance has cluster support disabled"))
+            };
+            result.unwrap_or_else(Reply::from).encode(version)
+        }
+        .boxed()
+    }
+
+    /// KEYS and DBSIZE.
+    pub(super) fn list_own_slots(
+        &mut self,
+        mark: Mark,
+        spec: &'static Spec,
+        arguments: Vec<Bytes>,
+    ) {
+        let reply = self.cluster_command(spec, arguments);
+        self.alone(mark, reply, move |session, reply| {
+            session.answer_encoded(mark, reply);
+        });
+    }
+
+    /// Whether a message is a keyspace notification that another node delivers.
+    pub(super) fn is_for_other_slots(&self, message: &Reply) -> bool {
+        self.is_cluster
+            && notified_key(message)
+                .is_some_and(|key| !self.context.own_slots().contains(&slot_of(key)))
+    }
+}
+
+fn notified_key(message: &Reply) -> Option<&[u8]> {
+    let Reply::Push(items) = message else {
+        return None;
+    };
+    let [.., Reply::Bulk(channel), Reply::Bulk(payload)] = &items[..] else {
+        return None;
+    };
+    if channel.starts_with(b"__keyevent@") {
+        return Some(payload);
+    }
+    channel
+        .strip_prefix(b"__keyspace@")?
+        .splitn(2, |byte| *byte == b':')
+        .nth(1)
+}

@@ -1,0 +1,30 @@
+//! The bodies of the Redis peer message, whole and damaged.
+
+use bytes::Bytes;
+use kelp_node::fuzzing::redis_message;
+use kelp_redis::Reply;
+
+/// One request of each operation.
+const GOLDEN: &[u8] = include_bytes!("../../../testdata/v1/redis_requests.bin");
+
+#[test]
+fn golden_requests_are_accepted_and_damaged_ones_do_not_panic() {
+    let mut rest = Bytes::from_static(GOLDEN);
+    for operation in ["publish", "ask", "used", "port"] {
+        let mut request = rest.clone();
+        Reply::decode(&mut rest).expect("it is RESP");
+        request.truncate(request.len() - rest.len());
+        assert!(redis_message(&request), "{operation}");
+        for at in 0..request.len() {
+            assert!(
+                !redis_message(&request.slice(..at)),
+                "{operation} up to {at}"
+            );
+            for byte in *b"\x00\xff-09*$:_" {
+                let mut damaged = request.to_vec();
+                damaged[at] = byte;
+                redis_message(&damaged.into());
+            }
+        }
+    }
+}

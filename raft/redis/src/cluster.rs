@@ -1,0 +1,52 @@
+//! The commands and hash slots of Redis Cluster. The node's cluster-mode port executes them.
+
+use crate::table::{commands, help};
+
+/// The number of hash slots.
+pub const SLOT_COUNT: usize = 16_384;
+
+commands! {
+    "cluster":
+    "asking" 1 [Loading Fast] NoKey, Node, "3.0.0"
+        "Has no effect, because any node takes any key.";
+    "cluster" -2 [] NoKey, Container, "3.0.0"
+        "Describes the nodes and slots of the cluster-mode port.";
+    "cluster|countkeysinslot" 3 [] NoKey, Node, "3.0.0"
+        "Counts the keys in a slot.";
+    "cluster|getkeysinslot" 4 [] NoKey, Node, "3.0.0"
+        "Returns keys in a slot.";
+    "cluster|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+        "Lists the subcommands.";
+    "cluster|info" 2 [Loading] NoKey, Node, "3.0.0"
+        "Returns the state of the cluster.";
+    "cluster|keyslot" 3 [Loading] NoKey, Node, "3.0.0"
+        "Returns the slot of a key.";
+    "cluster|myid" 2 [Loading] NoKey, Node, "3.0.0"
+        "Returns this node's id.";
+    "cluster|nodes" 2 [] NoKey, Node, "3.0.0"
+        "Lists the live nodes as text.";
+    "cluster|shards" 2 [] NoKey, Node, "7.0.0"
+        "Lists the live nodes, each as a shard.";
+    "cluster|slots" 2 [] NoKey, Node, "3.0.0"
+        "Lists the ranges of slots with their nodes.";
+    "readonly" 1 [Loading Fast] NoKey, Node, "3.0.0"
+        "Has no effect, because every node is a master.";
+    "readwrite" 1 [Loading Fast] NoKey, Node, "3.0.0"
+        "Has no effect, because every node is a master.";
+}
+
+/// The slot of a key: the CRC-16/XMODEM of its `{tag}`, or of all of it.
+pub fn slot_of(key: &[u8]) -> usize {
+    let crc = tag_of(key).unwrap_or(key).iter().fold(0_u16, |crc, byte| {
+        (0..8).fold(crc ^ (u16::from(*byte) << 8), |crc, _| {
+            (crc << 1) ^ ((crc >> 15) * 0x1021)
+        })
+    });
+    usize::from(crc) % SLOT_COUNT
+}
+
+fn tag_of(key: &[u8]) -> Option<&[u8]> {
+    let rest = &key[key.iter().position(|byte| *byte == b'{')? + 1..];
+    let length = rest.iter().position(|byte| *byte == b'}')?;
+    (length > 0).then(|| &rest[..length])
+}

@@ -1,0 +1,90 @@
+//! Measuring, choosing and evicting on a store in memory.
+
+use super::*;
+use crate::Store;
+use crate::testing::{Server, split};
+
+fn measure(server: &Server) -> (u64, Vec<SizedKey>) {
+    let (mut walk, mut keys) = (Walk::default(), Vec::new());
+    while !walk.is_complete() {
+        keys.extend(
+            walk.step(|span| server.store.scan(span, Direction::Forward))
+                .unwrap(),
+        );
+    }
+    (walk.bytes, keys)
+}
+
+/// Three keys, the second of which is longer than a step.
+fn filled() -> Server {
+    let (mut server, mut push) = (Server::new(), split("RPUSH b"));
+    push.extend(vec![Bytes::from("element"); 9_000]);
+    server.run("MSET a 1 c 3");
+    server.call(push);
+    server
+}
+
+#[test]
+fn sizes_are_those_of_memory_usage() {
+    let mut server = filled();
+    let (bytes, keys) = measure(&server);
+    assert_eq!(
+        (keys.len(), keys.iter().map(|key| key.bytes).sum()),
+        (3, bytes)
+    );
+    for (name, key) in ["a", "b", "c"].into_iter().zip(keys) {
+        assert_eq!(
+            server.run(&format!("MEMORY USAGE {name} SAMPLES 0")),
+            format!(":{}", key.bytes)
+        );
+    }
+}
+
+#[test]
+fn a_large_store_is_full_until_its_settings_are_relaxed() {
+    let mut server = filled();
+    for (line, is_full) in [
+        ("kelp.configure maxmemory 1", true),
+        ("kelp.configure maxmemory 9000000", false),
+        ("kelp.full 1 noeviction 1", false),
+        ("kelp.full 9000000 noeviction 1", true),
+        ("kelp.configure maxmemory 8000000", true),
+        ("kelp.configure maxmemory-policy allkeys-lru", false),
+    ] {
+        server.run(line);
+        assert_eq!(server.run("SET a 2").starts_with("-OOM"), is_full, "{line}");
+    }
+}
+
+#[test]
+fn only_unchanged_keys_of_the_lowest_ranks_are_evicted() {
+    let mut server = filled();
+    let (bytes, keys) = measure(&server);
+    let mut candidates = Candidates::new(bytes - keys[0].bytes);
+    for (rank, key) in [3, 2, 1].into_iter().zip(keys) {
+        candidates.offer([rank; 3], key);
+    }
+    let mut command = split("kelp.evict 1 allkeys-lru");
+    command.extend(candidates.into_batches(u64::MAX).flatten());
+    assert_eq!(server.call(command.clone()).reply, Reply::Null);
+    server.run("kelp.configure maxmemory 1 maxmemory-policy allkeys-lru");
+    server.run("SET c new");
+    assert_eq!(server.call(command).reply, Reply::Integer(1));
+    assert_eq!(server.run("KEYS *"), "*2 $1 a $1 c");
+    server.assert_no_orphans();
+}
+
+#[test]
+fn without_revisions_a_changed_key_is_evicted_if_the_policy_allows_it() {
+    let (mut server, mut candidates) = (filled(), Candidates::new(u64::MAX));
+    for key in measure(&server).1 {
+        candidates.offer([0; 3], key);
+    }
+    candidates.ignore_revisions();
+    server.run("EXPIRE b 100");
+    server.run("kelp.configure maxmemory 1 maxmemory-policy volatile-ttl");
+    let mut command = split("kelp.evict 1 volatile-ttl");
+    command.extend(candidates.into_batches(u64::MAX).flatten());
+    server.call(command);
+    assert_eq!(server.run("KEYS *"), "*2 $1 a $1 c");
+}
