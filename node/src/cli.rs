@@ -105,7 +105,7 @@ enum Command {
     Slowlog(slowlog::SlowlogArgs),
     /// Check whether the node on this host is ready
     Health(health::HealthArgs),
-    /// Import records from a file
+    /// Import records from a file, or data from Redis
     Import(import::ImportArgs),
     /// Export records to a file
     Export(export::ExportArgs),

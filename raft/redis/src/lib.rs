@@ -56,6 +56,7 @@ pub use reply::Reply;
 pub use request::{Request, Watch};
 pub use settings::Settings;
 pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
+pub use types::hyperloglog::hyperloglog_registers;
 pub use types::stream::image::{ConsumerImage, GroupImage, PendingImage, StreamId, StreamImage};
 
 /// Databases to choose from, as in Redis.

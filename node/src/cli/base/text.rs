@@ -43,6 +43,43 @@ impl Text {
     /// # Errors
     /// `InvalidData` if the input is not text or its encoding is ambiguous.
     pub(crate) fn open(input: Input, named: Option<&'static Encoding>) -> io::Result<Self> {
+        Self::decode(Unpacked::open(input)?, named)
+    }
+
+    /// Like `open`, for input that is already decompressed.
+    pub(crate) fn decode(unpacked: Unpacked, named: Option<&'static Encoding>) -> io::Result<Self> {
+        let Unpacked {
+            head,
+            input,
+            is_as_saved,
+        } = unpacked;
+        let encoding = match named {
+            Some(encoding) => encoding,
+            None => encoding_of(&head)?,
+        };
+        if encoding == UTF_8 {
+            return Ok(Self { input, is_as_saved });
+        }
+        let (_, input) = peek(Box::new(Recoded::new(input, encoding)))?;
+        Ok(Self {
+            input,
+            is_as_saved: false,
+        })
+    }
+}
+
+/// Decompressed bytes of any format.
+pub(crate) struct Unpacked {
+    /// A copy of the start of `input`, with at least its first line, up to 64 KiB.
+    pub(crate) head: Vec<u8>,
+    pub(crate) input: Input,
+    /// Whether the file is not compressed.
+    pub(crate) is_as_saved: bool,
+}
+
+impl Unpacked {
+    /// Detects the compression.
+    pub(crate) fn open(input: Input) -> io::Result<Self> {
         let (head, input) = peek(input)?;
         let compression = Compression::of(&head)?;
         let input: Input = match compression {
@@ -51,18 +88,10 @@ impl Text {
             Compression::Zstd => buffered(ZstdFrames::new(input)),
         };
         let (head, input) = peek(input)?;
-        let encoding = match named {
-            Some(encoding) => encoding,
-            None => encoding_of(&head)?,
-        };
-        if encoding == UTF_8 {
-            let is_as_saved = compression == Compression::None;
-            return Ok(Self { input, is_as_saved });
-        }
-        let (_, input) = peek(Box::new(Recoded::new(input, encoding)))?;
         Ok(Self {
+            head,
             input,
-            is_as_saved: false,
+            is_as_saved: compression == Compression::None,
         })
     }
 }

@@ -1,7 +1,7 @@
 //! `kelp import`: writes the records of a file concurrently, and reports where to resume.
 
 use std::io::{self, BufRead as _, BufReader};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,19 +22,21 @@ use super::record::RecordError;
 use super::record::RecordReader;
 use crate::cli::base::connection::Target;
 use crate::cli::base::interruption::Interruption;
-use crate::cli::base::text::{Input, Text};
+use crate::cli::base::text::{Input, Text, Unpacked};
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
 
 mod pipeline;
 pub(crate) mod progress;
+mod redis;
 
 use pipeline::{Batch, Certainty, Outcome, Pipeline, Sink, Stop};
 use progress::{Progress, count};
+use redis::{Address, Files, RedisArgs};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ImportArgs {
-    /// The file; - reads standard input
+    /// The file, - for standard input, or the URL of a Redis server
     file: PathBuf,
     /// Record format [default: jsonl for *.jsonl and *.json, csv for *.csv, else tsv]
     #[arg(long, value_enum)]
@@ -59,6 +61,8 @@ pub(crate) struct ImportArgs {
         value_parser = clap::value_parser!(u16).range(1..=64),
     )]
     connections: u16,
+    #[command(flatten)]
+    redis: RedisArgs,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -89,10 +93,16 @@ records and bytes were written and how to resume; importing a record twice is ha
 appears more than once, the last record wins. During an election, a write waits up to 30 s, or
 for --timeout if that is longer.
 
+From Redis or Valkey: an RDB file, an append-only file or its directory, or a running server at
+redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; REDISCLI_AUTH can hold the password. All types and
+TTLs are copied and then compared. The exit code is 1 if a key was skipped or differs.
+
 Examples:
   kelp import packages.tsv
   kelp import people.csv --key id --value name
   kelp import dump.jsonl.gz
+  kelp import dump.rdb
+  kelp import redis://old-cache:6379 --follow
   jq -c '.[]' all.json | kelp import - --format jsonl
   kelp import packages.tsv --resume-from 1048576";
 
@@ -114,7 +124,35 @@ pub(crate) fn run(
     let columns = args.columns()?;
     let mut target = args.client.clone().resolve(above, environment)?;
     target.timeout = target.timeout.max(TIMEOUT_MIN);
-    let source = Source::open(&args, columns)?;
+    let is_for_records = args.format.is_some()
+        || args.encoding.is_some()
+        || columns.is_some()
+        || args.resume_from > 0;
+    let from_redis = |source| {
+        if is_for_records {
+            return Err(Failure::usage(
+                "--format, --encoding, --resume-from and columns do not apply to an import from Redis",
+            ));
+        }
+        client_runtime()?.block_on(redis::import(source, args.redis, &target))
+    };
+    if let Some(address) = Address::parse(&args.file.to_string_lossy(), environment)? {
+        return from_redis(redis::Source::Live(address));
+    }
+    let file = Opened::open(
+        Files::manifest_in(&args.file)?
+            .as_ref()
+            .unwrap_or(&args.file),
+    )?;
+    if args.format.is_none() && Files::recognise(&file.contents.head) {
+        return from_redis(redis::Source::Files(Files::open(file)?));
+    }
+    if args.redis != RedisArgs::default() {
+        return Err(Failure::usage(
+            "--follow, --scan and --no-compare apply only to an import from Redis",
+        ));
+    }
+    let source = Source::open(&args, file, columns)?;
     client_runtime()?.block_on(import(&args, &target, source))
 }
 
@@ -162,7 +200,37 @@ impl Sink for Client {
     }
 }
 
-/// The input of an import.
+/// A file of any format, or standard input.
+pub(crate) struct Opened {
+    path: PathBuf,
+    contents: Unpacked,
+    /// The length of the contents, where it is known.
+    bytes: Option<u64>,
+}
+
+impl Opened {
+    fn open(path: &Path) -> Result<Self, Failure> {
+        let broken = |error: io::Error| Failure::file(Exit::Usage, path, &error);
+        let (input, bytes): (Input, _) = if path.as_os_str() == "-" {
+            (Box::new(BufReader::new(io::stdin())), None)
+        } else {
+            let file = files::open(path).map_err(broken)?;
+            let bytes = files::length(path).map_err(broken)?;
+            (
+                Box::new(BufReader::with_capacity(1 << 16, file)),
+                Some(bytes),
+            )
+        };
+        let contents = Unpacked::open(input).map_err(broken)?;
+        Ok(Self {
+            path: path.to_owned(),
+            bytes: bytes.filter(|_| contents.is_as_saved),
+            contents,
+        })
+    }
+}
+
+/// The records of an import.
 struct Source {
     reader: RecordReader<Input>,
     /// The length of the text, where it is known.
@@ -170,20 +238,10 @@ struct Source {
 }
 
 impl Source {
-    fn open(args: &ImportArgs, columns: Option<Columns>) -> Result<Self, Failure> {
+    fn open(args: &ImportArgs, file: Opened, columns: Option<Columns>) -> Result<Self, Failure> {
         let broken = |error: io::Error| Failure::file(Exit::Usage, &args.file, &error);
         let name = args.file.to_string_lossy();
-        let (input, bytes): (Input, _) = if name == "-" {
-            (Box::new(BufReader::new(io::stdin())), None)
-        } else {
-            let file = files::open(&args.file).map_err(broken)?;
-            let bytes = files::length(&args.file).map_err(broken)?;
-            (
-                Box::new(BufReader::with_capacity(1 << 16, file)),
-                Some(bytes),
-            )
-        };
-        let mut text = Text::open(input, args.encoding).map_err(broken)?;
+        let mut text = Text::decode(file.contents, args.encoding).map_err(broken)?;
         let layout = match args.format {
             Some(ImportFormat::Tsv) => Layout::tsv(columns),
             Some(ImportFormat::Jsonl) => Layout::json(columns),
@@ -208,7 +266,7 @@ impl Source {
             .map_err(|error| Failure::usage(format!("--resume-from: {error}")))?;
         Ok(Self {
             reader,
-            bytes: bytes.filter(|_| text.is_as_saved),
+            bytes: file.bytes.filter(|_| text.is_as_saved),
         })
     }
 }

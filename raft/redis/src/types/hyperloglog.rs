@@ -27,6 +27,14 @@ commands! {
     "pfselftest" 1 [Admin] NoKey, Data(pfselftest), "2.8.9" "Checks the estimates of both HyperLogLog encodings.";
 }
 
+/// The registers of a string that is a valid `HyperLogLog`. Unlike its bytes, they do not depend on
+/// the encoding or the cached count.
+pub fn hyperloglog_registers(text: &[u8]) -> Option<Vec<u8>> {
+    let sketch = Sketch::parse(text).ok()?;
+    let mut registers = vec![0; REGISTER_COUNT];
+    sketch.merge_into(&mut registers).ok().map(|()| registers)
+}
+
 fn pfadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (old, mut sketch) = open(context, &arguments[1])?;
     let mut has_changed = old.is_none();

@@ -6,8 +6,13 @@ use crate::cli::base::console;
 
 /// Formats a count, as in "3 records".
 pub(crate) fn count(records: u64) -> String {
-    let plural = if records == 1 { "" } else { "s" };
-    format!("{} record{plural}", HumanCount(records))
+    counted(records, "record")
+}
+
+/// Formats a count of any noun whose plural ends in "s".
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{} {noun}{plural}", HumanCount(count))
 }
 
 /// A progress bar, hidden unless standard error is a terminal.
@@ -39,6 +44,11 @@ impl Progress {
             self.bar.set_position(bytes);
             self.bar.set_message(count(records));
         }
+    }
+
+    /// Hides the bar while `print` writes to the terminal.
+    pub(crate) fn suspend(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
     }
 
     /// Takes the bar off the terminal.

@@ -13,6 +13,7 @@ fn args() -> ImportArgs {
         encoding: None,
         resume_from: 100,
         connections: 1,
+        redis: RedisArgs::default(),
         client: ClientArgs::default(),
     }
 }
@@ -70,7 +71,7 @@ fn resuming_beyond_the_file_is_a_usage_error() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("x.tsv");
     files::write_atomically(&file, b"a\t1\n").unwrap();
-    let failure = Source::open(&ImportArgs { file, ..args() }, None)
+    let failure = Source::open(&args(), Opened::open(&file).unwrap(), None)
         .err()
         .unwrap();
     assert_eq!(failure.exit, Exit::Usage);

@@ -1,0 +1,138 @@
+//! `kelp import` from Redis and Valkey: an RDB file, append-only files, or a running server.
+//!
+//! ```text
+//! file, replica, scan --> snapshot (values) --+--> importer (batches) --> Kelp --> compare
+//!                     --> replay (commands) --+
+//! ```
+//!
+//! The work is sequential and blocks its own thread. This module sends its requests to the cluster
+//! and handles signals.
+
+mod address;
+mod compare;
+mod connection;
+mod expiry;
+mod file;
+mod fingerprint;
+mod importer;
+mod live;
+mod readback;
+mod replay;
+mod replica;
+mod resp;
+mod server;
+mod snapshot;
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::Args;
+use kelp_client::{Client, ClientError};
+use kelp_redis::Reply;
+use kelp_seams::{Clock, SystemClock};
+use kelp_wire::Status;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::cli::base::connection::Target;
+use crate::cli::base::interruption::{BlockingPool, Interruption};
+use crate::cli::base::{Exit, Failure, console};
+
+pub(super) use address::Address;
+pub(super) use file::Files;
+use importer::Importer;
+use server::{Command, Server};
+
+type Result<T, E = Failure> = std::result::Result<T, E>;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
+pub(super) struct RedisArgs {
+    /// Keep applying a Redis server's writes until Ctrl-C or SIGTERM
+    #[arg(long)]
+    follow: bool,
+    /// Copy a Redis server by SCAN and DUMP instead of as a replica
+    #[arg(long, conflicts_with = "follow")]
+    scan: bool,
+    /// Skip the comparison at the end of an import from Redis
+    #[arg(long)]
+    no_compare: bool,
+}
+
+/// What is imported.
+pub(super) enum Source {
+    Files(Files),
+    Live(Address),
+}
+
+pub(super) async fn import(source: Source, args: RedisArgs, target: &Target) -> Result<Exit> {
+    if matches!(source, Source::Files(_)) && (args.follow || args.scan) {
+        return Err(Failure::usage(
+            "--follow and --scan need a redis:// address",
+        ));
+    }
+    let client = target.client()?;
+    let mut interruption = Interruption::new()?;
+    // The worker waits for each reply.
+    let (requests, received) = mpsc::channel(1);
+    let is_following = Arc::new(AtomicBool::new(false));
+    let (pool, keeps_following) = (BlockingPool::new(), Arc::clone(&is_following));
+    let work = pool.run(move || {
+        let mut cluster = Cluster(requests);
+        let mut importer = Importer::new(&mut cluster, unix_millis, |line| console::message(line))?;
+        let result = match source {
+            Source::Files(files) => files.import(&mut importer, args),
+            Source::Live(address) => live::import(&mut importer, &address, args, &keeps_following),
+        };
+        importer.conclude(result)
+    });
+    let mut work = pin!(async { tokio::join!(work, forward(received, &client)).0 });
+    loop {
+        tokio::select! {
+            result = &mut work => return result?,
+            failure = interruption.next() => if !is_following.swap(false, Ordering::Relaxed) {
+                return Err(failure.hint("the copy is incomplete and its TTLs may be too long: run the import again"));
+            },
+        }
+    }
+}
+
+type Request = (u8, Vec<Command>, oneshot::Sender<Result<Reply>>);
+
+/// The cluster, as seen from the worker's thread.
+struct Cluster(mpsc::Sender<Request>);
+
+impl Server for Cluster {
+    fn execute(&mut self, database: u8, commands: &[Command]) -> Result<Reply> {
+        let (sender, reply) = oneshot::channel();
+        // A request that cannot be sent drops its sender.
+        drop(self.0.blocking_send((database, commands.to_vec(), sender)));
+        reply
+            .blocking_recv()
+            .map_err(|_| Failure::silent(Exit::Interrupted))?
+    }
+}
+
+async fn forward(mut requests: mpsc::Receiver<Request>, client: &Client) {
+    while let Some((database, commands, sender)) = requests.recv().await {
+        let reply = match client.redis(database, &commands).await {
+            Ok(mut bytes) => Reply::decode(&mut bytes)
+                .ok_or_else(|| Failure::new(Exit::Unknown, "the cluster sent a malformed reply")),
+            // Nothing was executed, and a part of the commands may succeed.
+            Err(ClientError::Refused {
+                status: Status::BadRequest | Status::TooLarge,
+                message,
+            }) => Ok(Reply::Error(
+                format!("ERR {}", message.trim_start_matches("ERR ")).into(),
+            )),
+            Err(error) => Err(Failure::from(&error)),
+        };
+        drop(sender.send(reply));
+    }
+}
+
+fn unix_millis() -> u64 {
+    SystemClock::new().wall().get()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,94 @@
+//! The address of a source: `redis://[[user]:password@]host[:port][/database]`.
+//!
+//! No message repeats the text of an invalid address, because it may hold a password.
+
+use bytes::Bytes;
+use kelp_redis::DATABASE_COUNT;
+
+use super::Result;
+use crate::cli::base::{Environment, Failure};
+
+const DEFAULT_PORT: u16 = 6379;
+
+pub(crate) struct Address {
+    /// Host and port.
+    pub(super) endpoint: String,
+    /// The arguments of AUTH; empty for no login.
+    pub(super) login: Vec<Bytes>,
+    pub(super) database: Option<u8>,
+}
+
+impl Address {
+    /// Reads an address; `None` if the text is a path.
+    pub(crate) fn parse(text: &str, environment: Environment<'_>) -> Result<Option<Self>> {
+        let Some((scheme, rest)) = text.split_once("://") else {
+            return Ok(None);
+        };
+        let problem = match scheme.to_lowercase().as_str() {
+            "redis" | "valkey" => match Self::parse_rest(rest, environment) {
+                None => {
+                    "invalid address: expected redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], with a database from 0 to 15 and % written as %25"
+                }
+                address => return Ok(address),
+            },
+            "rediss" | "valkeys" => {
+                "TLS to the source is not supported: use a local TLS tunnel, or import the file that `redis-cli --tls --rdb` saves"
+            }
+            _ if rest.contains('@') => "invalid address: it must start with redis://",
+            _ => return Ok(None),
+        };
+        Err(Failure::usage(problem))
+    }
+
+    fn parse_rest(text: &str, environment: Environment<'_>) -> Option<Self> {
+        let (login, rest) = text.rsplit_once('@').unwrap_or(("", text));
+        let (user, password) = login.split_once(':').unwrap_or(("", login));
+        let password = match password {
+            "" => environment("REDISCLI_AUTH").unwrap_or_default().into(),
+            text => percent_decode(text)?,
+        };
+        let login = match user {
+            "" if password.is_empty() => Vec::new(),
+            "" => vec![password],
+            user => vec![percent_decode(user)?, password],
+        };
+        let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let database = match database {
+            "" => None,
+            text => Some(
+                text.parse()
+                    .ok()
+                    .filter(|number| *number < DATABASE_COUNT)?,
+            ),
+        };
+        let (host, port) = match server.rsplit_once(':') {
+            Some((host, port)) if !server.ends_with(']') => (host, port.parse().ok()?),
+            _ => (server, DEFAULT_PORT),
+        };
+        let signs = if host.starts_with('[') {
+            "[]:.%"
+        } else {
+            "-._"
+        };
+        let is_valid = !host.is_empty()
+            && host
+                .chars()
+                .all(|letter| letter.is_alphanumeric() || signs.contains(letter));
+        is_valid.then(|| Self {
+            endpoint: format!("{host}:{port}"),
+            login,
+            database,
+        })
+    }
+}
+
+fn percent_decode(text: &str) -> Option<Bytes> {
+    let mut parts = text.split('%');
+    let mut bytes = Vec::from(parts.next()?);
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    Some(bytes.into())
+}

@@ -1,0 +1,177 @@
+//! Recognises and imports RDB files, append-only files and the manifest of Redis 7.
+
+use std::io::{self, BufRead, Read};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use kelp_redis::rdb::RdbFile;
+use kelp_wire::{RespLimits, RespParser, RespStep};
+
+use super::compare::Comparison;
+use super::importer::Importer;
+use super::replay::Replay;
+use super::resp::{Counted, read_command, read_line};
+use super::server::number;
+use super::{RedisArgs, Result};
+use crate::cli::base::{Exit, Failure, files};
+use crate::cli::transfer::import::Opened;
+
+/// A manifest has one short line for each of a few files.
+const MANIFEST_BYTES_MAX: usize = 1 << 20;
+
+/// The files to import, in order. All are opened first, because a rewrite by Redis deletes them.
+pub(crate) struct Files(Vec<Opened>);
+
+impl Files {
+    /// The manifest in a directory of append-only files; `None` for any other path.
+    pub(crate) fn manifest_in(directory: &Path) -> Result<Option<PathBuf>> {
+        // Opening the path reports why it cannot be read.
+        let mut names = files::list(directory).unwrap_or_default();
+        names.retain(|name| name.ends_with(".manifest") && !name.starts_with("temp-"));
+        if names.len() > 1 {
+            return Err(Failure::usage(format!(
+                "{}: name one of its manifests: {}",
+                directory.display(),
+                names.join(", ")
+            )));
+        }
+        Ok(names.pop().map(|name| directory.join(name)))
+    }
+
+    /// Whether a file that starts with `head` is from Redis. No valid file of records is.
+    pub(crate) fn recognise(head: &[u8]) -> bool {
+        let line = head.split(|byte| *byte == b'\r').next().unwrap_or_default();
+        let count = line
+            .strip_prefix(b"*")
+            .or_else(|| line.strip_prefix(b"#TS:"));
+        is_snapshot(head) || is_manifest(head) || count.and_then(number::<u64>).is_some()
+    }
+
+    /// Takes a recognised file. For a manifest it opens the listed files.
+    pub(crate) fn open(file: Opened) -> Result<Self> {
+        if !is_manifest(&file.contents.head) {
+            return Ok(Self(vec![file]));
+        }
+        let mut text = Vec::new();
+        let read = file
+            .contents
+            .input
+            .take(MANIFEST_BYTES_MAX as u64 + 1)
+            .read_to_end(&mut text);
+        read.map_err(|error| Failure::file(Exit::Usage, &file.path, &error))?;
+        let listed: Option<Vec<_>> = manifest_lines(&text).collect();
+        let mut listed = listed
+            .filter(|_| text.len() <= MANIFEST_BYTES_MAX)
+            .ok_or_else(|| Failure::usage(format!("{}: invalid manifest", file.path.display())))?;
+        // The base sorts before the increments. History files are no longer needed.
+        listed.sort();
+        let needed = listed.iter().filter(|(kind, ..)| *kind != 'h');
+        needed
+            .map(|(_, _, name)| Opened::open(&file.path.with_file_name(name)))
+            .collect::<Result<_>>()
+            .map(Self)
+    }
+
+    pub(super) fn import(self, importer: &mut Importer<'_>, args: RedisArgs) -> Result<()> {
+        let count = self.0.len();
+        if count > 1 {
+            importer.hold_expiry()?;
+        }
+        for (index, mut file) in self.0.into_iter().enumerate() {
+            importer.position.set(0);
+            importer.begin(format!("reading {}", file.path.display()), file.bytes);
+            import_file(importer, &mut file, index + 1 == count).map_err(|failure| {
+                Failure::new(
+                    failure.exit,
+                    format!(
+                        "{}: byte {}: {failure}",
+                        file.path.display(),
+                        importer.position.get()
+                    ),
+                )
+            })?;
+        }
+        importer
+            .release_expiry()
+            .map_err(|failure| failure.hint("TTLs may be too long"))?;
+        if !args.no_compare {
+            Comparison::with_snapshot(importer)?;
+        }
+        Ok(())
+    }
+}
+
+fn import_file(importer: &mut Importer<'_>, file: &mut Opened, is_last: bool) -> Result<()> {
+    let broken = |error: io::Error| Failure::caused(Exit::Usage, &error);
+    let mut input = Counted {
+        input: &mut file.contents.input,
+        position: Rc::clone(&importer.position),
+    };
+    if is_snapshot(&file.contents.head) {
+        importer.load_snapshot(&mut input)?;
+    }
+    let (mut replay, mut complete) = (Replay::default(), input.position.get());
+    while let Some(&mark) = input.fill_buf().map_err(broken)?.first() {
+        importer.hold_expiry()?;
+        let command = match mark {
+            b'#' => read_line(&mut input).map(|_annotation| None),
+            _ => read_command(&mut input).map(Some),
+        };
+        match command {
+            Ok(Some(command)) => replay.push(importer, command)?,
+            Ok(None) => {}
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
+            Err(error) => return Err(broken(error)),
+        }
+        if !replay.is_in_transaction() {
+            complete = input.position.get();
+        }
+    }
+    match input.position.get() - complete {
+        0 => {}
+        rest if is_last => importer.notify(format!(
+            "the last {rest} bytes are an incomplete command or transaction, and are left out"
+        )),
+        _ => {
+            return Err(Failure::usage(
+                "the file is cut off, and it is not the last one",
+            ));
+        }
+    }
+    importer.flush()
+}
+
+/// An opcode follows the header, where a text would have a letter or a tab.
+fn is_snapshot(head: &[u8]) -> bool {
+    RdbFile::version_of(head).is_some() && head.get(9).is_none_or(|opcode| *opcode >= 0xF5)
+}
+
+fn is_manifest(head: &[u8]) -> bool {
+    !head.contains(&b'\t') && manifest_lines(head).next().flatten().is_some()
+}
+
+/// The type, sequence number and name of each file; `None` for an invalid line.
+fn manifest_lines(text: &[u8]) -> impl Iterator<Item = Option<(char, u64, String)>> {
+    let lines = text
+        .split(|byte| *byte == b'\n')
+        .filter(|line| !line.is_empty() && !line.starts_with(b"#"));
+    lines.map(|line| {
+        // Names are quoted like the arguments of an inline command.
+        let (mut parser, line) = (RespParser::new(RespLimits::NODE), [line, b"\n"].concat());
+        let Ok(RespStep::Command { arguments, .. }) = parser.parse(&line) else {
+            return None;
+        };
+        let words: Vec<_> = arguments.from(0).collect();
+        let value = |name: &str| {
+            words
+                .chunks(2)
+                .find(|pair| pair[0] == name.as_bytes())?
+                .get(1)
+        };
+        let name = str::from_utf8(value("file")?)
+            .ok()
+            .filter(|name| !name.contains('/') && *name != "-")?;
+        let kind = number(value("type")?).filter(|kind| matches!(kind, 'b' | 'h' | 'i'))?;
+        Some((kind, number(value("seq")?)?, name.to_owned()))
+    })
+}

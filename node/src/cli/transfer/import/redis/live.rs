@@ -1,0 +1,207 @@
+//! Copies a running server, as its replica or by SCAN and DUMP. It never writes to the source.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use kelp_redis::Reply;
+use kelp_redis::rdb::unseal;
+
+use super::compare::Comparison;
+use super::connection::Connection;
+use super::importer::Importer;
+use super::readback::KEYS_PER_ROUND;
+use super::replica::Replica;
+use super::server::{
+    BATCH_BYTES, Server, command, is_unknown_command, labelled, string, unexpected, unsigned,
+};
+use super::snapshot::Destination;
+use super::{Address, RedisArgs, Result};
+use crate::cli::base::{Exit, Failure};
+
+/// Keys whose complete payloads are in memory together.
+const DUMPS_PER_ROUND: usize = 64;
+
+/// With `--follow`, this sets `is_following` and continues until the caller clears it.
+pub(super) fn import(
+    importer: &mut Importer<'_>,
+    address: &Address,
+    args: RedisArgs,
+    is_following: &AtomicBool,
+) -> Result<()> {
+    importer.only_database = address.database;
+    let mut source = Connection::open(address)?;
+    if info(&mut source, "cluster")?
+        .get("cluster_enabled")
+        .is_some_and(|flag| flag == "1")
+    {
+        importer.notify("the source is one shard of a Redis Cluster: import each of its primaries");
+    }
+    if !args.scan {
+        importer.notify(format!(
+            "asking {} for a snapshot, as a replica",
+            address.endpoint
+        ));
+        match Replica::open(address)? {
+            Ok(replica) => return replicate(importer, &mut source, replica, args, is_following),
+            Err(refusal) if args.follow => {
+                return Err(Failure::new(
+                    Exit::Refused,
+                    format!("--follow needs PSYNC, which was refused: {refusal}"),
+                ));
+            }
+            Err(refusal) => importer.notify(format!("PSYNC was refused: {refusal}")),
+        }
+    }
+    importer.begin(
+        format!(
+            "copying {} by SCAN and DUMP; writes during the copy may be missed",
+            address.endpoint
+        ),
+        None,
+    );
+    match source.call(0, command!["FUNCTION", "DUMP"])? {
+        Reply::Bulk(payload) if unseal(&payload).is_some_and(|(body, _)| body.is_empty()) => {}
+        Reply::Bulk(payload) => {
+            importer.write(0, command!["FUNCTION", "RESTORE", payload, "REPLACE"])?;
+        }
+        reply if is_unknown_command(&reply) => {}
+        reply => importer.report(unexpected("FUNCTION DUMP", &reply).message),
+    }
+    scan_keys(importer, &mut source, |importer, source, database, keys| {
+        keys.chunks(DUMPS_PER_ROUND)
+            .try_for_each(|keys| copy_keys(importer, source, database, keys))
+    })?;
+    importer.flush()?;
+    if !args.no_compare {
+        Comparison::with_server(importer, &mut source, &mut |_| Ok(()))?;
+    }
+    Ok(())
+}
+
+fn replicate(
+    importer: &mut Importer<'_>,
+    source: &mut dyn Server,
+    mut replica: Replica<'_>,
+    args: RedisArgs,
+    is_following: &AtomicBool,
+) -> Result<()> {
+    replica.load(importer)?;
+    importer.begin("applying the writes since the snapshot", None);
+    let mut previous = u64::MAX;
+    loop {
+        let behind = replica.catch_up(importer)?;
+        if behind <= BATCH_BYTES as u64 {
+            break;
+        }
+        if behind >= previous {
+            importer.notify(format!(
+                "{behind} bytes behind: the source writes faster than the import"
+            ));
+        }
+        previous = behind;
+    }
+    if args.follow {
+        is_following.store(true, Ordering::Relaxed);
+        importer.notify(
+            "caught up, and following; stop the source's clients, then press Ctrl-C to finish",
+        );
+        while is_following.load(Ordering::Relaxed) {
+            replica.wait(importer)?;
+            replica.catch_up(importer)?;
+        }
+        replica.catch_up(importer)?;
+    }
+    let command_count = importer.command_count;
+    if !args.no_compare {
+        Comparison::with_server(importer, source, &mut |importer| {
+            replica.catch_up(importer).map(drop)
+        })?;
+    }
+    if importer.command_count > command_count {
+        importer.notify(
+            "the source is still changing, by writes or expiry; later writes are not copied",
+        );
+    }
+    Ok(())
+}
+
+/// Passes the source's keys that are not imported yet to `visit`, page by page.
+pub(super) fn scan_keys(
+    importer: &mut Importer<'_>,
+    source: &mut dyn Server,
+    mut visit: impl FnMut(&mut Importer<'_>, &mut dyn Server, u8, &[Bytes]) -> Result<()>,
+) -> Result<()> {
+    for name in info(source, "keyspace")?.keys() {
+        let number = name
+            .strip_prefix("db")
+            .and_then(|number| number.parse().ok());
+        let Some(database) = number.and_then(|number| importer.select(number)) else {
+            continue;
+        };
+        let mut next = Some(Bytes::from("0"));
+        while let Some(cursor) = next {
+            let reply = source.call(
+                database,
+                command!["SCAN", cursor, "COUNT", KEYS_PER_ROUND.to_string()],
+            )?;
+            let (cursor, mut keys) = labelled(&reply).ok_or_else(|| unexpected("SCAN", &reply))?;
+            keys.retain(|key| !importer.database(database).keys.contains_key(key));
+            visit(importer, source, database, &keys)?;
+            next = (cursor != "0").then_some(cursor);
+        }
+    }
+    Ok(())
+}
+
+fn copy_keys(
+    importer: &mut Importer<'_>,
+    source: &mut dyn Server,
+    database: u8,
+    keys: &[Bytes],
+) -> Result<()> {
+    let commands: Vec<_> = keys
+        .iter()
+        .flat_map(|key| ["DUMP", "PEXPIRETIME", "PTTL"].map(|name| command![name, key.clone()]))
+        .collect();
+    let (replies, now) = (source.run(database, &commands)?, (importer.unix_millis)());
+    for (key, replies) in keys.iter().zip(replies.as_chunks().0) {
+        match replies {
+            // The key was deleted or has expired since the SCAN.
+            [Reply::Null, _, _] | [_, _, Reply::Integer(-2)] => {}
+            [Reply::Bulk(payload), time, ttl @ Reply::Integer(_)] => {
+                // PEXPIRETIME needs Redis 7.
+                let expires_at = unsigned(time).or(unsigned(ttl).map(|ttl| now + ttl));
+                importer
+                    .position
+                    .update(|position| position + payload.len() as u64);
+                importer.load_payload(
+                    Destination {
+                        database,
+                        key: key.clone(),
+                        expires_at,
+                    },
+                    payload,
+                )?;
+            }
+            [Reply::Bulk(_), _, other] => return Err(unexpected("PTTL", other)),
+            [other, _, _] => return Err(unexpected("DUMP", other)),
+        }
+    }
+    Ok(())
+}
+
+/// The fields of a section of INFO.
+pub(super) fn info(
+    source: &mut dyn Server,
+    section: &'static str,
+) -> Result<BTreeMap<String, String>> {
+    let reply = source.call(0, command!["INFO", section])?;
+    let text = String::from_utf8_lossy(
+        string(&reply).ok_or_else(|| unexpected("INFO on the source", &reply))?,
+    );
+    let fields = text.lines().filter_map(|line| line.split_once(':'));
+    Ok(fields
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect())
+}

@@ -1,0 +1,294 @@
+//! Applies the commands of an append-only file or a replication stream.
+
+use bytes::Bytes;
+use kelp_redis::DATABASE_COUNT;
+use kelp_redis::arguments::{is, keyword, shown};
+use kelp_redis::table::{self, Flag};
+use kelp_wire::VALUE_BYTES_MAX;
+
+use super::Result;
+use super::importer::Importer;
+use super::server::{BATCH_BYTES, Command, command, number, weight};
+use super::snapshot::{COMMAND_BYTES_MAX, Destination};
+use crate::cli::base::Failure;
+
+/// A transaction is held in memory until its EXEC. Redis limits a client's input to this size.
+const TRANSACTION_BYTES_MAX: usize = 1 << 30;
+
+/// The state that the commands of one stream share.
+#[derive(Default)]
+pub(super) struct Replay {
+    pub(super) database: u64,
+    /// The commands after a MULTI, and their weight.
+    transaction: Option<(Vec<Command>, usize)>,
+    has_run_script: bool,
+}
+
+impl Replay {
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
+    /// Takes the next command, which is not empty.
+    pub(super) fn push(&mut self, importer: &mut Importer<'_>, command: Command) -> Result<()> {
+        if is(&command[0], "multi") {
+            self.transaction.get_or_insert_default();
+        } else if is(&command[0], "discard") {
+            self.transaction = None;
+        } else if is(&command[0], "exec") {
+            for command in self.transaction.take().unwrap_or_default().0 {
+                self.apply(importer, command)?;
+            }
+        } else if let Some((commands, bytes)) = &mut self.transaction {
+            *bytes += weight(&command);
+            commands.push(command);
+            if *bytes > TRANSACTION_BYTES_MAX {
+                return Err(Failure::usage(format!(
+                    "a transaction has more than {TRANSACTION_BYTES_MAX} bytes"
+                )));
+            }
+        } else {
+            self.apply(importer, command)?;
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, importer: &mut Importer<'_>, command: Command) -> Result<()> {
+        let name = keyword(&command[0]);
+        match (&name[..], &command[1..]) {
+            (b"ping" | b"replconf" | b"publish" | b"spublish", _) => return Ok(()),
+            (b"select", [database]) => {
+                return database_number(database).map(|number| self.database = number);
+            }
+            (b"eval" | b"evalsha", _) if !std::mem::replace(&mut self.has_run_script, true) => {
+                importer.report("the source replicates scripts instead of their effects, so TTLs that they set may be wrong: import an RDB file".into());
+            }
+            _ => {}
+        }
+        importer.command_count += 1;
+        match (&name[..], &command[1..]) {
+            (b"flushall", _) => {
+                (0..DATABASE_COUNT).try_for_each(|database| importer.clear(database))
+            }
+            (b"swapdb", [one, other]) => {
+                importer.swap([database_number(one)?, database_number(other)?])
+            }
+            (b"function", [action, source]) if is(action, "load") => {
+                importer.write(0, command!["FUNCTION", "LOAD", "REPLACE", source.clone()])
+            }
+            (b"function" | b"script", _) => importer.write(0, command),
+            (b"move", [key, to]) => {
+                importer.transfer((self.database, key), (database_number(to)?, key), true)
+            }
+            (b"rename" | b"renamenx", [key, to]) if key != to => {
+                importer.transfer((self.database, key), (self.database, to), true)
+            }
+            (b"copy", [key, to, options @ ..]) => {
+                let named = options.windows(2).rfind(|pair| is(&pair[0], "db"));
+                let database = named.map_or(Ok(self.database), |pair| database_number(&pair[1]))?;
+                importer.transfer((self.database, key), (database, to), false)
+            }
+            _ => match importer.select(self.database) {
+                Some(database) => importer.apply(database, command),
+                None => Ok(()),
+            },
+        }
+    }
+}
+
+impl Importer<'_> {
+    /// Applies a command that stays within one database.
+    fn apply(&mut self, database: u8, command: Command) -> Result<()> {
+        let mut set_each = |pairs: &[Bytes], options: &[Bytes]| {
+            // The source has already checked the condition.
+            let options: Vec<_> = options
+                .iter()
+                .filter(|word| !is(word, "nx") && !is(word, "xx"))
+                .cloned()
+                .collect();
+            pairs.chunks(2).try_for_each(|pair| {
+                self.forward(database, [&["SET".into()], pair, &options].concat())
+            })
+        };
+        match (&keyword(&command[0])[..], &command[1..]) {
+            (b"mset", pairs) => set_each(pairs, &[]),
+            (b"msetex", [count, rest @ ..]) => {
+                let parts = number::<usize>(count)
+                    .and_then(|count| rest.split_at_checked(count.checked_mul(2)?));
+                let (pairs, options) = parts.ok_or_else(|| Failure::usage("invalid MSETEX"))?;
+                set_each(pairs, options)
+            }
+            (b"flushdb", _) => self.clear(database),
+            (b"del" | b"unlink", keys) => {
+                keys.iter().try_for_each(|key| self.delete(database, key))
+            }
+            (b"restore" | b"restore-asking", [key, ttl, payload, options @ ..]) => {
+                let ttl: u64 = number(ttl).ok_or_else(|| Failure::usage("invalid RESTORE"))?;
+                let base = if options.iter().any(|word| is(word, "absttl")) {
+                    0
+                } else {
+                    (self.unix_millis)()
+                };
+                let expires_at = (ttl > 0).then(|| base.saturating_add(ttl));
+                self.load_payload(
+                    Destination {
+                        database,
+                        key: key.clone(),
+                        expires_at,
+                    },
+                    payload,
+                )
+            }
+            (b"xadd" | b"xtrim", _) => self.forward(database, without_settled_options(command)),
+            _ => self.forward(database, command),
+        }
+    }
+
+    fn forward(&mut self, database: u8, mut command: Command) -> Result<()> {
+        let spec = match table::resolve(&command) {
+            Ok(spec) if !spec.has(Flag::Admin) => spec,
+            _ => {
+                let name = shown(&command[0]).to_uppercase();
+                self.report(format!(
+                    "database {database}: the command {} is not supported in this form",
+                    name.escape_debug()
+                ));
+                return Ok(());
+            }
+        };
+        let keys: Vec<_> = spec.keys_of(&command).into_iter().cloned().collect();
+        for key in &keys {
+            if !self.claim(database, key)? {
+                return Ok(());
+            }
+        }
+        self.delay_command(spec.name, &mut command);
+        for piece in pieces(spec.name, command) {
+            if weight(&piece) > COMMAND_BYTES_MAX
+                || piece
+                    .iter()
+                    .any(|argument| argument.len() > VALUE_BYTES_MAX)
+            {
+                let cause = format!(
+                    "{} has more than {VALUE_BYTES_MAX} bytes",
+                    spec.name.to_uppercase()
+                );
+                let key = keys.first().ok_or_else(|| Failure::usage(&cause))?;
+                return self.skip(database, key, &cause);
+            }
+            self.write(database, piece)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the imported keys of a database.
+    fn clear(&mut self, database: u8) -> Result<()> {
+        for key in self.keys(database) {
+            self.delete(database, &key)?;
+        }
+        self.database(database).keys.clear();
+        self.database(database).differences.clear();
+        Ok(())
+    }
+
+    fn swap(&mut self, numbers: [u64; 2]) -> Result<()> {
+        match numbers.map(|number| self.select(number)) {
+            [None, None] => Ok(()),
+            [Some(one), Some(other)]
+                if !self.database(one).had_keys && !self.database(other).had_keys =>
+            {
+                self.databases.swap(one.into(), other.into());
+                self.database(one).differences.clear();
+                self.database(other).differences.clear();
+                self.write(one, command!["SWAPDB", one.to_string(), other.to_string()])
+            }
+            _ => Err(Failure::usage(
+                "SWAPDB needs two imported databases that were empty before the import",
+            )),
+        }
+    }
+
+    /// Applies a COPY, MOVE or RENAME that succeeded on the source. Either side may not be imported.
+    fn transfer(
+        &mut self,
+        (from, key): (u64, &Bytes),
+        (to, new_key): (u64, &Bytes),
+        is_move: bool,
+    ) -> Result<()> {
+        let from = self.select(from);
+        if let Some(to) = self.select(to) {
+            self.delete(to, new_key)?;
+            match from {
+                Some(from) if self.claim(from, key)? => {
+                    if self.claim(to, new_key)? {
+                        self.write(
+                            from,
+                            command!["COPY", key.clone(), new_key.clone(), "DB", to.to_string()],
+                        )?;
+                    }
+                }
+                _ => self.skip(
+                    to,
+                    new_key,
+                    "its value comes from a key that is not imported",
+                )?,
+            }
+        }
+        from.filter(|_| is_move)
+            .map_or(Ok(()), |from| self.delete(from, key))
+    }
+}
+
+fn database_number(argument: &[u8]) -> Result<u64> {
+    number(argument).ok_or_else(|| Failure::usage("invalid database number"))
+}
+
+/// Removes the options of XADD and XTRIM that have no effect on a replica. Redis refuses LIMIT with
+/// an exact threshold from clients, but replicates that form.
+fn without_settled_options(mut command: Command) -> Command {
+    let mut at = 2;
+    while let Some(word) = command.get(at) {
+        let (kept, removed) = match &keyword(word)[..] {
+            b"maxlen" | b"minid" if command.get(at + 1).is_some_and(|sign| sign == "=") => (3, 0),
+            b"maxlen" | b"minid" => (2, 0),
+            b"nomkstream" => (1, 0),
+            b"keepref" => (0, 1),
+            b"limit" | b"idmpauto" => (0, 2),
+            b"idmp" => (0, 3),
+            _ => break,
+        };
+        command.drain(at..command.len().min(at + removed));
+        at += kept;
+    }
+    command
+}
+
+/// Splits a large command whose elements are independent.
+fn pieces(name: &str, command: Command) -> Vec<Command> {
+    let (start, width) = match name {
+        _ if weight(&command) <= BATCH_BYTES => return vec![command],
+        "rpush" | "lpush" | "rpushx" | "lpushx" | "sadd" | "srem" | "hdel" | "zrem" | "pfadd"
+        | "xdel" => (2, 1),
+        "hset" | "hmset" => (2, 2),
+        "zadd" => (
+            2 + command[2..]
+                .iter()
+                .take_while(|word| number::<f64>(word).is_none())
+                .count(),
+            2,
+        ),
+        _ => return vec![command],
+    };
+    let (head, elements) = command.split_at(start);
+    let (mut pieces, mut piece, mut bytes) = (Vec::new(), head.to_vec(), 0);
+    for element in elements.chunks(width) {
+        if bytes > 0 && bytes + weight(element) > BATCH_BYTES {
+            pieces.push(std::mem::replace(&mut piece, head.to_vec()));
+            bytes = 0;
+        }
+        bytes += weight(element);
+        piece.extend_from_slice(element);
+    }
+    pieces.push(piece);
+    pieces
+}

@@ -1,0 +1,309 @@
+//! Writes the values of an RDB file or a DUMP payload, as commands of bounded size.
+
+use std::io::Read;
+
+use bytes::Bytes;
+use kelp_redis::rdb::{
+    Decoder, Element, Format, RdbError, RdbFile, Section, encode_payload, unseal,
+};
+use kelp_redis::{Kind, PendingImage};
+use kelp_wire::VALUE_BYTES_MAX;
+
+use super::Result;
+use super::fingerprint::Fingerprint;
+use super::importer::{Importer, KeyState};
+use super::server::{BATCH_BYTES, Command, command, number};
+use crate::cli::base::{Exit, Failure};
+
+/// The largest command or element: one string and its names. With a key it fits a request.
+pub(super) const COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + (256 << 10);
+
+impl From<RdbError> for Failure {
+    fn from(error: RdbError) -> Self {
+        Self::caused(Exit::Usage, &error)
+    }
+}
+
+/// Where a value is written.
+pub(super) struct Destination {
+    pub(super) database: u8,
+    pub(super) key: Bytes,
+    pub(super) expires_at: Option<u64>,
+}
+
+impl Importer<'_> {
+    /// Imports an RDB file. Returns the database that a following replication stream starts in.
+    pub(super) fn load_snapshot(&mut self, input: &mut dyn Read) -> Result<u64> {
+        let mut file = RdbFile::open(input)?;
+        let mut stream_database = 0;
+        while let Some(section) = file.next_section()? {
+            match section {
+                Section::Key {
+                    key,
+                    expires_at,
+                    format,
+                } => match self.select(file.database()) {
+                    Some(database) => self.load_value(
+                        Destination {
+                            database,
+                            key,
+                            expires_at,
+                        },
+                        file.decoder(),
+                        format,
+                    )?,
+                    None => skip_value(file.decoder(), format)?,
+                },
+                Section::Function(source) => {
+                    self.write(0, command!["FUNCTION", "LOAD", "REPLACE", source])?;
+                }
+                Section::Property(name, value) => match &name[..] {
+                    b"aof-base" | b"aof-preamble" if value == "1" => self.hold_expiry()?,
+                    b"repl-stream-db" => stream_database = number(&value).unwrap_or(0),
+                    b"lua" => self.write(0, command!["SCRIPT", "LOAD", value])?,
+                    _ => {}
+                },
+                Section::Module { name, key } => {
+                    let cause = format!("the module type {name} is not supported");
+                    match (key, self.select(file.database())) {
+                        (Some(key), Some(database)) => self.skip(database, &key, &cause)?,
+                        (Some(_), None) => {}
+                        (None, _) => {
+                            self.report(format!("data outside the keys is skipped: {cause}"));
+                        }
+                    }
+                }
+            }
+        }
+        self.flush().map(|()| stream_database)
+    }
+
+    /// Imports the result of DUMP.
+    pub(super) fn load_payload(&mut self, to: Destination, payload: &[u8]) -> Result<()> {
+        let Some((body, version)) = unseal(payload) else {
+            return self.skip(
+                to.database,
+                &to.key,
+                "its payload has an unknown RDB version or a wrong checksum",
+            );
+        };
+        let mut decoder = Decoder::new(body, u64::MAX);
+        match decoder.format(version) {
+            Ok(format) => self.load_value(to, &mut decoder, format),
+            Err(error) => self.skip(to.database, &to.key, &error.to_string()),
+        }
+    }
+
+    fn load_value(
+        &mut self,
+        to: Destination,
+        decoder: &mut Decoder<impl Read>,
+        format: Format,
+    ) -> Result<()> {
+        let now = (self.unix_millis)();
+        if self.database(to.database).keys.contains_key(&to.key) {
+            self.delete(to.database, &to.key)?;
+        }
+        let has_expired = self.hold.is_none() && to.expires_at.is_some_and(|time| time <= now);
+        if has_expired || !self.claim(to.database, &to.key)? {
+            return skip_value(decoder, format);
+        }
+        self.key_count += 1;
+        let mut fingerprint = Fingerprint::default();
+        let mut writer = ValueWriter {
+            to,
+            kind: format.kind,
+            piece: Vec::new(),
+            piece_bytes: 0,
+            is_split: false,
+            group: Bytes::new(),
+            consumer: Bytes::new(),
+        };
+        let (mut owner, mut is_too_large) = (<[Bytes; 2]>::default(), false);
+        decoder.value(format, &mut |element| {
+            is_too_large |= match &element {
+                Element::Plain(text) => text.len() > VALUE_BYTES_MAX,
+                other => other.bytes() > COMMAND_BYTES_MAX,
+            };
+            if is_too_large {
+                return Ok(());
+            }
+            if !matches!(element, Element::Field(_, _, Some(time)) if time <= now) {
+                fingerprint.add_element(format.kind, &element, &mut owner);
+            }
+            writer.push(self, element)
+        })?;
+        if is_too_large {
+            self.key_count -= 1;
+            return self.skip(
+                writer.to.database,
+                &writer.to.key,
+                &format!("a string or element has more than {VALUE_BYTES_MAX} bytes"),
+            );
+        }
+        writer.finish(self)?;
+        let Destination {
+            database,
+            key,
+            expires_at,
+        } = writer.to;
+        if let Some(time) = expires_at {
+            let stored = self.stored_expiry(time, false);
+            self.write(database, command!["PEXPIREAT", key.clone(), stored])?;
+        }
+        fingerprint.expires_at = expires_at;
+        self.database(database)
+            .keys
+            .insert(key, KeyState::Copied(fingerprint));
+        Ok(())
+    }
+}
+
+fn skip_value(decoder: &mut Decoder<impl Read>, format: Format) -> Result<()> {
+    decoder.value(format, &mut |_| Ok(()))
+}
+
+/// Turns the elements of one value into commands, a piece at a time.
+struct ValueWriter {
+    to: Destination,
+    kind: Kind,
+    piece: Vec<Element>,
+    piece_bytes: usize,
+    /// Whether an earlier piece was written.
+    is_split: bool,
+    group: Bytes,
+    consumer: Bytes,
+}
+
+impl ValueWriter {
+    fn push(&mut self, importer: &mut Importer<'_>, element: Element) -> Result<()> {
+        let bytes_max = if self.kind == Kind::Stream {
+            VALUE_BYTES_MAX
+        } else {
+            BATCH_BYTES
+        };
+        if self.piece_bytes + element.bytes() > bytes_max && !self.piece.is_empty() {
+            self.write_piece(importer)?;
+        }
+        self.piece_bytes += element.bytes();
+        self.piece.push(element);
+        Ok(())
+    }
+
+    fn finish(&mut self, importer: &mut Importer<'_>) -> Result<()> {
+        if self.kind != Kind::Stream || self.is_split {
+            return self.write_piece(importer);
+        }
+        // Only RESTORE can set the times of consumers, and pending entries that were deleted.
+        let payload = encode_payload(self.kind, &self.piece);
+        importer.write(
+            self.to.database,
+            command!["RESTORE", self.to.key.clone(), "0", payload, "REPLACE"],
+        )
+    }
+
+    fn write_piece(&mut self, importer: &mut Importer<'_>) -> Result<()> {
+        let name = match self.kind {
+            Kind::String => "SET",
+            Kind::Hash => "HSET",
+            Kind::List => "RPUSH",
+            Kind::Set => "SADD",
+            Kind::SortedSet => "ZADD",
+            Kind::Stream => "XADD",
+        };
+        let own_key = self.to.key.clone();
+        let key = || own_key.clone();
+        let (mut add, mut others) = (command![name, key()], Vec::new());
+        for element in std::mem::take(&mut self.piece) {
+            match element {
+                Element::Plain(text) => add.push(text),
+                Element::Scored(member, score) => add.extend([format!("{score:e}").into(), member]),
+                Element::Field(field, value, expiry) => {
+                    others.extend(expiry.map(|time| {
+                        command![
+                            "HPEXPIREAT",
+                            key(),
+                            importer.stored_expiry(time, true),
+                            "FIELDS",
+                            "1",
+                            field.clone()
+                        ]
+                    }));
+                    add.extend([field, value]);
+                }
+                Element::Entry(id, fields) => {
+                    others.push([command![name, key(), id.to_string()], fields].concat());
+                }
+                Element::Counters {
+                    last_id,
+                    max_deleted_id,
+                    entries_added,
+                } => {
+                    if !self.is_split && others.is_empty() {
+                        others.push(command![name, key(), "MAXLEN", "0", "0-1", "", ""]);
+                    }
+                    others.push(command![
+                        "XSETID",
+                        key(),
+                        last_id.to_string(),
+                        "ENTRIESADDED",
+                        entries_added.to_string(),
+                        "MAXDELETEDID",
+                        max_deleted_id.to_string()
+                    ]);
+                }
+                other => others.extend(self.group_command(other)),
+            }
+        }
+        (self.piece_bytes, self.is_split) = (0, true);
+        let mut commands = (add.len() > 2).then_some(add).into_iter().chain(others);
+        commands.try_for_each(|command| importer.write(self.to.database, command))
+    }
+
+    /// The command that creates a group, a consumer or a pending entry.
+    fn group_command(&mut self, element: Element) -> Option<Command> {
+        let (key, group) = (self.to.key.clone(), self.group.clone());
+        Some(match element {
+            Element::Group {
+                name,
+                last_id,
+                entries_read,
+            } => {
+                self.group = name.clone();
+                let read = entries_read.map_or(-1, u64::cast_signed).to_string();
+                command![
+                    "XGROUP",
+                    "CREATE",
+                    key,
+                    name,
+                    last_id.to_string(),
+                    "ENTRIESREAD",
+                    read
+                ]
+            }
+            Element::Consumer { name, .. } => {
+                self.consumer = name.clone();
+                command!["XGROUP", "CREATECONSUMER", key, group, name]
+            }
+            Element::Pending(PendingImage {
+                id,
+                delivered_at,
+                delivery_count,
+            }) => command![
+                "XCLAIM",
+                key,
+                group,
+                self.consumer.clone(),
+                "0",
+                id.to_string(),
+                "TIME",
+                delivered_at.to_string(),
+                "RETRYCOUNT",
+                delivery_count.to_string(),
+                "FORCE",
+                "JUSTID",
+            ],
+            _ => return None,
+        })
+    }
+}

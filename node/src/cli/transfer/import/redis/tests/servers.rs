@@ -1,0 +1,209 @@
+//! Addresses, and imports from a scripted source on a loopback port.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the source is a real socket with its own threads"
+)]
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+
+use super::*;
+
+const START_OFFSET: usize = 1_000;
+
+/// A source with the data of `SNAPSHOT`, which has since executed `stream`.
+struct Script {
+    data: Memory,
+    stream: Bytes,
+    /// The reply to the first PSYNC. The connection is closed at the ACK that follows.
+    first: Vec<u8>,
+    has_backlog: bool,
+}
+
+impl Script {
+    fn new(head: &str, mark: &str) -> Self {
+        let stream = log("ping; multi; incr integer; select 1; set k v px 9000; exec");
+        let head = format!("\n+FULLRESYNC id {START_OFFSET}\r\n\n\n{head}\r\n");
+        Self {
+            data: Memory::of(&[SNAPSHOT, &stream].concat()),
+            first: [head.as_bytes(), SNAPSHOT, mark.as_bytes(), &stream[..70]].concat(),
+            stream,
+            has_backlog: true,
+        }
+    }
+
+    fn serve(&self, mut socket: &TcpStream) -> io::Result<()> {
+        socket.set_nodelay(true)?;
+        let (mut input, mut data) = (BufReader::new(socket), self.data.clone());
+        let (mut database, mut is_first) = (0, false);
+        loop {
+            while input.fill_buf()?.starts_with(b"\n") {
+                input.consume(1);
+            }
+            let command = resp::read_command(&mut input)?;
+            let words: Vec<_> = command
+                .iter()
+                .map(|word| str::from_utf8(word).unwrap())
+                .collect();
+            let encoded = |reply: Reply| reply.encode(RespVersion::V2).to_vec();
+            socket.write_all(&match words[..] {
+                ["REPLCONF", "ACK", _] if is_first => return Ok(()),
+                ["REPLCONF", "ACK", _] => continue,
+                ["REPLCONF", ..] | ["AUTH", "user", "p@ss"] => encoded(Reply::ok()),
+                ["AUTH", ..] => format!("-ERR {words:?}\r\n").into(),
+                ["SELECT", number] => {
+                    database = number.parse().unwrap();
+                    encoded(Reply::ok())
+                }
+                ["PSYNC", "id", next] if self.has_backlog => [
+                    b"+CONTINUE\r\n",
+                    &self.stream[next.parse::<usize>().unwrap() - START_OFFSET - 1..],
+                ]
+                .concat(),
+                ["PSYNC", ..] => {
+                    is_first = true;
+                    self.first.clone()
+                }
+                ["INFO", "replication"] => encoded(Reply::bulk(format!(
+                    "master_repl_offset:{}",
+                    START_OFFSET + self.stream.len()
+                ))),
+                _ => encoded(data.call(database, command.clone()).unwrap()),
+            })?;
+        }
+    }
+
+    fn import(&self, address: &str, args: RedisArgs) -> (Result<Exit>, Memory) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (endpoint, is_done) = (listener.local_addr().unwrap(), AtomicBool::new(false));
+        let address = parse(&address.replace("HOST", &endpoint.to_string()))
+            .unwrap()
+            .unwrap();
+        std::thread::scope(|scope| {
+            let importing = scope.spawn(|| {
+                let result = std::panic::catch_unwind(|| {
+                    let mut copy = Memory::default();
+                    (
+                        copy.with(|importer| {
+                            live::import(importer, &address, args, &AtomicBool::new(false))
+                        })
+                        .0,
+                        copy,
+                    )
+                });
+                is_done.store(true, Ordering::SeqCst);
+                TcpStream::connect(endpoint).unwrap();
+                result.unwrap()
+            });
+            for socket in listener
+                .incoming()
+                .take_while(|_| !is_done.load(Ordering::SeqCst))
+            {
+                scope.spawn(|| self.serve(&socket?));
+            }
+            importing.join().unwrap()
+        })
+    }
+
+    fn assert_is_copied(&mut self) {
+        let (result, mut copy) = self.import("redis://user:p%40ss@HOST", RedisArgs::default());
+        assert_eq!(result, Ok(Exit::Done));
+        assert_eq!(copy.differences_from(&mut self.data), [""; 0]);
+        let (result, mut copy) = self.import("redis://HOST/1", RedisArgs::default());
+        assert_eq!(result, Ok(Exit::Done));
+        assert_eq!(
+            [copy.ask(0, "keys *"), copy.ask(1, "pttl k")],
+            ["", ":9000"]
+        );
+    }
+}
+
+fn parse(text: &str) -> Result<Option<Address>> {
+    Address::parse(text, &|_| None)
+}
+
+#[test]
+fn a_replica_continues_within_a_transaction_after_a_broken_connection() {
+    let mark = "m".repeat(40);
+    Script::new(&format!("$EOF:{mark}"), &mark).assert_is_copied();
+    Script::new(&format!("${}", SNAPSHOT.len()), "").assert_is_copied();
+}
+
+#[test]
+fn a_lost_stream_is_a_failure_that_leaves_true_ttls() {
+    let script = Script {
+        has_backlog: false,
+        ..Script::new("$EOF:m", "m")
+    };
+    let (result, mut copy) = script.import("redis://HOST", RedisArgs::default());
+    assert_eq!(result.unwrap_err().exit, Exit::Unavailable);
+    assert_eq!(
+        copy.ask(0, "pexpiretime compressed; get integer"),
+        ":4000000000000 -70000"
+    );
+}
+
+#[test]
+fn a_refused_psync_leads_to_a_scan_unless_the_import_must_follow() {
+    let mut script = Script {
+        first: b"-NOPERM\r\n".into(),
+        ..Script::new("", "")
+    };
+    script.assert_is_copied();
+    let follow = RedisArgs {
+        follow: true,
+        ..RedisArgs::default()
+    };
+    assert_eq!(
+        script.import("redis://HOST", follow).0.unwrap_err().exit,
+        Exit::Refused
+    );
+}
+
+#[test]
+fn no_message_has_the_password() {
+    let refused = Script::new("", "")
+        .import("redis://:secret@HOST", RedisArgs::default())
+        .0
+        .unwrap_err();
+    let invalid = [
+        "redis://u:secret",
+        "redis://u:secret:1",
+        "redis://:secret@h/16",
+        "redis://:secret%@h",
+        "rediss://:secret@h",
+        "rdis://:secret@h",
+        "redis://h?password=secret",
+    ];
+    for failure in invalid
+        .map(|text| parse(text).err().unwrap())
+        .into_iter()
+        .chain([refused])
+    {
+        assert!(!failure.message.contains("secret"), "{failure}");
+    }
+}
+
+#[test]
+fn addresses_have_defaults_and_take_the_password_from_the_environment() {
+    for (text, expected) in [
+        ("redis://h", r#"h:6379 [b"variable"] None"#),
+        (
+            "valkey://u:@[::1]/",
+            r#"[::1]:6379 [b"u", b"variable"] None"#,
+        ),
+        ("redis://a/b@c@[::1]:7/15", r#"[::1]:7 [b"a/b@c"] Some(15)"#),
+    ] {
+        let address = Address::parse(text, &|_| Some("variable".into()))
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            format!(
+                "{} {:?} {:?}",
+                address.endpoint, address.login, address.database
+            ),
+            expected
+        );
+    }
+    assert!(parse("redis/dump.rdb").unwrap().is_none());
+}
