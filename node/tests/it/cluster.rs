@@ -89,6 +89,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) hidden: Option<u16>,
     /// The nodes up to this id have a port for Redis Cluster clients.
     pub(crate) cluster_port_count: u16,
+    /// Overrides the feature versions that the nodes support.
+    pub(crate) features: Option<kelp_raft::KnownFeatures>,
 }
 
 impl ClusterOptions {
@@ -478,7 +480,7 @@ impl TestCluster {
             disk_free_min: DISK_FREE_MIN,
             retention: LogRetention::default(),
             snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
-            features: KNOWN_FEATURES,
+            features: self.options.features.unwrap_or(KNOWN_FEATURES),
             entries: EntryLimits::default(),
             memory: resident_memory,
         };

@@ -15,7 +15,7 @@ fn short_timeout() -> RequestOptions {
 }
 
 /// Waits until a write is refused for lack of disk space, and returns the message.
-async fn refusal(client: &Client) -> String {
+pub(crate) async fn refusal(client: &Client) -> String {
     eventually(
         async || match client.put_with("more", "v", &short_timeout()).await {
             Err(error) if error.to_string().contains("the disks of") => {

@@ -3,6 +3,7 @@
 mod admission;
 mod backup;
 mod cluster;
+mod collections;
 mod conditional;
 mod disk;
 mod disk_space;

@@ -62,7 +62,11 @@ fn the_leader_names_who_answers_it_and_each_node_whom_it_reaches() {
 
 /// Runs the CLI against one endpoint, and returns its output or its error.
 #[expect(clippy::disallowed_methods, reason = "operators use the program")]
-fn operator_sees(cluster: &TestCluster, folder: &Path, line: &str) -> Result<String, String> {
+pub(crate) fn operator_sees(
+    cluster: &TestCluster,
+    folder: &Path,
+    line: &str,
+) -> Result<String, String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));
     command.args(line.split_whitespace()).current_dir(folder);
     command.env("KELP_ENDPOINTS", &cluster.nodes[0].member.client);

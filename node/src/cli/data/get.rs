@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use kelp_client::Record;
+use kelp_client::{CollectionType, Record};
 use serde_json::json;
 
 use super::ttl::millis;
@@ -26,6 +26,7 @@ pub(crate) struct GetArgs {
 const EXAMPLES: &str = "\
 Prints the exact bytes of the value and a line feed; -o raw omits the line feed.
 Exit code 1: no such key. By default the read sees every acknowledged write, on any node.
+For a Redis collection, the error names its type and the command that reads it.
 
 Examples:
   kelp get greeting
@@ -44,7 +45,10 @@ pub(crate) fn run(
         client
             .get_with(&key, &target.request_options())
             .await
-            .map_err(|error| Failure::from(&error))
+            .map_err(|error| match error.wrong_type() {
+                Some(kind) => not_plain(&key, kind),
+                None => Failure::from(&error),
+            })
     })?;
     match record {
         Some(record) => {
@@ -58,6 +62,27 @@ pub(crate) fn run(
 /// The error for a missing key.
 pub(crate) fn absent(key: &[u8]) -> Failure {
     Failure::new(Exit::Negative, format!("no key '{}'", escape(key)))
+}
+
+/// The error for a collection, with the Redis command that reads it.
+fn not_plain(key: &[u8], kind: CollectionType) -> Failure {
+    let key = escape(key);
+    let (name, range) = match kind {
+        CollectionType::Hash => ("HGETALL", ""),
+        CollectionType::List => ("LRANGE", " 0 -1"),
+        CollectionType::Set => ("SMEMBERS", ""),
+        CollectionType::SortedSet => ("ZRANGE", " 0 -1 WITHSCORES"),
+        CollectionType::Stream => ("XRANGE", " - +"),
+        _ => ("DUMP", ""),
+    };
+    Failure::usage(format!(
+        "'{key}' holds a {}, not a plain value",
+        kind.name()
+    ))
+    .hint(format!(
+        "read it on the Redis port with `{name} '{key}'{range}`, \
+         or with `kelp export --format jsonl --prefix '{key}'`"
+    ))
 }
 
 fn printed(key: &[u8], record: &Record, output: OutputFormat) -> Vec<u8> {

@@ -6,10 +6,12 @@ use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
 use clap::Args;
-use kelp_client::{ScanOptions, ScanRange, ScanRecord};
+use kelp_client::{CollectionType, Revision, ScanOptions, ScanRange, ScanRecord};
 use serde_json::json;
 
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime};
+use crate::cli::base::{
+    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
+};
 use crate::cli::transfer::record::{JsonBytes, escape};
 
 #[derive(Debug, Args)]
@@ -49,6 +51,7 @@ const EXAMPLES: &str = "\
 Prints one record per line: key, tab, value, escaped with \\t \\n \\r \\\\ and \\xHH. -o json
 prints one object per line; -o raw prints only the unescaped values. Scans are read in pages, so
 they do not block the cluster. Without --snapshot, concurrent writes may or may not appear.
+A Redis collection has no value, and a third column such as type=hash.
 
 Examples:
   kelp scan                              everything
@@ -76,13 +79,17 @@ pub(crate) fn run(
         let mut scan = target.client()?.scan(options);
         let mut output = BufWriter::new(io::stdout().lock());
         while let Some(page) = scan
-            .next_page()
+            .next_typed_page()
             .await
             .map_err(|error| Failure::from(&error))?
         {
-            for record in &page.records {
-                write_record(&mut output, record, target.output, args.keys_only)
-                    .map_err(|error| Failure::output(&error))?;
+            for (record, collection) in &page {
+                let (format, keys_only) = (target.output, args.keys_only);
+                let written = match collection {
+                    Some(kind) => write_collection(&mut output, record, *kind, format, keys_only),
+                    None => write_record(&mut output, record, format, keys_only),
+                };
+                written.map_err(|error| Failure::output(&error))?;
             }
             output.flush().map_err(|error| Failure::output(&error))?;
         }
@@ -101,6 +108,36 @@ fn range(start: Option<OsString>, end: Option<OsString>, prefix: Option<OsString
             end: end.map(bytes).filter(|end| !end.is_empty()),
         },
     }
+}
+
+fn write_collection(
+    output: &mut impl Write,
+    record: &ScanRecord,
+    kind: CollectionType,
+    format: OutputFormat,
+    keys_only: bool,
+) -> io::Result<()> {
+    let (key, name) = (escape(&record.key), kind.name());
+    match format {
+        OutputFormat::Json => writeln!(
+            output,
+            "{}",
+            collection_json(&record.key, record.revision, kind)
+        ),
+        _ if keys_only => write_record(output, record, format, true),
+        OutputFormat::Table => writeln!(output, "{key}\t\ttype={name}"),
+        OutputFormat::Raw => {
+            console::message(format!(
+                "the {name} '{key}' is omitted: it has no plain value"
+            ));
+            Ok(())
+        }
+    }
+}
+
+pub(super) fn collection_json(key: &[u8], revision: Revision, kind: CollectionType) -> String {
+    json!({ "key": JsonBytes::of(key), "revision": revision.get(), "type": kind.name() })
+        .to_string()
 }
 
 fn write_record(

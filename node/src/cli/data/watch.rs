@@ -5,9 +5,10 @@ use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
 use clap::Args;
-use kelp_client::{Change, ClientError, Revision, Status, Watch, WatchOptions, WatchedKeys};
+use kelp_client::{Change, ClientError, Revision, Status, Typed, Watch, WatchOptions, WatchedKeys};
 use serde_json::json;
 
+use super::scan::collection_json;
 use crate::cli::base::interruption::{BlockingPool, Interruption};
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
@@ -38,7 +39,8 @@ Prints one line per change, in order, until interrupted: `put KEY VALUE` or `del
 tab-separated and escaped as in `kelp scan`. -o json prints one object per line with the
 revision; a null value means a deletion. The watch survives node failures. When interrupted, it
 prints the --after N that resumes without a gap. History is limited: if N is too old, the exit
-code is 5 and you must read all keys again.
+code is 5 and you must read all keys again. A changed Redis collection is shown as its type and
+key, as in `hash KEY`.
 
 Examples:
   kelp watch leader
@@ -92,7 +94,7 @@ async fn print(
     let mut is_waiting = false;
     let pool = BlockingPool::new();
     while left > 0 {
-        let changes = match watch.try_next().await {
+        let (changes, revision) = match watch.try_next_typed().await {
             Ok(next) => next,
             Err(error @ ClientError::Unavailable { .. }) if printed.is_some() => {
                 if !is_waiting {
@@ -119,16 +121,26 @@ async fn print(
             is_waiting = false;
         }
         let wanted = usize::try_from(left).unwrap_or(usize::MAX);
-        let lines = changes.changes.iter().take(wanted);
-        let lines: Vec<String> = lines.map(|change| line(change, format)).collect();
+        let lines = changes.iter().take(wanted);
+        let lines: Vec<String> = lines.map(|change| typed_line(change, format)).collect();
         left -= u64::try_from(lines.len()).expect("a length of memory fits");
         if !lines.is_empty() {
             let written = pool.run(move || console::data(lines.concat().as_bytes()));
             written.await??;
         }
-        *printed = Some(changes.revision);
+        *printed = Some(revision);
     }
     Ok(Exit::Done)
+}
+
+fn typed_line((change, collection): &Typed<Change>, output: OutputFormat) -> String {
+    match (collection, output) {
+        (None, _) => line(change, output),
+        (Some(kind), OutputFormat::Json) => {
+            collection_json(&change.key, change.revision, *kind) + "\n"
+        }
+        (Some(kind), _) => format!("{}\t{}\n", kind.name(), escape(&change.key)),
+    }
 }
 
 fn line(change: &Change, output: OutputFormat) -> String {

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clap::Args;
+use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
-use kelp_client::{Scan, ScanOptions, ScanRange, ScanRecord};
+use kelp_client::{Client, CollectionType, Scan, ScanOptions, ScanRange, ScanRecord, Typed};
 use kelp_wire::key_after_prefix;
 use tokio::time::Instant;
 
@@ -24,8 +25,10 @@ use crate::cli::base::destination::{Destination, Place, StagedFile};
 use crate::cli::base::interruption::{BlockingPool, Interruption};
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
 
+mod collection;
 mod deadlines;
 
+use collection::CollectionReader;
 use deadlines::Deadlines;
 
 #[derive(Debug, Args)]
@@ -58,6 +61,7 @@ Records are written in key order and in a canonical form, so exports of equal da
 identical. `kelp import` reads them back. An export is not a snapshot: it may include only some
 concurrent writes. Without --deadlines, imported keys never expire. Output goes to FILE.part,
 which replaces FILE when complete; --resume continues it. Pipes and devices are streamed to.
+Only jsonl holds Redis collections: tsv names those that it omits, and the exit code is 1.
 
 Examples:
   kelp export backup.tsv
@@ -69,6 +73,13 @@ const PAGE_BYTES: u32 = 1 << 20;
 /// How much of a part file's tail is searched for its last complete line. If there is none, the
 /// export starts from scratch.
 const TAIL_BYTES_MAX: u64 = 64 << 20;
+/// Collections that are read at once. This hides the round trips; memory holds a part of each.
+const READERS_MAX: usize = 32;
+/// Omitted collections that are named; the others are only counted, to keep the output readable.
+const NAMED_MAX: u64 = 20;
+
+/// A scanned key with its expiry time, if that is exported.
+type Found = (Typed<ScanRecord>, Option<u64>);
 
 pub(crate) fn run(
     args: ExportArgs,
@@ -158,7 +169,7 @@ fn range(prefix: Option<OsString>, after: Option<&[u8]>) -> ScanRange {
     }
 }
 
-/// Truncates a part file after its last complete line and returns that key; `None` to restart.
+/// Truncates a part file after its last complete record and returns that key; `None` to restart.
 fn last_key(part: &Path, format: RecordFormat) -> Result<Option<Vec<u8>>, Failure> {
     let broken = |error: io::Error| Failure::file(Exit::Usage, part, &error);
     if !files::exists(part) {
@@ -167,24 +178,36 @@ fn last_key(part: &Path, format: RecordFormat) -> Result<Option<Vec<u8>>, Failur
             part.display()
         )));
     }
-    let tail = files::read_tail(part, TAIL_BYTES_MAX).map_err(broken)?;
-    let Some(end) = tail.iter().rposition(|byte| *byte == b'\n') else {
-        return Ok(None);
-    };
-    let whole = tail.get(..end).unwrap_or_default();
-    let line = whole.rsplit(|byte| *byte == b'\n').next();
-    let record = decode(format, line.unwrap_or_default()).map_err(|error| {
-        Failure::usage(format!(
-            "{}: {error}: use the --format of the first attempt",
-            part.display()
-        ))
-    })?;
-    let torn = u64::try_from(tail.len() - end - 1).expect("a length of memory fits in 64 bits");
-    if torn > 0 {
+    loop {
+        let tail = files::read_tail(part, TAIL_BYTES_MAX).map_err(broken)?;
         let length = files::length(part).map_err(broken)?;
-        files::cut(part, length - torn).map_err(broken)?;
+        let mut lines = tail.split_inclusive(|byte| *byte == b'\n');
+        if length > TAIL_BYTES_MAX {
+            // The tail may start within a line.
+            lines.next();
+        }
+        let (mut kept, mut key) = (length, None);
+        for line in lines.rev() {
+            let record = line.strip_suffix(b"\n").map(|line| decode(format, line));
+            let record = record.transpose().map_err(|error| {
+                Failure::usage(format!(
+                    "{}: {error}: use the --format of the first attempt",
+                    part.display()
+                ))
+            })?;
+            if let Some(record) = record.filter(|record| !record.has_more()) {
+                key = Some(record.key);
+                break;
+            }
+            kept = kept.saturating_sub(line.len() as u64);
+        }
+        if kept < length {
+            files::cut(part, kept).map_err(broken)?;
+        }
+        if key.is_some() || kept == length {
+            return Ok(key);
+        }
     }
-    Ok(Some(record.key))
 }
 
 /// The parameters of an export.
@@ -197,11 +220,31 @@ struct Export {
 }
 
 /// The progress of an export.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Done {
     records: u64,
     bytes: u64,
+    /// The last key that is complete.
     last: Option<Bytes>,
+    /// Collections that the format cannot hold.
+    omitted: u64,
+}
+
+/// Lines that are not written yet, and the progress without and with them.
+struct Output<'a> {
+    lines: Vec<u8>,
+    done: Done,
+    buffered: Done,
+    progress: &'a Progress,
+}
+
+impl Output<'_> {
+    fn omit(&mut self, key: &[u8], kind: CollectionType) {
+        self.buffered.omitted += 1;
+        if self.buffered.omitted <= NAMED_MAX {
+            console::message(format!("the {} '{}' is omitted", kind.name(), escape(key)));
+        }
+    }
 }
 
 impl Export {
@@ -214,16 +257,24 @@ impl Export {
             request,
             ..ScanOptions::default()
         });
-        let deadlines = self.has_deadlines.then(|| Deadlines::new(client, request));
+        let deadlines = self
+            .has_deadlines
+            .then(|| Deadlines::new(client.clone(), request));
         let progress = Progress::bytes(None);
         let started = Instant::now();
         let mut interruption = Interruption::new()?;
-        let mut done = Done::default();
+        let mut output = Output {
+            lines: Vec::new(),
+            done: Done::default(),
+            buffered: Done::default(),
+            progress: &progress,
+        };
         let ended = tokio::select! {
-            ended = self.pages(scan, deadlines, &progress, &mut done) => ended,
+            ended = self.pages(&client, scan, deadlines, &mut output) => ended,
             failure = interruption.next() => Err(failure),
         };
         progress.finish();
+        let done = output.done;
         match ended {
             Ok(()) => {
                 complete(&self.destination)?;
@@ -233,6 +284,15 @@ impl Export {
                     HumanBytes(done.bytes),
                     started.elapsed().as_secs_f64(),
                 ));
+                if done.omitted > 0 {
+                    let text = format!(
+                        "tsv cannot hold collections: {} omitted",
+                        count(done.omitted)
+                    );
+                    return Err(
+                        Failure::new(Exit::Negative, text).hint("--format jsonl exports them")
+                    );
+                }
                 Ok(Exit::Done)
             }
             // The reader closed the pipe.
@@ -245,55 +305,100 @@ impl Export {
         }
     }
 
-    /// Writes all pages. The records counted in `done` are flushed.
+    /// Writes all pages.
     async fn pages(
         &self,
+        client: &Client,
         mut scan: Scan,
         deadlines: Option<Deadlines>,
-        progress: &Progress,
-        done: &mut Done,
+        output: &mut Output<'_>,
     ) -> Result<(), Failure> {
         while let Some(page) = scan
-            .next_page()
+            .next_typed_page()
             .await
             .map_err(|error| Failure::from(&error))?
         {
-            let last = page.records.last().map(|record| record.key.clone());
-            let records = match &deadlines {
-                Some(deadlines) => deadlines.of(page.records).await?,
-                None => page
-                    .records
-                    .into_iter()
-                    .map(|record| (record, None))
-                    .collect(),
+            let found = match &deadlines {
+                Some(deadlines) => deadlines.of(page).await?,
+                None => page.into_iter().map(|record| (record, None)).collect(),
             };
-            let lines = encoded(self.format, &records);
-            done.bytes += u64::try_from(lines.len()).expect("a length of memory fits");
-            self.write(lines).await?;
-            done.records += u64::try_from(records.len()).expect("a length of memory fits");
-            done.last = last.or(done.last.take());
-            progress.show(done.bytes, done.records);
+            for found in found.chunks(READERS_MAX) {
+                self.records(client, found, output).await?;
+            }
+            self.flush(output).await?;
         }
         Ok(())
     }
 
-    async fn write(&self, lines: Vec<u8>) -> Result<(), Failure> {
+    async fn records(
+        &self,
+        client: &Client,
+        found: &[Found],
+        output: &mut Output<'_>,
+    ) -> Result<(), Failure> {
+        let readers = found.iter().filter_map(|((record, kind), _)| {
+            let kind = kind.filter(|_| self.format == RecordFormat::Jsonl)?;
+            Some(CollectionReader::open(
+                client,
+                record,
+                kind,
+                self.has_deadlines,
+            ))
+        });
+        let readers = try_join_all(readers).await;
+        let mut readers = readers.map_err(|error| Failure::from(&error))?.into_iter();
+        for ((record, kind), expires_ms) in found {
+            let ScanRecord { key, value, .. } = record;
+            match kind.map(|kind| (kind, readers.next())) {
+                Some((_, Some(reader))) => self.parts(key, *expires_ms, reader, output).await?,
+                Some((kind, None)) => output.omit(key, kind),
+                None => {
+                    encode(self.format, key, value, *expires_ms, &mut output.lines);
+                    output.buffered.records += 1;
+                }
+            }
+            output.buffered.last = Some(key.clone());
+        }
+        Ok(())
+    }
+
+    async fn parts(
+        &self,
+        key: &[u8],
+        expires_ms: Option<u64>,
+        mut reader: CollectionReader<'_>,
+        output: &mut Output<'_>,
+    ) -> Result<(), Failure> {
+        while let Some(part) = reader.next().await.map_err(|error| Failure::from(&error))? {
+            if output.lines.len() >= PAGE_BYTES as usize {
+                self.flush(output).await?;
+            }
+            part.encode(key, expires_ms, &mut output.lines);
+            output.buffered.records += u64::from(!part.has_more);
+        }
+        if reader.has_changed {
+            console::message(format!(
+                "'{}' changed while it was read: elements may be missing or repeated",
+                escape(key)
+            ));
+        }
+        Ok(())
+    }
+
+    async fn flush(&self, output: &mut Output<'_>) -> Result<(), Failure> {
+        let lines = std::mem::take(&mut output.lines);
+        output.buffered.bytes += lines.len() as u64;
         let destination = Arc::clone(&self.destination);
         let writing = self.pool.run(move || {
             let mut writer = destination.writer();
             let written = writer.write_all(&lines).and_then(|()| writer.flush());
             written.map_err(|error| failed(&destination, &error))
         });
-        writing.await?
+        writing.await??;
+        output.done = output.buffered.clone();
+        output.progress.show(output.done.bytes, output.done.records);
+        Ok(())
     }
-}
-
-fn encoded(format: RecordFormat, records: &[(ScanRecord, Option<u64>)]) -> Vec<u8> {
-    let mut lines = Vec::new();
-    for (record, expires_ms) in records {
-        encode(format, &record.key, &record.value, *expires_ms, &mut lines);
-    }
-    lines
 }
 
 fn failed(destination: &Destination, error: &io::Error) -> Failure {

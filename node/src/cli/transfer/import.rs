@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 use futures_util::future::BoxFuture;
@@ -177,10 +178,22 @@ impl ImportArgs {
 /// Retries after an unknown outcome. Each uses another node, to survive a failover or two.
 const REPEATS_MAX: u32 = 4;
 
+/// Writes a part of a collection. It is not repeated after an unknown outcome, which could add
+/// elements twice.
+async fn write_part(client: &Client, commands: &[Vec<Bytes>]) -> Result<Certainty, ClientError> {
+    if !commands.is_empty() {
+        super::redis_call::call(client, commands).await?;
+    }
+    Ok(Certainty::Once)
+}
+
 impl Sink for Client {
     fn put(&self, record: Record) -> BoxFuture<'static, Result<Certainty, ClientError>> {
         let client = self.clone();
         Box::pin(async move {
+            if let Some(part) = &record.part {
+                return write_part(&client, &part.commands).await;
+            }
             let mut certainty = Certainty::Once;
             let options = RequestOptions {
                 expiry: record.expires_ms.map_or(Expiry::Never, Expiry::At),

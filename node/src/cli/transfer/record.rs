@@ -6,7 +6,7 @@
 //! are not UTF-8. Encoding is canonical: equal records give equal lines, so two exports can be
 //! compared byte by byte. Both may end with `expires_ms`, when the key ceases to exist.
 //!
-//! `reader` also accepts tables with a header and JSON arrays.
+//! Only `jsonl` holds collections. `reader` also accepts tables with a header and JSON arrays.
 
 use std::fmt::Write as _;
 use std::str;
@@ -14,6 +14,7 @@ use std::str;
 use clap::ValueEnum;
 use serde::Serialize;
 
+pub(crate) mod collection;
 mod json;
 mod reader;
 
@@ -48,6 +49,15 @@ pub(crate) struct Record {
     pub(crate) value: Vec<u8>,
     /// The key's expiry time, in Unix milliseconds.
     pub(crate) expires_ms: Option<u64>,
+    /// Set for a part of a collection, instead of the value and the expiry time.
+    pub(crate) part: Option<collection::PartCommands>,
+}
+
+impl Record {
+    /// Whether another part of the same collection follows.
+    pub(crate) fn has_more(&self) -> bool {
+        self.part.as_ref().is_some_and(|part| part.has_more)
+    }
 }
 
 /// Why a line is not a valid record.
@@ -73,6 +83,9 @@ pub(crate) enum RecordError {
     /// An invalid expiry time.
     #[error("'{0}' is no time in milliseconds since 1970")]
     Time(String),
+    /// A collection lacks one of its lines.
+    #[error("part {1} of the collection '{0}' is missing")]
+    MissingPart(String, u64),
 }
 
 /// The prefix of the expiry field in tsv.
@@ -145,6 +158,7 @@ fn decode_tsv(line: &[u8]) -> Result<Record, RecordError> {
         key: unescape(key)?,
         value: unescape(value)?,
         expires_ms,
+        part: None,
     })
 }
 

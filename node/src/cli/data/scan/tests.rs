@@ -1,7 +1,5 @@
 //! Range selection and output formats.
 
-use kelp_client::Revision;
-
 use super::*;
 
 fn printed(format: OutputFormat, keys_only: bool) -> String {

@@ -1,9 +1,10 @@
 //! Fetches the expiry of each exported key separately, because scan pages do not include it.
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use kelp_client::{Client, ClientError, RequestOptions, ScanRecord};
+use kelp_client::{Client, ClientError, RequestOptions, ScanRecord, Typed};
 use kelp_seams::{Clock as _, SystemClock};
 
+use super::Found;
 use crate::cli::base::Failure;
 
 /// Concurrent lookups: enough to saturate a connection.
@@ -26,10 +27,7 @@ impl Deadlines {
 
     /// Adds each record's expiry, in Unix milliseconds by this host's clock. A record that changed
     /// after the scan is read again, and a deleted one is omitted.
-    pub(super) async fn of(
-        &self,
-        records: Vec<ScanRecord>,
-    ) -> Result<Vec<(ScanRecord, Option<u64>)>, Failure> {
+    pub(super) async fn of(&self, records: Vec<Typed<ScanRecord>>) -> Result<Vec<Found>, Failure> {
         let asked = records.into_iter().map(|record| self.ask(record));
         let found = stream::iter(asked).buffered(REQUESTS_MAX);
         let found = found.try_filter_map(|found| std::future::ready(Ok(found)));
@@ -38,8 +36,8 @@ impl Deadlines {
 
     async fn ask(
         &self,
-        mut record: ScanRecord,
-    ) -> Result<Option<(ScanRecord, Option<u64>)>, Failure> {
+        (mut record, mut collection): Typed<ScanRecord>,
+    ) -> Result<Option<Found>, Failure> {
         let failed = |error: ClientError| Failure::from(&error);
         let head = self.client.head(&record.key, &self.request).await;
         let Some(mut found) = head.map_err(failed)? else {
@@ -47,17 +45,20 @@ impl Deadlines {
         };
         if found.revision != record.revision {
             let newer = self.client.get_with(&record.key, &self.request).await;
-            let Some(newer) = newer.map_err(failed)? else {
-                return Ok(None);
-            };
-            record.value = newer.value.clone();
-            record.revision = newer.revision;
-            found = newer;
+            collection = newer.as_ref().err().and_then(ClientError::wrong_type);
+            if collection.is_none() {
+                let Some(newer) = newer.map_err(failed)? else {
+                    return Ok(None);
+                };
+                found = newer;
+            }
+            record.value = found.value;
+            record.revision = found.revision;
         }
         let expires = found.time_left.map(|left| {
             let left = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
             self.clock.wall().get().saturating_add(left)
         });
-        Ok(Some((record, expires)))
+        Ok(Some(((record, collection), expires)))
     }
 }

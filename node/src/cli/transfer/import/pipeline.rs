@@ -114,7 +114,8 @@ pub(super) struct Pipeline<'a> {
 struct Written {
     key: Vec<u8>,
     bytes: usize,
-    offset: u64,
+    /// `None` within a collection: an import resumes at its first part, which replaces the key.
+    offset: Option<u64>,
     result: Result<Certainty, ClientError>,
 }
 
@@ -199,6 +200,7 @@ impl<'a> Pipeline<'a> {
     fn start(&mut self, record: Record, offset: u64) {
         let bytes = weight(&record);
         let key = record.key.clone();
+        let offset = (!record.has_more()).then_some(offset);
         self.bytes += bytes;
         self.keys.insert(key.clone());
         let write = self.sink.put(record);
@@ -220,9 +222,11 @@ impl<'a> Pipeline<'a> {
                 if certainty == Certainty::Retried {
                     self.doubtful.insert(written.key);
                 }
-                self.done.records += 1;
-                self.done.offset = written.offset;
-                (self.show)(self.done);
+                if let Some(offset) = written.offset {
+                    self.done.records += 1;
+                    self.done.offset = offset;
+                    (self.show)(self.done);
+                }
                 Ok(())
             }
             Err(error) => Err(Stop::Refused {
@@ -235,7 +239,11 @@ impl<'a> Pipeline<'a> {
 
 /// The bytes that a record counts against the limits.
 fn weight(record: &Record) -> usize {
-    record.key.len() + record.value.len()
+    let commands = record.part.iter().flat_map(|part| &part.commands);
+    let arguments = commands
+        .flatten()
+        .map(|argument| size_of_val(argument) + argument.len());
+    record.key.len() + record.value.len() + arguments.sum::<usize>()
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::Columns;
 use super::Record;
 use super::RecordError;
+use super::collection;
 
 /// Bytes in JSON: a string if UTF-8, else `{"b64": ".."}`. An integer is read as its digits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -93,16 +94,20 @@ pub(super) fn decode(text: &[u8], columns: &Columns) -> Result<Record, RecordErr
     let mut deserializer = serde_json::Deserializer::from_slice(text);
     let fields = FieldsVisitor(columns).deserialize(&mut deserializer);
     let fields = fields.and_then(|fields| deserializer.end().map(|()| fields));
+    if fields.is_err() && !columns.are_named && collection::is_part(text) {
+        return collection::decode(text);
+    }
     let fields = fields.map_err(|error| RecordError::Json(described(&error)))?;
     Ok(Record {
         key: fields.key.into_bytes()?,
         value: fields.value.into_bytes()?,
         expires_ms: fields.expires_ms,
+        part: None,
     })
 }
 
 /// The error text, with a position relative to the start of the object.
-fn described(error: &serde_json::Error) -> String {
+pub(super) fn described(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let place = format!(" at line {} column {}", error.line(), error.column());
     let Some(problem) = text.strip_suffix(&place) else {

@@ -8,6 +8,7 @@ use kelp_raft::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 use super::Record;
 use super::RecordError;
+use super::collection::PartOrder;
 use super::decode_tsv;
 
 mod counted;
@@ -53,6 +54,7 @@ pub(crate) enum ReadError {
 pub(crate) struct RecordReader<R> {
     text: Counted<R>,
     records: Records,
+    parts: PartOrder,
 }
 
 enum Records {
@@ -75,7 +77,11 @@ impl<R: BufRead> RecordReader<R> {
                 Records::Table(Box::new(Table::open(&mut text, &columns, delimiters)?))
             }
         };
-        Ok(Self { text, records })
+        Ok(Self {
+            text,
+            records,
+            parts: PartOrder::default(),
+        })
     }
 
     /// Skips to `offset`, which must be the end of a record.
@@ -100,11 +106,14 @@ impl<R: BufRead> RecordReader<R> {
 
     /// The next record and its end offset.
     pub(crate) fn next(&mut self) -> Result<Option<(Record, u64)>, ReadError> {
+        let line = self.text.line();
         let record = match &mut self.records {
             Records::Lines(line) => next_of_lines(&mut self.text, line)?,
             Records::Objects(objects) => objects.next(&mut self.text)?,
             Records::Table(table) => table.next(&mut self.text)?,
         };
+        let order = self.parts.check(record.as_ref());
+        order.map_err(|error| ReadError::Line { line, error })?;
         Ok(record.map(|record| (record, self.text.offset())))
     }
 }

@@ -123,7 +123,7 @@ proptest! {
             encode(format, &key, &value, expires_ms, &mut text);
             let text = text.strip_suffix(b"\n").unwrap();
             prop_assert!(!text.contains(&b'\n'));
-            let expected = Record { key: key.clone(), value: value.clone(), expires_ms };
+            let expected = Record { key: key.clone(), value: value.clone(), expires_ms, part: None };
             prop_assert_eq!(decode(format, text).unwrap(), expected);
         }
     }

@@ -144,6 +144,7 @@ impl Table {
             key: key.to_vec(),
             value: value.to_vec(),
             expires_ms: expires.map(parse_time).transpose()?,
+            part: None,
         })
     }
 

@@ -1,0 +1,220 @@
+//! The JSON lines of a collection, and the Redis commands that write them (`docs/formats/records.md`).
+
+use bytes::Bytes;
+use kelp_client::CollectionType;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+use super::json::described;
+use super::{JsonBytes, Record, RecordError, escape};
+
+/// The strings of one element. For a stream, the first says what the others are.
+pub(crate) type Element = Vec<Bytes>;
+
+/// One line of a collection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Part {
+    pub(crate) kind: CollectionType,
+    /// Counted from 0. Part 0 replaces the key.
+    pub(crate) number: u64,
+    pub(crate) has_more: bool,
+    pub(crate) elements: Vec<Element>,
+}
+
+/// A part that was read, as the commands that write it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PartCommands {
+    pub(crate) number: u64,
+    pub(crate) has_more: bool,
+    pub(crate) commands: Vec<Vec<Bytes>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Line {
+    key: JsonBytes,
+    r#type: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    part: Option<u64>,
+    elements: Vec<Vec<JsonBytes>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    more: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_ms: Option<u64>,
+}
+
+impl Part {
+    /// Appends its line. Only the last part has the expiry, so the key cannot expire between parts.
+    pub(crate) fn encode(&self, key: &[u8], expires_ms: Option<u64>, out: &mut Vec<u8>) {
+        let texts = |element: &Element| element.iter().map(|text| JsonBytes::of(text)).collect();
+        let line = Line {
+            key: JsonBytes::of(key),
+            r#type: self.kind.name().to_owned(),
+            part: (self.number > 0).then_some(self.number),
+            elements: self.elements.iter().map(texts).collect(),
+            more: self.has_more,
+            expires_ms: expires_ms.filter(|_| !self.has_more),
+        };
+        serde_json::to_writer(&mut *out, &line).expect("texts and numbers always encode");
+        out.push(b'\n');
+    }
+
+    /// `None` if an element does not have the form of its type.
+    fn commands(&self, key: &[u8]) -> Option<Vec<Vec<Bytes>>> {
+        let mut commands = Vec::new();
+        if self.number == 0 {
+            commands.push(command(&[b"DEL", key]));
+            if self.kind == CollectionType::Stream {
+                // The only way to create a stream without using up an id.
+                commands.push(command(&[
+                    b"XGROUP",
+                    b"CREATE",
+                    key,
+                    b"",
+                    b"0",
+                    b"MKSTREAM",
+                ]));
+                commands.push(command(&[b"XGROUP", b"DESTROY", key, b""]));
+            }
+        }
+        let (mut add, mut later) = (Vec::new(), Vec::new());
+        for element in &self.elements {
+            let (name, arguments): (&[u8], &[&Bytes]) = match (self.kind, &element[..]) {
+                (CollectionType::List, [item]) => (b"RPUSH", &[item]),
+                (CollectionType::Set, [member]) => (b"SADD", &[member]),
+                (CollectionType::SortedSet, [member, score]) => (b"ZADD", &[score, member]),
+                (CollectionType::Hash, [field, value] | [field, value, _]) => {
+                    (b"HSET", &[field, value])
+                }
+                (CollectionType::Stream, [tag, rest @ ..]) => {
+                    later.push(stream_command(key, tag, rest)?);
+                    continue;
+                }
+                _ => return None,
+            };
+            if add.is_empty() {
+                add = command(&[name, key]);
+            }
+            add.extend(arguments.iter().copied().cloned());
+            if let [field, _, time] = &element[..] {
+                later.push(command(&[b"HPEXPIREAT", key, time, b"FIELDS", b"1", field]));
+            }
+        }
+        commands.extend((!add.is_empty()).then_some(add));
+        commands.extend(later);
+        Some(commands)
+    }
+}
+
+fn stream_command(key: &[u8], tag: &[u8], rest: &[Bytes]) -> Option<Vec<Bytes>> {
+    Some(match (tag, rest) {
+        (b"entry", [id, _, _, ..]) if id.first()?.is_ascii_digit() => {
+            [&command(&[b"XADD", key]), rest].concat()
+        }
+        (b"counters", [last, added, deleted]) => command(&[
+            b"XSETID",
+            key,
+            last,
+            b"ENTRIESADDED",
+            added,
+            b"MAXDELETEDID",
+            deleted,
+        ]),
+        (b"group", [name, last, read]) => {
+            command(&[b"XGROUP", b"CREATE", key, name, last, b"ENTRIESREAD", read])
+        }
+        (b"consumer", [group, name]) => command(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
+        (b"pending", [group, consumer, id, count]) => command(&[
+            b"XCLAIM",
+            key,
+            group,
+            consumer,
+            b"0",
+            id,
+            b"RETRYCOUNT",
+            count,
+            b"FORCE",
+            b"JUSTID",
+        ]),
+        _ => return None,
+    })
+}
+
+pub(crate) fn command(words: &[&[u8]]) -> Vec<Bytes> {
+    words.iter().copied().map(Bytes::copy_from_slice).collect()
+}
+
+/// Whether an object is meant as a part of a collection.
+pub(super) fn is_part(text: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Probe {
+        elements: Option<IgnoredAny>,
+    }
+    serde_json::from_slice(text).is_ok_and(|probe: Probe| probe.elements.is_some())
+}
+
+pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {
+    let line: Line =
+        serde_json::from_slice(text).map_err(|error| RecordError::Json(described(&error)))?;
+    let (key, name) = (line.key.into_bytes()?, line.r#type);
+    let element = |texts: Vec<JsonBytes>| {
+        texts
+            .into_iter()
+            .map(|text| text.into_bytes().map(Bytes::from))
+            .collect::<Result<Element, _>>()
+    };
+    let part = Part {
+        kind: CollectionType::from_name(&name)
+            .ok_or_else(|| RecordError::Json(format!("unknown type '{name}'")))?,
+        number: line.part.unwrap_or(0),
+        has_more: line.more,
+        elements: line
+            .elements
+            .into_iter()
+            .map(element)
+            .collect::<Result<_, RecordError>>()?,
+    };
+    let mut commands = part
+        .commands(&key)
+        .ok_or_else(|| RecordError::Json(format!("an element does not fit a {name}")))?;
+    if let Some(time) = line.expires_ms {
+        commands.push(command(&[b"PEXPIREAT", &key, time.to_string().as_bytes()]));
+    }
+    Ok(Record {
+        key,
+        value: Vec::new(),
+        expires_ms: None,
+        part: Some(PartCommands {
+            number: part.number,
+            has_more: part.has_more,
+            commands,
+        }),
+    })
+}
+
+/// Checks that the parts of each collection are complete and in order.
+#[derive(Default)]
+pub(super) struct PartOrder {
+    /// The key and the number of the part that must follow.
+    expected: Option<(Vec<u8>, u64)>,
+}
+
+impl PartOrder {
+    /// Takes the next record, or `None` at the end. A key may start again, as after a resumed export.
+    pub(super) fn check(&mut self, record: Option<&Record>) -> Result<(), RecordError> {
+        let number = record
+            .and_then(|record| record.part.as_ref())
+            .map_or(0, |part| part.number);
+        let missing = |key: &[u8], number| Err(RecordError::MissingPart(escape(key), number));
+        match (self.expected.take(), record) {
+            (Some((key, next)), Some(record))
+                if key == record.key && [0, next].contains(&number) => {}
+            (Some((key, next)), _) => return missing(&key, next),
+            (None, Some(record)) if number > 0 => return missing(&record.key, 0),
+            (None, _) => {}
+        }
+        let unfinished = record.filter(|record| record.has_more());
+        self.expected = unfinished.map(|record| (record.key.clone(), number + 1));
+        Ok(())
+    }
+}

@@ -1,0 +1,29 @@
+//! Redis commands that must all succeed, for the collections of an export or import.
+
+use bytes::Bytes;
+use kelp_client::{Client, ClientError, Executed, Status};
+use kelp_redis::Reply;
+
+/// Returns the reply of the last command. The error of one command is `BadRequest`. An error of the
+/// entire request, which is over a work or memory limit, is `TooLarge`.
+pub(super) async fn call(client: &Client, commands: &[Vec<Bytes>]) -> Result<Reply, ClientError> {
+    let checked = |reply, status| match reply {
+        Reply::Error(text) => Err(ClientError::Refused {
+            status,
+            message: String::from_utf8_lossy(&text).into_owned(),
+        }),
+        reply => Ok(reply),
+    };
+    let reply = Reply::decode(&mut client.redis(0, commands).await?).ok_or(MALFORMED)?;
+    let Reply::Array(replies) = checked(reply, Status::TooLarge)? else {
+        return Err(MALFORMED);
+    };
+    replies
+        .into_iter()
+        .try_fold(Reply::Null, |_, reply| checked(reply, Status::BadRequest))
+}
+
+pub(super) const MALFORMED: ClientError = ClientError::UnexpectedReply {
+    problem: "a Redis reply has the wrong form",
+    executed: Executed::Yes,
+};
