@@ -27,6 +27,8 @@ mod error;
 mod heap;
 mod library;
 mod number;
+#[cfg(test)]
+mod tests;
 mod value;
 mod vm;
 

@@ -18,12 +18,14 @@ pub fn truncate(number: f64) -> i64 {
     }
 }
 
-/// The two's complement of a negative number, and the unsigned value of any other.
+/// The two's complement of a negative number, or the unsigned value. Overflow gives 0.
 pub(crate) fn to_unsigned(number: f64) -> u64 {
     if number < 0.0 {
         truncate(number) as u64
-    } else {
+    } else if number < u64::MAX as f64 {
         number as u64
+    } else {
+        0
     }
 }
 
@@ -105,6 +107,13 @@ pub(crate) fn parse_prefix(text: &[u8]) -> Option<(f64, usize)> {
         if negative { -number } else { number },
         text.len() - rest.len() + length,
     ))
+}
+
+/// The steps for having parsed `length` bytes. Rounding a mantissa beyond 64 bits can take time in
+/// proportion to the exponent.
+pub(crate) fn parse_steps(length: usize, number: Option<f64>) -> usize {
+    let exponent = |number| (double_bits(number) >> 52 & 0x7ff).abs_diff(1023) as usize;
+    length + number.filter(|_| length > 19).map_or(0, exponent)
 }
 
 /// Finds the ends of the mantissa and of the exponent that `marker` introduces.

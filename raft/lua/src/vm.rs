@@ -240,8 +240,11 @@ impl Vm<'_> {
         match value {
             Value::Number(number) => Some(number),
             Value::String(id) => {
-                self.heap.meter.count(4 + self.text(id).len());
-                number::parse(self.text(id))
+                let parsed = number::parse(self.text(id));
+                self.heap
+                    .meter
+                    .count(4 + number::parse_steps(self.text(id).len(), parsed));
+                parsed
             }
             _ => None,
         }

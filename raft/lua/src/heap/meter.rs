@@ -1,4 +1,4 @@
-//! Counts the steps and bytes of a run. A step is the work of one instruction, up to about 10 ns.
+//! Counts the steps and bytes of a run. A step is the work of one instruction, about 10 ns.
 
 use std::cell::Cell;
 

@@ -166,7 +166,10 @@ impl Decoder<'_, '_> {
         };
         match (number::parse_prefix(self.rest), self.rest) {
             (Some((number, length)), _) if is_allowed => {
-                self.vm.heap.meter.count(length);
+                self.vm
+                    .heap
+                    .meter
+                    .count(number::parse_steps(length, Some(number)));
                 (Token::Scalar(number.into()), length)
             }
             (_, [b'-' | b'0'..=b'9', ..]) => (Token::Invalid("invalid number"), 0),

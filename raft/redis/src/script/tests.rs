@@ -1,5 +1,7 @@
 //! What a comparison with Redis cannot show: limits, stored rows and independence of the cache.
 
+mod recorded;
+
 use super::cache::{self, Digest};
 use crate::testing::{Server, split};
 
@@ -50,6 +52,12 @@ fn a_cyclic_reply_is_bounded() {
     assert_eq!(reply, "*1 ".repeat(200) + "-ERR reached lua stack limit");
     let reply = server.run("eval 'local t = {string.rep(1, 1e5)} t[2], t[3] = t, t return t' 0");
     assert!(reply.contains("memory limit"), "{reply:.100}");
+}
+
+#[test]
+fn an_error_table_without_a_message_is_reported() {
+    let reply = Server::new().run("eval 'error({})' 0");
+    assert!(reply.starts_with("-ERR unknown error script: "), "{reply}");
 }
 
 #[test]
