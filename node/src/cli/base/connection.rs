@@ -158,6 +158,12 @@ impl Target {
         build(self.builder().endpoints(self.endpoints.clone()))
     }
 
+    /// Like `client`, with a session: a write whose reply is lost is retried and executed once.
+    pub(crate) fn client_with_session(&self) -> Result<Client, Failure> {
+        let builder = self.builder().endpoints(self.endpoints.clone());
+        build(builder.exactly_once(true))
+    }
+
     /// A client for one node alone.
     pub(crate) fn client_of(&self, endpoint: &str) -> Result<Client, Failure> {
         build(self.builder().endpoints([endpoint]))

@@ -70,7 +70,7 @@ pub(super) async fn import(source: Source, args: RedisArgs, target: &Target) -> 
             "--follow and --scan need a redis:// address",
         ));
     }
-    let client = target.client()?;
+    let client = target.client_with_session()?;
     let mut interruption = Interruption::new()?;
     // The worker waits for each reply.
     let (requests, received) = mpsc::channel(1);
