@@ -46,7 +46,25 @@ const SCRIPTED: &[(&str, &str)] = &[
     ("trust_own_state", "replica-differs"),
 ];
 
+/// Mutants in code that only one workload reaches.
+const BY_WORKLOAD: &[(&str, &str)] = &[
+    ("deliver_resent_messages", "redis-pubsub"),
+    ("drop_unsent_messages", "redis-pubsub"),
+    ("exec_by_last_command", "redis-lists"),
+    ("scan_without_batch", "redis-lists"),
+    ("seed_by_batch", "redis-scripts"),
+    ("wait_without_recheck", "redis-queues"),
+    ("watch_only_existence", "redis-watch"),
+    ("watch_only_revisions", "redis-watch"),
+];
+
 impl Mutant {
+    /// The workload that exposes it, if it needs a certain one.
+    pub fn workload(&self) -> Option<&'static str> {
+        let found = BY_WORKLOAD.iter().find(|(name, _)| *name == self.name);
+        found.map(|(_, workload)| *workload)
+    }
+
     /// The scenario that exposes it, if it needs one.
     pub fn scenario(&self) -> Option<&'static str> {
         let mut scripted = SCRIPTED.iter();
@@ -101,12 +119,33 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "the scenario `backup-of-a-straggler`",
     },
     Mutant {
+        name: "deliver_resent_messages",
+        place: "node/src/ports/redis_port/publish.rs",
+        bug: "A node delivers published messages again when their sender repeats the batch.",
+        shows_under: &[],
+        finder: "a subscriber gets a message twice",
+    },
+    Mutant {
         name: "drop_tombstone_early",
         place: "storage/src/upkeep/compaction/retention.rs",
         bug: "A compaction drops tombstones although an older table still holds their \
               keys. Deleted keys come back.",
         shows_under: &[],
         finder: "log order of reads after deletes; last reads",
+    },
+    Mutant {
+        name: "drop_unsent_messages",
+        place: "node/src/ports/redis_port/publish.rs",
+        bug: "Published messages are dropped when the call to another node fails.",
+        shows_under: &[],
+        finder: "a connected subscriber misses a message",
+    },
+    Mutant {
+        name: "exec_by_last_command",
+        place: "node/src/ports/redis_port/session/transaction.rs",
+        bug: "A transaction that ends with a read runs on a read view, which drops its writes.",
+        shows_under: &[],
+        finder: "an acknowledged append is lost",
     },
     Mutant {
         name: "flush_ahead_of_log",
@@ -386,6 +425,20 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "no id is given twice",
     },
     Mutant {
+        name: "scan_without_batch",
+        place: "raft/src/apply/execute/pending.rs",
+        bug: "A scan in apply misses the elements that earlier sub-batches have not stored yet.",
+        shows_under: &[],
+        finder: "a transaction misses elements of a list",
+    },
+    Mutant {
+        name: "seed_by_batch",
+        place: "raft/src/apply/execute/redis.rs",
+        bug: "Random numbers depend on how many entries a replica applies together.",
+        shows_under: &[],
+        finder: "replicas differ in what they executed",
+    },
+    Mutant {
         name: "session_command_twice",
         place: "raft/src/apply/execute/once.rs",
         bug: "A write that a client sends again, under the number that it had, is executed again.",
@@ -529,6 +582,27 @@ pub const MUTANTS: &[Mutant] = &[
               queue back. Once both are full neither goes on.",
         shows_under: &[FaultKind::FullDisk, FaultKind::Stall, FaultKind::SlowDisk],
         finder: "a majority that is whole makes no progress; nodes do not become equal",
+    },
+    Mutant {
+        name: "wait_without_recheck",
+        place: "node/src/ports/redis_port/blocking/queues.rs",
+        bug: "A blocking pop misses a push between its read and the start of its wait.",
+        shows_under: &[],
+        finder: "a client still waits after a push",
+    },
+    Mutant {
+        name: "watch_only_existence",
+        place: "raft/redis/src/context.rs",
+        bug: "Apply compares whether a watched key exists, and not its revision.",
+        shows_under: &[],
+        finder: "EXEC runs after its watched key was overwritten",
+    },
+    Mutant {
+        name: "watch_only_revisions",
+        place: "node/src/ports/redis_port/session/transaction.rs",
+        bug: "EXEC does not check whether an absent key was created and removed again.",
+        shows_under: &[],
+        finder: "EXEC runs after its watched key was created and removed",
     },
 ];
 

@@ -20,6 +20,9 @@ const NODES: [u16; 16] = [1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7];
 /// Tick lengths. At 1 ms the checks take much of the run time. This mix finds all planted bugs.
 const TICKS_MILLIS: [u64; 4] = [1, 2, 2, 4];
 
+/// The share of runs with a workload of the Redis port: each of the five is in every tenth run.
+const REDIS_PERMILLE: u64 = 500;
+
 /// A kind of fault that a run may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
@@ -180,6 +183,28 @@ pub struct Plan {
 impl Plan {
     /// The plan of `seed`.
     pub fn of(seed: u64) -> Self {
+        let mut plan = Self::general(seed);
+        if SimRng::new(seed)
+            .fork("has redis workload")
+            .chance(REDIS_PERMILLE)
+        {
+            plan.add_redis_workload();
+        }
+        plan
+    }
+
+    /// Adds one of the workloads of the Redis port. It has clients of its own.
+    pub(super) fn add_redis_workload(&mut self) {
+        let rng = SimRng::new(self.seed).fork("redis workload");
+        self.workloads.push(
+            rng.pick(&super::workload::of_redis_port())
+                .name()
+                .to_owned(),
+        );
+    }
+
+    /// The plan of `seed` without a workload of the Redis port.
+    pub(super) fn general(seed: u64) -> Self {
         let rng = SimRng::new(seed);
         let pace = rng.fork("pace");
         let workloads = workloads(&rng.fork("workloads"));
@@ -311,9 +336,9 @@ fn profile(rng: &SimRng) -> NetProfile {
     }
 }
 
-/// One to three of all workloads.
+/// One to three of the general workloads.
 fn workloads(rng: &SimRng) -> Vec<String> {
-    let mut names: Vec<&str> = super::workload::all()
+    let mut names: Vec<&str> = super::workload::general()
         .iter()
         .map(|all| all.name())
         .collect();

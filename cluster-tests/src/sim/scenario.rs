@@ -103,7 +103,7 @@ pub fn named(name: &str) -> Option<&'static Scenario> {
 impl Scenario {
     /// The plan of `seed` as the script needs it.
     pub fn plan(&self, seed: u64) -> Plan {
-        let mut plan = Plan::of(seed);
+        let mut plan = Plan::general(seed);
         plan.faults.clear();
         // Some scripts need millisecond precision.
         plan.knobs.tick = Duration::from_millis(1);

@@ -5,11 +5,19 @@
 
 use bytes::Bytes;
 use kelp_raft::{NodeId, Record, ScanRange, StateError, StateView};
+use kelp_redis::layout::ELEMENT;
+use kelp_redis::{Direction, Row};
 
 use super::cluster::Cluster;
 
-/// A record with its database and its key.
-pub(super) type Held = (u8, Bytes, Record);
+/// One item of a state.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Held {
+    /// A record with its database and its key.
+    Record(u8, Bytes, Record),
+    /// A row of the engine from the elements of collections on; scripts are among them.
+    Row(Row),
+}
 
 /// Compares all records of all nodes whose disks were not damaged and that serve.
 ///
@@ -41,10 +49,16 @@ pub(super) fn compare(cluster: &Cluster) -> Result<(), String> {
 pub(super) fn records(view: &StateView) -> Result<Vec<Held>, StateError> {
     let databases = u8::MIN..=u8::MAX;
     let scans = databases.flat_map(|database| {
-        let records = view.scan(ScanRange::all(database));
-        records.map(move |read| read.map(|(key, record)| (database, key, record)))
+        let records = view.scan(ScanRange::all(database)).with_collections();
+        records.map(move |read| read.map(|(key, record)| Held::Record(database, key, record)))
     });
-    scans.collect()
+    let span = Bytes::from_static(&[ELEMENT])..Bytes::from_static(&[u8::MAX]);
+    let rows: Vec<Row> = view
+        .redis(0)?
+        .read(|store| store.scan(span, Direction::Forward).collect())?;
+    scans
+        .chain(rows.into_iter().map(Held::Row).map(Ok))
+        .collect()
 }
 
 /// The first place where two sorted lists differ.

@@ -26,11 +26,13 @@ mod leases;
 mod lists;
 mod mirror;
 mod monotonic;
+mod pace;
 mod pipeline;
 mod process;
 mod range;
 mod raw;
 mod redis;
+mod redis_port;
 mod register;
 mod retries;
 mod scans;
@@ -51,6 +53,7 @@ pub use keys::KeyRing;
 pub use process::Process;
 pub use raw::RawClient;
 pub use redis::{RedisClient, RedisError, RespValue};
+pub(super) use redis_port::all as of_redis_port;
 pub use tally::{Counts, Tally};
 
 /// Minimum acknowledged operations per virtual minute for a conclusive run.
@@ -94,6 +97,11 @@ pub struct Violation {
 
 /// All workloads, in an order that does not change with their number.
 pub fn all() -> Vec<Arc<dyn Workload>> {
+    [general(), of_redis_port()].concat()
+}
+
+/// The workloads whose calls are in the history.
+pub(super) fn general() -> Vec<Arc<dyn Workload>> {
     vec![
         Arc::new(register::Register::new()),
         Arc::new(set::Set::new()),

@@ -27,6 +27,21 @@ fn a_seed_gives_the_same_run_in_two_processes() {
 }
 
 #[test]
+fn the_redis_workloads_pass_under_faults_and_are_deterministic() {
+    let workloads = "redis-lists,redis-watch,redis-queues,redis-scripts,redis-pubsub";
+    let arguments = [
+        "--seed",
+        "18",
+        "--twice",
+        "--nodes",
+        "3",
+        "--chaos-ms",
+        "3000",
+    ];
+    sim(&[&arguments[..], &["--workloads", workloads]].concat());
+}
+
+#[test]
 fn a_leader_that_reaches_one_node_of_a_majority_does_not_keep_it_from_electing() {
     sim(&["--scenario", "partial-partition", "--seed", "1"]);
 }

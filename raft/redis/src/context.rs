@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_seams::mutant;
 use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -294,6 +295,9 @@ impl<'a> Context<'a> {
         self.is_full |= request.is_disk_full;
         for watch in &request.watches {
             let found = self.in_database(watch.database, |context| context.lookup(&watch.key))?;
+            if mutant!("watch_only_existence") && found.is_some() && watch.revision > 0 {
+                continue;
+            }
             if found.map_or(0, |value| value.revision) != watch.revision {
                 return Ok(Reply::NullArray);
             }

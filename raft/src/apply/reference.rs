@@ -2,7 +2,8 @@
 //!
 //! The property tests of apply and the history checker of the simulator both compare with it. It
 //! shares only the log decoders with the product. It omits the limits on the work of an entry, on
-//! the size of replies and on the number of sessions.
+//! the size of replies and on the number of sessions. It does not execute Redis requests, so it
+//! does not describe a database that they write to.
 
 mod records;
 
@@ -256,9 +257,9 @@ impl ReferenceModel {
             OperationRef::Transaction(transaction) => {
                 self.transaction(database, transaction, revision)
             }
-            OperationRef::HashAt { .. } | OperationRef::NoteMachine { .. } => {
-                CommandReply::done(revision)
-            }
+            OperationRef::Redis { .. }
+            | OperationRef::HashAt { .. }
+            | OperationRef::NoteMachine { .. } => CommandReply::done(revision),
             operation => self.change(database, &operation, revision),
         }
     }

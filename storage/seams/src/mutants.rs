@@ -19,7 +19,10 @@ pub const MUTANT_NAMES: &[&str] = &[
     "apply_nondeterministic",
     "ask_no_seeds",
     "backup_without_asking",
+    "deliver_resent_messages",
     "drop_tombstone_early",
+    "drop_unsent_messages",
+    "exec_by_last_command",
     "flush_ahead_of_log",
     "follower_serves_stale",
     "forget_uncertain_copy",
@@ -48,6 +51,8 @@ pub const MUTANT_NAMES: &[&str] = &[
     "retry_unknown_write",
     "reuse_boot",
     "reuse_node_id",
+    "scan_without_batch",
+    "seed_by_batch",
     "session_command_twice",
     "skip_directory_fsync",
     "skip_table_fsync",
@@ -63,6 +68,9 @@ pub const MUTANT_NAMES: &[&str] = &[
     "trust_old_disk",
     "trust_own_state",
     "wait_for_applier",
+    "wait_without_recheck",
+    "watch_only_existence",
+    "watch_only_revisions",
 ];
 
 /// Whether this planted bug is enabled; the constant `false` without `--cfg kelp_mutants`. A name

@@ -79,6 +79,18 @@ fn scripted_bugs_need_no_fault() {
 }
 
 #[test]
+fn many_seeds_have_the_workload_that_a_bug_needs() {
+    for (name, workload) in BY_WORKLOAD {
+        assert!(named(name).is_some(), "{name}");
+        let drawn = (1..=SEEDS_MAX).flat_map(|seed| crate::sim::plan::Plan::of(seed).workloads);
+        assert!(
+            drawn.filter(|drawn| drawn == workload).count() >= 10,
+            "{workload}"
+        );
+    }
+}
+
+#[test]
 fn no_feature_of_a_crate_plants_a_bug() {
     let mut manifests = Vec::new();
     files(root(), "Cargo.toml", &mut manifests);

@@ -1,6 +1,6 @@
 //! Planted bugs: how many seeds it takes until each of them is found.
 //!
-//! Seeds without any of the faults that a bug needs are skipped. A failing seed is rerun without
+//! Seeds without the faults or workload that a bug needs are skipped. A failing seed is rerun without
 //! the mutant. If it still fails, the code has a real bug: the search continues and the command
 //! fails. A scenario that does not reach its situation without the mutant is only skipped.
 
@@ -125,6 +125,10 @@ fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
         let plan = options.plan(seed)?;
         let mut faults = mutant.shows_under.iter();
         if !mutant.shows_under.is_empty() && !faults.any(|kind| plan.faults.contains(kind)) {
+            continue;
+        }
+        let is_missing = |needed| plan.workloads.iter().all(|name| name != needed);
+        if mutant.workload().is_some_and(is_missing) {
             continue;
         }
         hunt.runs += 1;

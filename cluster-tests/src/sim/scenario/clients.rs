@@ -17,6 +17,7 @@ pub(super) const RETRIED: Scenario = Scenario {
         plan.profile = NetProfile::CALM;
         plan.clients = 8;
         plan.workloads = ["counter", "append", "retries"].map(str::to_owned).into();
+        plan.add_redis_workload();
     },
     script: retried,
 };

@@ -26,6 +26,7 @@ pub(super) const BACKUP: Scenario = Scenario {
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.profile = NetProfile::CALM;
+        plan.add_redis_workload();
     },
     script: backup,
 };

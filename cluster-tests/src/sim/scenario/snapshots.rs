@@ -75,6 +75,7 @@ pub(super) const IN_A_ROW: Scenario = Scenario {
     prepare: |plan| {
         short_logs(plan);
         plan.knobs.retention.held_bytes_max = 0;
+        plan.add_redis_workload();
     },
     script: in_a_row,
 };

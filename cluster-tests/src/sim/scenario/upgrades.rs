@@ -19,6 +19,8 @@ pub(super) const ROLLING: Scenario = Scenario {
     prepare: |plan| {
         plan.knobs.nodes = 3;
         plan.knobs.features = OLD;
+        // Its writes are refused until the last node is upgraded.
+        plan.add_redis_workload();
         // Without network faults, only a node can break a connection.
         plan.profile = NetProfile::CALM;
     },

@@ -8,7 +8,7 @@ fn held(key: &'static str, revision: u64) -> Held {
         expire_at: None,
         value: Bytes::from_static(b"value"),
     };
-    (0, Bytes::from_static(key.as_bytes()), record)
+    Held::Record(0, Bytes::from_static(key.as_bytes()), record)
 }
 
 #[test]

@@ -28,7 +28,7 @@ const IN_SESSION_PERMILLE: u64 = 600;
 const IN_STEP_PERMILLE: u64 = 750;
 
 /// Shortest and longest time from one common burst to the next.
-const BEAT: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(2)];
+pub(super) const BEAT: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(2)];
 
 /// Creates the clients of a workload.
 pub struct ClientFactory {

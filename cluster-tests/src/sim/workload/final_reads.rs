@@ -13,13 +13,13 @@ use super::factory::ClientFactory;
 use crate::history::{Operation, Outcome};
 
 /// Time limit for all final reads. The cluster is healed, but may still be electing or catching up.
-const TIME_MAX: Duration = Duration::from_secs(30);
+pub(super) const TIME_MAX: Duration = Duration::from_secs(30);
 
 /// How long one read waits for its answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Pause after a read without answer.
-const PAUSE: Duration = Duration::from_millis(50);
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
 /// Reads these keys through each node, until it has answered.
 pub(super) fn read_all(

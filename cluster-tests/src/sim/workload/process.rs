@@ -8,24 +8,13 @@ use kelp_raft::NodeId;
 use super::any_client::AnyClient;
 use super::env::Env;
 use super::keys::KeyRing;
+use super::pace::Pace;
 use super::{lists, range};
 use crate::history::{Operation, Outcome, Page, ProcessId, Record, Seen};
 use crate::sim::SimRng;
 
-/// Maximum operations per burst. Bursts make clients contend.
-const BURST_MAX: u64 = 16;
-
-/// Longest pause between two operations of a burst.
-const PAUSE_MAX: Duration = Duration::from_millis(15);
-
-/// Range of the pause between unsynchronised bursts; gives a few operations per second.
-const REST: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
-
-/// Maximum jitter of a synchronised burst.
-const LATE_MAX: Duration = Duration::from_millis(30);
-
 /// Shortest and longest time that a process waits for an answer.
-const TIMEOUT: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+pub(super) const TIMEOUT: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 
 /// One value in so many is long, so that blocks, frames and batches have more than one.
 const LONG_VALUE_PERMILLE: u64 = 60;
@@ -41,9 +30,7 @@ pub struct Process {
     node: Option<NodeId>,
     any_client: AnyClient,
     time_limit: Duration,
-    /// Bursts begin at multiples of this, so that many clients begin together.
-    beat: Option<Duration>,
-    burst_left: u64,
+    pace: Pace,
     values: u32,
 }
 
@@ -59,8 +46,7 @@ impl Process {
             node,
             any_client,
             time_limit,
-            beat: None,
-            burst_left: 0,
+            pace: Pace::new(None),
             values: 0,
         }
     }
@@ -75,7 +61,7 @@ impl Process {
     /// The same process, beginning its bursts at multiples of `beat`.
     #[must_use]
     pub fn in_step(mut self, beat: Option<Duration>) -> Self {
-        self.beat = beat;
+        self.pace = Pace::new(beat);
         self
     }
 
@@ -91,30 +77,7 @@ impl Process {
 
     /// Waits between two operations. Returns false once it must stop.
     pub async fn pause(&mut self) -> bool {
-        let pause = if let Some(left) = self.burst_left.checked_sub(1) {
-            self.burst_left = left;
-            self.rng().duration(Duration::ZERO, PAUSE_MAX)
-        } else {
-            self.burst_left = self.rng().below(BURST_MAX);
-            self.rest()
-        };
-        let mut stop = self.env.stopped();
-        tokio::select! {
-            biased;
-            _ = stop.wait_for(|stop| *stop) => false,
-            () = tokio::time::sleep(pause) => true,
-        }
-    }
-
-    /// The time until its next burst.
-    fn rest(&self) -> Duration {
-        let Some(beat) = self.beat else {
-            let [low, high] = REST;
-            return self.rng().duration(low, high);
-        };
-        let beat = u64::try_from(beat.as_nanos()).unwrap_or(u64::MAX).max(1);
-        let until = beat - self.env.now().as_nanos() % beat;
-        Duration::from_nanos(until) + self.rng().duration(Duration::ZERO, LATE_MAX)
+        self.pace.pause(&self.env).await
     }
 
     /// A value that no other write of the run has.
@@ -154,8 +117,7 @@ impl Process {
         self.env.returned(call, self.node, &operation, &outcome);
         match outcome {
             Outcome::Ok(_) => {}
-            // End the burst, because an immediate retry would be refused too.
-            Outcome::Fail(_) => self.burst_left = 0,
+            Outcome::Fail(_) => self.pace.end_burst(),
             Outcome::Info(_) => self.number = self.env.next_process(),
         }
         outcome

@@ -68,7 +68,7 @@ pub struct RedisClient {
     connection: Option<Connection>,
 }
 
-struct Connection {
+pub(super) struct Connection {
     stream: BoxStream,
     incoming: BytesMut,
 }
@@ -137,7 +137,7 @@ impl RedisClient {
             reason,
             executed,
         };
-        let sent = timeout_at(deadline, connection.send(arguments)).await;
+        let sent = timeout_at(deadline, connection.send(&[arguments])).await;
         match sent {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(lost(error.to_string(), Executed::No)),
@@ -153,7 +153,7 @@ impl RedisClient {
     }
 }
 
-async fn dial(
+pub(super) async fn dial(
     transport: &dyn Transport,
     endpoint: &str,
     deadline: Instant,
@@ -174,19 +174,24 @@ async fn dial(
 }
 
 impl Connection {
-    /// Fails only while the last byte of the command has not gone to the network.
-    async fn send(&mut self, arguments: &[&[u8]]) -> std::io::Result<()> {
-        let mut command = BytesMut::new();
-        command.put_slice(format!("*{}\r\n", arguments.len()).as_bytes());
-        for argument in arguments {
-            command.put_slice(format!("${}\r\n", argument.len()).as_bytes());
-            command.put_slice(argument);
-            command.put_slice(b"\r\n");
+    /// Fails only while the last byte of the last command has not gone to the network.
+    pub(super) async fn send<A: AsRef<[u8]>>(
+        &mut self,
+        commands: &[impl AsRef<[A]>],
+    ) -> std::io::Result<()> {
+        let mut bytes = BytesMut::new();
+        for arguments in commands.iter().map(AsRef::as_ref) {
+            bytes.put_slice(format!("*{}\r\n", arguments.len()).as_bytes());
+            for argument in arguments.iter().map(AsRef::as_ref) {
+                bytes.put_slice(format!("${}\r\n", argument.len()).as_bytes());
+                bytes.put_slice(argument);
+                bytes.put_slice(b"\r\n");
+            }
         }
-        self.stream.write_all(&command).await
+        self.stream.write_all(&bytes).await
     }
 
-    async fn reply(&mut self) -> std::io::Result<RespValue> {
+    pub(super) async fn reply(&mut self) -> std::io::Result<RespValue> {
         // Buffered bytes count as sent, because they may go out later.
         self.stream.flush().await?;
         loop {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::{Boot, NodeId};
 use kelp_redis::Reply;
-use kelp_seams::Monotonic;
+use kelp_seams::{Monotonic, mutant};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 
@@ -163,6 +163,9 @@ impl Stream {
     }
 
     fn fail(&mut self) {
+        while mutant!("drop_unsent_messages") && !self.queue.is_empty() {
+            self.pop();
+        }
         if !std::mem::replace(&mut self.is_down, true) {
             self.queue.iter_mut().for_each(|(_, sender)| *sender = None);
         }
@@ -211,7 +214,7 @@ impl Received {
                 return None;
             };
             number = number.checked_add(1)?;
-            if (*boot, number) <= *next {
+            if (*boot, number) <= *next && !mutant!("deliver_resent_messages") {
                 return Some(Reply::Integer(0));
             }
             *next = (*boot, number);

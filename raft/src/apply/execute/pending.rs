@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 
 use bytes::Bytes;
 use kelp_redis::{Direction, Overlay, Result, Rows, Span, Store};
+use kelp_seams::mutant;
 use kelp_storage::IndexedBatch;
 
 use crate::state::EngineStore;
@@ -59,6 +60,9 @@ impl Store for PendingStore<'_> {
 
     /// Charges nothing: replicas differ in how many entries share a batch.
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        if mutant!("scan_without_batch") {
+            return self.engine.scan(span, direction);
+        }
         self.sorted()
             .scan(&self.engine, span, direction, |_| Ok(()))
     }

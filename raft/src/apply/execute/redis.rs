@@ -10,6 +10,7 @@ use kelp_redis::{
     Class, Context, Environment, Event, Kind, Outcome, Overlay, Reply, Request, Settings, Value,
     WORK_MAX, Write,
 };
+use kelp_seams::mutant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Execution;
@@ -230,13 +231,16 @@ impl Execution<'_> {
         database: u8,
         run: impl FnOnce(Context<'_>) -> kelp_redis::Result<Outcome>,
     ) -> Result<Outcome, StateError> {
-        let environment = Environment {
+        let mut environment = Environment {
             unix_offset: self.now().unix_offset,
             key_bytes_max: self.limits.key_bytes_max as usize,
             value_bytes_max: self.limits.value_bytes_max as usize,
             settings: self.redis.settings,
             ..Environment::new(self.revision.get(), self.now().clock.get())
         };
+        if mutant!("seed_by_batch") {
+            environment.seed ^= self.batch.len() as u64;
+        }
         let RedisExecution {
             settings,
             effects,

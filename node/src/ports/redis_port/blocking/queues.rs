@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use kelp_raft::Change;
 use kelp_redis::{Blocked, Result};
+use kelp_seams::mutant;
 use tokio::sync::{Notify, oneshot};
 
 use super::{Call, Executed, Key};
@@ -132,7 +133,9 @@ impl WaitQueues {
             },
         );
         drop(state);
-        self.wake(&waiter);
+        if !mutant!("wait_without_recheck") {
+            self.wake(&waiter);
+        }
         (waiter.id, receiver)
     }
 

@@ -11,6 +11,7 @@ use futures_util::FutureExt;
 use kelp_raft::Revision;
 use kelp_redis::table::{Flag, Handler, Spec};
 use kelp_redis::{Error, Reply, Request, Result, Watch, arguments};
+use kelp_seams::mutant;
 use kelp_wire::RespEncoder;
 
 use super::dispatch::may_write;
@@ -57,6 +58,10 @@ impl Transaction {
     }
 
     pub(super) fn may_write(&self) -> bool {
+        if mutant!("exec_by_last_command") {
+            let last = self.queue.as_ref().and_then(|queue| queue.last());
+            return last.is_some_and(|(spec, _)| may_write(spec));
+        }
         self.queue.iter().flatten().any(|(spec, _)| may_write(spec))
     }
 
@@ -298,7 +303,7 @@ impl Watched {
     async fn propose(&self, mut call: Call) -> Result<Executed> {
         for _ in 0..CHECKS_MAX {
             call.request.absent_through = self.context.catch_up().await?.get();
-            if self.was_absent_key_written() {
+            if self.was_absent_key_written() && !mutant!("watch_only_revisions") {
                 break;
             }
             let executed = self.context.propose(&call).await?;
