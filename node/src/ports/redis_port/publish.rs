@@ -26,6 +26,9 @@ const BATCH_BYTES_TARGET: usize = 512 << 10;
 const MESSAGE_OVERHEAD_BYTES: usize = 128;
 /// The pause after a failed call, which is about the time to reconnect.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// A message's age counts 3% less, because the sender's clock may run faster. With too high an age,
+/// it would skip clients that subscribed just before it was published.
+const AGE_NANOS_PER_MILLI: u64 = 970_000;
 
 #[derive(Default)]
 pub(super) struct Publisher {
@@ -220,7 +223,7 @@ impl Received {
             *next = (*boot, number);
             let sent = Monotonic::from_nanos(
                 now.as_nanos()
-                    .saturating_sub(age.unsigned_abs().saturating_mul(1_000_000)),
+                    .saturating_sub(age.unsigned_abs().saturating_mul(AGE_NANOS_PER_MILLI)),
             );
             // Copies, so that a queued message does not retain its whole batch.
             let [channel, payload] = [channel, payload].map(|part| Bytes::copy_from_slice(part));
