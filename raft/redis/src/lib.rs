@@ -54,6 +54,7 @@ pub use layout::{Deadline, Kind, Value};
 pub use overlay::{Overlay, Write};
 pub use reply::Reply;
 pub use request::{Request, Watch};
+pub use script::declares_no_writes;
 pub use settings::Settings;
 pub use store::{Direction, MemoryStore, Row, Rows, Span, Store};
 pub use types::hyperloglog::hyperloglog_registers;

@@ -73,6 +73,29 @@ commands! {
         "Stores a script until SCRIPT FLUSH, and returns its SHA-1.";
 }
 
+/// Whether the command is SCRIPT, or calls a script or function with the flag `no-writes`.
+pub fn declares_no_writes(store: &dyn crate::Store, command: &[Bytes]) -> bool {
+    let mut overlay = crate::Overlay::default();
+    let context = &mut Context::new(store, &mut overlay, crate::Environment::new(1, 1), 0);
+    let mut flags = || match &crate::arguments::keyword(command.first()?)[..] {
+        b"script" => header::Flags::default().with(b"no-writes"),
+        b"eval" => header::script_flags(command.get(1)?).ok()?,
+        b"evalsha" => {
+            sources::find(context, Digest::parse(command.get(1)?)?)
+                .ok()??
+                .flags
+        }
+        b"fcall" => Some(
+            libraries::IndexEntry::find(context, command.get(1)?)
+                .ok()??
+                .function
+                .flags,
+        ),
+        _ => None,
+    };
+    flags().is_some_and(header::Flags::forbids_writes)
+}
+
 fn eval(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let invocation = Invocation::new(arguments, integer(&arguments[2])?)?;
     let program = sources::store(context, &arguments[1], Retention::Recent)?;

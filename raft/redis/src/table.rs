@@ -295,3 +295,6 @@ fn unknown(arguments: &[Bytes]) -> Error {
         "ERR unknown command '{name}', with args beginning with: {list}"
     ))
 }
+
+#[cfg(test)]
+mod manual;

@@ -61,7 +61,8 @@ impl StateView {
 impl RedisView<'_> {
     /// Runs requests as apply would. The caller must propose each one that needs the log.
     #[must_use]
-    pub fn for_trials(mut self) -> Self {
+    pub fn for_trials(mut self, settings: Settings) -> Self {
+        self.environment.settings = settings;
         self.environment.is_replicated = true;
         self
     }

@@ -140,9 +140,10 @@ impl RedisContext {
     /// Runs a request on a view and drops its writes.
     pub(super) async fn trial(&self, call: &Arc<Call>) -> Result<Outcome> {
         let (view, seed, call) = (self.view().await?, self.next_seed(), Arc::clone(call));
+        let settings = self.replica().raft.redis_settings().unwrap_or_default();
         self.on_disk(move || {
             view.redis(seed)?
-                .for_trials()
+                .for_trials(settings)
                 .execute(call.database, &call.request)
         })
         .await

@@ -132,12 +132,13 @@ fn clients(context: &RedisContext) -> Vec<String> {
     let registry = context.registry();
     let [keys, keys_on_removal] = registry.waiting.key_counts();
     let [tracking, ..] = lock(&registry.tracking).counts();
+    let all = registry.clients.select(|_, _| true);
     let blocked = registry.clients.select(|_, details| details.is_blocked);
     let subscribers = registry
         .clients
         .select(|_, details| details.is_subscriber());
     lines!(
-        connected_clients: context.metrics.connections(),
+        connected_clients: all.len(),
         maxclients: context.port.slots.client_count_max(),
         blocked_clients: blocked.len(),
         tracking_clients: tracking,

@@ -156,3 +156,16 @@ pub(super) fn too_large() -> Error {
         "ERR a message between nodes has at most {BODY_BYTES_MAX} bytes"
     ))
 }
+
+/// Adds the counts that nodes have answered.
+pub(super) fn sum<'a>(counts: impl Iterator<Item = &'a Reply>) -> i64 {
+    counts
+        .map(|count| {
+            if let Reply::Integer(count) = count {
+                *count
+            } else {
+                0
+            }
+        })
+        .fold(0, i64::saturating_add)
+}

@@ -80,6 +80,7 @@ impl Registry {
             "client|list" => self.clients.list(rest, self.clock.monotonic()),
             "client|kill" => self.clients.kill(sender, rest, self.clock.monotonic()),
             "client|unblock" => self.clients.unblock(rest),
+            "object|freq" => self.use_count(&rest[0]),
             "client|pause" => self.pause(rest),
             "client|unpause" => {
                 self.pause.send_replace([Monotonic::from_nanos(0); 2]);

@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use kelp_redis::Reply;
 use kelp_redis::eviction::key_hash;
+use kelp_redis::{Reply, Result};
 
+use super::execute::Call;
 use super::{RedisContext, Registry};
 use crate::base::lock::lock;
 
@@ -36,7 +37,40 @@ impl Samples {
     }
 }
 
+impl RedisContext {
+    /// OBJECT FREQ: the uses that all nodes know of, on the scale of Redis. There a new key has 5,
+    /// and each step takes about ten more uses than the one before.
+    pub(super) async fn frequency(&self, call: &Arc<Call>) -> Result<Reply> {
+        let checked = self.trial(call).await?.reply;
+        if !matches!(checked, Reply::Integer(_)) {
+            return Ok(checked);
+        }
+        let mut question = call.request.commands[0].clone();
+        question[2] = key_hash(call.database, &question[2])
+            .to_be_bytes()
+            .to_vec()
+            .into();
+        let uses = super::peers::sum(self.ask_all(0, &question).await?.iter());
+        Ok(Reply::count(
+            5 + (1..=250)
+                .take_while(|steps| 5 * steps * (steps - 1) + steps < uses)
+                .count(),
+        ))
+    }
+}
+
 impl Registry {
+    /// The uses of the key with this hash that this node has recorded or not yet reported.
+    pub(super) fn use_count(&self, mut hash: &[u8]) -> Result<Reply> {
+        let hash = hash.try_get_u64()?;
+        let unreported = lock(&self.samples.0).get(&hash).copied().unwrap_or(0);
+        Ok(Reply::count(
+            self.usage
+                .count(hash, self.clock.monotonic())
+                .saturating_add(unreported.into()),
+        ))
+    }
+
     /// Records a report and returns the live bytes; `None` if it is malformed.
     pub(super) fn take_samples(&self, mut report: &[u8]) -> Option<Reply> {
         let revision = report.try_get_u64().ok()?;

@@ -19,6 +19,7 @@ mod keys;
 mod messages;
 mod monitor;
 mod pass;
+mod pause;
 mod reads;
 mod replies;
 mod reply_clock;

@@ -61,6 +61,17 @@ impl Usage {
         }
     }
 
+    pub(crate) fn count(&self, hash: u64, now: Monotonic) -> u64 {
+        self.last_use(hash).count_at(now)
+    }
+
+    fn last_use(&self, hash: u64) -> Use {
+        lock(&self.generations)
+            .iter()
+            .find_map(|keys| keys.get(&hash).copied())
+            .unwrap_or_default()
+    }
+
     pub(super) fn drop_unneeded(&self, settings: Settings) {
         if !settings.ranks_by_use() {
             *lock(&self.generations) = Default::default();
@@ -78,10 +89,7 @@ impl Usage {
         now: Monotonic,
     ) -> Rank {
         let hash = key_hash(key.database, &key.key);
-        let used = lock(&self.generations)
-            .iter()
-            .find_map(|keys| keys.get(&hash).copied())
-            .unwrap_or_default();
+        let used = self.last_use(hash);
         let first = match (order, key.deadline) {
             (Order::Recency, _) => 0,
             // Each key was written once, even if no sample shows it.

@@ -57,3 +57,24 @@ fn replies_can_be_turned_off_and_the_slow_log_hides_passwords() {
         );
     });
 }
+
+#[test]
+fn a_write_pause_lets_scripts_without_writes_pass_and_uses_raise_the_frequency() {
+    alone(async |mut wire| {
+        wire.check(
+            "CONFIG SET maxmemory-policy allkeys-lfu; SET k v; OBJECT FREQ k",
+            "OK; OK; :5",
+        )
+        .await;
+        wire.check("CLIENT PAUSE 600000 WRITE; GET k", "OK; v")
+            .await;
+        wire.send(&wire::encode(&[
+            b"EVAL",
+            b"#!lua flags=no-writes\nreturn 7",
+            b"0",
+        ]))
+        .await;
+        wire.expect(":7").await;
+        wire.until("OBJECT FREQ k", ":6").await;
+    });
+}

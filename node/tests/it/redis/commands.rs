@@ -184,11 +184,11 @@ fn unknown_commands_are_refused_and_the_connection_stays_open() {
                 "CONFIG GET data*s timeout",
                 "[\"databases\" \"16\" \"timeout\" \"0\"]",
             ),
-            ("COMMAND COUNT", ":39"),
+            ("COMMAND GETKEYS MSET a 1 b 2", "[\"a\" \"b\"]"),
             ("COMMAND INFO nosuch", "[nil]"),
             (
                 "COMMAND INFO get",
-                "[[\"get\" :2 [readonly fast] :1 :1 :1 [] [] [] []]]",
+                "[[\"get\" :2 [readonly fast] :1 :1 :1 [@read @string @fast] [] [] []]]",
             ),
             ("SCAN x", "-ERR invalid cursor"),
             ("SCAN 0 COUNT 0", "-ERR syntax error"),

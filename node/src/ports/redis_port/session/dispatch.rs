@@ -145,21 +145,14 @@ impl Session {
         if let Some(error) = self.cluster_refusal(spec, &arguments) {
             return self.reject(mark, error);
         }
-        let is_write = if name == "exec" {
-            self.transaction.may_write()
-        } else {
-            may_write(spec)
-        };
-        if self.context.registry().pause_left(is_write).is_some() && name != "client|unpause" {
-            self.client.details().is_blocked = true;
-            let context = Arc::clone(&self.context);
-            let ended = async move { context.registry().pause_ended(is_write).await };
-            return self.alone(mark, ended, move |session, ()| {
-                session.client.details().is_blocked = false;
-                let started = session.now();
-                session.admit(Mark { started, ..mark }, spec, arguments);
-            });
+        if self.is_paused(spec) {
+            return self.wait_for_pause(mark, spec, arguments);
         }
+        self.queue_or_run(mark, spec, arguments);
+    }
+
+    pub(super) fn queue_or_run(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
+        let name = spec.name;
         self.observe(mark, spec, &arguments);
         self.touch(spec, &arguments);
         if self.transaction.is_open()
@@ -186,26 +179,22 @@ impl Session {
         match spec.name {
             "keys" | "dbsize" if self.is_cluster => self.list_own_slots(mark, spec, arguments),
             "keys" => self.read(mark, Read::Keys(self.database, arguments[1].clone().into())),
-            "subscribe" | "psubscribe" | "ssubscribe"
-                if self.subscribed.bytes == 0
-                    && self.lane.replica().leadership.route().is_some() =>
-            {
-                // A node that lags would deliver messages from the log that the client already had elsewhere.
-                let context = Arc::clone(&self.context);
-                self.alone(
-                    mark,
-                    async move { context.catch_up().await },
-                    move |session, result| match result {
-                        Ok(_) => session.run_on_node(mark, spec, arguments),
-                        Err(error) => session.refuse(mark, error),
-                    },
-                );
-            }
             "multi" | "discard" | "unwatch" => {
                 let result = self.control_transaction(spec.name);
                 self.answer(mark, result);
             }
             "exec" => self.exec(mark),
+            "object|freq" => {
+                let (context, call) = (
+                    Arc::clone(&self.context),
+                    self.call_of(Request::command(arguments, self.version)),
+                );
+                self.alone(
+                    mark,
+                    async move { context.frequency(&call).await },
+                    move |session, result| session.answer(mark, result),
+                );
+            }
             "watch" => self.watch(mark, &arguments[1..]),
             "publish" | "spublish" => self.publish(mark, &arguments),
             "scan" => self.scan(mark, &arguments),

@@ -16,7 +16,7 @@ use super::greetings::auth;
 use super::{Client, Mark, RedisContext, Session};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::redis_port::info::{REDIS_VERSION, human};
-use crate::ports::redis_port::peers::bytes_of;
+use crate::ports::redis_port::peers::{bytes_of, sum};
 
 impl Session {
     /// Changes the connection now, and returns the rest of the work with the encoded reply. All
@@ -41,7 +41,9 @@ impl Session {
                 Ok(Reply::ok())
             }
             ("reset", _) => {
-                self.send_messages_first();
+                if self.subscribed.bytes > 0 {
+                    self.send_messages_first();
+                }
                 self.reset();
                 self.slots.set_silent(mark.slot, false);
                 Ok(Reply::simple("RESET"))
@@ -186,16 +188,7 @@ fn merge(client: &Client, command: &str, arguments: &[Bytes], answers: &[Reply])
                 .enumerate()
                 .flat_map(|(at, name)| {
                     let counts = answers.iter().skip(at).step_by(arguments.len());
-                    let sum = counts
-                        .map(|count| {
-                            if let Reply::Integer(count) = count {
-                                *count
-                            } else {
-                                0
-                            }
-                        })
-                        .fold(0, i64::saturating_add);
-                    [Reply::Bulk(name.clone()), Reply::Integer(sum)]
+                    [Reply::Bulk(name.clone()), Reply::Integer(sum(counts))]
                 })
                 .collect(),
         ),

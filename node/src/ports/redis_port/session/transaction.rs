@@ -62,7 +62,16 @@ impl Transaction {
             let last = self.queue.as_ref().and_then(|queue| queue.last());
             return last.is_some_and(|(spec, _)| may_write(spec));
         }
-        self.queue.iter().flatten().any(|(spec, _)| may_write(spec))
+        self.writes().next().is_some()
+    }
+
+    /// The queued commands that may write.
+    pub(super) fn writes(&self) -> impl Iterator<Item = &Vec<Bytes>> {
+        self.queue
+            .iter()
+            .flatten()
+            .filter(|(spec, _)| may_write(spec))
+            .map(|(_, arguments)| arguments)
     }
 
     pub(super) fn bytes(&self) -> usize {
