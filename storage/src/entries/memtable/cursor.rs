@@ -51,6 +51,14 @@ pub(crate) struct Stop {
 
 type ListEntry<'a, 'g> = Entry<'a, 'g, super::MemKey, Bytes>;
 
+/// The list has no backward links. Each step back is a search, so reading ahead saves little.
+fn first_run(direction: Direction) -> usize {
+    match direction {
+        Direction::Forward => RUN_STOPS_MIN,
+        Direction::Reverse => 1,
+    }
+}
+
 impl MemtableCursor {
     /// A cursor over `bounds` as of `sequence`, positioned before the first entry.
     pub(crate) fn new(
@@ -65,7 +73,7 @@ impl MemtableCursor {
             direction,
             rest: bounds,
             run: VecDeque::new(),
-            run_stops: RUN_STOPS_MIN,
+            run_stops: first_run(direction),
             exhausted: false,
             keys: BytesMut::new(),
         }
@@ -103,7 +111,7 @@ impl MemtableCursor {
 
     fn refill(&mut self) {
         let memtable = Arc::clone(&self.memtable);
-        if self.run_stops == RUN_STOPS_MIN {
+        if self.run_stops == first_run(self.direction) {
             memtable.prepare_scan(&self.rest);
         }
         let guard = crossbeam_epoch::pin();
