@@ -77,7 +77,7 @@ commands! {
 pub fn declares_no_writes(store: &dyn crate::Store, command: &[Bytes]) -> bool {
     let mut overlay = crate::Overlay::default();
     let context = &mut Context::new(store, &mut overlay, crate::Environment::new(1, 1), 0);
-    let mut flags = || match &crate::arguments::keyword(command.first()?)[..] {
+    let flags = || match &crate::arguments::keyword(command.first()?)[..] {
         b"script" => header::Flags::default().with(b"no-writes"),
         b"eval" => header::script_flags(command.get(1)?).ok()?,
         b"evalsha" => {
