@@ -57,11 +57,36 @@ impl Collection {
 
     /// An empty collection that replaces whatever the key holds. The old rows are deleted at once.
     pub(crate) fn replacing(context: &mut Context<'_>, key: &Bytes, kind: Kind) -> Result<Self> {
-        let old = context.lookup(key)?;
-        if let Some(old) = &old {
-            context.discard_elements(key, old)?;
-        }
-        Ok(Self::new(key, kind, old))
+        let mut collection = Self::new(key, kind, None);
+        collection.displace(context)?;
+        Ok(collection)
+    }
+
+    /// Deletes the rows of the key's present value, which saving this new collection replaces.
+    pub(crate) fn displace(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.old = context.lookup(&self.key)?;
+        self.old
+            .as_ref()
+            .map_or(Ok(()), |old| context.discard_elements(&self.key, old))
+    }
+
+    /// Reads the result of `encode` for a collection that has no record yet.
+    pub(crate) fn unsaved(
+        context: &Context<'_>,
+        key: &Bytes,
+        kind: Kind,
+        body: Bytes,
+    ) -> Result<Self> {
+        let value = Value {
+            kind,
+            revision: 0,
+            deadline: None,
+            body,
+        };
+        Ok(Self {
+            old: None,
+            ..Self::decode(context, key, value)?
+        })
     }
 
     /// Reads the record of a key in the current database.
@@ -191,7 +216,8 @@ impl Collection {
         Ok(())
     }
 
-    fn new(key: &Bytes, kind: Kind, old: Option<Value>) -> Self {
+    /// An empty collection in place of the record `old`.
+    pub(crate) fn new(key: &Bytes, kind: Kind, old: Option<Value>) -> Self {
         let (header, prefix) = (Bytes::new(), Bytes::new());
         Self {
             key: key.clone(),
@@ -207,7 +233,8 @@ impl Collection {
         }
     }
 
-    fn encode(&self) -> Bytes {
+    /// The body of the record.
+    pub(crate) fn encode(&self) -> Bytes {
         let bytes: usize = self
             .inline
             .iter()

@@ -2,9 +2,12 @@
 //!
 //! A collection that is over the budget is copied by a series of `kelp.stage` commands. The rows go
 //! below the destination under a new id, where no command sees them until the last step writes the
-//! record. A marker row, whose key is the prefix itself, holds the progress.
+//! record. A marker row, whose key is the prefix itself, holds the progress. `store` writes large
+//! results in the same way.
 //!
 //! Invariant: whatever deletes staged rows also deletes their marker, so a copy is never partial.
+
+mod store;
 
 use bytes::{Buf, Bytes};
 
@@ -14,6 +17,7 @@ use crate::collection::copy::{publish, read_rows, write_rows};
 use crate::layout::{ELEMENT, element_prefix, join, owner_of, prefix_span, record_key};
 use crate::types::stream::groups_unchanged_since;
 use crate::{Context, Direction, Error, Kind, Reply, Result, Store, Value};
+use store::StagedStore;
 
 /// A step ends at this many rows or bytes, so that other writes wait only for milliseconds.
 const STEP_ROWS_MAX: usize = 10_000;
@@ -23,14 +27,14 @@ const IDLE_MILLIS_MAX: u64 = 60_000;
 
 /// `kelp.stage STATE command...`, where the state is empty or the id of the copy.
 pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    if let Some(store) = StagedStore::parse(&arguments[2..]) {
+        return store.step(context, &arguments[1]);
+    }
     let Some(transfer) = Transfer::parse(context, &arguments[2..])? else {
         return Ok(Reply::Null);
     };
     let (state, found) = (&arguments[1][..], context.lookup(transfer.source)?);
-    let id = match state {
-        [] => context.environment.revision,
-        _ => u64::from_be_bytes(state.try_into().map_err(|_| Error::syntax())?),
-    };
+    let id = id_of(context, state)?;
     let rows = found.as_ref().map_or(Ok(None), |value| {
         Collection::rows_of(context.database, transfer.source, value)
     })?;
@@ -67,8 +71,7 @@ pub(super) fn stage(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Re
             source_revision,
             next,
         };
-        context.put(prefix, marker.encode())?;
-        return Ok(Reply::Push(vec![Reply::bulk(id.to_be_bytes().to_vec())]));
+        return marker.save(context, prefix, id);
     }
     context.delete(prefix)?;
     transfer.finish(context, &value, |context| {
@@ -129,6 +132,16 @@ pub fn find_orphans(
         rest.start = prefix_span(prefix).end;
     }
     Ok((orphans, Some(rest.start)))
+}
+
+fn id_of(context: &Context<'_>, state: &[u8]) -> Result<u64> {
+    match state {
+        [] => Ok(context.environment.revision),
+        _ => state
+            .try_into()
+            .map(u64::from_be_bytes)
+            .map_err(|_| Error::syntax()),
+    }
 }
 
 /// A revision that grows whenever the record or a row of the key changes; 0 if it is absent.
@@ -193,7 +206,7 @@ struct Marker {
     /// The replicated clock at the last step.
     touched_at: u64,
     source_revision: u64,
-    /// The key of the next row, without its prefix.
+    /// The key of the next row, without its prefix, or the progress of a stored result.
     next: Bytes,
 }
 
@@ -206,12 +219,15 @@ impl Marker {
         })
     }
 
-    fn encode(&self) -> Bytes {
-        join(&[
+    /// Writes it, and returns the reply that asks for another step.
+    fn save(&self, context: &mut Context<'_>, prefix: Bytes, id: u64) -> Result<Reply> {
+        let row = join(&[
             &self.touched_at.to_be_bytes(),
             &self.source_revision.to_be_bytes(),
             &self.next,
-        ])
+        ]);
+        context.put(prefix, row)?;
+        Ok(Reply::Push(vec![Reply::bulk(id.to_be_bytes().to_vec())]))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::collection::{Collection, cursor, sample};
 use crate::table::commands;
 use crate::{Class, Context, Error, Kind, Reply, Result};
 use contents::{add, remove, save_after_removal};
-pub(crate) use contents::{fill, read_all};
+pub(crate) use contents::{add_absent, fill, read_all};
 
 commands! {
     "set":

@@ -9,6 +9,7 @@ mod combine;
 mod index;
 mod layout;
 mod lookup;
+mod part;
 mod position;
 mod range;
 mod remove;
@@ -22,9 +23,11 @@ use crate::table::commands;
 use crate::{Class, Context, Direction, Kind, Reply, Result};
 
 pub(super) use add::AddOptions;
+pub(crate) use combine::combined_part;
 pub(super) use layout::SortedSet;
-pub(crate) use layout::{encoding, fill};
+pub(crate) use layout::{encoding, extend, fill};
 pub(super) use position::before_score;
+pub(crate) use range::range_part;
 
 commands! {
     "sorted-set":

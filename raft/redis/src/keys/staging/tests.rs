@@ -227,3 +227,142 @@ fn every_change_of_rows_changes_the_revision() {
         assert_eq!(revisions(&mut server) == before, is_unchanged, "{line}");
     }
 }
+
+/// Overlapping sets `a` and `b`, sorted sets `y` and `z`, and an inline set `i`. The returned
+/// destination is so long that a part has at most 450 members.
+fn server_with_inputs() -> (Server, String) {
+    let mut server = Server::new();
+    for (command, numbers) in [
+        ("sadd a", 0..600),
+        ("sadd b", 50..700),
+        ("sadd i", 690..720),
+        ("zadd y", 0..600),
+        ("zadd z", 200..900),
+    ] {
+        let members = numbers.map(|number| match &command[..1] {
+            "z" => format!("{}.1 m{number}", number % 17),
+            _ => format!("m{number}"),
+        });
+        server.run(&format!(
+            "{command} {}",
+            members.collect::<Vec<_>>().join(" ")
+        ));
+    }
+    let key = "d".repeat(8 << 10);
+    server.run(&format!("rpush {key} {key}"));
+    server.run(&format!("expire {key} 100"));
+    (server, key)
+}
+
+/// Type, TTL, encoding and elements of a key, and its rows without their id.
+fn stored(server: &mut Server, key: &str) -> impl PartialEq + use<> {
+    let record = server
+        .store
+        .rows
+        .get(&record_key(0, key.as_bytes()))
+        .cloned();
+    let outcome = server.call(split(&format!("zunion 1 {key} withscores")));
+    let value = record.map(|record| Value::decode(record).unwrap());
+    let rows = value
+        .and_then(|value| Collection::rows_of(0, key.as_bytes(), &value).unwrap())
+        .map(|(prefix, _)| {
+            let rows = server.store.rows.range(prefix_span(prefix.clone()));
+            rows.map(|(key, value)| (key.slice(prefix.len()..), value.clone()))
+                .collect::<Vec<_>>()
+        });
+    let lines = ["type D", "pttl D", "object encoding D", "zrank D m300"];
+    (
+        lines.map(|line| server.run(&line.replace('D', key))),
+        outcome.reply,
+        rows,
+    )
+}
+
+#[test]
+fn staged_result_equals_the_direct_one() {
+    let (inputs, key) = server_with_inputs();
+    for template in [
+        "sunionstore D a i absent b",
+        "sinterstore D b a",
+        "sdiffstore D a b",
+        "sdiffstore D a a",
+        "zunionstore D 3 z i y weights 0.3 2 -1",
+        "zinterstore D 3 z y a aggregate max",
+        "zdiffstore D 2 z i",
+        "zrangestore D z 5 -7 rev",
+        "zrangestore D z (0.1 inf byscore limit 3 500",
+    ] {
+        let line = template.replace('D', &key);
+        let [mut staged, mut direct] = [(); 2].map(|()| Server {
+            store: inputs.store.clone(),
+            ..inputs
+        });
+        let mut state = Bytes::new();
+        assert_eq!(step(&mut staged, &mut state, &line), None, "{template}");
+        assert!(
+            stored(&mut staged, &key).eq(&stored(&mut direct, &key)),
+            "{template}"
+        );
+        assert_eq!(orphans(&staged).len(), 0);
+        let reply = (0..10).find_map(|_| step(&mut staged, &mut state, &line));
+        assert_eq!(reply, Some(direct.call(split(&line)).reply), "{template}");
+        assert!(
+            is_try_again(step(&mut staged, &mut state, &line)),
+            "a repeated step"
+        );
+        assert!(
+            stored(&mut staged, &key).eq(&stored(&mut direct, &key)),
+            "{template}"
+        );
+        assert_eq!(
+            staged.store.rows.len(),
+            direct.store.rows.len(),
+            "{template}"
+        );
+    }
+}
+
+#[test]
+fn change_of_any_input_drops_the_staged_result() {
+    for conflict in [
+        "srem a m1",
+        "del a",
+        "sadd absent x",
+        "set b x",
+        "rename a absent",
+        "flushdb",
+    ] {
+        let ((mut server, key), mut state) = (server_with_inputs(), Bytes::new());
+        let line = format!("sunionstore {key} a b absent");
+        assert_eq!(step(&mut server, &mut state, &line), None);
+        server.run(conflict);
+        let before = stored(&mut server, &key);
+        assert!(
+            is_try_again(step(&mut server, &mut state, &line)),
+            "{conflict}"
+        );
+        assert!(stored(&mut server, &key).eq(&before), "{conflict}");
+        server.assert_no_orphans();
+    }
+}
+
+#[test]
+fn result_over_the_budget_replaces_its_own_input_in_steps() {
+    let (mut server, mut state) = (Server::new(), Bytes::new());
+    let members = (0..15_000).map(|index| format!("m{index}").into());
+    server.call(split("sadd a").into_iter().chain(members).collect());
+    server.environment.work_max = 6 << 20;
+    let line = "zunionstore a 1 a";
+    assert!(server.call(split(line)).is_over_budget);
+    assert_eq!(
+        (0..4).find_map(|_| step(&mut server, &mut state, line)),
+        Some(Reply::Integer(15_000))
+    );
+    assert_eq!(server.run("zrank a m9998"), ":14998");
+    assert!(
+        server
+            .run("kelp.stage '' sunionstore b a")
+            .starts_with("-WRONGTYPE")
+    );
+    server.assert_no_orphans();
+}

@@ -69,7 +69,7 @@ pub(super) fn add(context: &mut Context<'_>, set: &mut Collection, name: &Bytes)
 }
 
 /// Adds a member that the set does not have.
-pub(super) fn add_absent(
+pub(crate) fn add_absent(
     context: &mut Context<'_>,
     set: &mut Collection,
     name: &Bytes,

@@ -1,13 +1,16 @@
 //! Union, intersection and difference. An input may be a plain set, whose members have the score 1.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::position::{ALL, ordered};
+use super::part::{HashWindow, Part, cost_of};
+use super::position::{ALL, ordered, score_of};
 use super::{Item, SortedSet, charge_sort, items_reply, store};
 use crate::arguments::{at_least, integer, keyword, next, shown};
 use crate::collection::Collection;
+use crate::collection::members::{HASH_END, hash_of};
 use crate::context::ROW_WORK;
 use crate::number::parse_float;
 use crate::{Context, Direction, Error, Kind, Reply, Result};
@@ -55,47 +58,59 @@ pub(super) fn zintercard(context: &mut Context<'_>, arguments: &[Bytes]) -> Resu
     combine(context, arguments, Operation::Intersection, Output::Count)
 }
 
+/// The part of a stored union, intersection or difference that starts at the hash `from`.
+/// `kind` is the type of the result, and decides the syntax of the command.
+pub(crate) fn combined_part(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    kind: Kind,
+    from: u64,
+) -> Result<Part> {
+    let operation = match &keyword(&arguments[0])[1..] {
+        b"unionstore" => Operation::Union,
+        b"interstore" => Operation::Intersection,
+        _ => Operation::Difference,
+    };
+    let mut query = match kind {
+        Kind::Set => Query::open(context, &arguments[2..])?.ordered_for(operation),
+        _ => Query::parse(context, arguments, operation, Output::Store(""))?,
+    };
+    let sets = query.inputs.iter().map(|(input, _)| input.collection());
+    if kind == Kind::Set && sets.clone().flatten().any(|set| set.kind != kind) {
+        return Err(Error::wrong_type());
+    }
+    // A union scans all inputs. The others scan the first and look its members up in the rest.
+    let (scanned_count, reads_per_member) = match operation {
+        Operation::Union => (sets.len(), 1),
+        _ => (1, sets.len() as u64),
+    };
+    let key_bytes = arguments.iter().map(Bytes::len).fold(0, usize::max);
+    let mut window = HashWindow::starting_at(from);
+    for set in sets.take(scanned_count).flatten() {
+        for row in set.members_within(context, window.hashes.clone()) {
+            let name = row?.0;
+            if !window.add(&name, reads_per_member * cost_of(&name, key_bytes)) && !set.is_inline()
+            {
+                break;
+            }
+        }
+    }
+    let next = Some(window.hashes.end).filter(|end| *end < HASH_END);
+    query.hashes = Some(window.hashes);
+    Ok(Part {
+        items: query.run(context, operation)?,
+        next,
+    })
+}
+
 fn combine(
     context: &mut Context<'_>,
     arguments: &[Bytes],
     operation: Operation,
     output: Output,
 ) -> Result<Reply> {
-    let count_at = if matches!(output, Output::Store(_)) {
-        2
-    } else {
-        1
-    };
-    let Ok(key_count @ 1..) = usize::try_from(integer(&arguments[count_at])?) else {
-        let name = shown(&arguments[0]).to_ascii_lowercase();
-        return Err(Error::new(format!(
-            "ERR at least 1 input key is needed for '{name}' command"
-        )));
-    };
-    let (keys, options) = arguments[count_at + 1..]
-        .split_at_checked(key_count)
-        .ok_or_else(Error::syntax)?;
-    let inputs = keys
-        .iter()
-        .map(|key| Ok((Input::open(context, key)?, 1.0)))
-        .collect::<Result<_>>()?;
-    let mut query = Query {
-        inputs,
-        aggregate: Aggregate::Sum,
-        limit: 0,
-        with_scores: false,
-    };
-    query.read_options(options, operation, output)?;
-    if operation != Operation::Difference {
-        // This is also the order in which Redis adds scores, which decides their rounding.
-        query.inputs.sort_by_key(|(input, _)| input.count());
-    }
-    let mut items = match operation {
-        Operation::Union => query.union(context)?,
-        Operation::Intersection | Operation::Difference => {
-            query.filter_first(context, operation)?
-        }
-    };
+    let query = Query::parse(context, arguments, operation, output)?;
+    let mut items = query.run(context, operation)?;
     match output {
         Output::Count => Ok(Reply::count(items.len())),
         Output::Store(event) => store(context, &arguments[1], items, event),
@@ -116,9 +131,64 @@ struct Query {
     /// The most members to find, or 0 for all.
     limit: u64,
     with_scores: bool,
+    /// Restricts the result to the members with these hashes.
+    hashes: Option<Range<u64>>,
 }
 
 impl Query {
+    fn parse(
+        context: &mut Context<'_>,
+        arguments: &[Bytes],
+        operation: Operation,
+        output: Output,
+    ) -> Result<Self> {
+        let count_at = if matches!(output, Output::Store(_)) {
+            2
+        } else {
+            1
+        };
+        let Ok(key_count @ 1..) = usize::try_from(integer(&arguments[count_at])?) else {
+            let name = shown(&arguments[0]).to_ascii_lowercase();
+            return Err(Error::new(format!(
+                "ERR at least 1 input key is needed for '{name}' command"
+            )));
+        };
+        let (keys, options) = arguments[count_at + 1..]
+            .split_at_checked(key_count)
+            .ok_or_else(Error::syntax)?;
+        let mut query = Self::open(context, keys)?;
+        query.read_options(options, operation, output)?;
+        Ok(query.ordered_for(operation))
+    }
+
+    fn open(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Self> {
+        let inputs = keys.iter().map(|key| Ok((Input::open(context, key)?, 1.0)));
+        Ok(Self {
+            inputs: inputs.collect::<Result<_>>()?,
+            aggregate: Aggregate::Sum,
+            limit: 0,
+            with_scores: false,
+            hashes: None,
+        })
+    }
+
+    fn ordered_for(mut self, operation: Operation) -> Self {
+        if operation != Operation::Difference {
+            // This is also the order in which Redis adds scores, which decides their rounding.
+            self.inputs.sort_by_key(|(input, _)| input.count());
+        }
+        self
+    }
+
+    fn run(&self, context: &Context<'_>, operation: Operation) -> Result<Vec<Item>> {
+        match operation {
+            Operation::Union => self.union(context),
+            Operation::Intersection | Operation::Difference => {
+                self.filter_first(context, operation)
+            }
+        }
+    }
+
     fn read_options(
         &mut self,
         options: &[Bytes],
@@ -156,7 +226,13 @@ impl Query {
     fn union(&self, context: &Context<'_>) -> Result<Vec<Item>> {
         let mut totals = BTreeMap::new();
         for (input, weight) in &self.inputs {
-            for item in input.items(context) {
+            // An input that is far over the budget fails before it is read.
+            if self.hashes.is_none()
+                && input.count() > context.environment.work_max / (3 * ROW_WORK)
+            {
+                return Err(Error::OverBudget);
+            }
+            for item in input.items(context, self.hashes.clone()) {
                 let (name, score) = item?;
                 context.charge(2 * ROW_WORK)?;
                 let score = zero_if_nan(score * weight);
@@ -175,7 +251,7 @@ impl Query {
         const LOOKUP_WORK: u64 = 8;
         let (first, weight) = &self.inputs[0];
         let mut items = Vec::new();
-        'members: for item in first.items(context) {
+        'members: for item in first.items(context, self.hashes.clone()) {
             let (name, score) = item?;
             let mut total = zero_if_nan(score * weight);
             for (other, weight) in &self.inputs[1..] {
@@ -236,10 +312,29 @@ impl Input {
         }
     }
 
+    fn collection(&self) -> Option<&Collection> {
+        match self {
+            Self::Absent => None,
+            Self::Plain(set) => Some(set),
+            Self::Sorted(set) => Some(&set.collection),
+        }
+    }
+
     fn items<'a>(
         &'a self,
         context: &'a Context<'_>,
+        hashes: Option<Range<u64>>,
     ) -> Box<dyn Iterator<Item = Result<Item>> + 'a> {
+        if let Some((set, hashes)) = self.collection().zip(hashes) {
+            let rows = set.members_within(context, hashes.clone());
+            let rows = rows.filter(
+                move |row| !matches!(row, Ok((name, _)) if !hashes.contains(&hash_of(name))),
+            );
+            return Box::new(rows.map(|row| match (row?, set.kind) {
+                ((name, _), Kind::Set) => Ok((name, 1.0)),
+                ((name, score), _) => Ok((name, score_of(&score)?)),
+            }));
+        }
         match self {
             Self::Absent => Box::new(std::iter::empty()),
             Self::Plain(set) => Box::new(set.members(context).map(|row| Ok((row?.0, 1.0)))),

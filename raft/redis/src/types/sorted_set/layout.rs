@@ -23,7 +23,7 @@ const LISTPACK_NAME_BYTES_MAX: usize = 64;
 
 /// The value of a key. It is empty if the key is absent. A change saves and consumes it.
 pub(crate) struct SortedSet {
-    collection: Collection,
+    pub(super) collection: Collection,
     /// `None` while it is inline.
     index: Option<Index>,
 }
@@ -184,6 +184,9 @@ impl SortedSet {
             index.encode_into(&mut self.collection);
         } else {
             let start = self.inline_rank(&positions[0]);
+            if start + items.len() > self.collection.inline.len() {
+                return Err(Error::Corrupt("order of a sorted set"));
+            }
             self.collection.inline.drain(start..start + items.len());
             self.collection.count -= items.len() as u64;
         }
@@ -255,6 +258,28 @@ pub(crate) fn fill(
         return Err(Error::Abort("ERR Bad data format".into()));
     }
     extend_inline(context, collection, items.into_iter())
+}
+
+/// Adds distinct members that the set does not have. The caller saves it.
+pub(crate) fn extend(
+    context: &mut Context<'_>,
+    set: &mut Collection,
+    items: Vec<Item>,
+) -> Result<()> {
+    charge_sort(context, items.len())?;
+    if set.is_inline() {
+        return extend_inline(context, set, items.into_iter());
+    }
+    let mut index = Index::decode(set)?;
+    let mut added = Vec::with_capacity(items.len());
+    for (name, score) in &items {
+        added.push(put_rows(context, set, name, before_score(*score))?);
+    }
+    added.sort_unstable();
+    index.insert(context, set, &added)?;
+    index.encode_into(set);
+    set.flags |= flags_for(set.count, items.iter().map(|(name, _)| name));
+    Ok(())
 }
 
 /// Adds new members to an inline set, which goes apart if they do not fit.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::bounds::{Bounds, By, skip};
 use super::index::WALK_COUNT_MAX;
+use super::part::{PART_COST_MAX, Part, cost_of};
 use super::{Item, SortedSet, items_reply, store};
 use crate::Direction::{self, Forward, Reverse};
 use crate::arguments::{integer, keyword, next};
@@ -36,6 +37,38 @@ pub(super) fn zrevrangebylex(context: &mut Context<'_>, arguments: &[Bytes]) -> 
 pub(super) fn zrangestore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let items = Query::parse(&arguments[3..], None, true)?.run(context, &arguments[2])?;
     store(context, &arguments[1], items, "zrangestore")
+}
+
+/// The part of a ZRANGESTORE that follows its first `from` members.
+pub(crate) fn range_part(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    from: u64,
+) -> Result<Part> {
+    let query = Query::parse(&arguments[3..], None, true)?;
+    let set = SortedSet::open(context, &arguments[2])?;
+    let (span, count) = query.bounds.locate(context, &set, query.direction)?;
+    let span = skip(
+        context,
+        &set,
+        span,
+        query.direction,
+        query.offset.saturating_add(from),
+    )?;
+    let (mut items, mut cost) = (Vec::new(), 0);
+    for (at, item) in (from..count.min(query.limit)).zip(set.items(context, span, query.direction))
+    {
+        let item = item?;
+        if cost >= PART_COST_MAX {
+            return Ok(Part {
+                items,
+                next: Some(at),
+            });
+        }
+        cost += cost_of(&item.0, arguments[1].len().max(arguments[2].len()));
+        items.push(item);
+    }
+    Ok(Part { items, next: None })
 }
 
 pub(super) fn zcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -1,0 +1,121 @@
+//! Unions, intersections, differences and ranges that are stored in steps.
+//!
+//! Each step adds one part of the result to a collection whose record is kept in the marker.
+//! The inputs must not change, so the command takes effect as if it ran in its last step.
+
+use bytes::{Buf, Bytes};
+
+use super::{Marker, discard, id_of};
+use crate::collection::Collection;
+use crate::layout::{element_prefix, join};
+use crate::table::{self, Spec};
+use crate::types::{set, sorted_set};
+use crate::{Class, Context, Error, Kind, Reply, Result};
+
+/// One of these commands, with a valid arity.
+pub(super) struct StagedStore<'a> {
+    spec: &'static Spec,
+    arguments: &'a [Bytes],
+    kind: Kind,
+    class: Class,
+}
+
+impl<'a> StagedStore<'a> {
+    /// `None` for any other command.
+    pub(super) fn parse(arguments: &'a [Bytes]) -> Option<Self> {
+        let spec = table::resolve(arguments).ok()?;
+        let (kind, class) = match spec.name {
+            "sunionstore" | "sinterstore" | "sdiffstore" => (Kind::Set, Class::Set),
+            "zunionstore" | "zinterstore" | "zdiffstore" | "zrangestore" => {
+                (Kind::SortedSet, Class::SortedSet)
+            }
+            _ => return None,
+        };
+        Some(Self {
+            spec,
+            arguments,
+            kind,
+            class,
+        })
+    }
+
+    pub(super) fn step(&self, context: &mut Context<'_>, state: &[u8]) -> Result<Reply> {
+        let (key, id) = (&self.arguments[1], id_of(context, state)?);
+        context.check_key_length(key)?;
+        let prefix = element_prefix(context.database, key, id);
+        let (source_revision, source_count) = self.input_version(context)?;
+        let (mut from, mut result) = (0, Collection::new(key, self.kind, None));
+        if !state.is_empty() {
+            let mut marker = Marker::decode(context.get(&prefix)?.ok_or(Error::of(
+                "TRYAGAIN storing a large result was interrupted; nothing was changed",
+            ))?)?;
+            if marker.source_revision != source_revision
+                || marker.next.try_get_u64()? != source_count
+            {
+                discard(context, prefix)?;
+                return Err(Error::of(
+                    "TRYAGAIN an input was modified while a large result was stored; nothing was changed",
+                ));
+            }
+            from = marker.next.try_get_u64()?;
+            result = Collection::unsaved(context, key, self.kind, marker.next)?;
+        }
+        if let Some(next) = self.add_part(context, &mut result, id, from)? {
+            let marker = Marker {
+                touched_at: context.environment.clock,
+                source_revision,
+                next: join(&[
+                    &source_count.to_be_bytes(),
+                    &next.to_be_bytes(),
+                    &result.encode(),
+                ]),
+            };
+            return marker.save(context, prefix, id);
+        }
+        context.delete(prefix)?;
+        result.displace(context)?;
+        result.save(
+            context,
+            (result.count > 0).then_some((self.class, self.spec.name)),
+        )?;
+        Ok(Reply::count(result.count))
+    }
+
+    /// The highest revision of the inputs and how many exist. A write raises the first, and a removal
+    /// lowers the second.
+    fn input_version(&self, context: &mut Context<'_>) -> Result<(u64, u64)> {
+        let (mut revision, mut count) = (0, 0);
+        for key in self.spec.keys_of(self.arguments).into_iter().skip(1) {
+            if let Some(value) = context.lookup(key)? {
+                revision = value.revision.max(revision);
+                count += 1;
+            }
+        }
+        Ok((revision, count))
+    }
+
+    /// Adds the part that starts at `from`, and returns where the next one starts.
+    fn add_part(
+        &self,
+        context: &mut Context<'_>,
+        result: &mut Collection,
+        id: u64,
+        from: u64,
+    ) -> Result<Option<u64>> {
+        let part = match self.spec.name {
+            "zrangestore" => sorted_set::range_part(context, self.arguments, from)?,
+            _ => sorted_set::combined_part(context, self.arguments, self.kind, from)?,
+        };
+        // A collection that goes apart takes the revision as its id.
+        let revision = std::mem::replace(&mut context.environment.revision, id);
+        let added = match self.kind {
+            Kind::Set => part
+                .items
+                .iter()
+                .try_for_each(|(name, _)| set::add_absent(context, result, name)),
+            _ => sorted_set::extend(context, result, part.items),
+        };
+        context.environment.revision = revision;
+        added.map(|()| part.next)
+    }
+}
