@@ -201,6 +201,11 @@ impl<'a> Context<'a> {
                 .map(|argument| ROW_WORK + argument.len() as u64)
                 .sum(),
         )?;
+        if self.is_nested && self.environment.is_replicated && spec.describes_table() {
+            return Err(Error::of(
+                "ERR COMMAND and HELP are not allowed in a transaction that may write",
+            ));
+        }
         match spec.handler {
             Handler::Data(handler) => handler(self, arguments),
             // COMMAND is the only container that works without a subcommand.

@@ -13,6 +13,7 @@ mod register;
 mod sources;
 #[cfg(test)]
 mod tests;
+mod visible;
 
 use bytes::Bytes;
 

@@ -145,6 +145,12 @@ impl Spec {
         self.flags.contains(&flag)
     }
 
+    /// Whether its reply shows the table itself, which may differ between the versions of replicas.
+    pub fn describes_table(&self) -> bool {
+        self.has(Flag::Loading)
+            && (self.name.starts_with("command") || self.name.ends_with("|help"))
+    }
+
     /// Checks the arity. `count` includes the name.
     pub fn takes(&self, count: usize) -> bool {
         let (count, least) = (count as u64, self.arity.unsigned_abs());

@@ -9,9 +9,10 @@ use kelp_wire::RespVersion;
 use super::cache::Digest;
 use super::convert::{error_table, record, to_argument, to_value};
 use super::register::{self, Registry};
+use super::visible::{find, is_refused};
 use crate::arguments::is;
 use crate::context::caught;
-use crate::table::{self, Flag, Handler, Spec};
+use crate::table::Flag;
 use crate::{Context, Error, Reply, Result};
 
 /// The steps of `redis.call`, besides the work that the command charges.
@@ -152,17 +153,19 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
     }
 
     fn execute(&self, arguments: &[Bytes]) -> Result<Reply> {
-        let spec =
-            find(arguments).ok_or(Error::of("ERR Unknown Redis command called from script"))?;
+        let refusal = || Error::of("ERR This Redis command is not allowed from script");
+        let spec = match find(arguments) {
+            Some(spec) => spec,
+            None if is_refused(&arguments[0]) => return Err(refusal()),
+            None => return Err(Error::of("ERR Unknown Redis command called from script")),
+        };
         if !spec.takes(arguments.len()) {
             return Err(Error::of(
                 "ERR Wrong number of args calling Redis command from script",
             ));
         }
         if spec.has(Flag::NoScript) {
-            return Err(Error::of(
-                "ERR This Redis command is not allowed from script",
-            ));
+            return Err(refusal());
         }
         match self.access.get() {
             Access::ReadOnly
@@ -188,21 +191,6 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             _ => self.context.borrow_mut().call(spec, arguments),
         }
     }
-}
-
-/// Finds a command without checking its arity.
-fn find(arguments: &[Bytes]) -> Option<&'static Spec> {
-    /// Longer than the name of any subcommand.
-    const NAME_BYTES_MAX: usize = 64;
-    let spec = table::find(&arguments[0]).filter(|spec| !spec.name.contains('|'))?;
-    let spec = match (spec.handler, arguments.get(1)) {
-        (Handler::Container, Some(child)) if child.len() > NAME_BYTES_MAX => return None,
-        (Handler::Container, Some(child)) => {
-            table::find(&[spec.name.as_bytes(), b"|", child].concat())?
-        }
-        _ => spec,
-    };
-    (!spec.has(Flag::Internal)).then_some(spec)
 }
 
 fn has_block_option(mut options: &[Bytes]) -> bool {
@@ -320,7 +308,7 @@ fn set_replication(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
 /// A client that may run scripts may run every command.
 fn check_command(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     match command(vm)? {
-        Ok(arguments) if find(&arguments).is_some() => vm.push(true),
+        Ok(arguments) if find(&arguments).is_some() || is_refused(&arguments[0]) => vm.push(true),
         Ok(_) => raise(vm, "Invalid command passed to redis.acl_check_cmd()"),
         Err(problem) => raise(vm, problem),
     }

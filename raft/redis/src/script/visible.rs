@@ -1,0 +1,39 @@
+//! The commands that a script can see.
+//!
+//! A script's result must be equal on replicas of different versions. It therefore depends on no row
+//! of the table except those of data commands, and a version may add node commands freely.
+
+use bytes::Bytes;
+
+use crate::arguments::is;
+use crate::table::{self, Flag, Handler, Spec};
+
+/// Commands of Redis 7.2 that are not data commands here, or have subcommands that are not. For a
+/// script they are "not allowed" instead of "unknown". The list is part of the log format.
+const REFUSED: &str = "acl asking auth bgrewriteaof bgsave client cluster command config debug discard \
+    exec failover function hello info lastsave latency lolwut memory module monitor multi object \
+    psubscribe psync pubsub punsubscribe quit readonly readwrite replconf replicaof reset role save \
+    script shutdown slaveof slowlog ssubscribe subscribe sunsubscribe sync unsubscribe unwatch \
+    waitaof watch xgroup xinfo";
+
+/// Finds a data command, or WAIT, without checking its arity.
+pub(super) fn find(arguments: &[Bytes]) -> Option<&'static Spec> {
+    /// Longer than the name of any subcommand.
+    const NAME_BYTES_MAX: usize = 64;
+    let mut spec = table::find(&arguments[0]).filter(|spec| !spec.name.contains('|'))?;
+    if matches!(spec.handler, Handler::Container) {
+        let child = arguments
+            .get(1)
+            .filter(|child| child.len() <= NAME_BYTES_MAX)?;
+        spec = table::find(&[spec.name.as_bytes(), b"|", child].concat())?;
+    }
+    let is_data = matches!(spec.handler, Handler::Data(_))
+        && !spec.has(Flag::Internal)
+        && !spec.describes_table();
+    (is_data || spec.name == "wait").then_some(spec)
+}
+
+/// Whether a command that `find` does not find counts as known.
+pub(super) fn is_refused(name: &[u8]) -> bool {
+    REFUSED.split(' ').any(|refused| is(name, refused))
+}
