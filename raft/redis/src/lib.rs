@@ -42,6 +42,8 @@ mod store;
 pub mod table;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;
 mod types;
 
 pub use context::{Blocked, Context, Environment, Outcome, REPLY_BYTES_MAX, WORK_MAX};

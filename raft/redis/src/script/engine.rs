@@ -157,8 +157,11 @@ fn run<T>(
     options: RunOptions,
     body: impl FnOnce(&mut Vm<'_>, &ScriptHost<'_, '_>, &Globals) -> lua::Result<T>,
 ) -> Result<T> {
+    // Steps are charged afterwards, so a small budget must limit them here.
+    let budget_steps = context.environment.work_max / STEP_WORK;
     let options = RunOptions {
         seed: context.random(),
+        steps_max: options.steps_max.min(budget_steps),
         ..options
     };
     let outer = (context.database, context.version, context.is_nested);
@@ -184,6 +187,9 @@ fn run<T>(
         Err(_) => return Err(abort(&"the Lua interpreter failed")),
     };
     let charged = context.charge(steps.min(options.steps_max) * STEP_WORK);
+    if options.steps_max == budget_steps && matches!(result, Err(lua::Error::Limit(Limit::Steps))) {
+        return Err(Error::OverBudget);
+    }
     match result.map_err(|error| failure.unwrap_or_else(|| abort(&error))) {
         result @ (Ok(_) | Err(Error::Reply(_))) => charged.and(result),
         fatal => fatal,

@@ -46,6 +46,9 @@ impl List {
             }
             distance = beyond;
         }
+        if distance >= reachable.end - reachable.start {
+            return Err(Error::Corrupt("list holes"));
+        }
         Ok(from.at(positions, distance))
     }
 

@@ -80,6 +80,9 @@ impl List {
         let after = self.first_hole(context, &(next..next + reach), End::Head)?;
         let count_before = next - before.map_or(start, |hole| hole + 1);
         let count_after = after.unwrap_or(end) - next;
+        if count_before.min(count_after) > index.min(self.count() - index) {
+            return Err(Error::Corrupt("list holes"));
+        }
         let (side, hole, moved, first, freed) = if count_before < count_after {
             (
                 End::Head,

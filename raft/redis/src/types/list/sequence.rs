@@ -41,7 +41,12 @@ impl List {
             let mut header = &collection.header[..];
             positions = header.try_get_u64()?..header.try_get_u64()?;
             element_bytes_max = header.try_get_u64()?;
-            if positions.end.checked_sub(positions.start) < Some(collection.count) {
+            let is_reachable =
+                |position: u64| position.abs_diff(FIRST_POSITION) < FIRST_POSITION / 2;
+            if positions.end.checked_sub(positions.start) < Some(collection.count)
+                || !is_reachable(positions.start)
+                || !is_reachable(positions.end)
+            {
                 return Err(Error::Corrupt("list header"));
             }
         }

@@ -69,6 +69,9 @@ impl Index {
     }
 
     pub(super) fn decode(set: &Collection) -> Result<Self> {
+        if set.count == 0 {
+            return Err(BAD_COUNT);
+        }
         let header = &mut set.header.clone();
         Ok(Self {
             count: set.count,
@@ -204,7 +207,10 @@ impl Index {
             }
             self.adjust(context, set, level, &changes)?;
         }
-        self.count -= positions.len() as u64;
+        self.count = self
+            .count
+            .checked_sub(positions.len() as u64)
+            .ok_or(BAD_COUNT)?;
         if self.count == 0 {
             return Ok(());
         }

@@ -68,7 +68,10 @@ fn rank(context: &mut Context<'_>, arguments: &[Bytes], direction: Direction) ->
     let below = set.rank(context, &position::of(&arguments[2], score))?;
     let rank = Reply::count(match direction {
         Direction::Forward => below,
-        Direction::Reverse => set.count() - 1 - below,
+        Direction::Reverse => set
+            .count()
+            .checked_sub(below + 1)
+            .ok_or(Error::Corrupt("rank"))?,
     });
     Ok(if with_score {
         Reply::Array(vec![rank, Reply::Double(score)])

@@ -1,0 +1,272 @@
+//! Every data command with mutated arguments, on keys of every type in both layouts.
+//!
+//! `KELP_REDIS_ROUNDS=N` runs N times as many cases.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use kelp_wire::{KEY_BYTES_MAX, RespVersion};
+
+use crate::context::ROW_WORK;
+use crate::table::{self, Flag, Handler};
+use crate::testing::{Random, Server, split};
+use crate::{Context, Event, Overlay, Reply, Request};
+
+/// Small, so that commands that use all of it are quick.
+const WORK_MAX: u64 = 1 << 20;
+
+const KEYS: &str = "s n t p h l k e i z y g x d ''";
+const NUMBERS: &str = "0 1 -1 2 -2 5 64 -0 0.5 100000 2147483647 -2147483648 4294967295 4294967296 \
+    9223372036854775 4611686018427387903 -4611686018427387903 9223372036854775806 9223372036854775807 \
+    -9223372036854775807 -9223372036854775808 18446744073709551615 nan inf -inf 1e308 -1e308 5e-324 1e4932 \
+    180 -85.05112878 18446744073709551615-18446744073709551615";
+const ODD_WORDS: &str = r#"( [ (nan (0-0 0-0 (18446744073709551615-18446744073709551615 18446744073709551615-*
+    #9223372036854775807 u63 u64 i0 i1 "\x00" "\xff\r\n" "\\" [^ [a- *-> HYLL"#;
+
+/// The examples, and the words that replace their arguments.
+struct Generator {
+    random: Random,
+    examples: Vec<Vec<Bytes>>,
+    /// Keys, numbers and others.
+    words: [Vec<Bytes>; 3],
+}
+
+impl Generator {
+    fn new(seed: u64) -> Self {
+        let mut examples: Vec<_> = include_str!("../../testdata/examples.txt")
+            .lines()
+            .map(split)
+            .collect();
+        for spec in table::all()
+            .iter()
+            .filter(|spec| matches!(spec.handler, Handler::Data(_)))
+        {
+            let name = split(&spec.name.replace('|', " "));
+            if !examples.iter().any(|example| example.starts_with(&name)) {
+                assert!(
+                    spec.describes_table(),
+                    "add {} to testdata/examples.txt",
+                    spec.name
+                );
+                examples.push(name);
+            }
+        }
+        let mut words = [KEYS, NUMBERS, ODD_WORDS].map(|words| split(&words.replace('\n', " ")));
+        let long = [
+            "a".repeat(5_000),
+            "\0".repeat(KEY_BYTES_MAX),
+            "9".repeat(KEY_BYTES_MAX + 1),
+            "a*".repeat(200) + "b",
+        ];
+        words[2].extend(long.map(Bytes::from));
+        Self {
+            random: Random::new(seed),
+            examples,
+            words,
+        }
+    }
+
+    /// An example near the one at `index`, so mostly for the same type.
+    fn near(&mut self, index: usize) -> Vec<Bytes> {
+        let index = (index + self.random.below(21)).saturating_sub(10);
+        self.examples[index % self.examples.len()].clone()
+    }
+
+    fn mutated(&mut self, mut command: Vec<Bytes>, index: usize) -> Vec<Bytes> {
+        for _ in 0..self.random.pick(&[0, 1, 1, 1, 2, 2, 4]) {
+            let at = 1 + self.random.below(command.len().max(2) - 1);
+            let end = command.len().min(at + 1);
+            let class = match command.get(at) {
+                Some(word) if self.words[0].contains(word) => 0,
+                Some(word) if word.last().is_some_and(u8::is_ascii_digit) => 1,
+                _ => 2,
+            };
+            let (replaced, words) = match self.random.below(12) {
+                0 => (at..end, Vec::new()),
+                1 => (at..command.len(), Vec::new()),
+                2 => (at..end, vec![self.random.pick(&command)]),
+                3 => {
+                    let mut other = self.near(index);
+                    let options = other.split_off(self.random.below(other.len()));
+                    (
+                        end..end,
+                        options.into_iter().take(1 + self.random.below(3)).collect(),
+                    )
+                }
+                choice @ 4..7 => (at..end, vec![self.random.pick(&self.words[choice - 4])]),
+                _ => (at..end, vec![self.random.pick(&self.words[class])]),
+            };
+            command.splice(replaced, words);
+        }
+        command
+    }
+}
+
+fn fixture(inline_count_max: usize) -> Server {
+    let mut server = Server::new();
+    server.environment.inline_count_max = inline_count_max;
+    server.environment.work_max = WORK_MAX;
+    for line in include_str!("../../testdata/fixture.txt").lines() {
+        for number in 0..if line.contains('#') { 3 } else { 1 } {
+            server.run(&line.replace('#', &number.to_string()));
+        }
+    }
+    server
+}
+
+/// Runs `case` on the fixture, `count` times for each example and layout. Reports the commands of
+/// the shortest failure of each command.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a developer asks for a longer run"
+)]
+fn for_each_example(
+    count: u64,
+    case: impl Fn(&mut Server, &mut Generator, usize, &mut Vec<Vec<Bytes>>),
+) {
+    let rounds: u64 = std::env::var("KELP_REDIS_ROUNDS").map_or(1, |text| text.parse().unwrap());
+    let (mut generator, mut failures) = (Generator::new(rounds), BTreeMap::new());
+    for fixture in [2, 128].map(fixture) {
+        for index in
+            (0..generator.examples.len()).flat_map(|index| (0..rounds * count).map(move |_| index))
+        {
+            let version = generator.random.pick(&[RespVersion::V2, RespVersion::V3]);
+            let mut server = Server {
+                store: fixture.store.clone(),
+                version,
+                ..fixture
+            };
+            let mut history = Vec::new();
+            if catch_unwind(AssertUnwindSafe(|| {
+                case(&mut server, &mut generator, index, &mut history);
+            }))
+            .is_err()
+            {
+                let lines = history.iter().map(|command| {
+                    let words = command
+                        .iter()
+                        .map(|word| format!("{:.44}", word.escape_ascii().to_string()));
+                    words.collect::<Vec<_>>().join(" ")
+                });
+                let text = lines.collect::<Vec<_>>().join("; ");
+                let known = failures
+                    .entry(history.pop().unwrap().remove(0))
+                    .or_insert_with(|| text.clone());
+                if text.len() < known.len() {
+                    *known = text;
+                }
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+/// `Server` itself fails on `Error::Corrupt`.
+fn check(server: &mut Server, command: &[Bytes]) {
+    let Ok(spec) = table::resolve_any(command) else {
+        return;
+    };
+    assert!(spec.keys_of(command).len() < command.len());
+    let may_write = spec.has(Flag::Write) || spec.has(Flag::MayWrite);
+    server.environment.is_replicated = may_write;
+    let outcome = server.call(command.to_vec());
+    let (reads, writes) = server.cost;
+    assert!(may_write || !outcome.needs_log, "a read needs the log");
+    assert!(
+        !(spec.has(Flag::ReadOnly) && outcome.has_changed_data),
+        "a read changed data"
+    );
+    assert!(!outcome.is_over_budget || writes == 0, "no rollback");
+    // As in Redis, a script that fails keeps its source and its earlier writes.
+    if matches!(outcome.reply, Reply::Error(_)) && !spec.name.starts_with("eval") {
+        assert!(!outcome.needs_log, "a write before {:?}", outcome.reply);
+    }
+    assert!(
+        (reads + writes) as u64 * ROW_WORK <= outcome.work,
+        "rows were not charged"
+    );
+    assert!(
+        spec.describes_table() || outcome.reply.bytes() as u64 <= 4 * outcome.work,
+        "the reply was not charged"
+    );
+    let mut encoded = outcome.reply.encode(server.version).freeze();
+    assert!(
+        Reply::decode(&mut encoded).is_some() && encoded.is_empty(),
+        "a malformed reply"
+    );
+    for event in outcome.events {
+        if let Event::Changed {
+            database: 0, key, ..
+        } = event
+        {
+            server.call(vec!["dump".into(), key]);
+        }
+    }
+}
+
+#[test]
+fn bad_arguments_are_refused_without_effect_and_within_the_budget() {
+    for_each_example(4, |server, generator, index, history| {
+        for step in 0..8 {
+            let example = if step % 2 == 0 {
+                generator.examples[index].clone()
+            } else {
+                generator.near(index)
+            };
+            history.push(generator.mutated(example, index));
+            check(server, &history[step]);
+            server.pass_millis(generator.random.pick(&[0, 0, 1, 2_000]));
+        }
+        server.assert_no_orphans();
+    });
+}
+
+#[test]
+fn command_that_runs_out_of_budget_at_any_point_changes_nothing() {
+    for_each_example(2, |server, generator, index, history| {
+        history.push(generator.examples[index].clone());
+        let request = Request::command(history[0].clone(), server.version);
+        server.environment.revision += 1;
+        let run = |environment| {
+            let mut overlay = Overlay::default();
+            let outcome =
+                Context::new(&server.store, &mut overlay, environment, 0).execute(&request);
+            (outcome.unwrap(), overlay.is_empty())
+        };
+        let mut environment = server.environment;
+        let work = usize::try_from(run(environment).0.work).unwrap();
+        environment.work_max = generator.random.below(work) as u64;
+        let (outcome, is_unchanged) = run(environment);
+        assert!(
+            matches!(outcome.reply, Reply::Error(_)),
+            "the budget was ignored"
+        );
+        assert!(is_unchanged && outcome.events.is_empty());
+    });
+}
+
+#[test]
+fn damaged_rows_cause_no_panic() {
+    for_each_example(8, |server, generator, index, history| {
+        history.push(generator.examples[index].clone());
+        let random = &mut generator.random;
+        server.store.rows.retain(|_, value| {
+            if !value.is_empty() && random.below(2) == 0 {
+                let mut bytes = value.to_vec();
+                bytes[random.below(value.len())] = random.pick(&[0, 1, 2, 9, 0x7F, 0x80, 0xFF]);
+                *value = bytes.into();
+            }
+            random.below(12) > 0
+        });
+        let request = Request::command(history[0].clone(), server.version);
+        let result = Context::new(
+            &server.store,
+            &mut Overlay::default(),
+            server.environment,
+            0,
+        )
+        .execute(&request);
+        assert!(matches!(result, Ok(_) | Err(crate::Error::Corrupt(_))));
+    });
+}
