@@ -13,6 +13,7 @@
 mod chunk;
 mod job;
 mod large_replies;
+mod read_ahead;
 pub(crate) mod write_volume;
 
 use std::collections::VecDeque;
@@ -34,6 +35,7 @@ use crate::state::StateError;
 
 pub(crate) use chunk::Chunk;
 use job::ApplierJob;
+pub(crate) use read_ahead::ReadAhead;
 
 /// Apply progress, published to waiters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -185,6 +187,7 @@ pub(crate) struct Applier {
     mailbox: Arc<Mailbox>,
     progress: watch::Receiver<Progress>,
     integrity: Integrity,
+    read_ahead: ReadAhead,
 }
 
 impl Applier {
@@ -207,6 +210,7 @@ impl Applier {
         let mailbox = Arc::new(Mailbox::default());
         let integrity = Integrity::spawn(executor);
         integrity.restarted(start.applied, start.chain);
+        let read_ahead = ReadAhead::spawn(executor, keyspace.clone(), Arc::clone(&unflushed));
         let job = ApplierJob {
             mailbox: Arc::clone(&mailbox),
             entries,
@@ -227,6 +231,7 @@ impl Applier {
             mailbox,
             progress,
             integrity,
+            read_ahead,
         })
     }
 
@@ -275,6 +280,10 @@ impl Applier {
         self.mailbox.lock().large_replies.take(revision)
     }
 
+    pub(crate) fn read_ahead(&self) -> ReadAhead {
+        self.read_ahead.clone()
+    }
+
     pub(crate) fn progress(&self) -> watch::Receiver<Progress> {
         self.progress.clone()
     }
@@ -290,6 +299,7 @@ impl Applier {
             job.stop();
         }
         self.integrity.stop();
+        self.read_ahead.stop();
         let waiting = {
             let mut inbox = self.mailbox.lock();
             inbox.closed = true;

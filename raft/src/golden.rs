@@ -5,17 +5,33 @@
 use std::path::PathBuf;
 
 /// Checks that `bytes` are exactly those of the golden file `name`.
+pub(crate) fn check(name: &str, bytes: &[u8]) {
+    assert_eq!(
+        read(name, bytes),
+        bytes,
+        "{name} differs from its golden file"
+    );
+}
+
+/// Like `check`, and shows only the first line that differs.
+pub(crate) fn check_text(name: &str, text: &str) {
+    let golden = String::from_utf8(read(name, text.as_bytes())).expect("the golden file is text");
+    for (number, (golden, line)) in (1..).zip(golden.lines().zip(text.lines())) {
+        assert_eq!(golden, line, "line {number} of {name} differs");
+    }
+    assert_eq!(golden.len(), text.len(), "{name} has another length");
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "golden files are read by tests, outside every seam"
 )]
-pub(crate) fn check(name: &str, bytes: &[u8]) {
+fn read(name: &str, bytes: &[u8]) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
         .join("testdata/v1")
         .join(name);
     if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
         std::fs::write(&path, bytes).expect("the golden file can be written");
     }
-    let golden = std::fs::read(&path).expect("the golden file exists");
-    assert_eq!(golden, bytes, "{name} differs from its golden file");
+    std::fs::read(&path).expect("the golden file exists")
 }

@@ -71,6 +71,8 @@ mod golden;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
+mod testing_redis;
+#[cfg(test)]
 mod testing_state;
 
 #[doc(hidden)]

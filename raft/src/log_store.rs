@@ -22,6 +22,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
+use crate::applier::ReadAhead;
 use crate::confirmation::SubmittedVote;
 use crate::payload;
 use crate::sole_voter::SoleVoter;
@@ -42,6 +43,7 @@ pub(crate) struct LogStore {
     submitted_vote: Arc<SubmittedVote>,
     sole_voter: Arc<SoleVoter>,
     sync: Arc<LogSync>,
+    read_ahead: Option<ReadAhead>,
 }
 
 impl LogStore {
@@ -57,7 +59,14 @@ impl LogStore {
             executor: Arc::clone(&seams.executor),
             submitted_vote: Arc::default(),
             sole_voter: Arc::default(),
+            read_ahead: None,
         }
+    }
+
+    /// Reports appended entries to `read_ahead`.
+    pub(crate) fn with_read_ahead(mut self, read_ahead: ReadAhead) -> Self {
+        self.read_ahead = Some(read_ahead);
+        self
     }
 
     pub(crate) fn sync(&self) -> Arc<LogSync> {
@@ -289,6 +298,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         if let Some(last) = entries.last() {
             self.sole_voter.note_append(last.index);
+        }
+        if let Some(read_ahead) = &self.read_ahead {
+            for entry in &entries {
+                read_ahead.appended(entry.index, &entry.payload);
+            }
         }
         let on_durable = Box::new(move |result: Result<(), StorageError>| {
             callback.io_completed(result.map_err(storage_error));

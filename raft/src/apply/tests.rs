@@ -8,6 +8,8 @@ mod entries;
 mod expiry;
 mod operations;
 mod quick;
+mod redis;
+mod redis_log;
 mod replica;
 mod sessions;
 mod transactions;

@@ -61,6 +61,7 @@ impl Raft {
         let counts = Arc::clone(&unflushed);
         let opened = recovery::open_state(&options, &parts, &log, &store, counts, changes.clone());
         let (applier, state, start) = opened.await?;
+        let store = store.with_read_ahead(applier.read_ahead());
         let progress = applier.progress();
         let keyspace = state.keyspace().clone();
         let executor = Arc::clone(&parts.seams.executor);

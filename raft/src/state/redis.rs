@@ -16,6 +16,9 @@ use crate::model::DecodeError;
 /// The work budget of a read on a connection's task: about a thousand lookups.
 const CACHED_WORK_MAX: u64 = 512 << 10;
 
+/// The work budget of a request that only warms the caches: a few thousand lookups.
+const READ_AHEAD_WORK_MAX: u64 = 2 << 20;
+
 /// A read view on which Redis requests run. Later ones see the writes of earlier ones, which are
 /// never stored.
 pub struct RedisView<'a> {
@@ -65,6 +68,18 @@ impl RedisView<'_> {
         self.environment.settings = settings;
         self.environment.is_replicated = true;
         self
+    }
+
+    /// Like `for_trials`, with a small budget and with `has_missed_cache`.
+    pub(crate) fn for_read_ahead(mut self) -> Self {
+        self.environment.work_max = READ_AHEAD_WORK_MAX;
+        self.store.has_missed.set(Some(false));
+        self.for_trials()
+    }
+
+    /// Whether a point read needed the disk.
+    pub(crate) fn has_missed_cache(&self) -> bool {
+        self.store.has_missed.get() == Some(true)
     }
 
     /// Runs a request.
@@ -137,6 +152,8 @@ pub(crate) struct EngineStore<'a> {
     view: &'a ReadView,
     /// Whether whatever may block is an error.
     is_cached_only: bool,
+    /// Whether a point read needed the disk; `None` if that is not tracked.
+    has_missed: Cell<Option<bool>>,
     failure: Cell<Option<StorageError>>,
 }
 
@@ -145,6 +162,7 @@ impl<'a> EngineStore<'a> {
         Self {
             view,
             is_cached_only: false,
+            has_missed: Cell::new(None),
             failure: Cell::new(None),
         }
     }
@@ -161,6 +179,11 @@ impl<'a> EngineStore<'a> {
         )
     }
 
+    /// Fails if any read has failed. A command that ignored the error would make this replica diverge.
+    pub(crate) fn check(&self) -> Result<(), StorageError> {
+        self.failure.take().map_or(Ok(()), Err)
+    }
+
     fn fail(&self, error: StorageError) -> Error {
         self.failure.set(Some(error));
         Error::Store
@@ -169,13 +192,14 @@ impl<'a> EngineStore<'a> {
 
 impl Store for EngineStore<'_> {
     fn get(&self, key: &[u8]) -> kelp_redis::Result<Option<Bytes>> {
-        if !self.is_cached_only {
-            return self.view.get(key).map_err(|error| self.fail(error));
+        if self.is_cached_only || self.has_missed.get() == Some(false) {
+            match self.view.get_cached(key) {
+                Cached::Hit(value) => return Ok(value),
+                Cached::NeedsDisk if self.is_cached_only => return Err(Error::Store),
+                Cached::NeedsDisk => self.has_missed.set(Some(true)),
+            }
         }
-        match self.view.get_cached(key) {
-            Cached::Hit(value) => Ok(value),
-            Cached::NeedsDisk => Err(Error::Store),
-        }
+        self.view.get(key).map_err(|error| self.fail(error))
     }
 
     fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {

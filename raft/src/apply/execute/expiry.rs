@@ -84,6 +84,10 @@ impl Execution<'_> {
         if !self.may_work(found.value.len()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
+        if expire_at.is_some_and(|at| self.now().has_reached(at)) {
+            self.remove_typed(key, kind, found)?;
+            return Ok(CommandReply::done(revision));
+        }
         put_record_head(revision, expire_at, &mut self.arena);
         self.arena[0] = kind as u8;
         self.arena.extend_from_slice(&found.value);

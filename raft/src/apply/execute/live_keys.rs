@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 
 use bytes::Bytes;
+use kelp_redis::layout::ELEMENT;
 use kelp_storage::{Direction, IndexedBatch, ReadView, StorageError};
 
 use crate::state::StateError;
@@ -25,7 +26,12 @@ impl LiveKeys {
         view: &ReadView,
         bounds: (Bound<Bytes>, Bound<Bytes>),
     ) -> Self {
-        let deleted = batch.deleted_ranges().to_vec();
+        // Most range deletes are of the rows of collections, which are never within `bounds`.
+        let ranges = batch.deleted_ranges().iter().map(|(_, range)| range);
+        let deleted: Vec<_> = ranges
+            .filter(|range| range.start.first() != Some(&ELEMENT))
+            .cloned()
+            .collect();
         let pending = batch
             .operations()
             .filter(|(key, _)| bounds.contains(*key))
@@ -38,11 +44,7 @@ impl LiveKeys {
                 (key.clone(), value)
             })
             .collect();
-        let written: Written =
-            Box::new(view.range(bounds, Direction::Forward).filter(move |row| {
-                !row.as_ref()
-                    .is_ok_and(|(key, _)| deleted.iter().any(|(_, range)| range.contains(key)))
-            }));
+        let written = written_outside(view.clone(), bounds, deleted);
         Self {
             pending,
             written: written.peekable(),
@@ -76,4 +78,29 @@ impl LiveKeys {
             }
         }
     }
+}
+
+/// The rows of the view that no range delete of the batch covers. It seeks past a deleted range, which
+/// may hold a whole database.
+fn written_outside(
+    view: ReadView,
+    bounds: (Bound<Bytes>, Bound<Bytes>),
+    deleted: Vec<Range<Bytes>>,
+) -> Written {
+    let end = bounds.1.clone();
+    let mut rows = view.range(bounds, Direction::Forward);
+    Box::new(std::iter::from_fn(move || {
+        loop {
+            let row = rows.next()?;
+            let covers =
+                |range: &&Range<Bytes>| row.as_ref().is_ok_and(|(key, _)| range.contains(key));
+            let Some(range) = deleted.iter().find(covers) else {
+                return Some(row);
+            };
+            rows = view.range(
+                (Bound::Included(range.end.clone()), end.clone()),
+                Direction::Forward,
+            );
+        }
+    }))
 }

@@ -258,6 +258,7 @@ impl Execution<'_> {
         };
         let outcome = run_contained(&store, overlay, environment, database, run);
         let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;
+        store.engine.check()?;
         effects.work += outcome.work;
         for event in outcome.events.drain(..) {
             match event {

@@ -31,7 +31,10 @@ pub(super) struct Replica {
 
 impl Replica {
     pub(super) fn new() -> Self {
-        let keyspace = keyspace();
+        Self::on(keyspace())
+    }
+
+    pub(super) fn on(keyspace: Keyspace) -> Self {
         let applier = EntryApplier::load(&keyspace.view()).unwrap();
         Self { keyspace, applier }
     }
