@@ -4,6 +4,8 @@
 //! proportion, and checks that the result round-trips. Checksums would stop the fuzzer early, so
 //! file targets also try each input with them recomputed, and histories are renumbered.
 
+pub mod redis;
+
 /// Memory that a decoder may hold for each byte of its input: the smallest sub-batch outcome is one
 /// byte long and decodes to a few words, and a list may grow by doubling.
 const BYTES_PER_INPUT_BYTE_MAX: usize = 128;
