@@ -12,6 +12,9 @@ use sha1::{Digest as _, Sha1};
 use super::header::{self, Flags};
 use crate::{Context, Error, Result};
 
+/// Larger than the scripts of common libraries.
+const USUAL_SOURCE_BYTES: u64 = 128 << 10;
+
 /// Several times the compiled size of all scripts of a large job queue library.
 const CACHE_BYTES_MAX: usize = 16 << 20;
 /// The work of compiling a byte of a source that is not yet stored.
@@ -72,7 +75,9 @@ impl Program {
                 .ok_or(Error::Corrupt("script source"))?;
             Self::new(kind, fingerprint.digest, &source)?
         };
-        context.charge(program.source_bytes)?;
+        // A few very large scripts can push each other out of the cache.
+        let beyond_usual = program.source_bytes.saturating_sub(USUAL_SOURCE_BYTES);
+        context.charge(program.source_bytes + COMPILE_WORK * beyond_usual)?;
         Ok(program)
     }
 }

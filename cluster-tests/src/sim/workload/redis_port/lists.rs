@@ -147,10 +147,10 @@ impl Lists {
                 }
             }
         }
-        let Some((last, order)) = reads.iter().max_by_key(|(_, read)| read.len()) else {
+        let Some((longest, order)) = reads.iter().max_by_key(|(_, read)| read.len()) else {
             return Ok(Vec::new());
         };
-        let read_at = self.transactions[last.0].call.began;
+        let read_at = self.transactions[longest.0].call.began;
         verify_once(
             order.iter().copied(),
             &appends,
