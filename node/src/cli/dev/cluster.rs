@@ -1,5 +1,7 @@
 //! Creates or resumes a development cluster (directory, certificates, ports) and supervises it.
 
+mod banner;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -173,11 +175,13 @@ async fn supervise(
         .map_err(|error| broken(layout.root(), &error))?;
     supervisor.cluster_port = cluster_port;
     let outcome = match supervisor.start_all(signals, READY_DEADLINE).await {
-        Ok(Started::Ready { leader }) => match announce(supervisor.cluster(), layout, leader) {
-            Ok(()) => supervisor.run(signals).await,
-            Err(failure) => Err(failure),
+        Ok(Started::Ready { leader }) => {
+            match banner::announce(supervisor.cluster(), layout, leader) {
+                Ok(()) => supervisor.run(signals).await,
+                Err(failure) => Err(failure),
+            }
+            .map_err(Refusal::from)
         }
-        .map_err(Refusal::from),
         Ok(Started::Ended(exit)) => Ok(exit),
         Ok(Started::PortTaken(failure)) => Err(Refusal {
             failure,
@@ -459,62 +463,6 @@ pub(crate) fn arguments(
         );
     }
     arguments
-}
-
-/// Prints `ready`, the endpoints and what to try next.
-fn announce(cluster: &ClusterFile, layout: &Layout, leader: u16) -> Result<(), Failure> {
-    let text = announcement(cluster, layout, leader, &program());
-    match console::data(text.as_bytes()) {
-        // Keep the cluster running even if the reader closed the pipe.
-        Err(failure) if failure.exit == Exit::Done => Ok(()),
-        other => other,
-    }
-}
-
-fn announcement(cluster: &ClusterFile, layout: &Layout, leader: u16, program: &str) -> String {
-    let mut lines = vec![
-        "ready".to_owned(),
-        format!(
-            "cluster {} of {} nodes in {}",
-            cluster.cluster_id,
-            cluster.nodes.len(),
-            layout.root().display()
-        ),
-    ];
-    for node in &cluster.nodes {
-        let role = match node.pid {
-            _ if node.id == leader => "leader",
-            Some(_) => "follower",
-            None => "fenced",
-        };
-        lines.push(format!(
-            "  node {} {role:<8}  client {}  redis {}  peer {}  http {}  pid {}",
-            node.id,
-            node.client,
-            node.resp.as_deref().unwrap_or("-"),
-            node.peer,
-            node.http,
-            node.pid
-                .map_or_else(|| "-".to_owned(), |pid| pid.to_string()),
-        ));
-    }
-    lines.push("try, in another terminal:".to_owned());
-    lines.push(format!("  export KELP_ENDPOINTS={}", cluster.endpoints()));
-    lines.push(format!("  {program} put greeting 'hello, kelp'"));
-    lines.push(format!("  {program} get greeting"));
-    lines.push(format!("  {program} status"));
-    lines.push(format!(
-        "  {program} dev node kill {leader} --dir {}",
-        layout.root().display()
-    ));
-    lines.push("stop the cluster with Ctrl-C".to_owned());
-    lines.join("\n") + "\n"
-}
-
-/// The name under which this binary was invoked.
-fn program() -> String {
-    let path = std::env::args_os().next().map(PathBuf::from);
-    path.map_or_else(|| "kelp".to_owned(), |path| path.display().to_string())
 }
 
 pub(crate) fn rng() -> Result<OsRng, Failure> {

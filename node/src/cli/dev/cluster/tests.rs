@@ -82,7 +82,7 @@ fn the_announcement_begins_with_ready_and_names_every_endpoint() {
     let directory = tempfile::tempdir().unwrap();
     let layout = Layout::new(directory.path());
     let cluster = create(&layout, &options(directory.path())).unwrap();
-    let text = announcement(&cluster, &layout, 2, "kelp");
+    let text = banner::announcement(&cluster, &layout, 2, "kelp");
     assert!(text.starts_with("ready\n"));
     assert!(text.contains(&cluster.endpoints()));
     assert!(text.contains("node 2 leader"));
