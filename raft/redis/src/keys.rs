@@ -26,7 +26,7 @@ commands! {
     "move" 3 [Write] OneKey, Data(transfer::transfer), "1.0.0" "Takes a key to another database.";
     "object" -2 [] NoKey, Container, "2.2.3" "Describes a value.";
     "object|encoding" 3 [ReadOnly] Range(2, 2, 1), Data(object::encoding), "2.2.3" "Returns the encoding that Redis would use.";
-    "object|freq" 3 [ReadOnly] Range(2, 2, 1), Data(object::access), "4.0.0" "Returns 0: accesses are not counted.";
+    "object|freq" 3 [ReadOnly] Range(2, 2, 1), Data(object::access), "4.0.0" "Returns how often a key is used, under an LFU policy.";
     "object|help" 2 [Loading] NoKey, Data(table::help), "6.2.0" "Lists the subcommands.";
     "object|idletime" 3 [ReadOnly] Range(2, 2, 1), Data(object::access), "2.2.3" "Returns 0: access times are not stored.";
     "object|refcount" 3 [ReadOnly] Range(2, 2, 1), Data(object::refcount), "2.2.3" "Returns 1: values are not shared.";

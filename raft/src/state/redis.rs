@@ -74,7 +74,7 @@ impl RedisView<'_> {
     pub(crate) fn for_read_ahead(mut self) -> Self {
         self.environment.work_max = READ_AHEAD_WORK_MAX;
         self.store.has_missed.set(Some(false));
-        self.for_trials()
+        self.for_trials(Settings::default())
     }
 
     /// Whether a point read needed the disk.

@@ -11,10 +11,10 @@ use crate::table::{self, Flag, Handler, Spec};
 /// Commands of Redis 7.2 that are not data commands here, or have subcommands that are not. For a
 /// script they are "not allowed" instead of "unknown". The list is part of the log format.
 const REFUSED: &str = "acl asking auth bgrewriteaof bgsave client cluster command config debug discard \
-    exec failover function hello info lastsave latency lolwut memory module monitor multi object \
+    exec failover hello info lastsave latency lolwut memory module monitor multi \
     psubscribe psync pubsub punsubscribe quit readonly readwrite replconf replicaof reset role save \
-    script shutdown slaveof slowlog ssubscribe subscribe sunsubscribe sync unsubscribe unwatch \
-    waitaof watch xgroup xinfo";
+    shutdown slaveof slowlog ssubscribe subscribe sunsubscribe sync unsubscribe unwatch \
+    waitaof watch";
 
 /// Finds a data command, or WAIT, without checking its arity.
 pub(super) fn find(arguments: &[Bytes]) -> Option<&'static Spec> {

@@ -28,7 +28,7 @@ fn apply(state: &FlushedState, index: u64, payload: &Bytes) -> u64 {
 fn cold() -> (FlushedState, ReadAhead) {
     let state = FlushedState::new();
     apply(&state, 0, &entry_of(0, 1, &[]));
-    apply(&state, 1, &entry_of(1, 1, &fixture(400)));
+    apply(&state, 1, &entry_of(1, 1, &fixture(1_000)));
     let state = state.reopened();
     let ahead = spawn(&state);
     (state, ahead)

@@ -137,7 +137,11 @@ fn opcodes_that_read_a_value_refuse_a_collection() {
         redis("dump l"),
     ];
     let replies = run(&mut replica, NOW, &operations);
-    assert_eq!(replies[1..5], vec![status(ReplyStatus::WrongType); 4]);
+    let refusal = CommandReply {
+        value: "list".into(),
+        ..status(ReplyStatus::WrongType)
+    };
+    assert_eq!(replies[1..5], vec![refusal; 4]);
     assert_eq!(replies[5].value, replies[0].value);
     assert_eq!(ask(&replica, "dump l"), replies[0].value);
 }

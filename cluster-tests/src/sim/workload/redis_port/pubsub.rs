@@ -64,7 +64,9 @@ impl Traffic for PubSub {
             publish(shared, &mut session, number).await;
             // A connection that needs no majority stays with an isolated node.
             if number == 1 {
-                publish_in_log(shared, &mut session).await;
+                for _ in 0..3 {
+                    publish_in_log(shared, &mut session).await;
+                }
             }
         }
         shared.lock().publishers.push((number, session));
