@@ -14,6 +14,7 @@ mod chunk;
 mod job;
 mod large_replies;
 mod read_ahead;
+mod throttle;
 pub(crate) mod write_volume;
 
 use std::collections::VecDeque;
@@ -92,6 +93,7 @@ struct Mailbox {
     /// Whether a callback for the end of the write stall is registered.
     waits_for_stall_end: AtomicBool,
     job: OnceLock<JobHandle>,
+    throttle: throttle::Throttle,
     listener: OnceLock<Weak<dyn ChangeListener>>,
 }
 
@@ -274,6 +276,10 @@ impl Applier {
 
     pub(crate) fn write_volume(&self) -> write_volume::WriteVolume {
         self.mailbox.lock().write_volume
+    }
+
+    pub(crate) fn take_pause(&self) -> Option<std::time::Duration> {
+        self.mailbox.throttle.take()
     }
 
     pub(crate) fn take_large_reply(&self, revision: Revision) -> Option<bytes::Bytes> {

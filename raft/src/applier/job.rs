@@ -290,7 +290,11 @@ impl ApplierJob {
         let mut volume = self.mailbox.lock().write_volume;
         volume.add(&batch, self.entries.redis_settings.maxmemory != 0);
         volume.revision = self.entries.last_revision().get();
-        let written = self.keyspace.write(batch.into_batch())?;
+        let batch = batch.into_batch();
+        if applied.iter().any(|(_, effects, _)| effects.work > 0) {
+            self.mailbox.throttle.add(self.keyspace.write_delay(&batch));
+        }
+        let written = self.keyspace.write(batch)?;
         self.mailbox.lock().write_volume = volume;
         for (entry, ..) in &applied {
             if let Some(range) = &entry.hash_range {

@@ -25,6 +25,12 @@ impl Raft {
         self.inner.applier.listen(listener);
     }
 
+    /// How long the leader should propose nothing, so that compaction keeps up with Redis requests.
+    /// Each pause is returned once.
+    pub fn take_write_pause(&self) -> Option<Duration> {
+        self.inner.applier.take_pause()
+    }
+
     /// The applied Redis settings; `None` while the feature version has no Redis requests.
     pub fn redis_settings(&self) -> Option<Settings> {
         let progress = self.inner.progress.borrow();

@@ -138,6 +138,19 @@ impl Keyspace {
         Ok(written)
     }
 
+    /// How long the writer of `batch` should pause, so that flushes and compactions keep up without a
+    /// write stall. Usually zero. A logged keyspace pauses its writers itself.
+    pub fn write_delay(&self, batch: &WriteBatch) -> std::time::Duration {
+        self.delay_in(&self.sources(), batch)
+    }
+
+    fn delay_in(&self, sources: &Sources, batch: &WriteBatch) -> std::time::Duration {
+        let (control, limits) = (&self.shared.control, &self.shared.limits);
+        let bytes = Memtable::bytes_of(batch);
+        let flushes = control.memtables().delay(bytes, sources.pressure(limits));
+        flushes.max(control.tables().delay(bytes, sources.level_0(limits)))
+    }
+
     fn write_unlogged(&self, batch: WriteBatch) -> Written {
         if batch.is_empty() {
             return self.nothing_written(None);
@@ -197,10 +210,7 @@ impl Keyspace {
         }
         let control = &shared.control;
         if !is_stopped {
-            let bytes = Memtable::bytes_of(batch);
-            let flushes = control.memtables().delay(bytes, sources.pressure(limits));
-            let compactions = control.tables().delay(bytes, sources.level_0(limits));
-            let delay = flushes.max(compactions);
+            let delay = self.delay_in(&sources, batch);
             if !delay.is_zero()
                 && let Some(pause) = shared.throttle.add(delay, log.now())
             {

@@ -275,7 +275,7 @@ impl WritingScripts {
         call.request
             .commands
             .first()
-            .and_then(|command| command.get(..2))
+            .and_then(|command| command.get(1))
             .hash(&mut hasher);
         hasher.finish()
     }

@@ -20,6 +20,7 @@ use kelp_raft::{
 use kelp_seams::mutant;
 use kelp_storage::Database;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::queue::{Contents, Packed, Queue, Submission};
 use crate::replica::proposer::metrics::OutboxMetrics;
@@ -102,6 +103,7 @@ async fn run(
 ) {
     let mut in_flight = FuturesUnordered::new();
     let mut in_flight_commands = 0;
+    let mut paused_until = None;
     let mut queue = Queue::default();
     loop {
         while queue.len() < QUEUE_SUB_BATCHES_MAX
@@ -112,9 +114,13 @@ async fn run(
         let is_due = !queue.is_empty()
             && in_flight.len() < in_flight_max.get()
             && queue.command_count() >= in_flight_commands;
+        let new_pause = raft.take_write_pause().map(|pause| Instant::now() + pause);
+        paused_until = paused_until
+            .max(new_pause)
+            .filter(|until| *until > Instant::now());
         // Refusing single sub-batches would only cause gaps. In a write stall the queue fills, then
         // the nodes' windows, and the nodes refuse new writes.
-        let is_behind = is_due && !database.admission_open();
+        let is_behind = is_due && (paused_until.is_some() || !database.admission_open());
         if !is_due || is_behind {
             let has_capacity = queue.len() < QUEUE_SUB_BATCHES_MAX;
             tokio::select! {
