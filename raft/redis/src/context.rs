@@ -20,7 +20,7 @@ use crate::{
 pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK};
 
 /// The work budget of a request. A unit is at most a byte of memory and a few nanoseconds, so this
-/// reads about 4 million small elements or writes 1 million, in a second or two.
+/// reads about 4 million small elements or writes 400,000, in a second or two.
 pub const WORK_MAX: u64 = 512 << 20;
 
 /// The largest reply: a few million small elements.

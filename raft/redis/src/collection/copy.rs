@@ -8,7 +8,7 @@ use crate::types::hash;
 use crate::{Context, Direction, Error, Kind, Result, Row, Value};
 
 /// Reading and writing an element is at least this much work.
-const ELEMENT_WORK_MIN: u64 = 384;
+const ELEMENT_WORK_MIN: u64 = 1_152;
 
 /// A value that belongs to no key.
 pub(crate) struct Image {

@@ -7,8 +7,10 @@ use crate::{Direction, Result, Row, Rows, Span};
 
 /// The work of one scanned row or one element of a reply, besides its bytes.
 pub(crate) const ROW_WORK: u64 = 64;
-/// The work of a point read or write, besides its bytes.
+/// The work of a point read, besides its bytes.
 const POINT_WORK: u64 = 256;
+/// The work of writing or deleting a row, besides its bytes: about two microseconds with the memtable.
+const WRITE_WORK: u64 = 1_024;
 /// The work of starting a scan or deleting a range.
 const SEEK_WORK: u64 = 1_024;
 /// A byte that enlarges the pending writes is also flushed and compacted.
@@ -105,7 +107,7 @@ impl Context<'_> {
         self.needs_log = true;
         let replaced = self.overlay.set(key, value);
         self.charge(
-            POINT_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,
+            WRITE_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,
         )
     }
 }

@@ -9,7 +9,7 @@ use kelp_wire::RespVersion;
 use super::cache::Digest;
 use super::convert::{error_table, record, to_argument, to_value};
 use super::register::{self, Registry};
-use super::visible::{find, is_refused};
+use super::visible::{asks_for_help, find, is_refused};
 use crate::arguments::is;
 use crate::context::caught;
 use crate::table::Flag;
@@ -156,7 +156,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         let refusal = || Error::of("ERR This Redis command is not allowed from script");
         let spec = match find(arguments) {
             Some(spec) => spec,
-            None if is_refused(&arguments[0]) => return Err(refusal()),
+            None if is_refused(&arguments[0]) || asks_for_help(arguments) => return Err(refusal()),
             None => return Err(Error::of("ERR Unknown Redis command called from script")),
         };
         if !spec.takes(arguments.len()) {

@@ -37,3 +37,9 @@ pub(super) fn find(arguments: &[Bytes]) -> Option<&'static Spec> {
 pub(super) fn is_refused(name: &[u8]) -> bool {
     REFUSED.split(' ').any(|refused| is(name, refused))
 }
+
+/// Whether it is the HELP of a command whose other subcommands are data commands.
+pub(super) fn asks_for_help(arguments: &[Bytes]) -> bool {
+    let parents = ["function", "object", "script", "xgroup", "xinfo"];
+    matches!(arguments, [name, child] if is(child, "help") && parents.iter().any(|parent| is(name, parent)))
+}

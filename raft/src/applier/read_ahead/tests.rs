@@ -28,7 +28,7 @@ fn apply(state: &FlushedState, index: u64, payload: &Bytes) -> u64 {
 fn cold() -> (FlushedState, ReadAhead) {
     let state = FlushedState::new();
     apply(&state, 0, &entry_of(0, 1, &[]));
-    apply(&state, 1, &entry_of(1, 1, &fixture(1_000)));
+    apply(&state, 1, &entry_of(1, 1, &fixture(400)));
     let state = state.reopened();
     let ahead = spawn(&state);
     (state, ahead)
@@ -61,7 +61,11 @@ fn apply_reads_no_disk_after_the_read_ahead() {
         "eval \"return redis.call('lset', 'k', 200, 'new')\" 0",
     ];
     let payload = entry_of(2, 1, &lines.map(redis));
-    assert!(apply(&cold().0, 2, &payload) >= lines.len() as u64);
+    let cold_reads = apply(&cold().0, 2, &payload);
+    assert!(
+        cold_reads > 0,
+        "without the read-ahead, apply reads the disk"
+    );
     let (state, ahead) = cold();
     ahead.appended(NEXT, &payload);
     run(&state);

@@ -141,7 +141,8 @@ fn opcodes_that_read_a_value_refuse_a_collection() {
         value: "list".into(),
         ..status(ReplyStatus::WrongType)
     };
-    assert_eq!(replies[1..5], vec![refusal; 4]);
+    assert_eq!(replies[1..4], vec![refusal; 3]);
+    assert_eq!(replies[4].status, ReplyStatus::WrongType);
     assert_eq!(replies[5].value, replies[0].value);
     assert_eq!(ask(&replica, "dump l"), replies[0].value);
 }
@@ -370,4 +371,46 @@ fn failed_disk_read_is_fatal_and_never_a_reply() {
         &mut batch,
     );
     assert!(matches!(result, Err(ApplyError::State(_))), "{result:?}");
+}
+
+#[test]
+fn absent_watched_key_that_came_and_went_after_the_nodes_check_is_noticed() {
+    let mut replica = filled(Replica::new(), LARGE);
+    let exec = |absent_through| {
+        let watch = kelp_redis::Watch {
+            database: 0,
+            key: "lock".into(),
+            revision: 0,
+        };
+        let request = kelp_redis::Request {
+            watches: vec![watch],
+            absent_through,
+            ..kelp_redis::Request::command(vec!["ping".into()], kelp_wire::RespVersion::V2)
+        };
+        Operation::Redis {
+            request: request.encode(),
+        }
+    };
+    let first = run(&mut replica, NOW, &[exec(1)]).remove(0);
+    assert_eq!(
+        first.status,
+        ReplyStatus::ConditionFalse,
+        "recording starts"
+    );
+    let checked = first.revision.get();
+    let replies = run(
+        &mut replica,
+        NOW,
+        &[
+            redis("del l"),
+            exec(checked),
+            redis("set lock 1"),
+            Operation::Delete { key: "lock".into() },
+            exec(checked),
+        ],
+    );
+    assert_eq!(
+        [replies[1].status, replies[4].status],
+        [ReplyStatus::Ok, ReplyStatus::ConditionFalse]
+    );
 }

@@ -351,7 +351,7 @@ fn result_over_the_budget_replaces_its_own_input_in_steps() {
     let (mut server, mut state) = (Server::new(), Bytes::new());
     let members = (0..15_000).map(|index| format!("m{index}").into());
     server.call(split("sadd a").into_iter().chain(members).collect());
-    server.environment.work_max = 6 << 20;
+    server.environment.work_max = 16 << 20;
     let line = "zunionstore a 1 a";
     assert!(server.call(split(line)).is_over_budget);
     assert_eq!(
