@@ -32,6 +32,9 @@ pub(super) const REQUEST_BYTES_MAX: usize = COMMAND_BYTES_MAX - COMMAND_HEAD_BYT
 /// The pause before a write that was not executed is sent again: about one commit.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
+/// About 200,000 set members, or a second.
+const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
+
 /// A request with its database.
 #[derive(Clone)]
 pub(super) struct Call {
@@ -225,6 +228,16 @@ impl RedisContext {
         self.replica()
             .execute(&Operation::RaiseFeatures { version: 1 }, REPLY_TIME_MAX)
             .await;
+    }
+
+    /// Runs a `*STORE` command, in steps if a trial shows that it would delay other writes for long.
+    pub(super) async fn store(&self, call: &Arc<Call>) -> Result<Executed> {
+        if self.trial(call).await?.work > DIRECT_WORK_MAX
+            && let Some(executed) = self.stage(call).await?
+        {
+            return Ok(executed);
+        }
+        self.propose(call).await
     }
 
     /// Copies a collection that is over the budget in steps. Returns `None` for other commands.

@@ -382,10 +382,10 @@ fn absent_watched_key_that_came_and_went_after_the_nodes_check_is_noticed() {
             key: "lock".into(),
             revision: 0,
         };
-        let request = kelp_redis::Request {
+        let request = Request {
             watches: vec![watch],
             absent_through,
-            ..kelp_redis::Request::command(vec!["ping".into()], kelp_wire::RespVersion::V2)
+            ..Request::command(vec!["ping".into()], RespVersion::V2)
         };
         Operation::Redis {
             request: request.encode(),

@@ -252,6 +252,13 @@ impl Session {
             self.answer(mark, call.without_state().map(|outcome| outcome.reply));
         } else if spec.has(Flag::Blocking) && may_block(spec, &call.request.commands[0]) {
             self.after_earlier(mark, move |session| session.block(mark, call));
+        } else if matches!(spec.group, "set" | "sorted-set") && spec.name.ends_with("store") {
+            let context = Arc::clone(&self.context);
+            self.alone(
+                mark,
+                async move { context.store(&call).await },
+                move |session, result| session.executed(mark, result),
+            );
         } else if (spec.has(Flag::Write) && !lacks_store(spec, &call.request.commands[0]))
             || spec.name == "time"
             || (spec.has(Flag::MayWrite) && self.context.writing_scripts.contains(&call))
