@@ -311,7 +311,12 @@ impl<'a> Context<'a> {
             table::resolve_any(command).is_ok_and(|spec| spec.has(Flag::DenyOom))
         };
         if self.is_full && request.commands.iter().any(adds_data) {
-            return Err(Error::out_of_memory());
+            let error = Error::out_of_memory();
+            return Err(if request.is_transaction {
+                error.discarding()
+            } else {
+                error
+            });
         }
         let mut call = |command: &Vec<Bytes>| {
             caught(table::resolve_any(command).and_then(|spec| self.call(spec, command)))

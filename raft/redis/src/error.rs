@@ -58,6 +58,16 @@ impl Error {
         ))
     }
 
+    /// The error of an EXEC that is refused with this one.
+    #[must_use]
+    pub fn discarding(self) -> Self {
+        let Self::Reply(text) = &self else {
+            return self;
+        };
+        let reason = text.strip_prefix(b"ERR ").unwrap_or(text);
+        Self::new([b"EXECABORT Transaction discarded because of: ", reason].concat())
+    }
+
     pub(crate) const fn not_float() -> Self {
         Self::of("ERR value is not a valid float")
     }

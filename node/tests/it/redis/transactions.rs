@@ -53,3 +53,17 @@ fn a_queuing_error_discards_all_and_a_runtime_error_only_its_command() {
             .await;
     });
 }
+
+#[test]
+fn a_transaction_that_adds_data_is_discarded_if_the_store_has_become_full() {
+    on_three(async |[mut here, mut there, _], _| {
+        here.check("MULTI; SET k v", "OK; QUEUED").await;
+        there.check("CONFIG SET maxmemory 1", "OK").await;
+        assert!(
+            here.ask("EXEC")
+                .await
+                .starts_with("-EXECABORT Transaction discarded because of: OOM")
+        );
+        here.check("MULTI; GET k; EXEC", "OK; QUEUED; [nil]").await;
+    });
+}

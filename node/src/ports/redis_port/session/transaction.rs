@@ -104,14 +104,9 @@ impl Session {
     /// Refuses a command, and with it an open transaction.
     pub(super) fn reject(&mut self, mark: Mark, mut error: Error) {
         self.transaction.has_failed = self.transaction.is_open();
-        if let (Some("exec"), Error::Reply(text)) = (mark.spec.map(|spec| spec.name), &mut error) {
+        if mark.spec.is_some_and(|spec| spec.name == "exec") {
             self.transaction = Transaction::default();
-            *text = [
-                b"EXECABORT Transaction discarded because of: ",
-                text.strip_prefix(b"ERR ").unwrap_or(text),
-            ]
-            .concat()
-            .into();
+            error = error.discarding();
         }
         self.refuse(mark, error);
     }
