@@ -102,6 +102,7 @@ pub(crate) struct RedisContext {
     statistics: statistics::Statistics,
     slow_commands: slow_commands::SlowCommands,
     writing_scripts: execute::WritingScripts,
+    long_trials: tokio::sync::Semaphore,
 }
 
 /// The parts needed to work with the other nodes.
@@ -132,6 +133,7 @@ impl RedisContext {
             statistics: statistics::Statistics::new(),
             slow_commands: slow_commands::SlowCommands::default(),
             writing_scripts: execute::WritingScripts::default(),
+            long_trials: tokio::sync::Semaphore::new(execute::LONG_TRIALS_MAX),
             started: port.clock.monotonic(),
             port,
             database,

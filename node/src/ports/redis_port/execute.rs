@@ -14,7 +14,7 @@ use kelp_raft::{
     ReplyStatus, Revision, StateError, StateView,
 };
 use kelp_redis::{
-    Context, Environment, Error, MemoryStore, Outcome, Overlay, Reply, Request, Result,
+    Context, Environment, Error, MemoryStore, Outcome, Overlay, Reply, Request, Result, table,
 };
 
 use super::RedisContext;
@@ -34,6 +34,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// About 200,000 set members, or a second.
 const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
+
+/// Half of the threads for blocking work, so that scripts that loop leave some for other reads.
+pub(super) const LONG_TRIALS_MAX: usize = 2;
 
 /// A request with its database.
 #[derive(Clone)]
@@ -143,6 +146,17 @@ impl RedisContext {
     /// Runs a request on a view and drops its writes.
     pub(super) async fn trial(&self, call: &Arc<Call>) -> Result<Outcome> {
         let (view, seed, call) = (self.view().await?, self.next_seed(), Arc::clone(call));
+        let is_pop = |command: &Vec<Bytes>| {
+            table::resolve(command).is_ok_and(|spec| spec.has(table::Flag::Blocking))
+        };
+        let _permit = if call.request.commands.iter().all(is_pop) {
+            None
+        } else {
+            let permit = tokio::time::timeout(REPLY_TIME_MAX, self.long_trials.acquire()).await;
+            Some(permit.map_err(|_| {
+                Error::of("TRYAGAIN this node is busy with long scripts; not executed")
+            })?)
+        };
         let settings = self.replica().raft.redis_settings().unwrap_or_default();
         self.on_disk(move || {
             view.redis(seed)?
