@@ -21,6 +21,8 @@ pub struct NetCounters {
     pub late: u64,
     /// Connections that broke.
     pub broken: u64,
+    /// Those of them in which a node lost a client, such as one that gave up before its reply.
+    pub clients_lost: u64,
     /// Dials that were refused.
     pub refused: u64,
     /// Dials that timed out or were cancelled.

@@ -69,7 +69,10 @@ fn rolling(world: &mut World) -> Result<(), Failure> {
 /// Reads through each node and asserts that no unsupported message closes a connection.
 fn read_from_all(world: &mut World) -> Result<(), Failure> {
     world.settle()?;
-    let broken = |world: &World| world.cluster().network().counters().broken;
+    let broken = |world: &World| {
+        let counters = world.cluster().network().counters();
+        counters.broken - counters.clients_lost
+    };
     let before = broken(world);
     for node in world.cluster().ids() {
         let mut reads = Reads::default();

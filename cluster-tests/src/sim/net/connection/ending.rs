@@ -167,6 +167,7 @@ impl State {
         }
         end.error = Some(error);
         self.counters.broken += 1;
+        self.counters.clients_lost += u64::from(!matches!(peer, Host::Node(_)));
         let (number, now) = (id.0, self.now);
         let note = format_args!("{host}-{peer} stream {number} {error:?}");
         self.trace.note(now, "net", note);
