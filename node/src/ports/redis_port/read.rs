@@ -103,6 +103,8 @@ impl ScanJob {
         let (mut count, mut bytes, mut passed) = (0, 0, 0);
         let mut last = None;
         let mut cursor = 0;
+        let cursors = &self.registry.cursors;
+        let cursor_after = |key| cursors.keep(Position { database, key }).number();
         let mut steps = view
             .scan(self.range(database))
             .with_collections()
@@ -117,11 +119,7 @@ impl ScanJob {
                         return Ok(None);
                     }
                     if passed >= SKIPPED_MAX || is_full {
-                        cursor = self
-                            .registry
-                            .cursors
-                            .keep(Position { database, key })
-                            .number();
+                        cursor = cursor_after(key);
                         break;
                     }
                     continue;
@@ -130,11 +128,7 @@ impl ScanJob {
             if (count >= self.count || bytes >= PAGE_BYTES_MAX)
                 && let Some(key) = last.take()
             {
-                cursor = self
-                    .registry
-                    .cursors
-                    .keep(Position { database, key })
-                    .number();
+                cursor = cursor_after(key);
                 break;
             }
             count += 1;
