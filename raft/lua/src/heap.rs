@@ -174,7 +174,7 @@ pub(crate) struct Coroutine {
     /// Its own thread while it is suspended, and that of its resumer while it is active.
     pub(crate) thread: Thread,
     pub(crate) status: Status,
-    /// The largest size that `thread` has had.
+    /// The size of its own thread when that last stopped.
     pub(crate) thread_bytes: usize,
 }
 

@@ -144,6 +144,8 @@ fn the_deepest_source_compiles_within_the_deepest_call() {
         ("return ", "f(", "1", ")"),
         ("return ", "t[", "1", "]"),
         ("return ", "(", "1", "+1 ..1<1 and 1 or 1)"),
+        ("return ", "(", "1", "+1)"),
+        ("return ", "{[", "1", "]=1}"),
         ("return ", "not ", "1", ""),
         ("return ", "function() return ", "1", " end"),
         ("", "function f() ", "", " end"),
@@ -206,6 +208,32 @@ fn garbage_with_cycles_does_not_count_towards_the_limit() {
         .unwrap(),
         "1"
     );
+}
+
+#[test]
+fn the_captures_of_earlier_replacements_do_not_count_towards_the_limit() {
+    let options = RunOptions {
+        steps_max: 10_000_000,
+        ..SMALL
+    };
+    for replacement in ["'%1'", "{a = 'b'}", "string.upper"] {
+        let source = format!("return #('a'):rep(5e4):gsub('(.)', {replacement})");
+        assert_eq!(run(&options, &source), Ok("50000".into()), "{replacement}");
+    }
+}
+
+#[test]
+fn the_stack_of_a_resumer_counts_once_and_only_while_it_waits() {
+    let many = "local function deep(n)
+            if n > 0 then return 1 + deep(n - 1) end
+            local all = {}
+            for i = 1, 200 do all[i] = coroutine.wrap(function() coroutine.yield() end) all[i]() end
+            return 0
+        end
+        return deep(500)";
+    assert_eq!(run(&SMALL, many), Ok("500".into()));
+    let nested = "coroutine.wrap(f)(unpack({}, 1, 1000))";
+    assert_exceeds(&SMALL, Limit::Memory, &[nested]);
 }
 
 #[test]

@@ -126,7 +126,7 @@ pub struct Vm<'h> {
     replaced: Vec<(Id, Value, Value)>,
     /// The number of interpreter loops on the Rust stack.
     pub(crate) nesting: usize,
-    /// The size of the unfinished results of library functions that wait for a call.
+    /// The size of unfinished results and of resumers' threads, while they wait for a call.
     buffer_bytes: usize,
     /// The active coroutines, each with the `nesting` at which it may yield.
     pub(crate) resumed: Vec<(Id, usize)>,

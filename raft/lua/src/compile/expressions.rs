@@ -41,15 +41,37 @@ impl Generator<'_> {
         let operand = self.operand(expression)?;
         if operand != top.into() {
             self.produce(top, Instruction::Move(top, operand))?;
-            let mut inner = expression;
-            while let Expression::Parenthesized(next) = inner {
-                inner = next;
-            }
-            if let Expression::Variable(id) = inner {
+            if let Expression::Variable(id) = expression.without_parentheses() {
                 self.describe_variable(top, *id);
             }
         }
         Ok(top)
+    }
+
+    /// Like [`Self::operand`], or with `copy` like [`Self::push`], but the register of a captured
+    /// local variable is only filled by [`Self::read_late`].
+    ///
+    /// Lua 5.1 reads a local variable when it uses it, so `n + f()` sees what `f` assigns to `n`.
+    pub(super) fn late_operand(&mut self, expression: &Expression, copy: bool) -> Result<Operand> {
+        if let Expression::Variable(id) = expression.without_parentheses()
+            && let Place::Cell(cell) = self.variable(*id)
+        {
+            let target = self.reserve(1)?;
+            self.describe_variable(target, *id);
+            self.current.late_reads.push((target, cell));
+            Ok(target.into())
+        } else if copy {
+            self.push(expression).map(Operand::from)
+        } else {
+            self.operand(expression)
+        }
+    }
+
+    /// Fills the registers from `first` on that [`Self::late_operand`] took.
+    pub(super) fn read_late(&mut self, first: Register) {
+        while let Some((target, cell)) = self.current.late_reads.pop_if(|read| read.0 >= first) {
+            self.emit(Instruction::GetCell(target, cell));
+        }
     }
 
     /// Evaluates a call or `...` to `count` values.
@@ -201,7 +223,7 @@ impl Generator<'_> {
         let target = self.top();
         let mut value = match suffixes.first() {
             Some(Suffix::Call(..)) => self.push(primary).map(Operand::from),
-            _ => self.operand(primary),
+            _ => self.late_operand(primary, false),
         }?;
         for suffix in suffixes {
             value = match suffix {
@@ -222,6 +244,7 @@ impl Generator<'_> {
         line: u32,
     ) -> Result<Operand> {
         let place = Place::Index(table, self.operand(key)?);
+        self.read_late(target);
         self.line = line;
         self.read(target, place)?;
         match key {
@@ -269,9 +292,10 @@ impl Generator<'_> {
 
     fn binary(&mut self, first: &Expression, operations: &[Operation]) -> Result<Operand> {
         let target = self.top();
-        let mut left = self.operand(first)?;
+        let mut left = self.late_operand(first, false)?;
         for Operation(operator, right, line) in operations {
             let right = self.operand(right)?;
+            self.read_late(target);
             self.line = *line;
             let instruction = match *operator {
                 Binary::Compare(comparison) => {
@@ -323,8 +347,9 @@ impl Generator<'_> {
             match field {
                 Field::Keyed(key, value, line) => {
                     let top = self.top();
-                    let place = Place::Index(table.into(), self.operand(key)?);
+                    let place = Place::Index(table.into(), self.late_operand(key, false)?);
                     let value = self.operand(value)?;
+                    self.read_late(top);
                     self.store(place, value, *line);
                     self.release(top);
                 }

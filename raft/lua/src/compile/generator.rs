@@ -65,6 +65,8 @@ pub(super) struct FunctionState {
     used: Vec<Option<Origin>>,
     /// The jumps out of the innermost loop.
     breaks: Vec<usize>,
+    /// Registers that are not yet filled, each with the register of its cell.
+    pub(super) late_reads: Vec<(Register, Register)>,
 }
 
 /// Something that can be read and assigned.
@@ -374,6 +376,7 @@ impl Generator<'_> {
         if let ([target], [value]) = (targets, values) {
             let place = self.place(target, false)?;
             let value = self.operand(value)?;
+            self.read_late(top);
             self.store(place, value, line);
         } else {
             let mut places = Vec::new();
@@ -382,6 +385,7 @@ impl Generator<'_> {
             }
             let first = Operand::from(self.top());
             self.push_exactly(values, targets.len())?;
+            self.read_late(top);
             for (offset, place) in places.into_iter().enumerate().rev() {
                 self.store(place, first + offset as Operand, line);
             }
@@ -401,17 +405,12 @@ impl Generator<'_> {
         let [path @ .., Suffix::Index(key, _)] = suffixes else {
             unreachable!("the parser refuses to assign to a call")
         };
-        let table = if copy && path.is_empty() {
-            self.push(primary)?.into()
+        let table = if path.is_empty() {
+            self.late_operand(primary, copy)?
         } else {
             self.suffixed(primary, path)?
         };
-        let key = if copy {
-            self.push(key)?.into()
-        } else {
-            self.operand(key)?
-        };
-        Ok(Place::Index(table, key))
+        Ok(Place::Index(table, self.late_operand(key, copy)?))
     }
 
     pub(super) fn store(&mut self, place: Place, value: Operand, line: u32) {

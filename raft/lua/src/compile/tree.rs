@@ -75,6 +75,13 @@ impl Expression {
         matches!(self, Self::Suffixed(_, suffixes) if matches!(suffixes.last(), Some(Suffix::Call(..))))
     }
 
+    pub(super) fn without_parentheses(mut self: &Self) -> &Self {
+        while let Self::Parenthesized(inner) = self {
+            self = inner;
+        }
+        self
+    }
+
     pub(super) fn has_many_values(&self) -> bool {
         self.is_call() || matches!(self, Self::Varargs)
     }

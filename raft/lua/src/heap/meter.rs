@@ -62,7 +62,7 @@ impl Meter {
 
     /// Checks that an object of this size may be built.
     ///
-    /// No collection runs inside a library function. It starts with at most the limit in use,
+    /// Most library functions run without a collection. One starts with at most the limit in use,
     /// perhaps all garbage, so the total may reach twice the limit until it returns.
     #[inline]
     pub(crate) fn admit(&self, bytes: usize) -> Result {

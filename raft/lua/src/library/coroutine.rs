@@ -93,10 +93,11 @@ fn run(vm: &mut Vm<'_>, id: Id, arguments: Vec<Value>) -> Result<Vec<Value>> {
         let message = format!("cannot resume {} coroutine", status(vm, id));
         return Err(vm.error_at(0, message.as_bytes()));
     }
+    let resumer_bytes = vm.thread.bytes();
     switch(vm, id, Status::Active)?;
     vm.thread.stack.extend(arguments);
     vm.resumed.push((id, vm.nesting + 1));
-    let outcome = vm.continue_thread();
+    let outcome = vm.holding(resumer_bytes, Vm::continue_thread);
     vm.resumed.pop();
     if outcome == Err(Error::Yield) {
         let values = vm.arguments().to_vec();
@@ -112,11 +113,11 @@ fn switch(vm: &mut Vm<'_>, id: Id, status: Status) -> Result {
     mem::swap(&mut coroutine.thread, &mut vm.thread);
     coroutine.status = status;
     coroutine.thread.shrink();
-    let growth = coroutine
-        .thread
-        .bytes()
-        .saturating_sub(coroutine.thread_bytes);
-    coroutine.thread_bytes += growth;
     vm.heap.meter.count(SWITCH_STEPS);
-    vm.allocate(growth)
+    if status == Status::Active {
+        return Ok(());
+    }
+    let bytes = coroutine.thread.bytes();
+    let before = mem::replace(&mut coroutine.thread_bytes, bytes);
+    vm.allocate(bytes.saturating_sub(before))
 }

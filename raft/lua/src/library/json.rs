@@ -84,7 +84,7 @@ fn integer(
     let current = *option(&mut vm.json);
     let value = vm.integer_or(position, current as i64)? as usize;
     if !(low..=high).contains(&value) {
-        return Err(vm.argument_error(1, &format!("expected integer between {low} and {high}")));
+        return Err(vm.argument_error(1, format!("expected integer between {low} and {high}")));
     }
     *option(&mut vm.json) = value;
     vm.push(value)

@@ -117,6 +117,8 @@ pub(super) fn gsub(vm: &mut Vm<'_>) -> Result {
     while count < count_max
         && let Some(found) = matcher.search(vm, from)?
     {
+        // The captures of earlier matches are garbage.
+        vm.holding(output.len() + matcher.bytes(), Vm::collect_if_due)?;
         vm.append(&mut output, &subject[copied..found.start])?;
         let whole = &subject[found.clone()];
         if let Some(template) = &template {

@@ -81,7 +81,7 @@ impl<'a> Layout<'a> {
             _ => {
                 return Err(vm.argument_error(
                     1,
-                    &format!("invalid format option '{}'", char::from(letter)),
+                    [&b"invalid format option '"[..], &[letter], b"'"].concat(),
                 ));
             }
         }

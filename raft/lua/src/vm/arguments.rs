@@ -110,8 +110,7 @@ impl Vm<'_> {
             .iter()
             .position(|choice| choice.as_bytes() == &*text)
             .ok_or_else(|| {
-                let problem = format!("invalid option '{}'", String::from_utf8_lossy(&text));
-                self.argument_error(position, &problem)
+                self.argument_error(position, [b"invalid option '", &*text, b"'"].concat())
             })
     }
 
@@ -139,6 +138,6 @@ impl Vm<'_> {
             .arguments()
             .get(position - 1)
             .map_or("no value", |value| value.type_name());
-        self.argument_error(position, &format!("{expected} expected, got {got}"))
+        self.argument_error(position, format!("{expected} expected, got {got}"))
     }
 }

@@ -125,10 +125,17 @@ impl Vm<'_> {
     /// Counts one step at a point where the collector may run.
     #[inline]
     pub(super) fn tick(&mut self) -> Result {
+        self.collect_if_due()?;
+        self.charge(1)
+    }
+
+    /// Every value that is still needed must be on a stack.
+    #[inline]
+    pub(crate) fn collect_if_due(&mut self) -> Result {
         if self.heap.meter.needs_collection() {
             self.collect()?;
         }
-        self.charge(1)
+        Ok(())
     }
 
     #[inline]

@@ -51,27 +51,37 @@ impl Vm<'_> {
     ) -> Error {
         let type_name = value.type_name();
         let message = match source.and_then(|source| self.origin(0, source)) {
-            Some(Origin { kind, name }) => {
-                let name = String::from_utf8_lossy(name);
-                format!("attempt to {action} {kind} '{name}' (a {type_name} value)")
-            }
-            None => format!("attempt to {action} a {type_name} value"),
+            Some(Origin { kind, name }) => [
+                format!("attempt to {action} {kind} '").as_bytes(),
+                name,
+                format!("' (a {type_name} value)").as_bytes(),
+            ]
+            .concat(),
+            None => format!("attempt to {action} a {type_name} value").into(),
         };
-        self.error_at(0, message.as_bytes())
+        self.error_at(0, &message)
     }
 
     /// An error about the argument at `position`, from 1.
     #[cold]
-    pub(crate) fn argument_error(&mut self, position: usize, problem: &str) -> Error {
+    pub(crate) fn argument_error(&mut self, position: usize, problem: impl AsRef<[u8]>) -> Error {
         let origin = self
             .lua_frame(1)
             .and_then(|(caller, _)| self.origin(1, (self.frame().slot - caller.base) as Operand));
-        let name = origin.map_or("?".into(), |origin| String::from_utf8_lossy(&origin.name));
+        let name = origin.map_or(&b"?"[..], |origin| &origin.name);
         let is_method = origin.is_some_and(|origin| origin.kind == "method");
-        let message = match position.saturating_sub(is_method.into()) {
-            0 if is_method => format!("calling '{name}' on bad self ({problem})"),
-            position => format!("bad argument #{position} to '{name}' ({problem})"),
+        let (start, end) = match position.saturating_sub(is_method.into()) {
+            0 if is_method => ("calling '".into(), "' on bad self ("),
+            position => (format!("bad argument #{position} to '"), "' ("),
         };
+        let message = [
+            start.as_bytes(),
+            name,
+            end.as_bytes(),
+            problem.as_ref(),
+            b")",
+        ]
+        .concat();
         self.error(message)
     }
 
