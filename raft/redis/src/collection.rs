@@ -12,6 +12,7 @@ pub(crate) mod sample;
 
 use bytes::{Buf, BufMut, Bytes};
 
+use crate::context::ROW_WORK;
 use crate::layout::{
     element_prefix, join, prefix_span, put_sized, put_varint, take_sized, take_varint,
 };
@@ -175,6 +176,11 @@ impl Collection {
     pub(crate) fn row_key(&self, table: u8, rest: &[u8]) -> Bytes {
         debug_assert!(!self.is_inline(), "an inline collection has no rows");
         join(&[&self.prefix, &[table], rest])
+    }
+
+    /// The least work of scanning one of its rows.
+    pub(crate) fn row_work_min(&self) -> u64 {
+        ROW_WORK + self.prefix.len() as u64
     }
 
     /// What follows the table in the key of a row.

@@ -17,7 +17,7 @@ use crate::{
     Class, Deadline, Error, Event, Kind, Overlay, Reply, Request, Result, Settings, Store, Value,
 };
 
-pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK};
+pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK, SEEK_WORK, WRITE_WORK};
 
 /// The work budget of a request. A unit is at most a byte of memory and a few nanoseconds, so this
 /// reads about 4 million small elements or writes 400,000, in a second or two.
@@ -224,6 +224,16 @@ impl<'a> Context<'a> {
         } else {
             Ok(())
         }
+    }
+
+    /// Fails now if `count` steps of at least `work` each would exceed the budget later, so that other
+    /// writes do not wait for a request that cannot succeed. It charges nothing otherwise.
+    pub(crate) fn require(&self, count: u64, work: u64) -> Result<()> {
+        let work = count.saturating_mul(work);
+        if self.work.get().saturating_add(work) > self.environment.work_max {
+            return self.charge(work);
+        }
+        Ok(())
     }
 
     /// The next of a sequence of numbers that is equal on all replicas.

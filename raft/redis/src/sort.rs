@@ -123,9 +123,14 @@ impl<'a> Options<'a> {
 
     /// The elements within LIMIT, in order.
     fn select(&self, context: &mut Context<'_>, collection: &Collection) -> Result<Vec<Bytes>> {
+        let length = usize::try_from(collection.count).map_err(|_| Error::OverBudget)?;
+        if self.destination.is_some() {
+            let count = self.window(length).len().saturating_mul(self.outputs.len());
+            list::require_pushes(context, count)?;
+        }
         let keeps_order = matches!(self.weights, Pattern::Nothing);
         if keeps_order && collection.kind != Kind::Set {
-            return self.select_by_index(context, collection);
+            return self.select_by_index(context, collection, length);
         }
         context.charge(collection.count.saturating_mul(2 * ROW_WORK))?;
         let mut elements = match collection.kind {
@@ -155,8 +160,8 @@ impl<'a> Options<'a> {
         &self,
         context: &mut Context<'_>,
         collection: &Collection,
+        length: usize,
     ) -> Result<Vec<Bytes>> {
-        let length = usize::try_from(collection.count).map_err(|_| Error::OverBudget)?;
         let indexes = match self.window(length) {
             window if window.is_empty() => return Ok(Vec::new()),
             window if self.is_descending => [length - window.end, length - window.start - 1],

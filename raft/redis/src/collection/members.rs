@@ -97,6 +97,9 @@ impl Collection {
     /// Collects `members`. A collection far over the budget fails before it is read.
     pub(crate) fn all_members(&self, context: &Context<'_>) -> Result<Vec<Row>> {
         context.charge(self.count.saturating_mul(ROW_WORK))?;
+        if !self.is_inline() {
+            context.require(self.count, self.row_work_min())?;
+        }
         self.members(context).collect()
     }
 

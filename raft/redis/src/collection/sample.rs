@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::Collection;
 use super::members::HASH_END;
 use crate::arguments::{integer, is};
-use crate::context::ROW_WORK;
+use crate::context::{ROW_WORK, SEEK_WORK};
 use crate::{Context, Error, Kind, Reply, Result, Row, Rows};
 
 /// The mean number of members in a window.
@@ -77,6 +77,7 @@ pub(crate) fn distinct(
     count: u64,
 ) -> Result<Vec<Row>> {
     if prefers_draws(collection, count) {
+        context.require(count, SEEK_WORK)?;
         let (mut seen, mut rows) = (BTreeSet::new(), Vec::new());
         // Few draws repeat a member, unless the hashes are clustered.
         for _ in 0..2 * count + u64::from(TRIES_MAX) {
@@ -98,10 +99,20 @@ pub(crate) fn distinct(
         .collect()
 }
 
+/// The least work of `distinct` for a collection that is apart.
+pub(crate) fn distinct_work_min(collection: &Collection, count: u64) -> u64 {
+    if prefers_draws(collection, count) {
+        count.saturating_mul(SEEK_WORK)
+    } else {
+        collection.count.saturating_mul(2 * ROW_WORK)
+    }
+}
+
 /// `count` independent choices.
 fn repeating(context: &Context<'_>, collection: &Collection, count: u64) -> Result<Vec<Row>> {
     context.charge(count.saturating_mul(2 * ROW_WORK))?;
     if prefers_draws(collection, count) {
+        context.require(count, SEEK_WORK)?;
         return (0..count).map(|_| draw(context, collection)).collect();
     }
     let rows = collection.all_members(context)?;

@@ -10,21 +10,27 @@ pub(crate) const ROW_WORK: u64 = 64;
 /// The work of a point read, besides its bytes.
 const POINT_WORK: u64 = 256;
 /// The work of writing or deleting a row, besides its bytes: about two microseconds with the memtable.
-const WRITE_WORK: u64 = 1_024;
+pub(crate) const WRITE_WORK: u64 = 1_024;
 /// The work of starting a scan or deleting a range.
-const SEEK_WORK: u64 = 1_024;
+pub(crate) const SEEK_WORK: u64 = 1_024;
 /// A byte that enlarges the pending writes is also flushed and compacted.
 const NEW_BYTE_WORK: u64 = 3;
 /// Up to this many rows are deleted one by one, so that range tombstones stay few.
 pub(crate) const POINT_DELETES_MAX: u64 = 64;
 /// The most bytes that are read to find those rows, so that large elements can always be deleted.
 const POINT_DELETES_BYTES_MAX: usize = 1 << 20;
+/// A point read copies a shorter value. It would otherwise keep the engine's whole block of 4 KiB in
+/// memory, which is not charged: gigabytes for a million reads.
+const SHARED_VALUE_BYTES_MIN: usize = 2 << 10;
 
 impl Context<'_> {
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         let value = self.overlay.get(self.store, key)?;
         self.charge(POINT_WORK + (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64)?;
-        Ok(value)
+        Ok(value.map(|value| match value.len() {
+            ..SHARED_VALUE_BYTES_MIN => Bytes::copy_from_slice(&value),
+            _ => value,
+        }))
     }
 
     /// A read that only a cache miss causes. Replicas differ in those, so it is not charged.

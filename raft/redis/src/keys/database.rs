@@ -8,6 +8,7 @@ use super::listing::{live_keys, records};
 use super::object;
 use crate::arguments::{database, is};
 use crate::collection::copy::Image;
+use crate::context::WRITE_WORK;
 use crate::layout::{ELEMENT, RECORD, join, prefix_span};
 use crate::number::parse_integer;
 use crate::table::commands;
@@ -96,10 +97,11 @@ fn swapdb(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 
 /// Removes all keys of the current database, and returns those that have not expired.
 fn take_all(context: &mut Context<'_>) -> Result<Vec<(Bytes, Image)>> {
-    let keys = context
-        .scan(records(context, &[]), Direction::Forward)
-        .map(|row| Ok(row?.0.slice(2..)))
-        .collect::<Result<Vec<_>>>()?;
+    let mut keys = Vec::new();
+    for row in context.scan(records(context, &[]), Direction::Forward) {
+        keys.push(row?.0.slice(2..));
+        context.require(keys.len() as u64, WRITE_WORK)?;
+    }
     let mut images = Vec::new();
     for key in keys {
         if let Some(value) = context.lookup(&key)? {

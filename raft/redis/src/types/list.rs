@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::arguments::{at_least, index_range, integer, keyword};
 use crate::collection::Collection;
+use crate::context::WRITE_WORK;
 use crate::table::commands;
 use crate::{Class, Context, Error, Reply, Result};
 use sequence::{End, List};
@@ -65,6 +66,14 @@ pub(crate) fn fill(
     list.push(context, End::Tail, items)?;
     *collection = list.into_collection();
     Ok(())
+}
+
+/// Fails if adding `count` elements to a list would exceed the budget.
+pub(crate) fn require_pushes(context: &Context<'_>, count: usize) -> Result<()> {
+    if count <= context.environment.inline_count_max {
+        return Ok(());
+    }
+    context.require(count as u64, WRITE_WORK)
 }
 
 fn push(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

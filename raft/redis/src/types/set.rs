@@ -11,7 +11,7 @@ use crate::arguments::count;
 use crate::collection::{Collection, cursor, sample};
 use crate::table::commands;
 use crate::{Class, Context, Error, Kind, Reply, Result};
-use contents::{add, remove, save_after_removal};
+use contents::{add, pop, remove, save_after_removal};
 pub(crate) use contents::{add_absent, fill, read_all};
 
 commands! {
@@ -89,11 +89,7 @@ fn spop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
         _ => return Err(Error::syntax()),
     };
     let mut set = open(context, &arguments[1])?;
-    let mut names = Vec::new();
-    for (name, _) in sample::distinct(context, &set, wanted.unwrap_or(1))? {
-        set.remove_member(context, &name)?;
-        names.push(name);
-    }
+    let mut names = pop(context, &mut set, wanted.unwrap_or(1))?;
     save_after_removal(context, &mut set, names.len() as u64, "spop")?;
     Ok(match wanted {
         Some(_) => reply_of(names),

@@ -73,7 +73,9 @@ pub(crate) type Item = (Bytes, f64);
 
 /// All members in ascending order.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Item>> {
-    SortedSet::new(collection.clone())?.read(context, position::ALL, Direction::Forward, u64::MAX)
+    let set = SortedSet::new(collection.clone())?;
+    set.require_reads(context, u64::MAX)?;
+    set.read(context, position::ALL, Direction::Forward, u64::MAX)
 }
 
 /// Replaces a key by a sorted set of distinct members, and replies with their number.

@@ -8,6 +8,7 @@ use bytes::{Buf, Bytes};
 use super::fields::{Field, Hash, has_passed};
 use crate::collection::Collection;
 use crate::collection::members::{HASH_BYTES, MEMBERS, hash_bytes, hash_of, short_name};
+use crate::context::WRITE_WORK;
 use crate::layout::{prefix_span, put_varint, take_varint};
 use crate::{Context, Deadline, Direction, Error, Result, Settings, Span, Value};
 
@@ -109,6 +110,7 @@ fn purge_rows(context: &mut Context<'_>, hash: &mut Hash, extent: Purge) -> Resu
         let key = row?.0;
         bytes += key.len();
         due.push(key);
+        context.require(due.len() as u64, 2 * WRITE_WORK)?;
         if extent == Purge::Step && (due.len() >= SWEEP_FIELDS_MAX || bytes >= SWEEP_BYTES_MAX) {
             break;
         }

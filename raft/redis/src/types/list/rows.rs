@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::{Buf, Bytes};
 
 use super::sequence::{End, Found, List};
-use crate::context::ROW_WORK;
+use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::{Context, Direction, Error, Result, Span};
 
 /// The table of the elements.
@@ -29,6 +29,7 @@ impl List {
         indexes: Range<u64>,
     ) -> Result<Vec<Bytes>> {
         let count = indexes.end - indexes.start;
+        context.require(count, self.collection.row_work_min())?;
         let start = self.position_of(context, indexes.start)?;
         let end = 1 + match count {
             1 => start,
@@ -94,6 +95,7 @@ impl List {
         } else {
             (End::Tail, after, index..index + count_after, next + 1, next)
         };
+        context.require(moved.end - moved.start, WRITE_WORK)?;
         for (position, item) in (first..).zip(self.read(context, moved)?) {
             self.put_row(context, position, item)?;
         }
@@ -141,6 +143,7 @@ impl List {
             .iter()
             .map(|found| found.position)
             .collect();
+        context.require(holes.len() as u64, WRITE_WORK)?;
         self.trim(context, End::Head, leading as u64)?;
         self.trim(context, End::Tail, trailing as u64)?;
         for hole in &holes {

@@ -140,7 +140,9 @@ impl List {
         end: End,
         items: impl IntoIterator<Item = Bytes>,
     ) -> Result<()> {
-        items.into_iter().try_for_each(|item| {
+        let mut items = items.into_iter();
+        super::require_pushes(context, items.size_hint().0)?;
+        items.try_for_each(|item| {
             let index = if end == End::Head { 0 } else { self.count() };
             self.insert(context, index, item)
         })

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::collection::Collection;
 use crate::collection::members::MEMBERS;
+use crate::collection::{Collection, sample};
+use crate::context::WRITE_WORK;
 use crate::layout::{put_varint, take_varint};
 use crate::number::parse_integer;
 use crate::{Class, Context, Result};
@@ -98,6 +99,31 @@ pub(super) fn remove(context: &mut Context<'_>, set: &mut Collection, name: &[u8
         set.remove_member(context, name)?;
     }
     Ok(exists)
+}
+
+/// Removes up to `count` random members and returns them.
+pub(super) fn pop(
+    context: &mut Context<'_>,
+    set: &mut Collection,
+    count: u64,
+) -> Result<Vec<Bytes>> {
+    if !set.is_inline() && count < set.count {
+        let removals = count.saturating_mul(WRITE_WORK);
+        context.require(
+            1,
+            removals.saturating_add(sample::distinct_work_min(set, count)),
+        )?;
+    }
+    let rows = sample::distinct(context, set, count)?;
+    if count >= set.count && set.count >= REWRITE_REMOVALS_MIN {
+        context.delete_span(set.span(MEMBERS), set.count)?;
+        set.count = 0;
+    } else {
+        for (name, _) in &rows {
+            set.remove_member(context, name)?;
+        }
+    }
+    Ok(rows.into_iter().map(|(name, _)| name).collect())
 }
 
 /// Saves a set that lost `removed` members, if any. Its header counts the removals.

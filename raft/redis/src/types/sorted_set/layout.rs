@@ -12,7 +12,7 @@ use super::position::{self, SCORE_BYTES, before_score, score_of};
 use super::{Item, charge_sort};
 use crate::collection::Collection;
 use crate::collection::members::{short_name, whole_name, with_long_name};
-use crate::context::{POINT_DELETES_MAX, ROW_WORK};
+use crate::context::{POINT_DELETES_MAX, ROW_WORK, WRITE_WORK};
 use crate::layout::join;
 use crate::{Class, Context, Direction, Error, Kind, Result, Span};
 
@@ -20,6 +20,11 @@ use crate::{Class, Context, Direction, Error, Kind, Result, Span};
 const FLAG_SKIPLIST: u8 = 1;
 const LISTPACK_COUNT_MAX: u64 = 128;
 const LISTPACK_NAME_BYTES_MAX: usize = 64;
+
+/// Writing a member again takes two rows, and removing one takes one row.
+const REMOVALS_PER_REWRITE: u64 = 2;
+/// Writing this many bytes of names again is about the work of one removal.
+const NAME_BYTES_PER_REMOVAL: u64 = 128;
 
 /// The value of a key. It is empty if the key is absent. A change saves and consumes it.
 pub(crate) struct SortedSet {
@@ -193,6 +198,71 @@ impl SortedSet {
         self.save(context, event)
     }
 
+    /// Fails if reading `count` members, or all if there are fewer, would exceed the budget.
+    pub(super) fn require_reads(&self, context: &Context<'_>, count: u64) -> Result<()> {
+        // The first one may come from the header.
+        let rows = count.min(self.count()).saturating_sub(1);
+        context.require(rows, self.collection.row_work_min())
+    }
+
+    /// Fails if `read` and `remove_run` of `count` members, but not all, would exceed the budget.
+    pub(super) fn require_removals(&self, context: &Context<'_>, count: u64) -> Result<()> {
+        if self.collection.is_inline() {
+            return Ok(());
+        }
+        context.require(count, WRITE_WORK + self.collection.row_work_min())
+    }
+
+    /// The members outside `ranks`, if writing them again is less work than removing the others.
+    pub(super) fn few_outside(
+        &self,
+        context: &Context<'_>,
+        ranks: Range<u64>,
+    ) -> Result<Option<Vec<Item>>> {
+        let removed = ranks.end - ranks.start;
+        let count = self.count().saturating_sub(removed);
+        if count > removed / REMOVALS_PER_REWRITE {
+            return Ok(None);
+        }
+        context.require(count, REMOVALS_PER_REWRITE * WRITE_WORK)?;
+        let below = position::ALL.start..self.position_at(context, ranks.start)?;
+        let above = self.position_at(context, ranks.end)?..position::ALL.end;
+        let (mut kept, mut bytes) = (Vec::new(), 0);
+        for span in [below, above] {
+            for item in self.items(context, span, Direction::Forward) {
+                let item = item?;
+                bytes += item.0.len() as u64;
+                if bytes / NAME_BYTES_PER_REMOVAL > removed {
+                    return Ok(None);
+                }
+                kept.push(item);
+            }
+        }
+        Ok(Some(kept))
+    }
+
+    /// Deletes all rows with one range delete, and writes the ascending `items` under a new id.
+    pub(super) fn replace(
+        mut self,
+        context: &mut Context<'_>,
+        items: Vec<Item>,
+        event: &'static str,
+    ) -> Result<()> {
+        let set = &mut self.collection;
+        if !set.is_inline() {
+            context.delete_span(set.row_key(0, &[])..set.row_key(u8::MAX, &[]), set.count)?;
+        }
+        set.count = 0;
+        if !items.is_empty() {
+            let rows = items.into_iter();
+            set.inline = rows
+                .map(|(name, score)| (name, before_score(score)))
+                .collect();
+            move_into_rows(context, set)?;
+        }
+        self.save(context, event)
+    }
+
     /// Whether `span` holds all members, and they are enough to justify `clear`.
     pub(super) fn is_cleared_by(&self, span: &Span) -> bool {
         self.is_large()
@@ -203,13 +273,8 @@ impl SortedSet {
     }
 
     /// Removes all members with one range delete.
-    pub(super) fn clear(mut self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
-        let set = &mut self.collection;
-        if !set.is_inline() {
-            context.delete_span(set.row_key(0, &[])..set.row_key(u8::MAX, &[]), set.count)?;
-        }
-        set.count = 0;
-        self.save(context, event)
+    pub(super) fn clear(self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
+        self.replace(context, Vec::new(), event)
     }
 
     fn save(mut self, context: &mut Context<'_>, event: &'static str) -> Result<()> {
@@ -297,6 +362,12 @@ fn extend_inline(
             .sort_by(|one, other| (&one.1, &one.0).cmp(&(&other.1, &other.0)));
         return Ok(());
     }
+    move_into_rows(context, set)
+}
+
+/// Writes the inline elements, of which there is at least one, as the only rows of a new id.
+fn move_into_rows(context: &mut Context<'_>, set: &mut Collection) -> Result<()> {
+    context.require(set.inline.len() as u64, 2 * WRITE_WORK)?;
     let rows = set.go_apart(context).into_iter();
     let mut positions = rows
         .map(|(name, score)| put_rows(context, set, &name, score))

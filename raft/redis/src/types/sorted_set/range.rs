@@ -157,7 +157,11 @@ impl Query {
 
     fn run(self, context: &mut Context<'_>, key: &Bytes) -> Result<Vec<Item>> {
         let set = SortedSet::open(context, key)?;
+        let is_count_exact = matches!(self.bounds, Bounds::Ranks(..));
         let (span, count) = self.bounds.locate(context, &set, self.direction)?;
+        if is_count_exact {
+            set.require_reads(context, count)?;
+        }
         let walked = if self.offset <= WALK_COUNT_MAX {
             self.offset
         } else {

@@ -14,6 +14,9 @@ use crate::Direction::{self, Forward, Reverse};
 use crate::arguments::{at_least, count, is, next, timeout};
 use crate::{Blocked, Context, Error, Kind, Reply, Result};
 
+/// A range of this many members is counted before it is removed. The two ranks then add little work.
+const LONG_RANGE_COUNT: u64 = 4_096;
+
 pub(super) fn zrem(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let set = SortedSet::open(context, &arguments[1])?;
     let mut changes = BTreeMap::new();
@@ -81,7 +84,18 @@ fn remove_range(
         set.clear(context, event)?;
         return Ok(Reply::count(count));
     }
-    let items = set.read(context, span, Forward, limit)?;
+    let mut items = set.read(context, span.clone(), Forward, limit.min(LONG_RANGE_COUNT))?;
+    if items.len() as u64 == LONG_RANGE_COUNT {
+        let start = set.rank(context, &span.start)?;
+        let end = set.rank(context, &span.end)?;
+        let removed = end.saturating_sub(start).min(limit);
+        if let Some(kept) = set.few_outside(context, start..start + removed)? {
+            set.replace(context, kept, event)?;
+            return Ok(Reply::count(removed));
+        }
+        set.require_removals(context, removed)?;
+        items = set.read(context, span, Forward, limit)?;
+    }
     set.remove_run(context, &items, event)?;
     Ok(Reply::count(items.len()))
 }
@@ -184,6 +198,10 @@ impl<'a> Pop<'a> {
         for key in self.keys {
             let set = SortedSet::open(context, key)?;
             if set.count() > 0 {
+                set.require_reads(context, self.count)?;
+                if self.count < set.count() {
+                    set.require_removals(context, self.count)?;
+                }
                 let items = set.read(context, ALL, self.direction, self.count)?;
                 set.remove_run(context, &items, event)?;
                 return Ok(Some((key.clone(), items)));

@@ -12,7 +12,7 @@ use super::id_table::IdTable;
 use super::named_row::NamedRow;
 use super::record::Stream;
 use crate::collection::Collection;
-use crate::context::ROW_WORK;
+use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::layout::{join, prefix_span, put_varint, take_varint};
 use crate::{Class, Context, Direction, Error, Result, StreamId};
 
@@ -228,6 +228,7 @@ impl Group {
         if consumer.pending.count == self.pending.count {
             self.pending.clear(context)?;
         } else {
+            context.require(consumer.pending.count, WRITE_WORK)?;
             for (id, _) in consumer.pending.page(context, ALL, usize::MAX)? {
                 self.pending.remove(context, id)?;
             }

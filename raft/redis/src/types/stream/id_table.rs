@@ -6,6 +6,7 @@
 use bytes::{Buf, Bytes};
 
 use super::id::{ALL, Ids};
+use crate::context::ROW_WORK;
 use crate::layout::{join, put_varint, take_varint};
 use crate::{Context, Direction, Error, Result, Span, StreamId};
 
@@ -106,6 +107,7 @@ impl IdTable {
         index: u64,
         direction: Direction,
     ) -> Result<StreamId> {
+        context.require(index, ROW_WORK + self.prefix.len() as u64)?;
         for (at, row) in (0..).zip(self.scan(context, ALL, direction)) {
             let (id, _) = row?;
             if at == index {

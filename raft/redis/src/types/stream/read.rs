@@ -9,6 +9,7 @@ use super::count_or_all;
 use super::group::{Delivery, Group};
 use super::record::{Stream, entry_reply};
 use crate::arguments::{integer, is, keyword};
+use crate::context::WRITE_WORK;
 use crate::number::parse_integer;
 use crate::{Blocked, Context, Direction, Error, Kind, Reply, Result, StreamId};
 
@@ -237,10 +238,18 @@ impl<'a> Read<'a> {
         name: &Bytes,
     ) -> Result<Vec<Reply>> {
         let (mut entries, at) = (Vec::new(), context.unix_millis());
-        for (id, value) in stream
+        let (ids, mut page) = (group.last_id.above(), Vec::new());
+        for row in stream
             .entries
-            .page(context, group.last_id.above(), self.count)?
+            .scan(context, ids, Direction::Forward)
+            .take(self.count)
         {
+            page.push(row?);
+            if !self.skips_pending {
+                context.require(page.len() as u64, WRITE_WORK)?;
+            }
+        }
+        for (id, value) in page {
             group.entries_read = match group.entries_read {
                 Some(read)
                     if group.last_id >= stream.entries.first

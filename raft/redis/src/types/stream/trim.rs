@@ -115,6 +115,9 @@ impl Trim {
     }
 
     /// Counts the removable entries below `least`, and may find the first entry that stays.
+    ///
+    /// If the ids suggest that most of a long stream is due, the entries that stay are counted too.
+    /// The count that ends first gives the result, so a wrong guess only doubles the work.
     fn removable_below(
         &self,
         context: &Context<'_>,
@@ -125,9 +128,21 @@ impl Trim {
             return Ok((0, None));
         }
         let count_max = self.removable(stream, stream.entries.count);
-        let (mut count, mut kept) = (0, None);
-        for (seen, row) in (1..).zip(stream.entries.scan(context, ALL, Direction::Forward)) {
+        let entries = &stream.entries;
+        let is_most_due = least.millis > entries.first.millis.midpoint(entries.ceiling.millis);
+        let mut staying = (is_most_due && count_max > DEFAULT_LIMIT)
+            .then(|| entries.scan(context, least..=entries.ceiling, Direction::Reverse));
+        let (mut count, mut kept, mut lowest_staying) = (0, None, None);
+        for (seen, row) in (1..).zip(entries.scan(context, ALL, Direction::Forward)) {
             let (id, _) = row?;
+            if let Some(rows) = &mut staying {
+                let Some((lower, _)) = rows.next().transpose()? else {
+                    let due = entries.count - (seen - 1);
+                    let count = self.removable(stream, due);
+                    return Ok((count, lowest_staying.filter(|_| count == due)));
+                };
+                lowest_staying = Some(lower);
+            }
             kept = kept.or(Some(id));
             let may_cut = self.removable(stream, seen) == seen;
             if count == count_max || (may_cut && id >= least) {

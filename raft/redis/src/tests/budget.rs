@@ -1,0 +1,203 @@
+//! Large removals that fit the work budget, and requests that are refused before they use it up.
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::testing::{Server, split};
+use crate::{Reply, WORK_MAX};
+
+/// Enough for about 900 writes, or for reading 10,000 small rows.
+const SMALL_WORK_MAX: u64 = 1 << 20;
+
+/// Runs `command` with the words that `words` makes of each number below `count`.
+fn server_with(command: &str, count: u64, words: fn(u64) -> String) -> Server {
+    let mut server = Server::new();
+    let words: Vec<_> = (0..count).map(words).collect();
+    server.run(&format!("{command} {}", words.join(" ")));
+    server
+}
+
+fn sorted_set(count: u64) -> Server {
+    server_with("zadd k", count, |rank| format!("{rank} m{rank:05}"))
+}
+
+/// A stream with the ids from 1-0 to `count`-0.
+fn stream(count: u64) -> Server {
+    let mut server = Server::new();
+    for id in 1..=count {
+        let words = [
+            "xadd".into(),
+            "k".into(),
+            id.to_string(),
+            "f".into(),
+            "v".into(),
+        ];
+        server.call(words.map(Bytes::from).into());
+    }
+    server
+}
+
+/// Asserts that each line fails after at most its number of reads, and changes nothing.
+fn assert_refused(server: &mut Server, cases: &[(&str, usize)]) {
+    server.environment.work_max = SMALL_WORK_MAX;
+    for (line, reads_max) in cases {
+        assert!(server.call(split(line)).is_over_budget, "{line}");
+        let (reads, writes) = server.cost;
+        assert!(reads <= *reads_max, "{line}: {reads} reads");
+        assert_eq!(writes, 0, "{line}");
+    }
+}
+
+#[test]
+fn long_range_is_removed_if_few_members_stay() {
+    let mut server = sorted_set(6_000);
+    server.run("expire k 100");
+    let full = server.store.clone();
+    for (line, removed) in [
+        ("zremrangebyrank k 0 -101", 0..5_900),
+        ("zremrangebyrank k 1 -1", 1..6_000),
+        ("zremrangebyscore k (49 5949", 50..5_950),
+        ("zremrangebylex k [m00100 +", 100..6_000),
+    ] {
+        server.store = full.clone();
+        server.environment.work_max = SMALL_WORK_MAX;
+        assert_eq!(
+            server.run(line),
+            format!(":{}", removed.end - removed.start)
+        );
+        server.assert_no_orphans();
+        let kept: Vec<_> = (0..removed.start).chain(removed.end..6_000).collect();
+        let names = kept.iter().map(|score| format!("m{score:05}").into());
+        let found = server.call(split("zrange k 0 -1")).reply;
+        assert_eq!(found, Reply::bulks(names), "{line}");
+        for (rank, score) in kept.iter().enumerate() {
+            let found = server.run(&format!("zrank k m{score:05}"));
+            assert_eq!(found, format!(":{rank}"));
+        }
+        assert_eq!(server.run("zscore k m03000"), "$-1");
+        assert_eq!(server.run("ttl k"), ":100");
+        assert_eq!(server.run("object encoding k"), "$8 skiplist");
+    }
+}
+
+#[test]
+fn long_range_is_removed_one_by_one_if_many_or_large_members_stay() {
+    let mut server = sorted_set(7_000);
+    let full = server.store.clone();
+    assert_eq!(server.run("zremrangebyrank k 10 4209"), ":4200");
+    assert_eq!(server.run("zrange k 9 10"), "*2 $6 m00009 $6 m04210");
+
+    server.store = full;
+    let mut command = split("zadd k -1");
+    command.push(vec![b'x'; 4 << 20].into());
+    server.call(command);
+    server.environment.work_max = WORK_MAX / 16;
+    assert_eq!(server.run("zremrangebyscore k 0 inf"), ":7000");
+    assert_eq!(server.run("zcard k"), ":1");
+}
+
+#[test]
+fn popping_a_whole_set_is_one_range_delete() {
+    let mut server = server_with("sadd k", 2_000, |name| name.to_string());
+    server.environment.work_max = SMALL_WORK_MAX;
+    assert!(server.run("spop k 2000").starts_with("*2000 "));
+    assert_eq!(server.cost.1, 2);
+    assert!(server.store.rows.is_empty());
+}
+
+#[test]
+fn trimming_a_stream_by_id_reads_only_the_few_entries_that_stay() {
+    let mut server = stream(12_000);
+    server.environment.work_max = SMALL_WORK_MAX;
+    server.run("xdel k 12000");
+    let full = server.store.clone();
+    for (line, removed) in [
+        ("xtrim k minid 11951", 11_950),
+        ("xtrim k minid 11950-1", 11_950),
+        ("xtrim k minid ~ 11951 limit 0", 11_900),
+        ("xtrim k minid ~ 11951 limit 11850", 11_800),
+        ("xtrim k minid 12000", 11_999),
+    ] {
+        server.store = full.clone();
+        assert_eq!(server.run(line), format!(":{removed}"));
+        assert!(server.cost.0 < 400, "{line}");
+        let stays = server.run("xrange k - +");
+        assert!(stays.starts_with(&format!("*{}", 11_999 - removed)));
+        assert_eq!(server.store.rows.len(), 12_000 - removed);
+    }
+}
+
+#[test]
+fn sets_and_sorted_sets_refuse_what_cannot_fit() {
+    assert_refused(
+        &mut server_with("sadd k", 5_000, |name| name.to_string()),
+        &[("spop k 4000", 1), ("sort k store l", 1)],
+    );
+    assert_refused(
+        &mut sorted_set(15_000),
+        &[
+            ("zpopmin k 2000", 1),
+            ("zpopmax k 20000", 1),
+            ("zrange k 0 -1", 1),
+            ("zrandmember k 15000", 1),
+            ("zremrangebyscore k 0 8000", 5_500),
+            ("zremrangebyscore k 0 13000", 5_500),
+        ],
+    );
+}
+
+#[test]
+fn lists_streams_and_databases_refuse_what_cannot_fit() {
+    assert_refused(
+        &mut server_with("rpush k", 8_000, |name| name.to_string()),
+        &[("lrange k 0 -1", 1), ("linsert k before 3000 x", 3_002)],
+    );
+    let mut server = stream(3_000);
+    server.run("xgroup create k g 0");
+    assert_refused(&mut server, &[("xreadgroup group g a streams k >", 1_000)]);
+    server.environment.work_max = WORK_MAX;
+    server.run("xreadgroup group g a count 2000 streams k >");
+    server.run("xreadgroup group g b streams k >");
+    assert_refused(&mut server, &[("xgroup delconsumer k g a", 3)]);
+    assert_refused(
+        &mut server_with("mset", 3_000, |key| format!("k{key} v")),
+        &[("swapdb 0 1", 1_000)],
+    );
+}
+
+#[test]
+fn reply_does_not_keep_the_block_of_a_small_value() {
+    let mut server = Server::new();
+    server.run("set k small");
+    let reply = server.call(split("get k")).reply;
+    assert_eq!(reply, Reply::bulk("small"));
+    assert!(server.store.rows.values().all(Bytes::is_unique));
+}
+
+/// The collections of the golden log are too small for these paths. After a release, a difference
+/// needs a new feature version.
+#[test]
+fn large_removals_have_their_golden_work_and_rows() {
+    let set = || server_with("sadd k", 1_024, |name| name.to_string());
+    let results = [
+        (sorted_set(6_144), "zremrangebyrank k 0 4095"),
+        (sorted_set(6_145), "zremrangebyrank k 0 4095"),
+        (set(), "spop k 1024"),
+        (stream(10_001), "xtrim k minid 9000"),
+    ]
+    .map(|(mut server, line)| {
+        let work = server.call(split(line)).work;
+        let parts = server.store.rows.iter().flat_map(<[_; 2]>::from);
+        (
+            work,
+            parts.fold(0, |hash, part| xxh3_64_with_seed(part, hash)),
+        )
+    });
+    let golden = [
+        (5_313_187, 9_604_727_733_769_791_590),
+        (5_409_891, 4_270_741_079_931_489_831),
+        (158_217, 0),
+        (201_582, 7_036_592_637_208_175_103),
+    ];
+    assert_eq!(results, golden);
+}
