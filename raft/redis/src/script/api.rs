@@ -18,6 +18,10 @@ use crate::{Context, Error, Reply, Result};
 /// The steps of `redis.call`, besides the work that the command charges.
 const CALL_STEPS: usize = 20;
 const ARGUMENT_STEPS: usize = 6;
+/// Finding the shortest digits of a fraction or a large number takes up to a microsecond.
+const DIGITS_STEPS: usize = 40;
+/// Whole numbers up to this are formatted as integers, which is fast.
+const INTEGER_MAX: f64 = 1e18;
 const VERSION: (&str, i64) = ("7.4.0", 0x07_04_00);
 
 type HostFunction = fn(&ScriptHost<'_, '_>, &mut Vm<'_>) -> lua::Result;
@@ -207,7 +211,12 @@ fn has_block_option(mut options: &[Bytes]) -> bool {
 /// The arguments of the running function as a command, or why they are none.
 fn command(vm: &Vm<'_>) -> lua::Result<std::result::Result<Vec<Bytes>, &'static str>> {
     let values = vm.arguments();
-    vm.charge(CALL_STEPS + ARGUMENT_STEPS * values.len())?;
+    let is_slow = |value: &&Value| match value {
+        Value::Number(number) => number.fract() != 0.0 || number.abs() > INTEGER_MAX,
+        _ => false,
+    };
+    let slow_count = values.iter().filter(is_slow).count();
+    vm.charge(CALL_STEPS + ARGUMENT_STEPS * values.len() + DIGITS_STEPS * slow_count)?;
     let mut arguments = Vec::with_capacity(values.len());
     arguments.extend(values.iter().map_while(|value| to_argument(vm, *value)));
     Ok(if values.is_empty() {

@@ -16,7 +16,7 @@ use crate::{Context, Error, Result};
 const USUAL_SOURCE_BYTES: u64 = 128 << 10;
 
 /// Several times the compiled size of all scripts of a large job queue library.
-const CACHE_BYTES_MAX: usize = 16 << 20;
+const CACHE_BYTES_MAX: u64 = 16 << 20;
 /// The work of compiling a byte of a source that is not yet stored.
 pub(super) const COMPILE_WORK: u64 = 16;
 
@@ -79,6 +79,11 @@ impl Program {
         let beyond_usual = program.source_bytes.saturating_sub(USUAL_SOURCE_BYTES);
         context.charge(program.source_bytes + COMPILE_WORK * beyond_usual)?;
         Ok(program)
+    }
+
+    /// Its size in the cache. A chunk counts each name once, but may hold every occurrence.
+    fn bytes(&self) -> u64 {
+        self.chunk.bytes() as u64 + self.source_bytes
     }
 }
 
@@ -145,20 +150,17 @@ struct Cache {
     programs: BTreeMap<Key, Rc<Program>>,
     /// The oldest comes first.
     order: VecDeque<Key>,
-    bytes: usize,
+    bytes: u64,
 }
 
 impl Cache {
     /// The newest program stays even if it alone is over the bound.
     fn insert(&mut self, key: Key, program: Rc<Program>) {
-        self.bytes += program.chunk.bytes();
+        self.bytes += program.bytes();
         while self.bytes > CACHE_BYTES_MAX
             && let Some(oldest) = self.order.pop_front()
         {
-            self.bytes -= self
-                .programs
-                .remove(&oldest)
-                .map_or(0, |old| old.chunk.bytes());
+            self.bytes -= self.programs.remove(&oldest).map_or(0, |old| old.bytes());
         }
         self.order.push_back(key);
         self.programs.insert(key, program);
@@ -169,13 +171,13 @@ fn cached(key: Key) -> Option<Rc<Program>> {
     CACHE.with_borrow(|cache| cache.programs.get(&key).cloned())
 }
 
-/// Empties the cache of this thread, and returns its size.
+/// Empties the cache of this thread, and returns the size of the sources that it had compiled.
 #[cfg(test)]
-pub(super) fn clear() -> usize {
+pub(super) fn clear() -> u64 {
     CACHE
         .take()
         .programs
         .values()
-        .map(|program| program.chunk.bytes())
+        .map(|program| program.source_bytes)
         .sum()
 }

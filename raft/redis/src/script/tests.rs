@@ -46,6 +46,15 @@ fn commands_and_steps_count_towards_the_budget() {
 }
 
 #[test]
+fn formatting_a_fraction_costs_steps_even_if_the_command_is_unknown() {
+    let [whole, fraction, large] = ["10000", "0.125", "1e300"].map(|number| {
+        let line = format!("eval 'redis.pcall(1, {number})' 0");
+        Server::new().call(split(&line)).work
+    });
+    assert_eq!([fraction, large], [whole + 160; 2]);
+}
+
+#[test]
 fn a_cyclic_reply_is_bounded() {
     let mut server = Server::new();
     let reply = server.run("eval 'local t = {} t[1] = t return t' 0");
@@ -90,7 +99,8 @@ fn the_oldest_scripts_from_eval_are_removed_unless_loaded() {
 #[test]
 fn sources_and_compiled_scripts_are_bounded_in_bytes() {
     let mut server = Server::new();
-    let source = |number| format!("return {number}, '{}'", "x".repeat(2_000_000));
+    let path = format!(".{}", "x".repeat(100_000)).repeat(20);
+    let source = |number| format!("return {number} or KEYS{path}");
     for number in 0..17 {
         server.call(vec!["eval".into(), source(number).into(), "0".into()]);
     }

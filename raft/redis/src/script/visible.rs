@@ -18,14 +18,16 @@ const REFUSED: &str = "acl asking auth bgrewriteaof bgsave client cluster comman
 
 /// Finds a data command, or WAIT, without checking its arity.
 pub(super) fn find(arguments: &[Bytes]) -> Option<&'static Spec> {
-    /// Longer than the name of any subcommand.
+    /// Longer than the name of any command or subcommand. A search costs no steps.
     const NAME_BYTES_MAX: usize = 64;
-    let mut spec = table::find(&arguments[0]).filter(|spec| !spec.name.contains('|'))?;
+    let name = |index: usize| {
+        arguments
+            .get(index)
+            .filter(|name| name.len() <= NAME_BYTES_MAX)
+    };
+    let mut spec = table::find(name(0)?).filter(|spec| !spec.name.contains('|'))?;
     if matches!(spec.handler, Handler::Container) {
-        let child = arguments
-            .get(1)
-            .filter(|child| child.len() <= NAME_BYTES_MAX)?;
-        spec = table::find(&[spec.name.as_bytes(), b"|", child].concat())?;
+        spec = table::find(&[spec.name.as_bytes(), b"|", name(1)?].concat())?;
     }
     let is_data = matches!(spec.handler, Handler::Data(_))
         && !spec.has(Flag::Internal)
