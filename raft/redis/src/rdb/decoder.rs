@@ -55,7 +55,7 @@ impl From<io::Error> for RdbError {
 pub struct Decoder<R> {
     input: R,
     pub(super) checksum: u64,
-    /// Bytes of strings that may still be returned.
+    /// Bytes of strings that may still be returned. Those of a stream also count their overhead.
     pub(super) allowance: u64,
 }
 
@@ -140,7 +140,8 @@ impl<R: Read> Decoder<R> {
         })
     }
 
-    fn reserve(&mut self, length: u64) -> Result<usize> {
+    /// Takes bytes from the allowance.
+    pub(super) fn reserve(&mut self, length: u64) -> Result<usize> {
         if length > self.allowance.min(STRING_BYTES_MAX) {
             return Err(RdbError::TooLarge);
         }

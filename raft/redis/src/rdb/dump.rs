@@ -4,16 +4,19 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::element::ELEMENT_BYTES;
 use super::{Decoder, Element, RdbError, encode_payload, image, unseal};
 use crate::arguments::{integer, keyword, next};
 use crate::collection::Collection;
-use crate::context::ROW_WORK;
+use crate::context::{ROW_WORK, WRITE_WORK};
 use crate::keys::{self, expiry::TimeForm};
 use crate::types::{hash, list, set, sorted_set, stream};
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, WORK_MAX};
 
 /// The work of a payload's byte: checksum, decompression and parsing.
 const BYTE_WORK: u64 = 8;
+/// The work of writing a byte of an element into a payload.
+const ENCODED_BYTE_WORK: u64 = 2;
 /// The most bytes after decompression. More would exceed any budget.
 const DECODED_BYTES_MAX: u64 = WORK_MAX / BYTE_WORK;
 /// Redis keeps the expiry time of a hash field in 48 bits.
@@ -31,7 +34,12 @@ pub(super) fn dump(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
     let Some(value) = context.lookup(key)? else {
         return Ok(Reply::Null);
     };
-    let collection = || Collection::decode(context, key, value.clone());
+    let collection = || -> Result<Collection> {
+        let collection = Collection::decode(context, key, value.clone())?;
+        // The elements are charged below, when all of them are in memory.
+        context.require(collection.count, ENCODED_BYTE_WORK * ELEMENT_BYTES as u64)?;
+        Ok(collection)
+    };
     let plain = |items: Vec<Bytes>| items.into_iter().map(Element::Plain).collect();
     let elements: Vec<_> = match value.kind {
         Kind::String => plain(vec![value.body.clone()]),
@@ -50,7 +58,7 @@ pub(super) fn dump(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
     context.charge(
         elements
             .iter()
-            .map(|element| 2 * element.bytes() as u64)
+            .map(|element| ENCODED_BYTE_WORK * element.bytes() as u64)
             .sum(),
     )?;
     // All fields of a hash may have expired.
@@ -124,6 +132,8 @@ fn decode(context: &Context<'_>, payload: &[u8]) -> Result<(Kind, Vec<Element>)>
     let (mut elements, mut names) = (Vec::new(), BTreeSet::new());
     let result = decoder.value(format, &mut |element| {
         context.charge(ROW_WORK + element.bytes() as u64)?;
+        // A small compressed payload can hold far more elements than a request can write.
+        context.require(elements.len() as u64, WRITE_WORK)?;
         let is_valid = match &element {
             Element::Plain(_) if format.kind != Kind::Set => true,
             Element::Field(_, _, Some(date)) if *date > FIELD_EXPIRY_MAX => false,

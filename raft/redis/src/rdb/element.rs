@@ -7,8 +7,8 @@ use bytes::Bytes;
 use crate::{PendingImage, StreamId};
 
 /// About the sizes of an `Element` and a `Bytes`. They are fixed because budgets depend on them.
-const ELEMENT_BYTES: usize = 96;
-const STRING_BYTES: usize = 32;
+pub(super) const ELEMENT_BYTES: usize = 96;
+pub(super) const STRING_BYTES: usize = 32;
 
 /// One part of a value. Times are in Unix milliseconds.
 ///

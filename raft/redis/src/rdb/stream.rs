@@ -10,6 +10,7 @@ use bytes::{Buf, Bytes};
 
 use super::Element;
 use super::decoder::{Decoder, RdbError, Result, require};
+use super::element::STRING_BYTES;
 use super::packed::{Packed, Packing};
 use super::value::Sink;
 use crate::{PendingImage, StreamId};
@@ -37,7 +38,8 @@ impl<R: Read> Decoder<R> {
         let mut entries = Entries::default();
         for _ in 0..self.length()? {
             let base = raw_id(&self.string()?)?;
-            entries.read_node(base, Packed::open(Packing::Listpack, self.string()?)?, sink)?;
+            let items = Packed::open(Packing::Listpack, self.string()?)?;
+            self.node(&mut entries, base, items, sink)?;
         }
         require(self.length()? == entries.count, "stream length")?;
         let last_id = self.id()?;
@@ -138,19 +140,18 @@ impl<R: Read> Decoder<R> {
     fn id(&mut self) -> Result<StreamId> {
         Ok(StreamId::new(self.length()?, self.length()?))
     }
-}
 
-impl Entries {
-    fn read_node<E: From<RdbError>>(
+    fn node<E: From<RdbError>>(
         &mut self,
+        entries: &mut Entries,
         base: StreamId,
         mut items: Packed,
         sink: Sink<'_, E>,
     ) -> Result<(), E> {
         let (live, deleted): (u64, u64) = (items.integer()?, items.integer()?);
-        let names = counted_items(&mut items, 1)?;
+        let names = self.counted_items(&mut items, 1)?;
         require(items.integer::<u8>()? == 0, "stream node")?;
-        let count_before = self.count;
+        let count_before = entries.count;
         for _ in 0..live + deleted {
             let flags: u8 = items.integer()?;
             let id = StreamId::new(
@@ -159,9 +160,10 @@ impl Entries {
             );
             let mut fields = Vec::new();
             let item_count = if flags & FLAG_SAME_FIELDS == 0 {
-                fields = counted_items(&mut items, 2)?;
+                fields = self.counted_items(&mut items, 2)?;
                 fields.len() + 4
             } else {
+                self.reserve_strings(2 * names.len())?;
                 for name in &names {
                     fields.extend([name.clone(), items.item()?]);
                 }
@@ -169,26 +171,33 @@ impl Entries {
             };
             require(items.integer::<usize>()? == item_count, "stream entry")?;
             if flags & FLAG_DELETED == 0 {
-                require(id > self.last && !fields.is_empty(), "stream entry")?;
-                if self.count == 0 {
-                    self.first = id;
+                require(id > entries.last && !fields.is_empty(), "stream entry")?;
+                if entries.count == 0 {
+                    entries.first = id;
                 }
-                (self.count, self.last) = (self.count + 1, id);
+                (entries.count, entries.last) = (entries.count + 1, id);
                 sink(Element::Entry(id, fields))?;
             }
         }
         Ok(require(
-            self.count - count_before == live && !items.has_more()?,
+            entries.count - count_before == live && !items.has_more()?,
             "stream node",
         )?)
     }
-}
 
-/// Reads a number of fields, and then `width` items for each.
-fn counted_items(items: &mut Packed, width: usize) -> Result<Vec<Bytes>> {
-    let count: usize = items.integer()?;
-    require(count <= FIELD_COUNT_MAX, "stream entry")?;
-    (0..count * width).map(|_| items.item()).collect()
+    /// Reads a number of fields, and then `width` items for each.
+    fn counted_items(&mut self, items: &mut Packed, width: usize) -> Result<Vec<Bytes>> {
+        let count: usize = items.integer()?;
+        require(count <= FIELD_COUNT_MAX, "stream entry")?;
+        self.reserve_strings(count * width)?;
+        (0..count * width).map(|_| items.item()).collect()
+    }
+
+    /// Counts the strings of an entry, and its id, before they are unpacked. One may have only two
+    /// packed bytes, and those of a deleted entry never reach the sink.
+    fn reserve_strings(&mut self, count: usize) -> Result<()> {
+        self.reserve(((count + 1) * STRING_BYTES) as u64).map(drop)
+    }
 }
 
 fn raw_id(mut bytes: &[u8]) -> Result<StreamId> {

@@ -238,6 +238,62 @@ fn decompressed_bytes_count_towards_the_budget() {
 }
 
 #[test]
+fn decoding_stops_at_more_elements_than_a_request_can_write() {
+    // The error at the end shows whether the decoder got there.
+    let mut body = vec![1];
+    put_length(&mut body, 2_001);
+    body.extend([0; 2_000]);
+    let mut server = Server::new();
+    server.environment.work_max = 1 << 20;
+    let outcome = server.call([split("restore k 0"), vec![seal(body)]].concat());
+    assert!(outcome.is_over_budget, "{:?}", outcome.reply);
+}
+
+#[test]
+fn dump_reads_no_elements_if_it_cannot_encode_all() {
+    let mut server = Server::new();
+    server.run(&format!("rpush k{}", " a".repeat(1_000)));
+    server.environment.work_max = 150_000;
+    assert!(server.call(split("dump k")).is_over_budget);
+    assert_eq!(server.cost, (1, 0));
+}
+
+#[test]
+fn the_strings_of_stream_entries_count_before_they_are_unpacked() {
+    const COUNT: u64 = 100;
+    // Entries that are live or deleted, with the names of their node or their own.
+    for (flags, name_count, value_count) in [(2, 9, 9), (3, 9, 9), (3, 0, 0), (1, 0, 18)] {
+        let (mut items, is_deleted) = (listpack::Listpack::default(), flags % 2);
+        let live = COUNT * (1 - is_deleted);
+        let mut numbers = vec![live, COUNT - live, name_count];
+        numbers.extend((0..=name_count).map(|_| 0));
+        for millis in 1..=COUNT {
+            let has_own_names = flags == 1;
+            numbers.extend([flags, millis, 0]);
+            numbers.extend(has_own_names.then_some(value_count / 2));
+            numbers.extend(0..value_count);
+            numbers.push(value_count + 3 + u64::from(has_own_names));
+        }
+        for number in numbers {
+            items.push_integer(number);
+        }
+        let mut body = [&b"\x0F\x01\x10"[..], &[0; 16]].concat();
+        items.finish(&mut body);
+        for number in [live, COUNT, 0, 0] {
+            put_length(&mut body, number);
+        }
+        let read = |bytes_max| {
+            let mut decoder = Decoder::new(&body[..], bytes_max);
+            let format = decoder.format(11).unwrap();
+            elements(&mut decoder, format)
+        };
+        assert_eq!(read(u64::MAX).unwrap().len() as u64, live + 1);
+        let result = read(body.len() as u64 + 16 * COUNT * (value_count + 1));
+        assert!(matches!(result, Err(RdbError::TooLarge)), "{flags}");
+    }
+}
+
+#[test]
 fn damaged_payloads_are_refused_or_usable() {
     let own = read_file(REDIS_8)
         .unwrap()
