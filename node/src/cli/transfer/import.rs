@@ -178,22 +178,27 @@ impl ImportArgs {
 /// Retries after an unknown outcome. Each uses another node, to survive a failover or two.
 const REPEATS_MAX: u32 = 4;
 
-/// Writes a part of a collection. It is not repeated after an unknown outcome, which could add
-/// elements twice.
-async fn write_part(client: &Client, commands: &[Vec<Bytes>]) -> Result<Certainty, ClientError> {
+/// Where records are written. A client connects at its first write.
+struct Clients {
+    values: Client,
+    /// It has a session, because a repeated part would add its elements twice.
+    collections: Client,
+}
+
+async fn write_part(client: Client, commands: Vec<Vec<Bytes>>) -> Result<Certainty, ClientError> {
     if !commands.is_empty() {
-        super::redis_call::call(client, commands).await?;
+        super::redis_call::call(&client, &commands).await?;
     }
     Ok(Certainty::Once)
 }
 
-impl Sink for Client {
+impl Sink for Clients {
     fn put(&self, record: Record) -> BoxFuture<'static, Result<Certainty, ClientError>> {
-        let client = self.clone();
+        if let Some(part) = record.part {
+            return Box::pin(write_part(self.collections.clone(), part.commands));
+        }
+        let client = self.values.clone();
         Box::pin(async move {
-            if let Some(part) = &record.part {
-                return write_part(&client, &part.commands).await;
-            }
             let mut certainty = Certainty::Once;
             let options = RequestOptions {
                 expiry: record.expires_ms.map_or(Expiry::Never, Expiry::At),
@@ -315,13 +320,16 @@ fn warn_if_not_utf8(head: &[u8]) {
 }
 
 async fn import(args: &ImportArgs, target: &Target, source: Source) -> Result<Exit, Failure> {
-    let client = target.client_over(usize::from(args.connections))?;
+    let clients = Clients {
+        values: target.client_over(usize::from(args.connections))?,
+        collections: target.client_with_session()?,
+    };
     let progress = Progress::bytes(source.bytes);
     let started = Instant::now();
     let mut interruption = Interruption::new()?;
     let batches = read_ahead(source.reader);
     let show = |done: Outcome| progress.show(done.offset, done.records);
-    let mut pipeline = Pipeline::new(&client, args.resume_from, &show);
+    let mut pipeline = Pipeline::new(&clients, args.resume_from, &show);
     let stop = tokio::select! {
         stop = pipeline.run(batches) => stop,
         failure = interruption.next() => Stop::Interrupted(failure),

@@ -1,11 +1,15 @@
 //! Collections in the command line: get, scan, watch, export, import and backup.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the program reads and writes files"
+    reason = "the program reads and writes files, and uses real sockets"
 )]
 
 use std::fs;
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 
 use kelp_storage::{BackupFolder, RealFs};
 use tempfile::TempDir;
@@ -150,12 +154,83 @@ fn an_export_and_an_import_resume_at_the_start_of_a_collection() {
     assert!(setup.export("") == complete);
 }
 
+/// Relays a connection. It breaks instead of passing the first reply after a request with `word`.
+fn relay(client: &TcpStream, node: &str, word: &[u8], has_broken: &AtomicBool) -> io::Result<()> {
+    let (node, is_due) = (TcpStream::connect(node)?, AtomicBool::new(false));
+    let copy = |mut from: &TcpStream, mut to: &TcpStream, passes: &dyn Fn(&[u8]) -> bool| {
+        let mut buffer = [0; 4_096];
+        while let Ok(count @ 1..) = from.read(&mut buffer)
+            && passes(&buffer[..count])
+            && to.write_all(&buffer[..count]).is_ok()
+        {}
+        to.shutdown(Shutdown::Both)
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            copy(client, &node, &|bytes| {
+                let has_word = bytes.windows(word.len()).any(|part| part == word);
+                is_due.fetch_or(has_word, Ordering::SeqCst);
+                true
+            })
+        });
+        copy(&node, client, &|_| {
+            !is_due.load(Ordering::SeqCst) || has_broken.swap(true, Ordering::SeqCst)
+        })
+    })
+}
+
+#[test]
+fn a_part_whose_reply_is_lost_is_imported_once() {
+    let setup = Setup::new();
+    let lines = r#"{"key":"l","type":"list","elements":[["first"]],"more":true}
+{"key":"l","type":"list","part":1,"elements":[["second"]]}"#;
+    fs::write(setup.folder.path().join("in.jsonl"), lines).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let node = &setup.cluster.nodes[0].member.client;
+    let (has_broken, is_done) = (&AtomicBool::new(false), &AtomicBool::new(false));
+    let result = thread::scope(|scope| {
+        scope.spawn(move || {
+            let clients = listener.incoming();
+            for client in clients.take_while(|_| !is_done.load(Ordering::SeqCst)) {
+                scope.spawn(move || relay(&client?, node, b"second", has_broken));
+            }
+        });
+        let result = setup.kelp(&format!("import in.jsonl --endpoints {address}"));
+        is_done.store(true, Ordering::SeqCst);
+        // This wakes the listener, unless a late connection has already ended it.
+        drop(TcpStream::connect(address));
+        result
+    });
+    assert_has(&result.unwrap(), "imported 1 record");
+    assert!(has_broken.load(Ordering::SeqCst));
+    assert_eq!(setup.redis("LLEN l"), "*1 :2");
+}
+
+#[test]
+fn replayed_commands_with_very_large_replies_do_not_stop_an_import() {
+    let setup = Setup::new();
+    let (element, count) = ("x".repeat(1 << 20), 40);
+    let file = [
+        format!("*3\r\n$5\r\nRPUSH\r\n$1\r\nq\r\n$1048576\r\n{element}\r\n"),
+        "*3\r\n$9\r\nRPOPLPUSH\r\n$1\r\nq\r\n$1\r\nq\r\n".repeat(count),
+        "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n".to_owned(),
+    ];
+    fs::write(setup.folder.path().join("in.aof"), file.concat()).unwrap();
+    assert_has(
+        &setup.kelp("import in.aof").unwrap(),
+        "not checked for errors",
+    );
+    assert_eq!(setup.redis("LLEN q; INCR n"), "*2 :1 :2");
+}
+
 #[test]
 fn an_invalid_collection_stops_an_import() {
     let setup = Setup::new();
     for (kind, element, expected) in [
         ("tree", "[1]", "unknown type 'tree'"),
         ("hash", "[1]", "does not fit a hash"),
+        ("list", "[1],", "trailing comma"),
         ("stream", "[]", "does not fit a stream"),
         ("zset", r#"["a","b"]"#, "not a valid float"),
     ] {

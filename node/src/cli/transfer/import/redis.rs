@@ -41,7 +41,7 @@ use crate::cli::base::{Exit, Failure, console};
 pub(super) use address::Address;
 pub(super) use file::Files;
 use importer::Importer;
-use server::{Command, Server};
+use server::{Command, LOST, Server};
 
 type Result<T, E = Failure> = std::result::Result<T, E>;
 
@@ -124,6 +124,8 @@ async fn forward(mut requests: mpsc::Receiver<Request>, client: &Client) {
             }) => Ok(Reply::Error(
                 format!("ERR {}", message.trim_start_matches("ERR ")).into(),
             )),
+            // Short commands, such as LPOP, can have replies that are too large to keep or to send.
+            Err(ClientError::AnswerLost { .. }) => Ok(Reply::Array(vec![LOST; commands.len()])),
             Err(error) => Err(Failure::from(&error)),
         };
         drop(sender.send(reply));

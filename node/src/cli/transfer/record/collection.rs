@@ -150,7 +150,12 @@ pub(super) fn is_part(text: &[u8]) -> bool {
     struct Probe {
         elements: Option<IgnoredAny>,
     }
-    serde_json::from_slice(text).is_ok_and(|probe: Probe| probe.elements.is_some())
+    const FIELD: &[u8] = br#""elements""#;
+    match serde_json::from_slice::<Probe>(text) {
+        Ok(probe) => probe.elements.is_some(),
+        // Its error is then the broken syntax, not a field that a plain record lacks.
+        Err(_) => text.windows(FIELD.len()).any(|word| word == FIELD),
+    }
 }
 
 pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {

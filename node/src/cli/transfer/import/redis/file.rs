@@ -18,6 +18,8 @@ use crate::cli::transfer::import::Opened;
 
 /// A manifest has one short line for each of a few files.
 const MANIFEST_BYTES_MAX: usize = 1 << 20;
+/// The hexadecimal digits that end a snapshot which a server sends without writing a file.
+const MARK_BYTES: usize = 40;
 
 /// The files to import, in order. All are opened first, because a rewrite by Redis deletes them.
 pub(crate) struct Files(Vec<Opened>);
@@ -109,6 +111,7 @@ fn import_file(importer: &mut Importer<'_>, file: &mut Opened, is_last: bool) ->
     };
     if is_snapshot(&file.contents.head) {
         importer.load_snapshot(&mut input)?;
+        skip_mark(&mut input).map_err(broken)?;
     }
     let (mut replay, mut complete) = (Replay::default(), input.position.get());
     while let Some(&mark) = input.fill_buf().map_err(broken)?.first() {
@@ -139,6 +142,19 @@ fn import_file(importer: &mut Importer<'_>, file: &mut Opened, is_last: bool) ->
         }
     }
     importer.flush()
+}
+
+/// Skips the end mark that `redis-cli --rdb -` leaves after a snapshot. No command starts like it.
+fn skip_mark(input: &mut impl BufRead) -> io::Result<()> {
+    if !input.fill_buf()?.first().is_some_and(u8::is_ascii_hexdigit) {
+        return Ok(());
+    }
+    let mut rest = Vec::new();
+    input.take(MARK_BYTES as u64 + 1).read_to_end(&mut rest)?;
+    if rest.len() == MARK_BYTES && rest.iter().all(u8::is_ascii_hexdigit) {
+        return Ok(());
+    }
+    Err(io::Error::other("unknown data follows the snapshot"))
 }
 
 /// An opcode follows the header, where a text would have a letter or a tab.

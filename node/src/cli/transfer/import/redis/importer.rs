@@ -17,7 +17,7 @@ use kelp_wire::KEY_BYTES_MAX;
 use super::Result;
 use super::expiry::Hold;
 use super::fingerprint::Fingerprint;
-use super::server::{BATCH_BYTES, Command, Server, command, unexpected, weight};
+use super::server::{BATCH_BYTES, Command, LOST, Server, command, unexpected, weight};
 use crate::cli::base::{Exit, Failure};
 use crate::cli::transfer::import::progress::{Progress, counted};
 
@@ -42,6 +42,8 @@ pub(super) struct Importer<'a> {
     /// The first problems.
     pub(super) problems: Vec<String>,
     problem_count: u64,
+    /// Commands that were executed and whose replies were lost.
+    unchecked_count: u64,
     missing_databases: BTreeSet<u64>,
     progress: Progress,
     print: fn(&dyn Display),
@@ -104,6 +106,7 @@ impl<'a> Importer<'a> {
             position: Rc::default(),
             problems: Vec::new(),
             problem_count: 0,
+            unchecked_count: 0,
             missing_databases: BTreeSet::new(),
             progress: Progress::bytes(None),
             print,
@@ -202,6 +205,7 @@ impl<'a> Importer<'a> {
         let (database, batch) = (self.batch_database, std::mem::take(&mut self.batch));
         self.batch_bytes = 0;
         for (command, reply) in batch.iter().zip(self.cluster.run(database, &batch)?) {
+            self.unchecked_count += u64::from(reply == LOST);
             if matches!(reply, Reply::Error(_)) {
                 let problem = unexpected(&shown(&command[0]), &reply);
                 let keys = table::resolve(command).map(|spec| spec.keys_of(command));
@@ -258,6 +262,12 @@ impl<'a> Importer<'a> {
             Err(_) => "the copy is incomplete and its TTLs may be too long",
         };
         result.and(released).map_err(|failure| failure.hint(hint))?;
+        if self.unchecked_count > 0 {
+            self.notify(format!(
+                "not checked for errors: {} that the cluster executed, because the replies were too large",
+                counted(self.unchecked_count, "command")
+            ));
+        }
         let elapsed = Duration::from_millis((self.unix_millis)().saturating_sub(self.started_at));
         self.notify(format!(
             "imported {} and {} in {:.1} s",

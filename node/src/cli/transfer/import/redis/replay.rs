@@ -263,10 +263,12 @@ fn without_settled_options(mut command: Command) -> Command {
     command
 }
 
-/// Splits a large command whose elements are independent.
+/// Splits a large command whose elements are independent. The row of each element repeats the key.
 fn pieces(name: &str, command: Command) -> Vec<Command> {
+    let key_bytes = command.get(1).map_or(0, Bytes::len);
+    let cost = |arguments: &[Bytes]| weight(arguments) + arguments.len() * key_bytes;
     let (start, width) = match name {
-        _ if weight(&command) <= BATCH_BYTES => return vec![command],
+        _ if cost(&command) <= BATCH_BYTES => return vec![command],
         "rpush" | "lpush" | "rpushx" | "lpushx" | "sadd" | "srem" | "hdel" | "zrem" | "pfadd"
         | "xdel" => (2, 1),
         "hset" | "hmset" => (2, 2),
@@ -282,11 +284,11 @@ fn pieces(name: &str, command: Command) -> Vec<Command> {
     let (head, elements) = command.split_at(start);
     let (mut pieces, mut piece, mut bytes) = (Vec::new(), head.to_vec(), 0);
     for element in elements.chunks(width) {
-        if bytes > 0 && bytes + weight(element) > BATCH_BYTES {
+        if bytes > 0 && bytes + cost(element) > BATCH_BYTES {
             pieces.push(std::mem::replace(&mut piece, head.to_vec()));
             bytes = 0;
         }
-        bytes += weight(element);
+        bytes += cost(element);
         piece.extend_from_slice(element);
     }
     pieces.push(piece);

@@ -14,6 +14,9 @@ pub(super) const BATCH_BYTES: usize = 1 << 20;
 /// What an argument counts besides its bytes, so that a batch has at most 16,384 of them.
 pub(super) const ARGUMENT_BYTES: usize = 64;
 
+/// Replaces the reply of a write that was executed, if the cluster cannot deliver it.
+pub(super) const LOST: Reply = Reply::Simple(Bytes::from_static(b"the reply is lost"));
+
 /// A name and its arguments.
 pub(super) type Command = Vec<Bytes>;
 

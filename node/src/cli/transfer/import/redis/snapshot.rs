@@ -101,10 +101,10 @@ impl Importer<'_> {
         format: Format,
     ) -> Result<()> {
         let now = (self.unix_millis)();
-        if self.database(to.database).keys.contains_key(&to.key) {
+        let has_expired = self.hold.is_none() && to.expires_at.is_some_and(|time| time <= now);
+        if has_expired || self.database(to.database).keys.contains_key(&to.key) {
             self.delete(to.database, &to.key)?;
         }
-        let has_expired = self.hold.is_none() && to.expires_at.is_some_and(|time| time <= now);
         if has_expired || !self.claim(to.database, &to.key)? {
             return skip_value(decoder, format);
         }
@@ -182,10 +182,12 @@ impl ValueWriter {
         } else {
             BATCH_BYTES
         };
-        if self.piece_bytes + element.bytes() > bytes_max && !self.piece.is_empty() {
+        // The row of each element repeats the key, and the work budget counts that.
+        let bytes = element.bytes() + self.to.key.len();
+        if self.piece_bytes + bytes > bytes_max && !self.piece.is_empty() {
             self.write_piece(importer)?;
         }
-        self.piece_bytes += element.bytes();
+        self.piece_bytes += bytes;
         self.piece.push(element);
         Ok(())
     }

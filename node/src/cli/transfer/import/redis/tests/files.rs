@@ -48,6 +48,38 @@ fn commands_follow_a_preamble() {
 }
 
 #[test]
+fn the_end_mark_of_a_streamed_snapshot_is_skipped() {
+    let mark = b"0123456789abcdef0123456789abcdef01234567";
+    let mut copy = Memory::of(&[SNAPSHOT, mark].concat());
+    assert_eq!(copy.ask(0, "get integer"), "-70000");
+    for rest in [&mark[1..], &[&mark[..], &log("set a b")].concat()] {
+        let failure = copy.import(&[SNAPSHOT, rest].concat()).0.unwrap_err();
+        assert_eq!(failure.exit, Exit::Usage);
+    }
+}
+
+#[test]
+fn an_expired_key_of_a_snapshot_replaces_the_old_value_too() {
+    let mut copy = Memory::of(&log("mset k old other old"));
+    let file = b"REDIS0004\xFE\0\xFC\x05\0\0\0\0\0\0\0\0\x01k\x03new\xFF";
+    assert_eq!(copy.import(file).0, Ok(Exit::Done));
+    assert_eq!(copy.ask(0, "keys *"), "other");
+}
+
+#[test]
+fn the_pieces_of_a_collection_with_a_long_key_stay_within_the_work_budget() {
+    let key = "k".repeat(KEY_BYTES_MAX);
+    let items: Vec<_> = (0..4_200).map(|index| index.to_string()).collect();
+    let elements = items.iter().map(|item| Element::Plain(item.clone().into()));
+    for file in [
+        snapshot(&[(&key, Kind::List, elements.collect())]),
+        log(&format!("rpush {key} {}", items.join(" "))).to_vec(),
+    ] {
+        assert_eq!(Memory::of(&file).ask(0, &format!("llen {key}")), ":4200");
+    }
+}
+
+#[test]
 fn function_libraries_are_loaded() {
     let mut file = b"REDIS0011\xF5".to_vec();
     put_string(
