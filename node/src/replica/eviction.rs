@@ -112,7 +112,8 @@ impl Evictor {
         let now = replica.clock.monotonic();
         let refresh_at = now + now.saturating_duration_since(started) * REFRESH_FACTOR;
         self.usage.live_bytes.store(bytes, Ordering::Relaxed);
-        let is_full = bytes > limit && !candidates.has_seen_any();
+        let evictable_bytes = candidates.offered_bytes();
+        let is_full = bytes.saturating_sub(evictable_bytes) > limit;
         if is_full != settings.is_full {
             let mut command = settings.conditional_command("kelp.full");
             command.push(u8::from(is_full).to_string().into());
@@ -120,7 +121,7 @@ impl Evictor {
             tracing::info!(is_full, bytes, limit, "the maxmemory state has changed");
         }
         let conflict_count = std::mem::take(&mut self.conflict_count);
-        if bytes > limit && !is_full {
+        if bytes > limit && evictable_bytes > 0 {
             if conflict_count >= CONFLICTS_MAX {
                 candidates.ignore_revisions();
             }

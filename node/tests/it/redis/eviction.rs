@@ -48,6 +48,20 @@ fn without_evictable_keys_writes_are_refused_until_there_is_space() {
 }
 
 #[test]
+fn new_keys_with_a_ttl_do_not_let_other_keys_exceed_the_limit() {
+    alone(async |mut wire| {
+        wire.check(
+            "CONFIG SET maxmemory 5000 maxmemory-policy volatile-lru; MULTI; SETRANGE large 5999 v; SET k v EX 9000; EXEC",
+            "OK; OK; QUEUED; QUEUED; [:6000 OK]",
+        )
+        .await;
+        // The first measurement refuses writes before it evicts.
+        wire.until("EXISTS k", ":0").await;
+        wire.check("SET other v", OOM).await;
+    });
+}
+
+#[test]
 fn each_policy_evicts_its_keys_by_what_a_follower_has_seen() {
     let cluster = TestCluster::start(3);
     let follower = (cluster.wait_for_leader() + 1) % 3;

@@ -22,6 +22,7 @@ pub struct Candidates {
     /// By rank and order of arrival.
     keys: BTreeMap<(Rank, u64), SizedKey>,
     offered_count: u64,
+    offered_bytes: u64,
     memory_bytes: usize,
     live_bytes: u64,
     wanted_bytes: u64,
@@ -33,20 +34,22 @@ impl Candidates {
         Self {
             keys: BTreeMap::new(),
             offered_count: 0,
+            offered_bytes: 0,
             memory_bytes: 0,
             live_bytes: 0,
             wanted_bytes,
         }
     }
 
-    /// Whether any key was offered.
-    pub fn has_seen_any(&self) -> bool {
-        self.offered_count > 0
+    /// The live bytes of all keys that were offered.
+    pub fn offered_bytes(&self) -> u64 {
+        self.offered_bytes
     }
 
     /// Adds a key that may be evicted.
     pub fn offer(&mut self, rank: Rank, mut key: SizedKey) {
         self.offered_count += 1;
+        self.offered_bytes += key.bytes;
         let has_enough =
             self.live_bytes >= self.wanted_bytes || self.memory_bytes >= MEMORY_BYTES_MAX;
         if has_enough
