@@ -8,6 +8,7 @@ mod collections;
 mod commands;
 mod connect;
 mod eviction;
+mod memory;
 mod order;
 mod outcomes;
 mod peer_message;

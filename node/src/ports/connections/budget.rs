@@ -5,6 +5,9 @@ use std::sync::atomic::Ordering;
 
 use crate::observe::ConnectionMetrics;
 
+/// At this multiple of the budget, large output that cannot be refused in advance is not kept either.
+const OVERFLOW_FACTOR: usize = 4;
+
 /// Bytes held by the connections of a node. Cheap to clone.
 ///
 /// The limit is soft: a connection reports its usage and checks before it allocates, so the sum
@@ -48,8 +51,17 @@ impl Share {
 
     /// Whether the connection may allocate more. `bytes` is its usage, reported or not.
     pub(crate) fn has_budget(&self, bytes: usize) -> bool {
+        self.is_below(bytes, self.budget.bytes_max)
+    }
+
+    /// Whether the node holds several times its budget. `bytes` is as for `has_budget`.
+    pub(crate) fn is_overflowing(&self, bytes: usize) -> bool {
+        !self.is_below(bytes, self.budget.bytes_max.saturating_mul(OVERFLOW_FACTOR))
+    }
+
+    fn is_below(&self, bytes: usize, limit: usize) -> bool {
         let held = self.budget.metrics.held_bytes().load(Ordering::Relaxed);
-        held.saturating_add(bytes) < self.budget.bytes_max.saturating_add(self.bytes)
+        held.saturating_add(bytes) < limit.saturating_add(self.bytes)
     }
 }
 

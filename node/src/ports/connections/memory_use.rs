@@ -60,6 +60,11 @@ impl MemoryUse {
         self.share.has_budget(self.bytes())
     }
 
+    /// True while the node holds several times its budget.
+    pub(crate) fn is_overflowing(&self) -> bool {
+        self.share.is_overflowing(self.bytes())
+    }
+
     fn bytes(&self) -> usize {
         self.in_flight_bytes + self.waiting_bytes + self.output.allocated() + self.input_bytes
     }

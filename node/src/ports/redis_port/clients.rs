@@ -24,6 +24,8 @@ const NODE_BYTES_MAX: usize = 512 << 20;
 const CROWDED_BYTES_MAX: usize = 256 << 10;
 /// The memory of a queued message besides its content.
 const MESSAGE_OVERHEAD_BYTES: usize = 64;
+/// The capacity that an empty inbox keeps, because no limit counts it: about 16 KiB.
+const INBOX_COUNT_KEPT: usize = 256;
 
 #[derive(Default)]
 pub(super) struct Clients {
@@ -84,6 +86,8 @@ pub(super) enum Delivery {
     Message(Arc<Reply>),
     /// These tracked keys, or all, have changed at this revision.
     Invalidation(Option<Vec<Bytes>>, Revision),
+    /// This key has changed at this revision, and is still tracked.
+    Change(Bytes, Revision),
     /// The keys of an invalidation that another connection has redirected.
     Redirected(Reply),
 }
@@ -181,6 +185,7 @@ impl Client {
             + match &delivery {
                 Delivery::Message(reply) => reply.bytes(),
                 Delivery::Redirected(reply) => reply.bytes(),
+                Delivery::Change(key, _) => key.len(),
                 Delivery::Invalidation(keys, _) => keys
                     .iter()
                     .flatten()
@@ -218,9 +223,17 @@ impl Client {
         lock(&self.inbox).1
     }
 
+    /// The size of the next message; 0 if there is none.
+    pub(super) fn next_delivery_bytes(&self) -> usize {
+        lock(&self.inbox).0.front().map_or(0, |(_, bytes)| *bytes)
+    }
+
     pub(super) fn next_delivery(&self) -> Option<Delivery> {
         let (queue, queued_bytes) = &mut *lock(&self.inbox);
         let (delivery, bytes) = queue.pop_front()?;
+        if queue.is_empty() {
+            queue.shrink_to(INBOX_COUNT_KEPT);
+        }
         *queued_bytes -= bytes;
         self.node_inbox_bytes.fetch_sub(bytes, Ordering::Relaxed);
         Some(delivery)

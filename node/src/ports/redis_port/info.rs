@@ -1,5 +1,7 @@
 //! INFO and MEMORY. They use only this node's state, so they work without a leader.
 
+mod process;
+
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -27,7 +29,7 @@ macro_rules! lines {
 type Section = (&'static str, fn(&RedisContext) -> Vec<String>);
 
 /// Keyspace, which reads the disk, follows them.
-const SECTIONS: [Section; 11] = [
+const SECTIONS: [Section; 12] = [
     ("Server", server),
     ("Clients", clients),
     ("Memory", memory),
@@ -37,6 +39,7 @@ const SECTIONS: [Section; 11] = [
         "Replication",
         |_| lines!(role: "master", connected_slaves: 0, master_repl_offset: 0),
     ),
+    ("CPU", |_| process::cpu()),
     ("Modules", |_| Vec::new()),
     ("Commandstats", |context| context.statistics.command_lines()),
     ("Errorstats", |context| context.statistics.error_lines()),
@@ -155,7 +158,7 @@ fn memory(context: &RedisContext) -> Vec<String> {
         0 => memtables as u64,
         _ => context.registry().usage.live_bytes.load(Ordering::Relaxed),
     };
-    lines!(
+    let mut lines = lines!(
         used_memory: used,
         used_memory_human: human(used),
         used_memory_dataset: data,
@@ -168,7 +171,9 @@ fn memory(context: &RedisContext) -> Vec<String> {
         mem_not_counted_for_evict: 0,
         mem_allocator: "mimalloc",
         lazyfree_pending_objects: 0,
-    )
+    );
+    lines.extend(process::memory());
+    lines
 }
 
 fn persistence(context: &RedisContext) -> Vec<String> {
@@ -180,7 +185,11 @@ fn persistence(context: &RedisContext) -> Vec<String> {
         async_loading: 0,
         rdb_changes_since_last_save: 0,
         rdb_bgsave_in_progress: 0,
+        // As LASTSAVE: writes are saved continuously.
+        rdb_last_save_time: context.port.clock.wall().get() / 1_000,
         aof_enabled: 1,
+        // A node whose log cannot be written stops.
+        aof_last_write_status: "ok",
         aof_rewrite_in_progress: 0,
     )
 }

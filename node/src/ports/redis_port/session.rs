@@ -198,6 +198,7 @@ impl ProtocolSession for Session {
 
     fn input_ends(&mut self, is_stopping: bool) {
         self.ending = Some(is_stopping && self.ending.is_none());
+        self.tasks.paused = None;
         self.client.details().interrupt = None;
     }
 

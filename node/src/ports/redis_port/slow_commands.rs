@@ -70,7 +70,7 @@ impl SlowCommands {
         } = &mut *lock(&self.0);
         let is_meant = arguments.is_empty() || arguments.iter().any(|event| is(event, EVENT));
         Ok(match command {
-            "slowlog|get" if arguments.len() <= 1 => {
+            "slowlog|get" => {
                 let count = arguments
                     .first()
                     .map_or(Ok(10), |count| integer(count))

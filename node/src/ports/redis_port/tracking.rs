@@ -2,6 +2,9 @@
 //!
 //! A key is registered before the view of its read is taken, so no later change is missed. As in
 //! Redis, keys are tracked across databases, and once per read.
+//!
+//! A write that precedes the read may be applied after the registration. With NOLOOP its
+//! invalidation may be dropped, so the key stays registered until the connection sends one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,6 +23,8 @@ pub(super) struct TrackingTable {
     clients: BTreeMap<u64, Arc<Client>>,
     /// The prefixes of each broadcasting client, none a prefix of another.
     prefixes: BTreeMap<u64, BTreeSet<Bytes>>,
+    /// The clients with NOLOOP.
+    no_loop: BTreeSet<u64>,
     /// The sorted ids of each key's readers. Some may have stopped tracking.
     keys: BTreeMap<Bytes, Vec<u64>>,
     item_count: usize,
@@ -27,8 +32,18 @@ pub(super) struct TrackingTable {
 }
 
 impl TrackingTable {
-    pub(super) fn enable(&mut self, client: &Arc<Client>, prefixes: BTreeSet<Bytes>) {
+    pub(super) fn enable(
+        &mut self,
+        client: &Arc<Client>,
+        prefixes: BTreeSet<Bytes>,
+        is_no_loop: bool,
+    ) {
         self.clients.insert(client.id, Arc::clone(client));
+        if is_no_loop {
+            self.no_loop.insert(client.id);
+        } else {
+            self.no_loop.remove(&client.id);
+        }
         if !prefixes.is_empty() {
             self.prefixes.insert(client.id, prefixes);
         }
@@ -37,6 +52,7 @@ impl TrackingTable {
     pub(super) fn disable(&mut self, client: u64) {
         self.clients.remove(&client);
         self.prefixes.remove(&client);
+        self.no_loop.remove(&client);
         if self.clients.is_empty() {
             *self = Self::default();
         }
@@ -52,6 +68,23 @@ impl TrackingTable {
             self.item_count += 1;
         }
         self.trim(count_max);
+    }
+
+    /// Ends a client's registration of a key, and returns whether it had one.
+    pub(super) fn forget(&mut self, client: u64, key: &[u8]) -> bool {
+        let Some(readers) = self.keys.get_mut(key) else {
+            return false;
+        };
+        let Ok(at) = readers.binary_search(&client) else {
+            return false;
+        };
+        readers.remove(at);
+        self.item_count -= 1;
+        if readers.is_empty() {
+            self.keys.remove(key);
+            self.key_bytes -= KEY_OVERHEAD_BYTES + key.len();
+        }
+        true
     }
 
     /// Invalidates keys until the table is within its limits. A `count_max` of 0 is none.
@@ -112,11 +145,22 @@ impl TrackingTable {
         let Some((key, readers)) = self.keys.remove_entry(key) else {
             return;
         };
-        self.key_bytes -= KEY_OVERHEAD_BYTES + key.len();
         self.item_count -= readers.len();
+        let mut kept = Vec::new();
         let readers = readers.iter().filter(|id| !self.prefixes.contains_key(id));
         for client in readers.filter_map(|id| self.clients.get(id)) {
-            client.deliver(Delivery::Invalidation(Some(vec![key.clone()]), revision));
+            if revision != Revision::ABSENT && self.no_loop.contains(&client.id) {
+                kept.push(client.id);
+                client.deliver(Delivery::Change(key.clone(), revision));
+            } else {
+                client.deliver(Delivery::Invalidation(Some(vec![key.clone()]), revision));
+            }
+        }
+        if kept.is_empty() {
+            self.key_bytes -= KEY_OVERHEAD_BYTES + key.len();
+        } else {
+            self.item_count += kept.len();
+            self.keys.insert(key, kept);
         }
     }
 }

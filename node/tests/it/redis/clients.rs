@@ -78,3 +78,49 @@ fn a_write_pause_lets_scripts_without_writes_pass_and_uses_raise_the_frequency()
         wire.until("OBJECT FREQ k", ":6").await;
     });
 }
+
+#[test]
+fn a_paused_client_that_leaves_is_closed_and_its_command_is_not_executed() {
+    on_three(async |[mut operator, mut client, _], _| {
+        operator.check("CLIENT PAUSE 600000 WRITE", "OK").await;
+        client.start("SET k v; SET k w").await;
+        operator.until("CLIENT LIST", "flags=b").await;
+        drop(client);
+        crate::cluster::eventually(async || {
+            (!operator.ask("CLIENT LIST").await.contains("flags=b")).then_some(())
+        })
+        .await;
+        operator.check("CLIENT UNPAUSE; EXISTS k", "OK; :0").await;
+    });
+}
+
+#[test]
+fn surplus_arguments_and_impossible_keys_get_the_replies_of_redis() {
+    alone(async |mut wire| {
+        wire.check(
+            "slowlog get 1 2",
+            "-ERR unknown subcommand or wrong number of arguments for 'get'. Try SLOWLOG HELP.",
+        )
+        .await;
+        wire.check("RPUSH a 1; EXISTS a", ":1; :1").await;
+        wire.send(&wire::encode(&[b"DEL", b"", b"a", &vec![b'k'; 40_000]]))
+            .await;
+        wire.expect(":1").await;
+    });
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn info_has_the_memory_and_processor_time_of_the_process() {
+    alone(async |mut wire| {
+        let info = wire.ask("INFO").await;
+        for name in [
+            "used_cpu_sys",
+            "used_memory_rss",
+            "used_memory_peak_human",
+            "total_system_memory",
+        ] {
+            assert!(info.contains(&format!("\n{name}:")), "{name} in {info}");
+        }
+    });
+}

@@ -104,3 +104,53 @@ fn a_subscriber_that_does_not_read_is_closed() {
         publisher.check("CLIENT LIST TYPE pubsub", "").await;
     });
 }
+
+#[test]
+fn with_noloop_a_key_that_is_read_after_an_own_write_stays_tracked() {
+    on_three(async |[mut cache, mut writer, _], _| {
+        cache.ask("HELLO 3").await;
+        cache.check("CLIENT TRACKING ON NOLOOP", "OK").await;
+        for (lines, replies) in [
+            ("SET k 1; GET k", "OK; 1"),
+            ("MULTI; SET k 1; GET k; EXEC", "OK; QUEUED; QUEUED; [OK 1]"),
+        ] {
+            cache.check(lines, replies).await;
+            writer.check("SET k 2; SET k 3", "OK; OK").await;
+            cache.expect(">[invalidate [k]]").await;
+            cache.check("DBSIZE; PING", ":1; PONG").await;
+        }
+    });
+}
+
+#[test]
+fn reads_after_tracking_commands_in_a_transaction_are_invalidated() {
+    on_three(async |[mut cache, mut writer, _], _| {
+        cache.ask("HELLO 3").await;
+        for (command, key) in [
+            ("CLIENT TRACKING ON OPTOUT", "a"),
+            ("CLIENT CACHING NO", "b"),
+        ] {
+            let replies = format!("OK; QUEUED; QUEUED; [OK nil]; >[invalidate [{key}]]");
+            cache
+                .check(&format!("MULTI; {command}; GET {key}; EXEC"), &replies)
+                .await;
+        }
+        cache.check("GET c", "nil").await;
+        writer.check("SET c 1", "OK").await;
+        cache.expect(">[invalidate [c]]").await;
+    });
+}
+
+#[test]
+fn a_read_that_was_blocked_is_invalidated_after_its_reply() {
+    on_three(async |[mut cache, mut writer, _], _| {
+        cache.ask("HELLO 3").await;
+        cache
+            .check("CLIENT TRACKING ON; XREAD BLOCK 0 STREAMS s 0", "OK")
+            .await;
+        writer.until("CLIENT LIST", "flags=bt").await;
+        writer.check("XADD s 1-1 a b", "1-1").await;
+        while cache.next().await.unwrap().starts_with('>') {}
+        cache.expect(">[invalidate [s]]").await;
+    });
+}

@@ -249,7 +249,10 @@ impl Session {
 
     fn run_on_state(&mut self, mark: Mark, spec: &Spec, call: Arc<Call>) {
         if spec.has(Flag::Loading) && matches!(spec.group, "connection" | "server") {
-            self.answer(mark, call.without_state().map(|outcome| outcome.reply));
+            let reply = call
+                .without_state()
+                .map_or_else(Reply::from, |outcome| outcome.reply);
+            self.answer_read(mark, reply.encode(mark.version));
         } else if spec.has(Flag::Blocking) && may_block(spec, &call.request.commands[0]) {
             self.after_earlier(mark, move |session| session.block(mark, call));
         } else if matches!(spec.group, "set" | "sorted-set") && spec.name.ends_with("store") {

@@ -36,6 +36,10 @@ impl Session {
                 mark,
                 Read::Get(self.database, Bytes::copy_from_slice(arguments.get(1)?)),
             ),
+            // No such key exists, which is an error only for the opcode.
+            "del" | "unlink" if settings.is_some() && !arguments.from(1).all(is_valid_key) => {
+                return None;
+            }
             "del" | "unlink" => self.delete(mark, arguments),
             _ if settings.is_some_and(|settings| settings != Settings::default()) => return None,
             "mset" if !arguments.len().is_multiple_of(2) => self.set_all(mark, arguments),
@@ -233,10 +237,14 @@ pub(super) fn fault(operation: &OperationRef<'_>) -> Option<String> {
         | OperationRef::Expire { key, .. } => (key, 0),
         _ => return None,
     };
-    if key.is_empty() || key.len() > KEY_BYTES_MAX {
+    if !is_valid_key(key) {
         return Some(format!("ERR a key has 1 to {KEY_BYTES_MAX} bytes"));
     }
     (value_bytes > VALUE_BYTES_MAX).then(too_large_text)
+}
+
+fn is_valid_key(key: &[u8]) -> bool {
+    (1..=KEY_BYTES_MAX).contains(&key.len())
 }
 
 #[cfg(test)]

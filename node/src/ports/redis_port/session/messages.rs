@@ -15,6 +15,10 @@ use crate::ports::redis_port::clients::Delivery;
 const BEHIND_BYTES: usize = 8 << 20;
 const BEHIND_TIME_MAX: Duration = Duration::from_mins(1);
 
+/// A larger message waits while the node's memory overflows. In the inboxes, its subscribers share
+/// one copy.
+const SHORT_MESSAGE_BYTES: usize = 64 << 10;
+
 #[derive(Default)]
 pub(super) struct Messages {
     /// Whether the inbox may hold any.
@@ -30,7 +34,7 @@ impl Session {
         {
             return;
         }
-        while self.messages.are_waiting && self.memory_use.may_serve() {
+        while self.messages.are_waiting && self.memory_use.may_serve() && self.has_room() {
             self.messages.are_waiting = self.send_next(self.tasks.is_blocking());
         }
         if self.client.inbox_bytes() < BEHIND_BYTES {
@@ -46,7 +50,20 @@ impl Session {
     /// Sends the queued messages ahead of the running command, which ends subscriptions.
     pub(super) fn send_messages_first(&mut self) {
         let end = self.memory_use.output.len() + self.client.inbox_bytes();
-        while self.memory_use.output.len() < end && self.send_next(true) {}
+        while self.memory_use.output.len() < end {
+            if !self.has_room() {
+                return self.client.kill_as_slow();
+            }
+            if !self.send_next(true) {
+                return;
+            }
+        }
+    }
+
+    /// Whether the next message may be copied to the output.
+    fn has_room(&self) -> bool {
+        !self.memory_use.is_overflowing()
+            || self.client.next_delivery_bytes() <= SHORT_MESSAGE_BYTES
     }
 
     /// Returns false if there is none.
@@ -61,6 +78,7 @@ impl Session {
             Some(Delivery::Invalidation(keys, revision)) => {
                 self.route_invalidation(keys.map_or(Reply::Null, Reply::bulks), revision)
             }
+            Some(Delivery::Change(key, revision)) => self.route_change(key, revision),
             Some(Delivery::Redirected(keys)) => self.invalidation(keys),
         };
         if let Some(message) = made {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_redis::table::Spec;
+use tokio::sync::oneshot;
 
 use super::dispatch::may_write;
 use super::{Mark, RedisContext, Session};
@@ -17,6 +18,7 @@ impl Session {
         self.context.registry().pause_left(is_write).is_some() && spec.name != "client|unpause"
     }
 
+    /// If the client leaves or the node stops meanwhile, the command is not executed.
     pub(super) fn wait_for_pause(
         &mut self,
         mark: Mark,
@@ -30,13 +32,23 @@ impl Session {
         };
         let is_write = may_write(spec) || matches!(spec.name, "pfcount" | "exec");
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
+        let (paused, cancelled) = oneshot::channel();
+        self.tasks.paused = self.ending.is_none().then_some(paused);
         let ended = async move {
             let is_write = is_write && !are_harmless(&context, writes).await;
             client.details().is_blocked = true;
-            context.registry().pause_ended(is_write).await;
+            let has_ended = tokio::select! {
+                biased;
+                () = context.registry().pause_ended(is_write) => true,
+                _ = cancelled => false,
+            };
             client.details().is_blocked = false;
+            has_ended
         };
-        self.alone(mark, ended, move |session, ()| {
+        self.alone(mark, ended, move |session, has_ended| {
+            if !has_ended {
+                return session.close_unanswered(mark);
+            }
             let started = session.now();
             session.queue_or_run(Mark { started, ..mark }, spec, arguments);
         });

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use kelp_raft::{StateError, StateView};
 use kelp_redis::Request;
-use kelp_wire::{RespEncoder, RespLimits, Status};
+use kelp_wire::{RespEncoder, Status};
 
 use super::{Call, DEADLINE, Mark, Read, Session, Wait};
 use crate::ports::connections::lane::footprint::Footprint;
@@ -57,13 +57,8 @@ impl Session {
             self.alone(mark, advanced, move |session, ()| {
                 session.read(Mark { wait, ..mark }, Read::Request(call));
             });
-        } else if reply.len() > RespLimits::NODE.bulk_bytes_max && !self.memory_use.has_budget() {
-            self.error(
-                mark,
-                "TRYAGAIN this node has no memory for such a large reply now",
-            );
         } else {
-            self.answer_encoded(mark, reply);
+            self.answer_read(mark, reply);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use kelp_redis::{Error, Reply, Result};
-use kelp_wire::RespEncoder;
+use kelp_wire::{RespEncoder, RespLimits};
 
 use super::pass::Finished;
 use super::{Mark, Session, Wait};
@@ -11,6 +11,11 @@ use crate::ports::connections::Answered;
 use crate::ports::connections::lane::RequestOutcome;
 use crate::ports::redis_port::answer::{self, Answer};
 use crate::replica::proposer::outbox::WriteOutcome;
+
+/// A connection may always hold this many bytes of replies: enough for the largest string.
+const UNSENT_BYTES_FREE: usize = RespLimits::NODE.bulk_bytes_max;
+/// A reply up to this size is always kept. All commands in flight then have at most 4 MiB.
+const SHORT_REPLY_BYTES: usize = 1 << 10;
 
 impl Session {
     /// Replies to all commands that the lane has completed.
@@ -80,9 +85,30 @@ impl Session {
         if reply.starts_with(b"-") {
             return self.answer_copy(mark, &reply);
         }
+        let unsent = self.memory_use.output.len() + self.slots.bytes() + reply.len();
+        if reply.len() > SHORT_REPLY_BYTES
+            && unsent > UNSENT_BYTES_FREE
+            && self.memory_use.is_overflowing()
+        {
+            let text =
+                "INDOUBT the command was executed, but this node has no memory for its reply";
+            return self.answer(mark, Err(Error::of(text)));
+        }
         self.slots
             .answer_with(mark.slot, &mut self.memory_use.output, reply);
         self.finished(mark, CommandResult::Success);
+    }
+
+    /// Like `answer_encoded`, for a command that has changed nothing and can still be refused.
+    pub(super) fn answer_read(&mut self, mark: Mark, reply: BytesMut) {
+        if reply.len() > UNSENT_BYTES_FREE && !self.memory_use.has_budget() {
+            self.error(
+                mark,
+                "TRYAGAIN this node has no memory for such a large reply now",
+            );
+        } else {
+            self.answer_encoded(mark, reply);
+        }
     }
 
     /// Replies to a command that was not executed.

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::SyncMode;
-use kelp_redis::arguments::integer;
+use kelp_redis::arguments::{integer, shown};
 use kelp_redis::table::Spec;
 use kelp_redis::{Error, Reply, Result};
 
@@ -93,6 +93,7 @@ async fn about_server(
     arguments: &[Bytes],
 ) -> Result<Reply> {
     let rest = arguments.get(2..).unwrap_or_default();
+    check_count(command, arguments)?;
     Ok(match command {
         "info" => context.info(&arguments[1..]).await?,
         "config|get" => context.config_get(rest).await?,
@@ -141,6 +142,23 @@ async fn about_server(
             merge(client, command, rest, &answers)?
         }
     })
+}
+
+/// The arity in the table has no upper limit for these subcommands.
+fn check_count(command: &str, arguments: &[Bytes]) -> Result<()> {
+    let count_max = match command {
+        "client|pause" | "client|unblock" => 4,
+        "pubsub|channels" | "pubsub|shardchannels" | "slowlog|get" => 3,
+        _ => usize::MAX,
+    };
+    if arguments.len() <= count_max {
+        return Ok(());
+    }
+    Err(Error::new(format!(
+        "ERR unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
+        shown(&arguments[1]),
+        shown(&arguments[0]).to_uppercase()
+    )))
 }
 
 /// WAIT and WAITAOF: an acknowledged write is already on a majority.

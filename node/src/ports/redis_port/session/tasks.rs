@@ -1,12 +1,12 @@
 //! Commands that wait for earlier ones, or whose work runs in a task of its own.
 //!
 //! Tasks are detached, so a change is completed even if its client disconnects. Each ends within
-//! its deadlines; a blocking command ends when the session drops its interrupt.
+//! its deadlines; a blocking or paused command ends when the session drops its sender.
 
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::{Mark, Session};
 
@@ -19,6 +19,8 @@ pub(super) struct Tasks {
     is_running: bool,
     /// The memory of that task if it is a blocking command, otherwise 0.
     pub(super) blocking_bytes: usize,
+    /// Dropping it cancels the command that waits for the end of CLIENT PAUSE.
+    pub(super) paused: Option<oneshot::Sender<()>>,
     /// At most one step for each command in flight.
     finished: (mpsc::UnboundedSender<Step>, mpsc::UnboundedReceiver<Step>),
 }
@@ -29,6 +31,7 @@ impl Tasks {
             deferred: None,
             is_running: false,
             blocking_bytes: 0,
+            paused: None,
             finished: mpsc::unbounded_channel(),
         }
     }

@@ -81,7 +81,11 @@ impl Session {
                 .map(|old| old.prefixes.clone())
                 .unwrap_or_default();
             new.add_prefixes(prefixes)?;
-            lock(&self.context.registry().tracking).enable(&self.client, new.prefixes.clone());
+            lock(&self.context.registry().tracking).enable(
+                &self.client,
+                new.prefixes.clone(),
+                new.is_no_loop,
+            );
             self.client.details().redirect = Some(new.redirect);
             self.tracking = Some(Box::new(new));
         } else {
@@ -171,13 +175,24 @@ impl Session {
         let tracks = self.tracking.as_ref().is_some_and(|tracking| {
             !tracking.is_broadcast && tracking.is_opt_in == tracking.is_inverted
         });
-        if tracks && (spec.has(Flag::ReadOnly) || spec.group == "scripting") {
+        if tracks && is_cacheable(spec) {
             for key in spec.keys_of(arguments) {
                 lock(&self.context.registry().tracking).remember(
                     self.client.id,
                     key,
                     self.context.parameters.get(Local::TrackedKeysMax),
                 );
+            }
+        }
+    }
+
+    /// Invalidates the keys of a read after its reply, because they may not be registered.
+    pub(super) fn invalidate_read(&self, spec: &Spec, arguments: &[Bytes]) {
+        if self.tracking.is_some() && is_cacheable(spec) {
+            for key in spec.keys_of(arguments) {
+                let keys = vec![Bytes::copy_from_slice(key)];
+                self.client
+                    .deliver(Delivery::Invalidation(Some(keys), Revision::ABSENT));
             }
         }
     }
@@ -201,6 +216,16 @@ impl Session {
                 .tracking
                 .as_ref()
                 .is_some_and(|tracking| tracking.is_no_loop)
+    }
+
+    /// Like `route_invalidation`. After the connection's own write the key stays tracked.
+    pub(super) fn route_change(&mut self, key: Bytes, revision: Revision) -> Option<Reply> {
+        if self.tracking.as_ref()?.own_writes.contains(&revision)
+            || !lock(&self.context.registry().tracking).forget(self.client.id, &key)
+        {
+            return None;
+        }
+        self.route_invalidation(Reply::bulks([key]), revision)
     }
 
     /// Drops or redirects an invalidation, or returns the message for this connection.
@@ -236,6 +261,10 @@ impl Session {
             }),
         }
     }
+}
+
+fn is_cacheable(spec: &Spec) -> bool {
+    spec.has(Flag::ReadOnly) || spec.group == "scripting"
 }
 
 impl Tracking {

@@ -193,7 +193,9 @@ impl Session {
         let is_simple = !queue
             .iter()
             .any(|(spec, _)| is_of_node(spec) || spec.name == "select");
-        if is_simple && absent.is_none() {
+        // Only trials limit the number of scripts that run on a view.
+        let needs_trial = !writes && queue.iter().any(|(spec, _)| spec.has(Flag::MayWrite));
+        if is_simple && absent.is_none() && !needs_trial {
             return if writes {
                 self.propose(mark, call);
             } else {
@@ -253,11 +255,15 @@ impl Session {
                 .position(|byte| *byte == b'\n')
                 .map_or(0, |at| at + 1),
         );
-        let mut parts = Vec::new();
+        let (mut parts, mut has_tracking_changed) = (Vec::new(), false);
         for (spec, arguments) in queue {
             if is_of_node(spec) {
+                has_tracking_changed |= matches!(spec.name, "client|tracking" | "client|caching");
                 parts.push(self.node_command(mark, spec, arguments));
                 continue;
+            }
+            if has_tracking_changed {
+                self.invalidate_read(spec, &arguments);
             }
             if spec.name == "select" {
                 self.database = arguments::database(&arguments[1]).unwrap_or(self.database);
@@ -265,6 +271,9 @@ impl Session {
             let before = replies.clone();
             Reply::decode(&mut replies);
             parts.push(std::future::ready(before[..before.len() - replies.len()].into()).boxed());
+        }
+        if let Some(exec) = mark.spec {
+            self.forget_caching(exec);
         }
         let joined = async move {
             let mut out = BytesMut::new();

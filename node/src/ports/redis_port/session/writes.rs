@@ -80,13 +80,14 @@ impl Session {
     pub(super) fn executed(&mut self, mark: Mark, result: Result<Executed>) {
         match result {
             Ok(Executed {
-                reply, position, ..
+                reply,
+                position: Some((_, revision)),
+                ..
             }) => {
-                if let Some((_, revision)) = position {
-                    self.note_own_write(revision);
-                }
+                self.note_own_write(revision);
                 self.answer_encoded(mark, reply.into());
             }
+            Ok(Executed { reply, .. }) => self.answer_read(mark, reply.into()),
             Err(error) => self.answer(mark, Err(error)),
         }
     }
@@ -104,6 +105,10 @@ impl Session {
         self.client.details().interrupt = Some(interrupt);
         self.tasks.blocking_bytes = bytes;
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
+        let arguments = self
+            .tracking
+            .as_ref()
+            .map(|_| call.request.commands[0].clone());
         let work = async move {
             let reply = context
                 .block(&client, &call, interrupted)
@@ -120,6 +125,10 @@ impl Session {
             let mut details = session.client.details();
             (details.is_blocked, details.interrupt) = (false, None);
             drop(details);
+            // The invalidation by the write that ended the wait may have been sent already.
+            if let Some((spec, arguments)) = mark.spec.zip(arguments) {
+                session.invalidate_read(spec, &arguments);
+            }
             // The wait is not latency.
             let mark = Mark {
                 started: session.now(),
@@ -135,7 +144,7 @@ impl Session {
     }
 
     /// Closes once the earlier replies are sent.
-    fn close_unanswered(&mut self, mark: Mark) {
+    pub(super) fn close_unanswered(&mut self, mark: Mark) {
         self.client.quit();
         self.answer_copy(mark, &[]);
     }

@@ -1,0 +1,72 @@
+//! Large replies and messages while a client that does not read holds the node's memory.
+
+use kelp_node::node::NodeLimits;
+
+use super::*;
+use crate::cluster::{ClusterOptions, eventually, runtime};
+use crate::raw::metric;
+
+/// More than the buffers of a socket take.
+const HELD_BYTES: u64 = 32 << 20;
+
+async fn held_bytes(cluster: &TestCluster) -> u64 {
+    metric(&cluster.nodes[0].member.http, "kelp_client_held_bytes").await
+}
+
+/// Runs `test` with a connection that holds `HELD_BYTES`. The key `big` has a quarter of that.
+fn while_overflowing(test: impl AsyncFnOnce(Wire, Wire, &TestCluster)) {
+    let limits = NodeLimits {
+        held_bytes_max: 1 << 20,
+        ..NodeLimits::default()
+    };
+    let cluster = TestCluster::start_with(
+        1,
+        ClusterOptions {
+            limits,
+            ..ClusterOptions::default()
+        },
+    );
+    runtime().block_on(async {
+        let address = &cluster.nodes[0].resp;
+        let (mut wire, mut holder) = (Wire::open(address).await, Wire::open(address).await);
+        wire.until("SETRANGE big 8388607 v", ":8388608").await;
+        holder.start("MGET big big big big").await;
+        eventually(async || (held_bytes(&cluster).await >= HELD_BYTES).then_some(())).await;
+        test(wire, holder, &cluster).await;
+    });
+}
+
+#[test]
+fn a_large_reply_becomes_an_error_that_tells_the_outcome() {
+    while_overflowing(async |mut wire, _holder, _| {
+        let load = "SCRIPT LOAD return(redis.call('mget','big','big'))";
+        let sha = wire.ask(load).await.replace('"', "");
+        wire.start(&format!("EVALSHA {sha} 0")).await;
+        let reply = wire.next().await.unwrap();
+        assert!(reply.starts_with("-TRYAGAIN"), "{reply:.80}");
+        wire.check("MULTI; INCR n; MGET big big; EXEC", "OK; QUEUED; QUEUED")
+            .await;
+        let reply = wire.next().await.unwrap();
+        assert!(
+            reply.starts_with("-INDOUBT the command was executed"),
+            "{reply:.80}"
+        );
+        wire.check("GET n", "1").await;
+    });
+}
+
+#[test]
+fn a_large_message_is_not_copied_until_there_is_memory() {
+    while_overflowing(async |mut wire, holder, cluster| {
+        let mut subscriber = Wire::open(&cluster.nodes[0].resp).await;
+        subscriber.ask("SUBSCRIBE c").await;
+        wire.send(&wire::encode(&[b"PUBLISH", b"c", &vec![b'm'; 100_000]]))
+            .await;
+        wire.expect(":1").await;
+        // The reply to a command overtakes a message that waits.
+        subscriber.start("PING").await;
+        assert!(subscriber.next().await.unwrap().contains("pong"));
+        drop(holder);
+        assert!(subscriber.next().await.unwrap().len() > 100_000);
+    });
+}
