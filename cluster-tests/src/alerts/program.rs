@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::CAUSES;
 use crate::kelp_program;
-use crate::sim::alerts::{Sampled, causes};
+use crate::sim::alerts::{SEED, Sampled, causes};
 
 /// Injects the fault of each alert and records the metrics.
 #[derive(Parser)]
@@ -75,7 +75,11 @@ fn wait((name, mut child): (&str, Child)) -> Result<Option<String>> {
 fn inject_fault(folder: &Path, name: &str) -> Result<()> {
     let mut simulated = causes();
     if let Some(cause) = simulated.find(|cause| cause.alert == name) {
-        let sampled = cause.inject_fault().with_context(|| name.to_owned())?;
+        // Otherwise election timeouts and the order of hash maps differ from run to run.
+        kelp_sim_shims::take_over(SEED);
+        let sampled = cause.inject_fault();
+        kelp_sim_shims::give_back();
+        let sampled = sampled.with_context(|| name.to_owned())?;
         return write(folder, name, cause.shrunk, &sampled);
     }
     let mut real = CAUSES.iter();

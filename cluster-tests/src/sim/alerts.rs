@@ -18,6 +18,9 @@ use super::{Failure, NetProfile, Trace};
 pub use scrape::Sampled;
 use scrape::Scraper;
 
+/// The seed of every simulated fault.
+pub const SEED: u64 = 1;
+
 /// An alert and its fault.
 pub struct Cause {
     /// The alert.
@@ -56,7 +59,7 @@ impl Cause {
     /// # Errors
     /// The failure of the run.
     pub fn inject_fault(&self) -> Result<Sampled, Failure> {
-        let mut plan = Plan::of(1);
+        let mut plan = Plan::of(SEED);
         plan.faults.clear();
         plan.profile = NetProfile::CALM;
         plan.workloads = vec!["register".to_owned()];
@@ -133,6 +136,24 @@ impl Watched {
     fn pass(&mut self, time: Duration) -> Result<(), Failure> {
         let until = self.world.cluster().now() + time;
         while self.world.cluster().now() < until {
+            self.scraper.scrape(&mut self.world)?;
+        }
+        Ok(())
+    }
+
+    /// Advances time until a series of `metric` has been above `threshold` for `hold`.
+    ///
+    /// Gives up after three times `hold`. The alert is then silent, which fails its check.
+    fn pass_until_held_above(
+        &mut self,
+        metric: &str,
+        threshold: f64,
+        hold: Duration,
+    ) -> Result<(), Failure> {
+        let until = self.world.cluster().now() + 3 * hold;
+        while self.scraper.sampled().time_above(metric, threshold) <= hold
+            && self.world.cluster().now() < until
+        {
             self.scraper.scrape(&mut self.world)?;
         }
         Ok(())

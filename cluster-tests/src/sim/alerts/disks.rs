@@ -86,7 +86,12 @@ pub(super) const CAUSES: &[Cause] = &[
                 read_misses_permille: 1_000,
                 ..DiskSpeed::FAST
             });
-        watched.pass(Duration::from_mins(20))
+        // While the tables are few, a compaction that ends takes the debt below the threshold.
+        watched.pass_until_held_above(
+            "kelp_storage_compaction_debt_bytes",
+            32.0 * 1024.0,
+            Duration::from_mins(15),
+        )
     })
     .prepared(|plan| {
         small(plan);

@@ -71,6 +71,19 @@ impl Sampled {
         }
     }
 
+    /// The longest time for which a series of `metric` has been above `threshold` in every sample,
+    /// up to the newest one.
+    pub(super) fn time_above(&self, metric: &str, threshold: f64) -> Duration {
+        let runs = self.series.iter().filter_map(|(series, values)| {
+            let is_current = values.len() == self.count;
+            let above = values.iter().rev();
+            let above = above.take_while(|value| value.is_some_and(|value| value > threshold));
+            (is_current && series.split('{').next() == Some(metric)).then(|| above.count())
+        });
+        let intervals = runs.max().unwrap_or(0).saturating_sub(1);
+        Duration::from_secs(self.interval_seconds * intervals as u64)
+    }
+
     /// All series up to the newest sample.
     #[must_use]
     pub fn finished(mut self) -> Self {
@@ -132,6 +145,10 @@ impl Scraper {
     /// Marks the start of the fault.
     pub(super) fn mark_fault(&mut self) {
         self.sampled.fault_after = self.sampled.count;
+    }
+
+    pub(super) fn sampled(&self) -> &Sampled {
+        &self.sampled
     }
 
     pub(super) fn into_samples(self) -> Sampled {

@@ -29,3 +29,16 @@ fn samples_are_absent_while_a_node_is_down() {
             .collect::<Vec<_>>()
     );
 }
+
+#[test]
+fn a_low_or_missing_sample_restarts_the_time_above_a_threshold() {
+    let mut sampled = Sampled::new(Duration::from_secs(5));
+    let values = [9, 9, 9, 1, 9, 9].map(Some).into_iter();
+    let seconds = values.chain([None, Some(9)]).map(|value| {
+        sampled.begin();
+        let text = value.map(|value| format!("debt {value}\ndebt_total 9\n"));
+        sampled.add("n1", text.as_deref());
+        sampled.time_above("debt", 5.0).as_secs()
+    });
+    assert_eq!(seconds.collect::<Vec<_>>(), [0, 5, 10, 0, 0, 5, 0, 0]);
+}
