@@ -3,7 +3,7 @@
 mod records;
 mod rows;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::layout::RECORD;
+use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
     Class, Deadline, Error, Event, Kind, Overlay, Reply, Request, Result, Settings, Store, Value,
@@ -234,6 +235,10 @@ impl<'a> Context<'a> {
             return self.charge(work);
         }
         Ok(())
+    }
+
+    pub(crate) fn recent_programs(&self) -> &RefCell<RecentPrograms> {
+        &self.overlay.recent_programs
     }
 
     /// The next of a sequence of numbers that is equal on all replicas.

@@ -2,12 +2,14 @@
 //!
 //! A key that several requests change is written once.
 
+use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use bytes::Bytes;
 
+use crate::script::RecentPrograms;
 use crate::{Direction, Result, Rows, Span, Store};
 
 /// One write to the store.
@@ -36,6 +38,8 @@ pub struct Overlay {
     /// What the running request replaced, oldest first.
     undo_points: Vec<(Bytes, Option<Point>)>,
     undo_spans: Vec<(Bytes, Option<Bytes>)>,
+    /// Decides what a script call is charged. Neither a rollback nor `drain` changes it.
+    pub(crate) recent_programs: RefCell<RecentPrograms>,
 }
 
 #[derive(Debug)]

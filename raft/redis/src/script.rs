@@ -21,6 +21,7 @@ use crate::arguments::{integer, is, shown};
 use crate::table::{commands, help};
 use crate::{Context, Error, Reply, Result};
 use cache::Digest;
+pub(crate) use cache::RecentPrograms;
 use engine::Invocation;
 use sources::Retention;
 

@@ -1,7 +1,7 @@
 //! Compiled scripts, cached per thread. A hit and a miss give the same result and charge.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::rc::Rc;
 
@@ -12,12 +12,9 @@ use sha1::{Digest as _, Sha1};
 use super::header::{self, Flags};
 use crate::{Context, Error, Result};
 
-/// Larger than the scripts of common libraries.
-const USUAL_SOURCE_BYTES: u64 = 128 << 10;
-
 /// Several times the compiled size of all scripts of a large job queue library.
 const CACHE_BYTES_MAX: u64 = 16 << 20;
-/// The work of compiling a byte of a source that is not yet stored.
+/// The work of compiling a byte of a source.
 pub(super) const COMPILE_WORK: u64 = 16;
 
 thread_local! {
@@ -75,9 +72,11 @@ impl Program {
                 .ok_or(Error::Corrupt("script source"))?;
             Self::new(kind, fingerprint.digest, &source)?
         };
-        // A few very large scripts can push each other out of the cache.
-        let beyond_usual = program.source_bytes.saturating_sub(USUAL_SOURCE_BYTES);
-        context.charge(program.source_bytes + COMPILE_WORK * beyond_usual)?;
+        let may_miss = context
+            .recent_programs()
+            .borrow_mut()
+            .insert((kind, fingerprint), program.bytes());
+        context.charge(program.source_bytes * if may_miss { COMPILE_WORK } else { 1 })?;
         Ok(program)
     }
 
@@ -87,14 +86,38 @@ impl Program {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// The stored programs that the requests of one overlay have run. Any other is charged as a miss.
+///
+/// The set starts again at half the size of the cache. So a program in it is compiled at most twice,
+/// and scripts that push each other out of the cache cannot take more time than they are charged.
+#[derive(Debug, Default)]
+pub(crate) struct RecentPrograms {
+    keys: BTreeSet<Key>,
+    bytes: u64,
+}
+
+impl RecentPrograms {
+    /// Returns whether the program is new to the set.
+    fn insert(&mut self, key: Key, bytes: u64) -> bool {
+        if self.keys.contains(&key) {
+            return false;
+        }
+        if self.bytes + bytes > CACHE_BYTES_MAX / 2 {
+            *self = Self::default();
+        }
+        self.bytes += bytes;
+        self.keys.insert(key)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SourceKind {
     Script,
     Library,
 }
 
 /// A SHA-1, which displays in hexadecimal.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Digest(pub(super) [u8; 20]);
 
 impl Digest {
@@ -128,7 +151,7 @@ impl fmt::Display for Digest {
 
 /// Identifies a source in the cache. Sources with equal SHA-1 are known, and with that hash alone
 /// a replica could run another source than the stored one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fingerprint {
     pub(super) digest: Digest,
     pub(super) checksum: u128,

@@ -136,6 +136,28 @@ fn the_cache_affects_neither_reply_nor_work() {
 }
 
 #[test]
+fn compiling_is_charged_once_unless_the_scripts_exceed_the_cache() {
+    const SOURCE_BYTES: usize = 1 << 20;
+    let mut server = Server::new();
+    let calls: Vec<_> = (0..20)
+        .map(|number| {
+            let source = format!("return {number} --{}", "x".repeat(SOURCE_BYTES));
+            let digest = Digest::of(source.as_bytes());
+            server.call(vec!["script".into(), "load".into(), source.into()]);
+            split(&format!("evalsha {digest} 0"))
+        })
+        .collect();
+    let work_per_source_byte = [2, 20].map(|script_count| {
+        let mut request = crate::Request::command(Vec::new(), server.version);
+        request.is_transaction = true;
+        let cycle = calls[..script_count].iter().cycle();
+        request.commands = cycle.take(30).cloned().collect();
+        server.with(|context| context.execute(&request)).work / SOURCE_BYTES as u64
+    });
+    assert_eq!(work_per_source_byte, [2 * 16 + 28, 30 * 16]);
+}
+
+#[test]
 fn a_full_store_refuses_scripts_by_their_flags() {
     for (code, is_refused) in [
         ("redis.call('get', 'k')", false),
