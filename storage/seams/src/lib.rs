@@ -24,4 +24,4 @@ pub use executor::{BlockingWork, Completion, Executor, Job, JobControl, JobHandl
 pub use mutants::{MUTANT_NAMES, MUTANT_VARIABLE, chosen_mutant, is_mutant};
 pub use rng::{OsRng, Rng, SeededRng};
 pub use stepped::SteppedExecutor;
-pub use threads::ThreadExecutor;
+pub use threads::{THREAD_STACK_BYTES, ThreadExecutor};

@@ -14,6 +14,10 @@ use crate::{BlockingWork, Clock, Executor, Job, JobControl, JobHandle, Next, Ste
 /// a few more than processors; more would only queue in the disk instead of here.
 const BLOCKING_THREADS: usize = 4;
 
+/// The stack of each thread. The deepest Redis script needs 1.4 MiB in a debug build. Without an
+/// explicit size, `RUST_MIN_STACK` could make an entry of the log overflow the stack at each start.
+pub const THREAD_STACK_BYTES: usize = 4 << 20;
+
 /// Runs each job on its own thread. A panic in a job or in blocking work aborts the process. Threads are started when there
 /// is work for them.
 pub struct ThreadExecutor {
@@ -276,7 +280,10 @@ impl Pool {
 fn start(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     let label = name.to_owned();
     let guarded = move || abort_on_panic(&label, body);
-    thread::Builder::new().name(name.to_owned()).spawn(guarded)
+    thread::Builder::new()
+        .name(name.to_owned())
+        .stack_size(THREAD_STACK_BYTES)
+        .spawn(guarded)
 }
 
 #[expect(clippy::disallowed_methods, reason = "this is the executor seam")]

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kelp_client::{TokioTransport, Transport as _};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SyncMode, SyncModeError, Timing};
-use kelp_seams::{Clock, OsRng, SystemClock, ThreadExecutor};
+use kelp_seams::{Clock, OsRng, SystemClock, THREAD_STACK_BYTES, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, RealFs, Seams};
 use rustix::process::Signal;
 use tokio::runtime::Builder;
@@ -77,6 +77,7 @@ pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Resu
         .map_err(|error| Failure::caused(Exit::Usage, &error))?;
     let runtime = Builder::new_multi_thread()
         .worker_threads(process.workers.unwrap_or(workers_per_node(1)))
+        .thread_stack_size(THREAD_STACK_BYTES)
         .enable_all()
         .build()
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
