@@ -140,11 +140,9 @@ pub(crate) fn run(
     if let Some(address) = Address::parse(&args.file.to_string_lossy(), environment)? {
         return from_redis(redis::Source::Live(address));
     }
-    let file = Opened::open(
-        Files::manifest_in(&args.file)?
-            .as_ref()
-            .unwrap_or(&args.file),
-    )?;
+    let manifest = Files::manifest_in(&args.file)?;
+    let file = Opened::open(manifest.as_ref().unwrap_or(&args.file))
+        .map_err(|failure| with_source_hint(failure, &args.file))?;
     if args.format.is_none() && Files::recognise(&file.contents.head) {
         return from_redis(redis::Source::Files(Files::open(file)?));
     }
@@ -155,6 +153,19 @@ pub(crate) fn run(
     }
     let source = Source::open(&args, file, columns)?;
     client_runtime()?.block_on(import(&args, &target, source))
+}
+
+/// Adds advice for a data directory of Redis, and for a server's address without its scheme.
+fn with_source_hint(failure: Failure, path: &Path) -> Failure {
+    let text = path.to_string_lossy();
+    let port = text.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
+    if files::list(path).is_ok() {
+        failure.hint("name a file such as dump.rdb, or a directory of append-only files")
+    } else if matches!(port, Some(Ok(_))) && !files::exists(path) {
+        failure.hint("the address of a Redis server starts with redis://")
+    } else {
+        failure
+    }
 }
 
 impl ImportArgs {

@@ -97,3 +97,18 @@ fn key_names_a_column_beside_value_and_a_file_beside_cert() {
     assert_eq!(columns("--value name").as_deref(), Some("key=name"));
     assert_eq!(columns(""), None);
 }
+
+#[test]
+fn a_directory_and_an_address_without_a_scheme_get_advice() {
+    let directory = tempfile::tempdir().unwrap();
+    let paths = [directory.path(), "cache:6379".as_ref(), "absent".as_ref()];
+    let messages = paths.map(|path| with_source_hint(Failure::usage("failed"), path).message);
+    assert_eq!(
+        messages,
+        [
+            "failed; name a file such as dump.rdb, or a directory of append-only files",
+            "failed; the address of a Redis server starts with redis://",
+            "failed"
+        ]
+    );
+}
