@@ -110,6 +110,14 @@ fn surplus_arguments_and_impossible_keys_get_the_replies_of_redis() {
 }
 
 #[test]
+fn a_transaction_cannot_start_monitoring() {
+    alone(async |mut wire| {
+        let replies = "OK; QUEUED; [-ERR MONITOR isn't allowed for DENY BLOCKING client]";
+        wire.check("MULTI; MONITOR; EXEC", replies).await;
+    });
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn info_has_the_memory_and_processor_time_of_the_process() {
     alone(async |mut wire| {

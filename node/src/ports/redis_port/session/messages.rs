@@ -34,7 +34,7 @@ impl Session {
         {
             return;
         }
-        while self.messages.are_waiting && self.memory_use.may_serve() && self.has_room() {
+        while self.messages.are_waiting && self.memory_use.may_serve() && self.may_copy_next() {
             self.messages.are_waiting = self.send_next(self.tasks.is_blocking());
         }
         if self.client.inbox_bytes() < BEHIND_BYTES {
@@ -51,7 +51,7 @@ impl Session {
     pub(super) fn send_messages_first(&mut self) {
         let end = self.memory_use.output.len() + self.client.inbox_bytes();
         while self.memory_use.output.len() < end {
-            if !self.has_room() {
+            if !self.may_copy_next() {
                 return self.client.kill_as_slow();
             }
             if !self.send_next(true) {
@@ -61,7 +61,7 @@ impl Session {
     }
 
     /// Whether the next message may be copied to the output.
-    fn has_room(&self) -> bool {
+    fn may_copy_next(&self) -> bool {
         !self.memory_use.is_overflowing()
             || self.client.next_delivery_bytes() <= SHORT_MESSAGE_BYTES
     }

@@ -48,6 +48,9 @@ impl Session {
                 self.slots.set_silent(mark.slot, false);
                 Ok(Reply::simple("RESET"))
             }
+            ("monitor", _) if mark.spec.is_some_and(|outer| outer.name == "exec") => Err(
+                Error::of("ERR MONITOR isn't allowed for DENY BLOCKING client"),
+            ),
             ("monitor", _) => {
                 self.set_monitor(true);
                 Ok(Reply::ok())
