@@ -74,6 +74,17 @@ impl Generator<'_> {
         }
     }
 
+    /// Like [`Self::read_late`], but only for the variable in `cell`.
+    pub(super) fn read_early(&mut self, first: Register, cell: Register) {
+        let reads = &mut self.current.late_reads;
+        let reads: Vec<_> = reads
+            .extract_if(.., |read| read.0 >= first && read.1 == cell)
+            .collect();
+        for (target, _) in reads {
+            self.emit(Instruction::GetCell(target, cell));
+        }
+    }
+
     /// Evaluates a call or `...` to `count` values.
     pub(super) fn push_many(&mut self, expression: &Expression, count: Count) -> Result {
         let first = self.push(expression)?;

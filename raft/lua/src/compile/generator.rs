@@ -381,7 +381,12 @@ impl Generator<'_> {
         } else {
             let mut places = Vec::new();
             for target in targets {
-                places.push(self.place(target, true)?);
+                let place = self.place(target, true)?;
+                // Lua 5.1 copies a variable that an earlier target uses before it evaluates the values.
+                if let Place::Cell(cell) = place {
+                    self.read_early(top, cell);
+                }
+                places.push(place);
             }
             let first = Operand::from(self.top());
             self.push_exactly(values, targets.len())?;
