@@ -183,7 +183,9 @@ pub(crate) fn configure(context: &mut Context<'_>, mut settings: Settings) -> Re
     let keys = walk.step(|span| context.scan(span, Direction::Forward))?;
     let is_over = walk.bytes > settings.maxmemory;
     settings.is_full = if walk.is_complete() {
-        is_over && !keys.iter().any(|key| settings.may_evict(key.deadline))
+        let evictable = keys.iter().filter(|key| settings.may_evict(key.deadline));
+        let evictable_bytes = evictable.map(|key| key.bytes).sum();
+        walk.bytes.saturating_sub(evictable_bytes) > settings.maxmemory
     } else {
         let is_relaxed =
             settings.maxmemory > before.maxmemory || settings.policy() != before.policy();

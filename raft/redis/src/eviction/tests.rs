@@ -57,6 +57,19 @@ fn a_large_store_is_full_until_its_settings_are_relaxed() {
 }
 
 #[test]
+fn a_small_store_is_full_if_what_cannot_be_evicted_is_over_the_limit() {
+    let mut server = Server::new();
+    server.run("SETRANGE kept 5000 x");
+    server.run("SET volatile 1 EX 100");
+    for (policy, is_full) in [("volatile-lru", true), ("allkeys-lru", false)] {
+        server.run(&format!(
+            "kelp.configure maxmemory 4000 maxmemory-policy {policy}"
+        ));
+        assert_eq!(server.run("SET a 2").starts_with("-OOM"), is_full);
+    }
+}
+
+#[test]
 fn only_unchanged_keys_of_the_lowest_ranks_are_evicted() {
     let mut server = filled();
     let (bytes, keys) = measure(&server);
