@@ -196,9 +196,22 @@ struct Clients {
     collections: Client,
 }
 
-async fn write_part(client: Client, commands: Vec<Vec<Bytes>>) -> Result<Certainty, ClientError> {
-    if !commands.is_empty() {
-        super::redis_call::call(&client, &commands).await?;
+async fn write_part(
+    client: Client,
+    key: Vec<u8>,
+    commands: Vec<Vec<Bytes>>,
+) -> Result<Certainty, ClientError> {
+    if commands.is_empty() {
+        return Ok(Certainty::Once);
+    }
+    match super::redis_call::call(&client, &commands).await {
+        Ok(_) => {}
+        // A session keeps only short replies, and each entry of a stream is answered with its id.
+        Err(ClientError::AnswerLost { .. }) => console::message(format!(
+            "not checked for errors: a part of '{}' that the cluster executed, because its reply was lost",
+            key.escape_ascii()
+        )),
+        Err(error) => return Err(error),
     }
     Ok(Certainty::Once)
 }
@@ -206,7 +219,11 @@ async fn write_part(client: Client, commands: Vec<Vec<Bytes>>) -> Result<Certain
 impl Sink for Clients {
     fn put(&self, record: Record) -> BoxFuture<'static, Result<Certainty, ClientError>> {
         if let Some(part) = record.part {
-            return Box::pin(write_part(self.collections.clone(), part.commands));
+            return Box::pin(write_part(
+                self.collections.clone(),
+                record.key,
+                part.commands,
+            ));
         }
         let client = self.values.clone();
         Box::pin(async move {

@@ -179,14 +179,11 @@ fn relay(client: &TcpStream, node: &str, word: &[u8], has_broken: &AtomicBool) -
     })
 }
 
-#[test]
-fn a_part_whose_reply_is_lost_is_imported_once() {
-    let setup = Setup::new();
-    let lines = r#"{"key":"l","type":"list","elements":[["first"]],"more":true}
-{"key":"l","type":"list","part":1,"elements":[["second"]]}"#;
-    fs::write(setup.folder.path().join("in.jsonl"), lines).unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
+/// Imports `lines`, and loses the reply to the request that has the word `second`.
+fn import_with_lost_reply(setup: &Setup, lines: &str) -> io::Result<Result<String, String>> {
+    fs::write(setup.folder.path().join("in.jsonl"), lines)?;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?;
     let node = &setup.cluster.nodes[0].member.client;
     let (has_broken, is_done) = (&AtomicBool::new(false), &AtomicBool::new(false));
     let result = thread::scope(|scope| {
@@ -202,9 +199,33 @@ fn a_part_whose_reply_is_lost_is_imported_once() {
         drop(TcpStream::connect(address));
         result
     });
-    assert_has(&result.unwrap(), "imported 1 record");
     assert!(has_broken.load(Ordering::SeqCst));
+    Ok(result)
+}
+
+#[test]
+fn a_part_whose_reply_is_lost_is_imported_once() {
+    let setup = Setup::new();
+    let lines = r#"{"key":"l","type":"list","elements":[["first"]],"more":true}
+{"key":"l","type":"list","part":1,"elements":[["second"]]}"#;
+    let said = import_with_lost_reply(&setup, lines).unwrap().unwrap();
+    assert_has(&said, "imported 1 record");
     assert_eq!(setup.redis("LLEN l"), "*1 :2");
+}
+
+#[test]
+fn a_lost_reply_that_no_session_keeps_is_reported_and_the_import_continues() {
+    let setup = Setup::new();
+    let entries: Vec<_> = (0..1_000)
+        .map(|number| format!(r#"["entry","1800000000000-{number}","second","x"]"#))
+        .collect();
+    let line = format!(
+        r#"{{"key":"s","type":"stream","elements":[{}]}}"#,
+        entries.join(",")
+    );
+    let said = import_with_lost_reply(&setup, &line).unwrap().unwrap();
+    assert_has(&said, "not checked for errors: a part of 's'");
+    assert_eq!(setup.redis("XLEN s"), "*1 :1000");
 }
 
 #[test]
