@@ -1,6 +1,7 @@
 //! The handle to a replica: the Raft API for the rest of Kelp.
 
 mod backup;
+mod core_shutdown;
 mod disk_end;
 mod inspect;
 mod integrity;
@@ -290,9 +291,7 @@ impl Raft {
     /// Waits for a running apply, which blocks forever on a hung disk. Callers that must not block
     /// need a timeout; votes and appends stop before that wait.
     pub async fn shutdown(&self) {
-        if let Err(error) = self.inner.raft.shutdown().await {
-            tracing::error!(%error, "raft core did not end cleanly");
-        }
+        core_shutdown::stop_core(self.inner.raft.clone()).await;
         self.end_relaxed_sync().await;
         let applier = self.inner.applier.clone();
         let stopped = kelp_seams::blocking(&*self.inner.executor, move || applier.stop());

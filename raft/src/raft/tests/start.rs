@@ -369,3 +369,13 @@ async fn a_core_panic_is_reported() {
     while epoch.changed().await.is_ok() {}
     assert_eq!(raft.status().role, Role::Stopped);
 }
+
+#[tokio::test(start_paused = true)]
+async fn calls_fail_without_a_panic_after_a_shutdown_was_cancelled() {
+    let cluster = Cluster::start(ClusterOptions::new(1)).await;
+    let raft = cluster.raft(cluster.leader().await).clone();
+    assert!(raft.shutdown().now_or_never().is_none());
+    raft.shutdown().await;
+    let called = raft.inner.raft.is_initialized().await;
+    assert!(matches!(called, Err(openraft::errors::Fatal::Stopped)));
+}
