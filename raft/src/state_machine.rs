@@ -109,6 +109,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         };
         self.applier.install(staged).await?;
+        // The log up to here is purged too. A snapshot that this node sent as a former leader would
+        // not help a follower any more, and would be sent again and again.
+        if let Some(last) = meta.last_log_id {
+            self.builder.shipping.discarded(LogIndex::new(last.index));
+        }
         SnapshotCounters::add(&self.builder.shipping.counters.installed, 1);
         self.applied = meta.clone();
         Ok(())

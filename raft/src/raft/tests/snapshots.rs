@@ -262,3 +262,23 @@ async fn heartbeats_and_entries_continue_during_a_snapshot_transfer() {
     cluster.network.heal();
     assert_present(&cluster, &keys).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_install_ends_the_preference_for_a_snapshot_that_the_node_was_sending() {
+    let mut cluster = Cluster::start(minimal_retention(3)).await;
+    let (victim, keys) = left_behind(&mut cluster).await;
+    cluster.network.filter(|_| Verdict::Lose);
+    cluster.restart(victim).await;
+    // An interrupted transfer from the time when this node led.
+    let shipping = Arc::clone(&cluster.raft(victim).inner.shipping);
+    let (meta, pinned) = (
+        openraft::SnapshotMeta::default(),
+        crate::testing_state::keyspace().pin(),
+    );
+    drop(shipping.start(follower(&cluster, victim), &meta, &pinned));
+    assert!(shipping.preferred().is_some());
+    cluster.network.heal();
+    assert_present(&cluster, &keys).await;
+    assert_eq!(cluster.raft(victim).status().snapshots.installed, 1);
+    assert!(shipping.preferred().is_none());
+}
