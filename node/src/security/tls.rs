@@ -22,6 +22,7 @@ use rustls::time_provider::TimeProvider;
 use crate::security::certs::{Bundle, BundleKind, CertificateSummary, CertsError, summarize_der};
 
 mod any_node;
+mod client_certificate;
 mod own;
 mod own_certificate;
 mod peer;
@@ -32,6 +33,7 @@ mod sniff;
 mod tests;
 
 pub use any_node::ForeignNode;
+pub(crate) use client_certificate::ClientCertificate;
 pub use own::OwnTls;
 pub use peer::PeerTls;
 pub use port::{Accepted, ClientAuth, PortStream, PortTls};

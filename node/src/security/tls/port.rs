@@ -14,7 +14,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::refused::{self, NamingVerifier, RefusedClient};
-use super::{FirstByte, Sniffed, TlsError, TlsMaterial, sniff};
+use super::{ClientCertificate, FirstByte, Sniffed, TlsError, TlsMaterial, sniff};
 use crate::base::closing;
 use crate::security::certs::{Identity, summarize_der};
 use crate::security::handshake_refusal::HandshakeRefusal;
@@ -33,6 +33,8 @@ pub enum ClientAuth {
 pub struct PortTls {
     acceptor: Option<TlsAcceptor>,
     plaintext: bool,
+    /// Whether a client without any credential can be the user `default`.
+    anonymous: bool,
 }
 
 impl PortTls {
@@ -41,6 +43,7 @@ impl PortTls {
         Self {
             acceptor: None,
             plaintext: true,
+            anonymous: true,
         }
     }
 
@@ -57,7 +60,25 @@ impl PortTls {
         Ok(Self {
             acceptor: Some(TlsAcceptor::from(Arc::new(config))),
             plaintext,
+            anonymous: plaintext || auth == ClientAuth::Optional,
         })
+    }
+
+    /// A port whose clients may log in with a password instead of a certificate. Only if it allows
+    /// plaintext can a client without either be the user `default`.
+    pub fn with_logins(
+        material: &TlsMaterial,
+        alpn: &[&[u8]],
+        plaintext: bool,
+    ) -> Result<Self, TlsError> {
+        Ok(Self {
+            anonymous: plaintext,
+            ..Self::new(material, ClientAuth::Optional, alpn, plaintext)?
+        })
+    }
+
+    pub(crate) fn allows_anonymous(&self) -> bool {
+        self.anonymous
     }
 
     /// Whether plaintext connections are accepted.
@@ -129,6 +150,14 @@ impl PortStream {
         let leaf = session.peer_certificates()?.first()?;
         let summary = summarize_der(leaf).ok()?;
         (summary.identity != Identity::Foreign).then_some(summary.identity)
+    }
+
+    /// The verified certificate of the client, if it has presented one.
+    pub(crate) fn client_certificate(&self) -> Option<ClientCertificate> {
+        let Self::Tls(stream) = self else {
+            return None;
+        };
+        ClientCertificate::of(stream.get_ref().1.peer_certificates()?.first()?)
     }
 
     /// Whether the connection is encrypted.
