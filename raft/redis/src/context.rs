@@ -11,6 +11,7 @@ use kelp_seams::mutant;
 use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::acl::{Denial, KeyAccess, Rights};
 use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
@@ -93,6 +94,10 @@ pub struct Outcome {
     pub saw_overdue: bool,
     /// Whether it exceeded its budget. The reply is then an error, and nothing was changed.
     pub is_over_budget: bool,
+    /// The right that its user lacks. The reply is then an error, and nothing was executed.
+    pub denial: Option<Denial>,
+    /// Whether a script has emptied or exchanged databases, which no port can see in advance.
+    pub has_script_flushed: bool,
 }
 
 /// What a blocking command waits for.
@@ -129,6 +134,10 @@ pub struct Context<'a> {
     random_count: Cell<u64>,
     events: Vec<Event>,
     blocked: Option<Blocked>,
+    /// The rights of the user; `None` allows everything.
+    pub(crate) rights: Option<&'a Rights>,
+    denial: Option<Denial>,
+    pub(crate) has_script_flushed: bool,
 }
 
 impl<'a> Context<'a> {
@@ -155,7 +164,23 @@ impl<'a> Context<'a> {
             random_count: Cell::new(0),
             events: Vec::new(),
             blocked: None,
+            rights: None,
+            denial: None,
+            has_script_flushed: false,
         }
+    }
+
+    /// Like `execute`, with the rights of a user. They also apply to the commands of scripts, and
+    /// listings show only the keys that the user may read.
+    pub fn execute_as(mut self, request: &Request, rights: Option<&'a Rights>) -> Result<Outcome> {
+        self.rights = rights;
+        self.execute(request)
+    }
+
+    /// Whether a listing may show this user key.
+    pub(crate) fn may_read(&self, key: &[u8]) -> bool {
+        self.rights
+            .is_none_or(|rights| rights.allow_key(key, KeyAccess::Read))
     }
 
     /// Executes a request. The only errors are `Store` and `Corrupt`; all others become replies.
@@ -191,6 +216,8 @@ impl<'a> Context<'a> {
             needs_log: self.needs_log || self.has_changed_data,
             saw_overdue: self.saw_overdue.get(),
             is_over_budget,
+            denial: self.denial,
+            has_script_flushed: self.has_script_flushed,
         })
     }
 
@@ -310,6 +337,11 @@ impl<'a> Context<'a> {
     }
 
     fn run_request(&mut self, request: &Request) -> Result<Reply> {
+        if let Some(rights) = self.rights
+            && let Err(denial) = rights.check_request(request)
+        {
+            return Err(self.denial.insert(denial).error(rights.user()));
+        }
         self.version = request.version;
         self.is_nested = request.is_transaction;
         self.is_full |= request.is_disk_full;
@@ -351,6 +383,7 @@ impl<'a> Context<'a> {
         self.events.clear();
         self.blocked = None;
         (self.needs_log, self.has_changed_data) = (false, false);
+        self.has_script_flushed = false;
         Reply::Error(text)
     }
 }

@@ -17,6 +17,7 @@
 //!   feature version.
 //! - All work is charged to a budget, which bounds time and memory.
 
+pub mod acl;
 pub mod arguments;
 pub mod cluster;
 mod collection;

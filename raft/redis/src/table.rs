@@ -10,11 +10,12 @@ use bytes::Bytes;
 use crate::arguments::{SHOWN_BYTES_MAX, shown};
 use crate::number::parse_integer;
 use crate::{
-    Context, Error, Reply, Result, cluster, connection, eviction, keys, pubsub, rdb, script,
+    Context, Error, Reply, Result, acl, cluster, connection, eviction, keys, pubsub, rdb, script,
     server, sort, types,
 };
 
 const PARTS: &[&[Spec]] = &[
+    acl::COMMANDS,
     cluster::COMMANDS,
     connection::COMMANDS,
     connection::transactions::COMMANDS,

@@ -125,7 +125,7 @@ pub(super) fn records(context: &Context<'_>, prefix: &[u8]) -> Span {
     prefix_span(record_key(context.database, prefix))
 }
 
-/// The user keys in a span of records that have not expired.
+/// The user keys in a span of records that have not expired, and that the user may read.
 pub(super) fn live_keys<'a>(
     context: &'a Context<'_>,
     span: Span,
@@ -141,7 +141,8 @@ fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, V
     let has_expired = value
         .deadline
         .is_some_and(|deadline| context.has_passed(deadline));
-    Ok((!has_expired).then(|| (key.slice(2..), value)))
+    let is_shown = !has_expired && context.may_read(&key[2..]);
+    Ok(is_shown.then(|| (key.slice(2..), value)))
 }
 
 /// Stores a position, which is a database and a user key, and returns its cursor.

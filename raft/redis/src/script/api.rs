@@ -171,6 +171,12 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         if spec.has(Flag::NoScript) {
             return Err(refusal());
         }
+        if let Some(rights) = self.context.borrow().rights
+            && let Err(denial) = rights.check_command(spec, arguments)
+        {
+            let text = denial.text(rights.user());
+            return Err(Error::new(format!("ERR ACL failure in script: {text}")));
+        }
         match self.access.get() {
             Access::ReadOnly
                 if spec.has(Flag::Write)
@@ -192,7 +198,12 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
                     "ERR {name} command is not allowed with BLOCK option from scripts"
                 )))
             }
-            _ => self.context.borrow_mut().call(spec, arguments),
+            name => {
+                let mut context = self.context.borrow_mut();
+                let reply = context.call(spec, arguments)?;
+                context.has_script_flushed |= matches!(name, "flushall" | "flushdb" | "swapdb");
+                Ok(reply)
+            }
         }
     }
 }
@@ -314,12 +325,21 @@ fn set_replication(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     }
 }
 
-/// A client that may run scripts may run every command.
-fn check_command(_: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
-    match command(vm)? {
-        Ok(arguments) if find(&arguments).is_some() || is_refused(&arguments[0]) => vm.push(true),
-        Ok(_) => raise(vm, "Invalid command passed to redis.acl_check_cmd()"),
-        Err(problem) => raise(vm, problem),
+/// The rows of the node's commands may differ between replicas, so only a user with all rights is
+/// said to have them.
+fn check_command(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
+    let arguments = match command(vm)? {
+        Ok(arguments) => arguments,
+        Err(problem) => return raise(vm, problem),
+    };
+    let rights = host.context.borrow().rights;
+    let rights = rights.filter(|rights| !rights.are_all());
+    match find(&arguments) {
+        Some(spec) => vm.push(rights.is_none_or(|rights| {
+            spec.takes(arguments.len()) && rights.check_command(spec, &arguments).is_ok()
+        })),
+        None if is_refused(&arguments[0]) => vm.push(rights.is_none()),
+        None => raise(vm, "Invalid command passed to redis.acl_check_cmd()"),
     }
 }
 

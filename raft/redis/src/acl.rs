@@ -1,0 +1,54 @@
+//! Rights in the ACL language of Redis. They apply to all ports.
+//!
+//! [`Rights`] is the parsed form of a user's rules. It checks Redis commands by their row in the
+//! table, and requests of the other protocols by their [`Action`]. It knows no passwords or users.
+//!
+//! Apply checks rights too, so the categories and the key access of data commands are part of the
+//! log format. `testdata/rights.txt` records them.
+
+mod action;
+mod key_rules;
+mod key_use;
+mod rights;
+mod targets;
+#[cfg(test)]
+mod tests;
+
+pub use action::Action;
+pub use key_rules::{KEY_RULES_MAX, KeyAccess, KeyRule};
+pub use rights::{COMMAND_RULES_MAX, Denial, Rights, RuleError};
+pub use targets::{CATEGORIES, in_category, is_free};
+
+use crate::table::{commands, help};
+
+commands! {
+    "server":
+    "acl" -2 [] NoKey, Container, "6.0.0"
+        "Manages users and their rights.";
+    "acl|cat" -2 [NoScript Loading] NoKey, Node, "6.0.0"
+        "Lists the categories, or the commands of one.";
+    "acl|deluser" -3 [Admin NoScript] NoKey, Node, "6.0.0"
+        "Removes users and closes their connections.";
+    "acl|dryrun" -4 [Admin NoScript] NoKey, Node, "7.0.0"
+        "Checks whether a user may run a command.";
+    "acl|genpass" -2 [NoScript Loading] NoKey, Node, "6.0.0"
+        "Returns a random password.";
+    "acl|getuser" 3 [Admin NoScript] NoKey, Node, "6.0.0"
+        "Describes a user.";
+    "acl|help" 2 [Loading] NoKey, Data(help), "6.0.0"
+        "Lists the subcommands.";
+    "acl|list" 2 [Admin NoScript] NoKey, Node, "6.0.0"
+        "Returns the rules of all users.";
+    "acl|load" 2 [Admin NoScript Loading] NoKey, Node, "6.0.0"
+        "Is refused, because users are not kept in a file.";
+    "acl|log" -2 [Admin NoScript Loading] NoKey, Node, "6.0.0"
+        "Returns this node's refused logins and commands.";
+    "acl|save" 2 [Admin NoScript Loading] NoKey, Node, "6.0.0"
+        "Is refused, because each change is already durable.";
+    "acl|setuser" -3 [Admin NoScript] NoKey, Node, "6.0.0"
+        "Creates or changes a user.";
+    "acl|users" 2 [Admin NoScript] NoKey, Node, "6.0.0"
+        "Lists the names of the users.";
+    "acl|whoami" 2 [NoScript Loading] NoKey, Node, "6.0.0"
+        "Returns the user of the connection.";
+}

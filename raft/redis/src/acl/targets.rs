@@ -1,0 +1,179 @@
+//! The commands that a rule such as `+@read` or `-config` refers to.
+
+use std::sync::LazyLock;
+
+use super::Action;
+use crate::table::{self, Flag, Handler, Spec};
+
+/// The categories of Redis 7, and `metrics` and `operate`.
+pub const CATEGORIES: &[&str] = &[
+    "keyspace",
+    "read",
+    "write",
+    "set",
+    "sortedset",
+    "list",
+    "hash",
+    "string",
+    "bitmap",
+    "hyperloglog",
+    "geo",
+    "stream",
+    "pubsub",
+    "admin",
+    "fast",
+    "slow",
+    "blocking",
+    "dangerous",
+    "connection",
+    "transaction",
+    "scripting",
+    "metrics",
+    "operate",
+];
+
+/// The number of the first row of the table. The actions come before.
+const ROW_FIRST: usize = 32;
+
+/// Enough bits for the actions and all rows.
+const WORD_COUNT: usize = 8;
+
+const _: () = assert!(Action::ALL.len() <= ROW_FIRST);
+
+/// A set of actions and rows of the table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct CommandSet([u64; WORD_COUNT]);
+
+impl CommandSet {
+    /// The commands that every user may run.
+    pub(super) fn free() -> Self {
+        Self::of(|target| target.is_free)
+    }
+
+    /// The commands of a rule without its sign; `None` if the name is unknown.
+    ///
+    /// Only `@admin`, `@operate` and its own name grant a privileged command. Applications are
+    /// usually given `+@all` or `+@slow`, and must not become administrators by that.
+    pub(super) fn named(name: &str, is_granted: bool) -> Option<Self> {
+        let Some(category) = name.strip_prefix('@') else {
+            let set = Self::of(|target| {
+                target.name == name || target.name.split('|').next() == Some(name)
+            });
+            return (set != Self::default()).then_some(set);
+        };
+        let may_be_privileged = !is_granted || matches!(category, "admin" | "operate");
+        (category == "all" || CATEGORIES.contains(&category)).then(|| {
+            Self::of(|target| {
+                (category == "all" || target.categories.contains(&category))
+                    && (may_be_privileged || !target.is_privileged)
+            })
+        })
+    }
+
+    pub(super) fn everything() -> Self {
+        static EVERYTHING: LazyLock<CommandSet> = LazyLock::new(|| CommandSet::of(|_| true));
+        *EVERYTHING
+    }
+
+    #[inline]
+    pub(super) fn has_row(&self, spec: &Spec) -> bool {
+        self.has(ROW_FIRST + spec.index)
+    }
+
+    #[inline]
+    pub(super) fn has_action(&self, action: Action) -> bool {
+        self.has(action as usize)
+    }
+
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        std::iter::zip(self.0, other.0).all(|(own, other)| other & !own == 0)
+    }
+
+    pub(super) fn set(&mut self, commands: &Self, is_granted: bool) {
+        for (own, other) in self.0.iter_mut().zip(commands.0) {
+            *own = if is_granted {
+                *own | other
+            } else {
+                *own & !other
+            };
+        }
+    }
+
+    #[inline]
+    fn has(&self, number: usize) -> bool {
+        self.0[number / 64 % WORD_COUNT] >> (number % 64) & 1 == 1
+    }
+
+    fn of(selects: impl Fn(&Target) -> bool) -> Self {
+        let mut set = Self::default();
+        for target in targets().iter().filter(|target| selects(target)) {
+            set.0[target.number / 64] |= 1 << (target.number % 64);
+        }
+        set
+    }
+}
+
+/// The names of the commands in a category; `None` if it is unknown.
+pub fn in_category(category: &str) -> Option<Vec<&'static str>> {
+    let members = targets()
+        .iter()
+        .filter(|target| target.categories.contains(&category));
+    let mut names: Vec<_> = members.map(|target| target.name).collect();
+    names.sort_unstable();
+    names.dedup();
+    CATEGORIES.contains(&category).then_some(names)
+}
+
+/// Whether every user may run the command. Client libraries need these to connect.
+pub fn is_free(spec: &Spec) -> bool {
+    match spec.group {
+        "connection" => !spec.has(Flag::Admin),
+        "cluster" => !spec.name.ends_with("keysinslot"),
+        _ => {
+            matches!(spec.name, "info" | "acl|whoami")
+                || spec.name.starts_with("command")
+                || spec.name.ends_with("|help")
+        }
+    }
+}
+
+/// An action or a row of the table.
+struct Target {
+    number: usize,
+    name: &'static str,
+    categories: Vec<&'static str>,
+    is_privileged: bool,
+    is_free: bool,
+}
+
+fn targets() -> &'static [Target] {
+    static TARGETS: LazyLock<Vec<Target>> = LazyLock::new(|| {
+        let target = |number, name, categories: Vec<&'static str>, is_free| Target {
+            is_privileged: categories.contains(&"admin")
+                || (categories.contains(&"operate") && !categories.contains(&"metrics")),
+            number,
+            name,
+            categories,
+            is_free,
+        };
+        let actions = Action::ALL.iter().map(|action| {
+            let categories = match table::find(action.name().as_bytes()) {
+                Some(spec) => spec.categories(),
+                None => action.own_categories().to_vec(),
+            };
+            target(*action as usize, action.name(), categories, false)
+        });
+        // Only COMMAND runs without a subcommand.
+        let rows = table::all().iter().filter(|spec| {
+            !spec.has(Flag::Internal)
+                && (!matches!(spec.handler, Handler::Container) || spec.name == "command")
+        });
+        let rows = rows.map(|spec| {
+            let number = ROW_FIRST + spec.index;
+            assert!(number < WORD_COUNT * 64, "the table outgrew the set");
+            target(number, spec.name, spec.categories(), is_free(spec))
+        });
+        actions.chain(rows).collect()
+    });
+    &TARGETS
+}
