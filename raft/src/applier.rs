@@ -13,6 +13,7 @@
 mod chunk;
 mod job;
 mod large_replies;
+mod published;
 mod read_ahead;
 mod throttle;
 pub(crate) mod write_volume;
@@ -94,6 +95,7 @@ struct Mailbox {
     waits_for_stall_end: AtomicBool,
     job: OnceLock<JobHandle>,
     throttle: throttle::Throttle,
+    access: published::PublishedAccess,
     listener: OnceLock<Weak<dyn ChangeListener>>,
 }
 
@@ -210,6 +212,8 @@ impl Applier {
         unflushed.flushed(start.applied);
         let (sender, progress) = watch::channel(start);
         let mailbox = Arc::new(Mailbox::default());
+        mailbox.access.publish_table(&entries);
+        mailbox.access.publish_audit_end(&entries);
         let integrity = Integrity::spawn(executor);
         integrity.restarted(start.applied, start.chain);
         let read_ahead = ReadAhead::spawn(executor, keyspace.clone(), Arc::clone(&unflushed));
@@ -272,6 +276,10 @@ impl Applier {
             self.mailbox.listener.set(listener).is_ok(),
             "a replica has one listener"
         );
+    }
+
+    pub(crate) fn published(&self) -> &published::PublishedAccess {
+        &self.mailbox.access
     }
 
     pub(crate) fn write_volume(&self) -> write_volume::WriteVolume {

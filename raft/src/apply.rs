@@ -24,12 +24,13 @@ mod sessions;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kelp_seams::mutant;
-use kelp_storage::{Direction, IndexedBatch, LogPosition, ReadView, Written};
+use kelp_storage::{IndexedBatch, LogPosition, ReadView, Written};
 
+use crate::access::{AccessTable, load_audit_end};
 use crate::changes::Change;
 use crate::model::{
     ChainHash, DecodeError, ENTRY_VERSION, Entry, EntryOutcome, LogIndex, NodeId, ReplicatedTime,
@@ -38,11 +39,12 @@ use crate::model::{
 use crate::payload;
 use crate::state::{
     AppliedRecord, ChainRecord, Limits, MembershipRecord, MetaKey, NodeProgress, RECORD_HEAD_BYTES,
-    StateError, StateKey, StateView, decode_revision_base, encode_newest_node, load_settings,
+    StateError, StateView, decode_revision_base, encode_newest_node, load_settings,
 };
 use chain::ChainHasher;
 use deduplicate::Admission;
 use execute::Execution;
+use execute::access::AccessExecution;
 pub(crate) use execute::redis::RedisEffects;
 use execute::redis::RedisExecution;
 pub use execute::redis::is_digest;
@@ -155,6 +157,8 @@ pub struct EntryApplier {
     sessions: Sessions,
     pub(crate) redis_settings: kelp_redis::Settings,
     removals_since: Option<Revision>,
+    access: Arc<AccessTable>,
+    audit_end: u64,
 }
 
 impl EntryApplier {
@@ -173,11 +177,13 @@ impl EntryApplier {
             nodes: if mutant!("lose_dedupe_in_snapshot") {
                 BTreeMap::new()
             } else {
-                load_nodes(view)?
+                deduplicate::load_nodes(view)?
             },
             sessions: Sessions::load(view)?,
             redis_settings: load_settings(view)?,
             removals_since: execute::removals::load_since(view)?,
+            access: Arc::new(AccessTable::load(view)?),
+            audit_end: load_audit_end(view)?,
         })
     }
 
@@ -205,6 +211,16 @@ impl EntryApplier {
     /// The group's feature version.
     pub fn features(&self) -> u32 {
         self.features
+    }
+
+    /// The users and trust decisions.
+    pub fn access(&self) -> &Arc<AccessTable> {
+        &self.access
+    }
+
+    /// The number of the next audit record.
+    pub(crate) fn audit_end(&self) -> u64 {
+        self.audit_end
     }
 
     /// How far the sub-batches of `node` are executed.
@@ -268,6 +284,7 @@ impl EntryApplier {
             let mut execution = Execution {
                 batch_start: batch.len(),
                 redis: RedisExecution::new(self.redis_settings, self.removals_since),
+                access: AccessExecution::new(Arc::clone(&self.access), self.audit_end),
                 view,
                 batch,
                 arena: BytesMut::with_capacity(arena_bytes(payload, &entry)),
@@ -297,6 +314,7 @@ impl EntryApplier {
             *effects = execution.redis.effects;
             self.redis_settings = execution.redis.settings;
             self.removals_since = execution.redis.removals_since;
+            (self.access, self.audit_end) = (execution.access.table, execution.access.audit_end);
             changes = execution.changes;
             hash_range = execution.hash_range;
             self.applied = Some(execution.applied);
@@ -455,32 +473,4 @@ fn arena_bytes(payload: &Bytes, entry: &Entry) -> usize {
     payload.len()
         + commands * COMMAND_OVERHEAD_BYTES
         + entry.sub_batches.len() * SUB_BATCH_OVERHEAD_BYTES
-}
-
-/// Reads the progress of every node, stepping over the results between them.
-fn load_nodes(view: &ReadView) -> Result<BTreeMap<NodeId, NodeProgress>, StateError> {
-    let mut nodes = BTreeMap::new();
-    let end = StateKey::NodeProgress {
-        node: NodeId::new(u16::MAX),
-    }
-    .encode();
-    let mut node = NodeId::new(0);
-    loop {
-        let start = StateKey::NodeProgress { node }.encode();
-        let bounds = (Bound::Included(start), Bound::Included(end.clone()));
-        let Some(entry) = view.range(bounds, Direction::Forward).next() else {
-            return Ok(nodes);
-        };
-        let (key, value) = entry?;
-        let corrupt = |source| StateError::corrupt(&key, source);
-        let StateKey::NodeProgress { node: found } = StateKey::decode(&key).map_err(corrupt)?
-        else {
-            return Err(corrupt(DecodeError::malformed("node progress key")));
-        };
-        nodes.insert(found, NodeProgress::decode(&value).map_err(corrupt)?);
-        let Some(next) = found.get().checked_add(1) else {
-            return Ok(nodes);
-        };
-        node = NodeId::new(next);
-    }
 }

@@ -13,6 +13,7 @@
 //! | 5 | deadlines that are dates, and machine clock records |
 //! | 6 | the peer message about durable log ends; sent to any peer that supports it |
 //! | 7 | the opcode `redis`, collections, and the peer message of the Redis port |
+//! | 8 | the opcode `access`, credentials in commands, owners of sessions, and audit records |
 
 use kelp_storage::SstableFormat;
 
@@ -71,6 +72,7 @@ pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
         | CommandOpcode::SET_UNIX_OFFSET
         | CommandOpcode::NOTE_MACHINE => DATES,
         CommandOpcode::REDIS => REDIS_FEATURES,
+        CommandOpcode::ACCESS => ACCESS_FEATURES,
         _ => FIRST,
     }
 }
@@ -81,6 +83,9 @@ pub(crate) const DATES: u32 = 5;
 
 /// The feature version that adds the commands of `kelp-redis` to the log.
 pub const REDIS_FEATURES: u32 = 7;
+
+/// The feature version that adds users, trust decisions and audit records.
+pub const ACCESS_FEATURES: u32 = 8;
 
 /// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {

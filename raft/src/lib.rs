@@ -27,6 +27,7 @@
 //!   unflushed entries are replayed at startup (`recovery`).
 //! - A node whose next entry was discarded installs the flushed state atomically (`snapshot`).
 
+pub mod access;
 mod applier;
 mod apply;
 mod backlog;
@@ -82,7 +83,9 @@ pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRan
 pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
 pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
 pub use error::{ProposeError, RaftError, ReadError, StartError};
-pub use features::{KnownFeatures, REDIS_FEATURES, UnknownFeatures, sstable_format};
+pub use features::{
+    ACCESS_FEATURES, KnownFeatures, REDIS_FEATURES, UnknownFeatures, sstable_format,
+};
 pub use inspect::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
     InspectedVote, InspectedWork, Inspection,
@@ -108,7 +111,7 @@ pub use raft::{
     StopReason, owner_of,
 };
 pub use read_index::ReadPoint;
-pub use restore::{NewCluster, RestoreError, restore};
+pub use restore::{NewCluster, RestoreError, restore, restore_without_users};
 pub use retention::LogRetention;
 pub use snapshot::{SNAPSHOT_BYTES_PER_SECOND, SnapshotTransfer};
 pub use state::{

@@ -33,6 +33,7 @@ mod tests;
 pub use batch::{Batch, BatchBuilder, BatchRef};
 pub use codec::DecodeError;
 pub(crate) use codec::SliceReader;
+pub(crate) use command::extend_only_command;
 pub use command::{Command, CommandHead, CommandIdentity, CommandOpcode, CommandRef, Commands};
 pub use condition::{Condition, ConditionRef};
 pub use deadline::{Deadline, ReplicatedTime};

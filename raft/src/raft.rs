@@ -1,5 +1,6 @@
 //! The handle to a replica: the Raft API for the rest of Kelp.
 
+mod access;
 mod backup;
 mod core_shutdown;
 mod disk_end;

@@ -1,6 +1,6 @@
 //! Restores a backup into a new cluster.
 //!
-//! The new cluster keeps all records and deadlines, but no members, sessions or sub-batch results.
+//! The new cluster keeps all records, deadlines and users, but no members, CAs, sessions or replies.
 //! Its log starts from scratch, with the state as entry 0. Its revisions start far above those of
 //! the old cluster, which may have continued after the backup, so no revision is reused.
 
@@ -16,6 +16,7 @@ use kelp_storage::{
     StagedVersion, StorageError, WriteBatch,
 };
 
+use crate::access::{trust_range, users_range};
 use crate::model::{ChainHash, ClusterId, GroupId, Member, NodeId, Revision};
 use crate::payload;
 use crate::raft::encode_owner;
@@ -80,6 +81,27 @@ pub fn restore(
     folder: &BackupFolder,
     new: &NewCluster,
 ) -> Result<Revision, RestoreError> {
+    restore_without(database, folder, new, None)
+}
+
+/// Like [`restore`], but the new cluster is open and has only the built-in users.
+///
+/// # Errors
+/// As for [`restore`].
+pub fn restore_without_users(
+    database: &Database,
+    folder: &BackupFolder,
+    new: &NewCluster,
+) -> Result<Revision, RestoreError> {
+    restore_without(database, folder, new, Some(users_range()))
+}
+
+fn restore_without(
+    database: &Database,
+    folder: &BackupFolder,
+    new: &NewCluster,
+    dropped: Option<(Bytes, Bytes)>,
+) -> Result<Revision, RestoreError> {
     let backup = folder.read()?;
     if backup.owner == new.cluster.get() {
         return Err(RestoreError::SameCluster(new.cluster));
@@ -89,7 +111,8 @@ pub fn restore(
     let staged = folder.stage(&backup, database, keyspace)?;
     install(keyspace, staged)?;
     let old = reader.view();
-    forget_cluster(keyspace, &old)?;
+    let of_old_cluster = cluster_ranges().into_iter().chain([trust_range()]);
+    delete_ranges(keyspace, &old, of_old_cluster.chain(dropped))?;
     let first_member = FirstMember {
         node: new.node,
         member: new.member.clone(),
@@ -160,9 +183,12 @@ fn install(keyspace: &Keyspace, staged: StagedVersion) -> Result<(), StorageErro
     installed.recv().unwrap_or(Err(StorageError::Closed))
 }
 
-/// Deletes the records about nodes and client sessions.
-fn forget_cluster(keyspace: &Keyspace, state: &StateView) -> Result<(), RestoreError> {
-    for (start, end) in cluster_ranges() {
+fn delete_ranges(
+    keyspace: &Keyspace,
+    state: &StateView,
+    ranges: impl Iterator<Item = (Bytes, Bytes)>,
+) -> Result<(), RestoreError> {
+    for (start, end) in ranges {
         let bounds = (Bound::Included(start), Bound::Excluded(end));
         let mut batch = WriteBatch::new();
         for entry in state.engine().range(bounds, Direction::Forward) {

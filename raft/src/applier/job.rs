@@ -187,6 +187,8 @@ impl ApplierJob {
             Ok(entries) => self.entries = entries,
             Err(error) => return self.fail(error, ticket),
         }
+        self.mailbox.access.publish_table(&self.entries);
+        self.mailbox.access.publish_audit_end(&self.entries);
         let now = progress_of(&self.entries);
         self.unflushed.left(0);
         self.unflushed.written(now.applied);
@@ -294,7 +296,9 @@ impl ApplierJob {
         if applied.iter().any(|(_, effects, _)| effects.work > 0) {
             self.mailbox.throttle.add(self.keyspace.write_delay(&batch));
         }
+        self.mailbox.access.publish_table(&self.entries);
         let written = self.keyspace.write(batch)?;
+        self.mailbox.access.publish_audit_end(&self.entries);
         self.mailbox.lock().write_volume = volume;
         for (entry, ..) in &applied {
             if let Some(range) = &entry.hash_range {

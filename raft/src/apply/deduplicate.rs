@@ -14,13 +14,15 @@
 //! ```
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use bytes::Bytes;
 use kelp_seams::mutant;
-use kelp_storage::IndexedBatch;
+use kelp_storage::{Direction, IndexedBatch, ReadView};
 
-use crate::model::{BatchNumber, SubBatchId, SubBatchOutcome};
-use crate::state::{NodeProgress, StateKey};
+use crate::model::{BatchNumber, DecodeError, NodeId, SubBatchId, SubBatchOutcome};
+use crate::state::{NodeProgress, StateError, StateKey};
 
 /// What to do with a sub-batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,4 +114,32 @@ pub(super) fn record(
         StateKey::NodeProgress { node: id.node }.encode(),
         after.encode(),
     );
+}
+
+/// Reads the progress of every node, stepping over the results between them.
+pub(super) fn load_nodes(view: &ReadView) -> Result<BTreeMap<NodeId, NodeProgress>, StateError> {
+    let mut nodes = BTreeMap::new();
+    let end = StateKey::NodeProgress {
+        node: NodeId::new(u16::MAX),
+    }
+    .encode();
+    let mut node = NodeId::new(0);
+    loop {
+        let start = StateKey::NodeProgress { node }.encode();
+        let bounds = (Bound::Included(start), Bound::Included(end.clone()));
+        let Some(entry) = view.range(bounds, Direction::Forward).next() else {
+            return Ok(nodes);
+        };
+        let (key, value) = entry?;
+        let corrupt = |source| StateError::corrupt(&key, source);
+        let StateKey::NodeProgress { node: found } = StateKey::decode(&key).map_err(corrupt)?
+        else {
+            return Err(corrupt(DecodeError::malformed("node progress key")));
+        };
+        nodes.insert(found, NodeProgress::decode(&value).map_err(corrupt)?);
+        let Some(next) = found.get().checked_add(1) else {
+            return Ok(nodes);
+        };
+        node = NodeId::new(next);
+    }
 }

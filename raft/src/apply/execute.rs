@@ -4,6 +4,7 @@
 //! once, into one buffer per entry that keys and records share. Work beyond a command's own size
 //! counts towards the entry's work limit.
 
+pub(super) mod access;
 mod change;
 mod expiry;
 mod live_keys;
@@ -21,6 +22,7 @@ use kelp_storage::{Cached, DatabaseId, IndexedBatch, ReadView};
 
 use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
+use crate::access::check_operation;
 use crate::changes::Change;
 use crate::features::{REDIS_FEATURES, needed_by};
 use crate::model::{
@@ -62,6 +64,7 @@ pub(super) struct Execution<'a> {
     /// The length of the batch before this entry's commands.
     pub(super) batch_start: usize,
     pub(super) redis: redis::RedisExecution,
+    pub(super) access: access::AccessExecution,
 }
 
 impl Execution<'_> {
@@ -78,15 +81,18 @@ impl Execution<'_> {
             // Positions have 16 bits of their own: the sum cannot overflow, see `first_revision`.
             let revision = Revision::new(first + position);
             self.revision = revision;
-            replies.push(match command {
-                Ok(command) => match command.head.identity {
-                    Some(identity) => {
-                        self.run_once(sub_batch.id.node, &command, identity, revision)?
-                    }
-                    None => self.run_command(sub_batch.id.node, &command, revision)?,
+            let command = command.map_err(|_| ReplyStatus::Malformed);
+            replies.push(
+                match command.and_then(|command| self.authenticate(&command)) {
+                    Ok(command) => match command.head.identity {
+                        Some(identity) => {
+                            self.run_once(sub_batch.id.node, &command, identity, revision)?
+                        }
+                        None => self.run_command(sub_batch.id.node, &command, revision)?,
+                    },
+                    Err(status) => CommandReply::of(status),
                 },
-                Err(_) => CommandReply::of(ReplyStatus::Malformed),
-            });
+            );
         }
         self.store_overlay();
         replies.resize(count, CommandReply::of(ReplyStatus::Malformed));
@@ -124,10 +130,15 @@ impl Execution<'_> {
         if needed_by(command.head.opcode) > self.features {
             return Ok(CommandReply::of(ReplyStatus::UnknownOpcode));
         }
-        let operation = match OperationRef::decode(command) {
+        let operation = match OperationRef::decode_bare(command) {
             Ok(operation) => operation,
             Err(error) => return Ok(CommandReply::of(refusal(error))),
         };
+        if let Some(user) = self.access.restricted_user()
+            && check_operation(&user.rights, &operation).is_err()
+        {
+            return Ok(CommandReply::of(ReplyStatus::Forbidden));
+        }
         if let Some(status) = self.check_limits(&operation) {
             return Ok(CommandReply::of(status));
         }
@@ -175,6 +186,7 @@ impl Execution<'_> {
                 end,
             } => self.delete_range(database, count_max, (first, end), revision),
             OperationRef::Redis { request } => self.redis(node, database, request),
+            OperationRef::Access { command } => Ok(self.change_access(node, command)),
             OperationRef::Get { key } => self.get(database, key),
             OperationRef::Transaction(transaction) => {
                 self.transaction(node, database, transaction, revision)
@@ -182,7 +194,9 @@ impl Execution<'_> {
             OperationRef::HashAt { bytes_max, from } => Ok(self.hash_at(bytes_max, from, revision)),
             OperationRef::RaiseFeatures { version } => Ok(self.raise_features(version, revision)),
             OperationRef::OpenSession => Ok(self.open_session(revision)),
-            OperationRef::CloseSession { session } if self.close_session(session) => {
+            OperationRef::CloseSession { session }
+                if self.owns(session) && self.close_session(session) =>
+            {
                 Ok(CommandReply::done(revision))
             }
             OperationRef::CloseSession { .. } => Ok(CommandReply::of(ReplyStatus::NotFound)),
@@ -356,6 +370,7 @@ impl Execution<'_> {
             }
             OperationRef::DeleteRange { .. }
             | OperationRef::Redis { .. }
+            | OperationRef::Access { .. }
             | OperationRef::Sweep { .. }
             | OperationRef::HashAt { .. }
             | OperationRef::RaiseFeatures { .. }

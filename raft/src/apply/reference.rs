@@ -3,7 +3,7 @@
 //! The property tests of apply and the history checker of the simulator both compare with it. It
 //! shares only the log decoders with the product. It omits the limits on the work of an entry, on
 //! the size of replies and on the number of sessions. It does not execute Redis requests, so it
-//! does not describe a database that they write to.
+//! does not describe a database that they write to. For rights it uses the product's table and check.
 
 mod records;
 
@@ -11,6 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::execute::access::needs_user;
+use crate::access::{
+    AccessChange, AccessCommand, AccessTable, Credential, UserId, check_operation,
+};
 use crate::model::{
     BatchNumber, Boot, CommandRef, CommandReply, DatabaseId, Deadline, KEY_BYTES_MAX, NodeId,
     OperationRef, ReplyStatus, Revision, SessionId, StampMillis, SubBatch, SubBatchOutcome,
@@ -34,6 +38,7 @@ pub struct ReferenceModel {
     nodes: BTreeMap<NodeId, Progress>,
     directories: BTreeMap<NodeId, DatabaseId>,
     sessions: BTreeMap<SessionId, Session>,
+    access: AccessTable,
 }
 
 /// Database, key and new value; `None` if the key was removed.
@@ -66,9 +71,10 @@ struct Progress {
     replies: BTreeMap<BatchNumber, Vec<CommandReply>>,
 }
 
-/// The answers of a session from its floor on.
+/// The owner of a session, and its answers from its floor on.
 #[derive(Clone, Default)]
 struct Session {
+    owner: UserId,
     floor: u64,
     replies: BTreeMap<u64, CommandReply>,
 }
@@ -154,8 +160,22 @@ impl ReferenceModel {
         revision: Revision,
         on_executed: &mut impl FnMut(Executed<'_>),
     ) -> CommandReply {
+        let Some((credential, command)) = Credential::detach(&command) else {
+            return CommandReply::of(ReplyStatus::Malformed);
+        };
+        let user = self.access.user_of(&credential).cloned();
+        if user.is_none() && needs_user(command.head.opcode) {
+            return CommandReply::of(ReplyStatus::Forbidden);
+        }
+        let id = user.as_ref().map_or(UserId::DEFAULT, |user| user.id);
+        let is_forbidden = user.zip(OperationRef::decode(&command).ok());
+        let is_forbidden = is_forbidden
+            .is_some_and(|(user, operation)| check_operation(&user.rights, &operation).is_err());
         let mut run = |model: &mut Self| {
-            let reply = model.run(node, &command, revision);
+            if is_forbidden {
+                return CommandReply::of(ReplyStatus::Forbidden);
+            }
+            let reply = model.run((node, id), &command, revision);
             on_executed(Executed {
                 command,
                 revision,
@@ -168,7 +188,8 @@ impl ReferenceModel {
             return run(self);
         };
         let sequence = identity.sequence;
-        let Some(session) = self.sessions.get_mut(&identity.session) else {
+        let session = self.sessions.get_mut(&identity.session);
+        let Some(session) = session.filter(|session| session.belongs_to(id)) else {
             return CommandReply::of(ReplyStatus::SessionExpired);
         };
         if sequence < session.floor {
@@ -189,7 +210,12 @@ impl ReferenceModel {
         reply
     }
 
-    fn run(&mut self, node: NodeId, command: &CommandRef<'_>, revision: Revision) -> CommandReply {
+    fn run(
+        &mut self,
+        (node, user): (NodeId, UserId),
+        command: &CommandRef<'_>,
+        revision: Revision,
+    ) -> CommandReply {
         let database = command.head.database;
         let Ok(operation) = OperationRef::decode(command) else {
             return CommandReply::of(ReplyStatus::UnknownOpcode);
@@ -243,6 +269,7 @@ impl ReferenceModel {
             }
             OperationRef::OpenSession => {
                 let session = Session {
+                    owner: user,
                     floor: 1,
                     ..Session::default()
                 };
@@ -250,10 +277,8 @@ impl ReferenceModel {
                     .insert(SessionId::new(revision.get()), session);
                 CommandReply::done(revision)
             }
-            OperationRef::CloseSession { session } => match self.sessions.remove(&session) {
-                Some(_) => CommandReply::done(revision),
-                None => CommandReply::of(ReplyStatus::NotFound),
-            },
+            OperationRef::CloseSession { session } => self.close_session(session, user, revision),
+            OperationRef::Access { command } => self.change_access(command, revision),
             OperationRef::Transaction(transaction) => {
                 self.transaction(database, transaction, revision)
             }
@@ -262,6 +287,41 @@ impl ReferenceModel {
             | OperationRef::NoteMachine { .. } => CommandReply::done(revision),
             operation => self.change(database, &operation, revision),
         }
+    }
+
+    fn close_session(&mut self, id: SessionId, user: UserId, revision: Revision) -> CommandReply {
+        let session = self.sessions.get(&id);
+        if !session.is_some_and(|session| session.belongs_to(user)) {
+            return CommandReply::of(ReplyStatus::NotFound);
+        }
+        self.sessions.remove(&id);
+        CommandReply::done(revision)
+    }
+
+    fn change_access(&mut self, body: &[u8], revision: Revision) -> CommandReply {
+        let Ok(command) = AccessCommand::decode(body) else {
+            return CommandReply::of(ReplyStatus::Malformed);
+        };
+        let now = self.clock.saturating_add_signed(self.unix_offset);
+        if command
+            .expected
+            .is_some_and(|expected| expected != self.access.revision())
+        {
+            return CommandReply::of(ReplyStatus::ConditionFalse);
+        }
+        if self.access.check(&command.change, now).is_err() {
+            return CommandReply::of(ReplyStatus::OutOfRange);
+        }
+        if command.change != AccessChange::Nothing {
+            self.access.change(command.change, now);
+        }
+        CommandReply::done(revision)
+    }
+}
+
+impl Session {
+    fn belongs_to(&self, user: UserId) -> bool {
+        self.owner == user || (self.owner == UserId::DEFAULT && user.is_built_in())
     }
 }
 

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use kelp_storage::{Direction, IndexedBatch, ReadView};
 
+use crate::access::UserId;
 use crate::model::{DecodeError, LogIndex, SESSIONS_MAX, SessionId};
 use crate::state::{SessionRecord, StateError, StateKey};
 
@@ -16,6 +17,8 @@ use crate::state::{SessionRecord, StateError, StateKey};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sessions {
     records: BTreeMap<SessionId, SessionRecord>,
+    /// The owners other than `default`.
+    owners: BTreeMap<SessionId, UserId>,
     by_use: BTreeSet<(LogIndex, SessionId)>,
     changed: BTreeSet<SessionId>,
 }
@@ -36,7 +39,8 @@ impl Sessions {
             let StateKey::Session { session } = StateKey::decode(&key).map_err(corrupt)? else {
                 return Err(corrupt(DecodeError::malformed("session key")));
             };
-            let record = SessionRecord::decode(&value).map_err(corrupt)?;
+            let (record, owner) = SessionRecord::decode_owned(&value).map_err(corrupt)?;
+            sessions.set_owner(session, owner);
             sessions.records.insert(session, record);
             sessions.by_use.insert((record.used, session));
             let Some(behind) = session.get().checked_add(1) else {
@@ -48,6 +52,19 @@ impl Sessions {
 
     pub(super) fn get(&self, session: SessionId) -> Option<SessionRecord> {
         self.records.get(&session).copied()
+    }
+
+    /// Whether `user` may use the session. Those from before feature version 8 have no owner, and
+    /// count as sessions of `default` that the other built-in users may use too.
+    pub(super) fn belongs_to(&self, session: SessionId, user: UserId) -> bool {
+        let owner = self.owners.get(&session);
+        owner.map_or(user.is_built_in(), |owner| *owner == user)
+    }
+
+    pub(super) fn set_owner(&mut self, session: SessionId, owner: UserId) {
+        if owner != UserId::DEFAULT {
+            self.owners.insert(session, owner);
+        }
     }
 
     /// Inserts or updates a session.
@@ -64,6 +81,7 @@ impl Sessions {
         let record = self.records.remove(&session)?;
         self.by_use.remove(&(record.used, session));
         self.changed.remove(&session);
+        self.owners.remove(&session);
         Some(record)
     }
 
@@ -77,7 +95,8 @@ impl Sessions {
     pub(super) fn store(&mut self, batch: &mut IndexedBatch) {
         for session in std::mem::take(&mut self.changed) {
             if let Some(record) = self.records.get(&session) {
-                batch.put(key_of(session), record.encode());
+                let owner = self.owners.get(&session).copied().unwrap_or_default();
+                batch.put(key_of(session), record.encode_owned(owner));
             }
         }
     }

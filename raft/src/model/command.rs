@@ -85,8 +85,8 @@ opcodes! {
     RAISE_REVISION_BASE = 0x52, "raise_revision_base";
     /// Takes the next node id for a host that will join.
     TAKE_NODE_ID = 0x53, "take_node_id";
-    /// Creates, changes or removes a user.
-    SET_USER = 0x54, "set_user";
+    /// Changes users or trust decisions, and writes an audit record.
+    ACCESS = 0x54, "access";
     /// Sets a replicated option, such as relaxed durability.
     SET_OPTION = 0x55, "set_option";
     /// Records the sending node's data directory.
@@ -98,6 +98,9 @@ opcodes! {
 }
 
 impl CommandOpcode {
+    /// The first name of [`ACCESS`](Self::ACCESS).
+    pub const SET_USER: Self = Self::ACCESS;
+
     /// Wraps a raw opcode, known or not.
     pub const fn new(number: u8) -> Self {
         Self(number)
@@ -171,6 +174,25 @@ impl CommandHead {
             out.put_slice(&head[..COMMAND_HEAD_BYTES_MIN]);
         }
     }
+}
+
+/// If `encoded` is exactly one command, sets `flag` in its head, announces `bytes` more of body and
+/// returns true. The caller then appends them.
+#[inline]
+pub(crate) fn extend_only_command(encoded: &mut [u8], flag: u8, bytes: usize) -> bool {
+    let Some(([_, _, flags, length @ ..], rest)) =
+        encoded.split_first_chunk_mut::<COMMAND_HEAD_BYTES_MIN>()
+    else {
+        return false;
+    };
+    let identity_bytes = usize::from(*flags & FLAG_IDENTIFIED != 0) * COMMAND_IDENTITY_BYTES;
+    let body_bytes = u32::from_be_bytes(*length) as usize;
+    let is_only = rest.len() == identity_bytes + body_bytes;
+    if is_only {
+        *flags |= flag;
+        *length = length_u32(body_bytes + bytes).to_be_bytes();
+    }
+    is_only
 }
 
 /// A command with a borrowed body.

@@ -113,6 +113,11 @@ pub enum Operation {
         /// An encoded `kelp_redis::Request`.
         request: Bytes,
     },
+    /// Changes users or trust decisions, and writes an audit record.
+    Access {
+        /// An encoded [`AccessCommand`](crate::access::AccessCommand).
+        command: Bytes,
+    },
     /// Removes keys whose deadline has passed, of one of the two time scales.
     Sweep {
         /// The deadline to start at.
@@ -215,6 +220,7 @@ impl Operation {
             },
             Self::RaiseFeatures { version } => OperationRef::RaiseFeatures { version: *version },
             Self::Redis { request } => OperationRef::Redis { request },
+            Self::Access { command } => OperationRef::Access { command },
             Self::OpenSession => OperationRef::OpenSession,
             Self::CloseSession { session } => OperationRef::CloseSession { session: *session },
             Self::Announce { directory } => OperationRef::Announce {
@@ -260,8 +266,8 @@ impl Operation {
                 value: value.map(|value| shared(body, value)),
                 expiry,
             },
-            OperationRef::Batch(_) => Self::Batch(Batch {
-                bytes: body.clone(),
+            OperationRef::Batch(batch) => Self::Batch(Batch {
+                bytes: shared(body, batch.as_bytes()),
             }),
             OperationRef::Increment { key, delta, expiry } => Self::Increment {
                 key: shared(body, key),
@@ -288,8 +294,8 @@ impl Operation {
             OperationRef::Get { key } => Self::Get {
                 key: shared(body, key),
             },
-            OperationRef::Transaction(_) => Self::Transaction(Transaction {
-                bytes: body.clone(),
+            OperationRef::Transaction(transaction) => Self::Transaction(Transaction {
+                bytes: shared(body, transaction.as_bytes()),
             }),
             OperationRef::Sweep { from, count_max } => Self::Sweep { from, count_max },
             OperationRef::HashAt { bytes_max, from } => Self::HashAt {
@@ -297,8 +303,11 @@ impl Operation {
                 from: shared(body, from),
             },
             OperationRef::RaiseFeatures { version } => Self::RaiseFeatures { version },
-            OperationRef::Redis { .. } => Self::Redis {
-                request: body.clone(),
+            OperationRef::Redis { request } => Self::Redis {
+                request: shared(body, request),
+            },
+            OperationRef::Access { command } => Self::Access {
+                command: shared(body, command),
             },
             OperationRef::OpenSession => Self::OpenSession,
             OperationRef::CloseSession { session } => Self::CloseSession { session },
@@ -383,6 +392,11 @@ pub enum OperationRef<'a> {
     Redis {
         /// An encoded `kelp_redis::Request`.
         request: &'a [u8],
+    },
+    /// Changes users or trust decisions, and writes an audit record.
+    Access {
+        /// An encoded [`AccessCommand`](crate::access::AccessCommand).
+        command: &'a [u8],
     },
     /// Removes keys whose deadline has passed, of one of the two time scales.
     Sweep {

@@ -116,5 +116,5 @@ fn read_part<'a>(
         flags,
         ..CommandHead::new(opcode, 0)
     };
-    OperationRef::decode(&CommandRef { head, body })
+    OperationRef::decode_bare(&CommandRef { head, body })
 }

@@ -42,13 +42,6 @@ impl Raft {
         self.inner.applier.write_volume()
     }
 
-    /// Waits up to `deadline` for the feature version of Redis requests, and returns whether it came.
-    pub async fn wait_for_redis(&self, deadline: Duration) -> bool {
-        let mut progress = self.inner.progress.clone();
-        let raised = progress.wait_for(|progress| progress.features >= REDIS_FEATURES);
-        matches!(tokio::time::timeout(deadline, raised).await, Ok(Ok(_)))
-    }
-
     /// The RESP reply to a Redis request that this node sent and the entry at `index` answered.
     /// A large one can be taken once, and is `None` if this node did not apply the entry in time.
     pub async fn whole_reply(&self, reply: &CommandReply, index: LogIndex) -> Option<Bytes> {

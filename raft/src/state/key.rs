@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::access::ACCESS;
 use crate::model::{
     BatchNumber, Boot, Deadline, DecodeError, NodeId, Revision, SessionId, SliceReader,
     StampMillis, SubBatchId,
@@ -149,6 +150,11 @@ pub enum StateKey {
         /// The bytes after the prefix.
         rest: Bytes,
     },
+    /// A user, a trust decision or an audit record; see `docs/formats/access.md`.
+    Access {
+        /// The bytes after the prefix.
+        rest: Bytes,
+    },
     /// A row of a Redis collection; see `docs/formats/redis.md`.
     Element {
         /// The bytes after the prefix.
@@ -191,6 +197,10 @@ impl StateKey {
             }
             Self::Redis { rest } => {
                 out.put_u8(REDIS);
+                out.put_slice(rest);
+            }
+            Self::Access { rest } => {
+                out.put_u8(ACCESS);
                 out.put_slice(rest);
             }
             Self::Element { rest } => {
@@ -242,6 +252,9 @@ impl StateKey {
                 revision: Revision::new(reader.u64()?),
             },
             REDIS => Self::Redis {
+                rest: rest_of(&mut reader),
+            },
+            ACCESS => Self::Access {
                 rest: rest_of(&mut reader),
             },
             ELEMENT => Self::Element {

@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
+use kelp_redis::acl::Rights;
 use kelp_redis::{
     Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, Settings, Span, Store,
 };
@@ -25,6 +26,7 @@ pub struct RedisView<'a> {
     store: EngineStore<'a>,
     overlay: Overlay,
     environment: Environment,
+    rights: Option<&'a Rights>,
 }
 
 impl StateView {
@@ -42,11 +44,23 @@ impl StateView {
             store: EngineStore::new(self.engine()),
             overlay: Overlay::default(),
             environment,
+            rights: None,
         })
     }
 
     /// Runs a request if it is small and needs only point reads from memory.
     pub fn redis_cached(&self, seed: u64, database: u8, request: &Request) -> Option<Outcome> {
+        self.redis_cached_as(seed, database, request, None)
+    }
+
+    /// Like `redis_cached`, with the rights of a user.
+    pub fn redis_cached_as(
+        &self,
+        seed: u64,
+        database: u8,
+        request: &Request,
+        rights: Option<&Rights>,
+    ) -> Option<Outcome> {
         let mut view = self.knows_clock().then(|| self.redis(seed))?.ok()?;
         view.store.is_cached_only = true;
         view.environment.work_max = CACHED_WORK_MAX;
@@ -55,13 +69,20 @@ impl StateView {
             &mut view.overlay,
             view.environment,
             database,
-            |context| context.execute(request),
+            |context| context.execute_as(request, rights),
         );
         outcome.ok().filter(|outcome| !outcome.is_over_budget)
     }
 }
 
-impl RedisView<'_> {
+impl<'a> RedisView<'a> {
+    /// Runs requests with the rights of a user.
+    #[must_use]
+    pub fn with_rights(mut self, rights: &'a Rights) -> Self {
+        self.rights = Some(rights);
+        self
+    }
+
     /// Runs requests as apply would. The caller must propose each one that needs the log.
     #[must_use]
     pub fn for_trials(mut self, settings: Settings) -> Self {
@@ -89,7 +110,7 @@ impl RedisView<'_> {
             &mut self.overlay,
             self.environment,
             database,
-            |context| context.execute(request),
+            |context| context.execute_as(request, self.rights),
         );
         outcome.map_err(|error| self.store.cause_of(&error))
     }

@@ -2,6 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::access::UserId;
 use crate::model::{DecodeError, LogIndex, SESSION_WINDOW, SliceReader};
 
 /// The stored record of a client session. Its replies are stored separately.
@@ -23,6 +24,9 @@ pub struct SessionRecord {
 
 const VERSION: u8 = 1;
 
+/// Adds the owner. A session of the user `default` keeps the first version.
+const VERSION_OWNED: u8 = 2;
+
 impl SessionRecord {
     /// A session of which no command was executed.
     pub const fn new(opened: LogIndex) -> Self {
@@ -36,21 +40,33 @@ impl SessionRecord {
 
     /// The encoded record.
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(29);
-        out.put_u8(VERSION);
+        self.encode_owned(UserId::DEFAULT)
+    }
+
+    pub(crate) fn encode_owned(&self, owner: UserId) -> Bytes {
+        let is_owned = owner != UserId::DEFAULT;
+        let mut out = BytesMut::with_capacity(33);
+        out.put_u8(if is_owned { VERSION_OWNED } else { VERSION });
         out.put_u64(self.floor);
         out.put_u64(self.highest);
         out.put_u32(self.long_bytes);
         out.put_u64(self.used.get());
+        if is_owned {
+            out.put_u32(owner.0);
+        }
         out.freeze()
     }
 
     /// Reads a record.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        Self::decode_owned(bytes).map(|(record, _)| record)
+    }
+
+    pub(crate) fn decode_owned(bytes: &[u8]) -> Result<(Self, UserId), DecodeError> {
         let what = "session";
         let mut reader = SliceReader::new(bytes, what);
         let version = reader.u8()?;
-        if version != VERSION {
+        if !matches!(version, VERSION | VERSION_OWNED) {
             return Err(DecodeError::Version { what, version });
         }
         let record = Self {
@@ -59,11 +75,15 @@ impl SessionRecord {
             long_bytes: reader.u32()?,
             used: LogIndex::new(reader.u64()?),
         };
+        let owner = match version {
+            VERSION_OWNED => UserId(reader.u32()?),
+            _ => UserId::DEFAULT,
+        };
         reader.finish()?;
         let ahead = record.highest.checked_sub(record.floor);
         if record.floor == 0 || ahead.is_some_and(|ahead| ahead >= SESSION_WINDOW) {
             return Err(DecodeError::malformed(what));
         }
-        Ok(record)
+        Ok((record, owner))
     }
 }

@@ -17,6 +17,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "accept_torn_tail",
     "ack_before_fsync",
     "apply_nondeterministic",
+    "apply_without_rights",
     "ask_no_seeds",
     "backup_without_asking",
     "deliver_resent_messages",

@@ -1,7 +1,7 @@
 //! Exactly-once execution of the commands of client sessions.
 //!
 //! ```text
-//! unknown session                  session expired, no effect
+//! unknown, or of another user      session expired, no effect
 //! below the floor                  executed, answer forgotten, no effect
 //! floor + 1,024 or above           too far ahead, no effect
 //! executed, its reply is kept      the stored reply, no effect
@@ -14,6 +14,7 @@ use bytes::BytesMut;
 use kelp_seams::mutant;
 
 use super::Execution;
+use crate::access::UserId;
 use crate::model::{
     CommandIdentity, CommandRef, CommandReply, DecodeError, NodeId, ReplyStatus, Revision,
     SESSION_LONG_BYTES_MAX, SESSION_REPLY_BYTES_MAX, SESSION_WINDOW, SessionId, decode_replies,
@@ -39,7 +40,7 @@ impl Execution<'_> {
         let CommandIdentity {
             session, sequence, ..
         } = identity;
-        let Some(mut record) = self.sessions.get(session) else {
+        let Some(mut record) = self.sessions.get(session).filter(|_| self.owns(session)) else {
             return Ok(CommandReply::of(ReplyStatus::SessionExpired));
         };
         if sequence < record.floor {
@@ -79,7 +80,17 @@ impl Execution<'_> {
         let session = SessionId::new(revision.get());
         self.sessions
             .put(session, SessionRecord::new(self.applied.position.index));
+        self.sessions.set_owner(session, self.user_id());
         CommandReply::done(revision)
+    }
+
+    /// Whether the session is of the current user. Any other could read its kept replies.
+    pub(super) fn owns(&self, session: SessionId) -> bool {
+        self.sessions.belongs_to(session, self.user_id())
+    }
+
+    fn user_id(&self) -> UserId {
+        self.access.user().map_or(UserId::DEFAULT, |user| user.id)
     }
 
     /// Deletes a session and its replies; false if it does not exist.

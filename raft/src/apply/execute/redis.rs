@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Execution;
 use super::pending::{PendingStore, SortedBatch};
 use crate::changes::Change;
+use crate::features::ACCESS_FEATURES;
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::state::{EngineStore, Record, StateError, run_contained};
 
@@ -29,6 +30,9 @@ const REPLY_BYTES_MAX: usize = 64 << 10;
 /// outcome of a sub-batch fits a peer frame.
 const ENTRY_REPLY_BYTES_MAX: usize = 4 << 20;
 const SHORT_REPLY_BYTES: usize = 64;
+
+/// The command in the audit record of a script.
+const SCRIPT_FLUSH: &str = "flush or swap of databases in a script";
 
 /// Starts a digest. No RESP value starts with it.
 const DIGEST: u8 = 0;
@@ -112,7 +116,12 @@ impl Execution<'_> {
                 value,
             });
         }
-        let outcome = self.run_redis(database, |context| context.execute(&request))?;
+        let user = self.access.restricted_user().cloned();
+        let rights = user.as_ref().map(|user| &*user.rights);
+        let outcome = self.run_redis(database, |context| context.execute_as(&request, rights))?;
+        if outcome.has_script_flushed && self.features >= ACCESS_FEATURES {
+            self.audit(node, String::new(), SCRIPT_FLUSH.to_owned());
+        }
         let mut value = outcome.reply.encode(request.version).freeze();
         self.redis.reply_bytes += value.len();
         let is_entry_full = self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX;
@@ -133,6 +142,7 @@ impl Execution<'_> {
         }
         let status = match outcome.blocked {
             Some(_) => ReplyStatus::NotFound,
+            None if outcome.denial.is_some() => ReplyStatus::Forbidden,
             None if outcome.is_over_budget => ReplyStatus::TransactionTooLarge,
             None => ReplyStatus::Ok,
         };

@@ -4,6 +4,7 @@ use bytes::{BufMut, BytesMut};
 use kelp_storage::DatabaseId;
 
 use super::{OperationError, OperationRef};
+use crate::access::Credential;
 use crate::model::batch::BatchRef;
 use crate::model::codec::{DecodeError, SliceReader};
 use crate::model::command::{CommandHead, CommandOpcode, CommandRef};
@@ -39,6 +40,7 @@ impl<'a> OperationRef<'a> {
             Self::HashAt { .. } => CommandOpcode::HASH_AT,
             Self::RaiseFeatures { .. } => CommandOpcode::RAISE_FEATURES,
             Self::Redis { .. } => CommandOpcode::REDIS,
+            Self::Access { .. } => CommandOpcode::ACCESS,
             Self::OpenSession => CommandOpcode::OPEN_SESSION,
             Self::CloseSession { .. } => CommandOpcode::CLOSE_SESSION,
             Self::Announce { .. } => CommandOpcode::ANNOUNCE,
@@ -90,7 +92,7 @@ impl<'a> OperationRef<'a> {
             Self::Sweep { .. } => size_of::<u64>() + size_of::<u32>(),
             Self::HashAt { from, .. } => size_of::<u32>() + from.len(),
             Self::RaiseFeatures { .. } => size_of::<u32>(),
-            Self::Redis { request } => request.len(),
+            Self::Redis { request: body } | Self::Access { command: body } => body.len(),
             Self::OpenSession => 0,
             Self::CloseSession { .. } | Self::SetUnixOffset { .. } => size_of::<u64>(),
             Self::Announce { directory } => directory.as_bytes().len(),
@@ -153,7 +155,7 @@ impl<'a> OperationRef<'a> {
                 out.put_slice(from);
             }
             Self::RaiseFeatures { version } => out.put_u32(*version),
-            Self::Redis { request } => out.put_slice(request),
+            Self::Redis { request: body } | Self::Access { command: body } => out.put_slice(body),
             Self::OpenSession => {}
             Self::CloseSession { session } => out.put_u64(session.get()),
             Self::Announce { directory } => out.put_slice(directory.as_bytes()),
@@ -163,7 +165,14 @@ impl<'a> OperationRef<'a> {
     }
 
     /// Decodes a command's body. Key and value sizes are not checked: their limits are replicated.
+    /// A credential is skipped.
     pub fn decode(command: &CommandRef<'a>) -> Result<Self, OperationError> {
+        let (_, command) = Credential::detach(command).ok_or(OperationError::Body)?;
+        Self::decode_bare(&command)
+    }
+
+    /// Decodes a command that must not have a credential.
+    pub(crate) fn decode_bare(command: &CommandRef<'a>) -> Result<Self, OperationError> {
         let CommandHead { opcode, flags, .. } = command.head;
         match opcode {
             CommandOpcode::PUT => read_put(flags, command.body),
@@ -193,6 +202,7 @@ impl<'a> OperationRef<'a> {
             CommandOpcode::APPEND => read_append(body)?,
             CommandOpcode::DELETE_RANGE => read_delete_range(body)?,
             CommandOpcode::REDIS => Self::Redis { request: body },
+            CommandOpcode::ACCESS => Self::Access { command: body },
             CommandOpcode::GET => Self::Get { key: body },
             CommandOpcode::TRANSACTION => Self::Transaction(TransactionRef::decode(body)?),
             CommandOpcode::SWEEP => read_sweep(Deadline::Clock(StampMillis::default()), body)?,

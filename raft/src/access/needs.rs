@@ -1,0 +1,57 @@
+//! The right and the keys that each operation of the log needs.
+
+use kelp_redis::acl::KeyAccess::{Read, ReadWrite, Write};
+use kelp_redis::acl::{Action, Denial, Rights};
+
+use crate::model::{ConditionRef, OperationRef};
+
+/// Checks an operation. A transaction needs the rights of both branches.
+///
+/// A Redis request passes: `kelp-redis` checks it once it is decoded. So do the operations that no
+/// client can cause, and `access`, which is bound to the revision that its node has checked.
+pub fn check_operation(rights: &Rights, operation: &OperationRef<'_>) -> Result<(), Denial> {
+    match *operation {
+        OperationRef::Get { key } => rights.check_key(Action::Get, key, Read),
+        OperationRef::Put { key, .. } => rights.check_key(Action::Set, key, Write),
+        OperationRef::Delete { key } => rights.check_key(Action::Delete, key, Write),
+        OperationRef::Append { key, .. } => rights.check_key(Action::Append, key, Write),
+        OperationRef::Expire { key, .. } => rights.check_key(Action::Expire, key, Write),
+        OperationRef::Increment { key, .. } => rights.check_key(Action::Increment, key, ReadWrite),
+        OperationRef::CompareAndSwap {
+            key,
+            condition,
+            value,
+            ..
+        } => {
+            let compares_value = matches!(condition, ConditionRef::Value(_));
+            let action = value.map_or(Action::Delete, |_| Action::Set);
+            rights.check_key(action, key, if compares_value { ReadWrite } else { Write })
+        }
+        OperationRef::DeleteRange { first, end, .. } => {
+            let end = (!end.is_empty()).then_some(end);
+            rights.check_range(Action::DeleteRange, (first, end), Write)
+        }
+        OperationRef::Batch(batch) => batch
+            .parts()
+            .try_for_each(|part| check_operation(rights, &part)),
+        OperationRef::Transaction(transaction) => {
+            let compared = transaction
+                .comparisons()
+                .map(|(key, _)| OperationRef::Get { key });
+            compared
+                .chain(transaction.operations(true))
+                .chain(transaction.operations(false))
+                .try_for_each(|part| check_operation(rights, &part))
+        }
+        OperationRef::Redis { .. }
+        | OperationRef::Access { .. }
+        | OperationRef::OpenSession
+        | OperationRef::CloseSession { .. }
+        | OperationRef::Sweep { .. }
+        | OperationRef::HashAt { .. }
+        | OperationRef::RaiseFeatures { .. }
+        | OperationRef::Announce { .. }
+        | OperationRef::SetUnixOffset { .. }
+        | OperationRef::NoteMachine { .. } => Ok(()),
+    }
+}

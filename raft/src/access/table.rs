@@ -1,0 +1,138 @@
+//! The users and trust decisions at one revision, indexed for the check of a request.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{CertificateId, Credential, Trust, User, UserId};
+
+/// The most users. Each change copies the indexes, which then takes about a millisecond.
+pub const USERS_MAX: usize = 10_000;
+
+/// The access state without the audit records. The default is that of a new cluster: open.
+///
+/// Invariants:
+/// - The built-in users exist, and `admin` is on, has all rights and has the certificate `admin`.
+/// - The indexes list each name and each certificate name of `users` once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AccessTable {
+    pub(super) revision: u64,
+    pub(super) user_last: UserId,
+    pub(super) was_enabled: bool,
+    users: BTreeMap<UserId, Arc<User>>,
+    by_name: BTreeMap<Arc<str>, UserId>,
+    by_certificate: BTreeMap<CertificateId, UserId>,
+    trust: Arc<Trust>,
+}
+
+impl Default for AccessTable {
+    fn default() -> Self {
+        let mut table = Self {
+            revision: 0,
+            user_last: UserId::LEGACY,
+            was_enabled: false,
+            users: BTreeMap::new(),
+            by_name: BTreeMap::new(),
+            by_certificate: BTreeMap::new(),
+            trust: Arc::default(),
+        };
+        for user in User::built_in() {
+            table.insert(user);
+        }
+        table
+    }
+}
+
+impl AccessTable {
+    /// The number of changes so far. At 0, every credential has all rights.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Whether authentication was ever turned on.
+    pub fn was_enabled(&self) -> bool {
+        self.was_enabled
+    }
+
+    /// The users that admit clients which no record names: `default` without a password, and `legacy`.
+    pub fn open_users(&self) -> impl Iterator<Item = &Arc<User>> {
+        let legacy = self.users.get(&UserId::LEGACY).filter(|user| user.is_on);
+        self.user_of(&Credential::Anonymous)
+            .into_iter()
+            .chain(legacy)
+    }
+
+    /// All users, in the order of their names.
+    pub fn users(&self) -> impl ExactSizeIterator<Item = &Arc<User>> {
+        self.by_name.values().map(|id| &self.users[id])
+    }
+
+    /// The user of this name.
+    pub fn user(&self, name: &str) -> Option<&Arc<User>> {
+        self.users.get(self.by_name.get(name)?)
+    }
+
+    /// The user that has this certificate name.
+    pub fn user_with_certificate(&self, name: &str) -> Option<&Arc<User>> {
+        self.holder_of(CertificateId::of(name))
+            .filter(|user| user.certificates.iter().any(|own| own == name))
+    }
+
+    /// The user of a credential; `None` if it is off or the credential is no longer valid.
+    #[inline]
+    pub fn user_of(&self, credential: &Credential) -> Option<&Arc<User>> {
+        let with_password = |user, password| {
+            self.users.get(user).filter(|user| match password {
+                0 => user.needs_no_password,
+                _ => user.passwords.iter().any(|own| own.number == password),
+            })
+        };
+        let user = match credential {
+            Credential::Anonymous => with_password(&UserId::DEFAULT, 0),
+            Credential::Node => self.users.get(&UserId::ADMIN),
+            Credential::Password { user, password } => with_password(user, *password),
+            Credential::Certificate { serial, .. } if self.trust.revoked.contains_key(serial) => {
+                None
+            }
+            Credential::Certificate {
+                name,
+                is_of_cluster,
+                ..
+            } => self
+                .holder_of(*name)
+                .or_else(|| self.users.get(&UserId::LEGACY).filter(|_| *is_of_cluster)),
+        };
+        user.filter(|user| user.is_on)
+    }
+
+    /// The CAs and revocations. The pointer changes only when they do.
+    pub fn trust(&self) -> &Arc<Trust> {
+        &self.trust
+    }
+
+    pub(super) fn holder_of(&self, name: CertificateId) -> Option<&Arc<User>> {
+        self.users.get(self.by_certificate.get(&name)?)
+    }
+
+    pub(super) fn trust_mut(&mut self) -> &mut Trust {
+        Arc::make_mut(&mut self.trust)
+    }
+
+    /// Adds a user, or replaces the one with its number.
+    pub(super) fn insert(&mut self, user: User) {
+        self.remove(user.id);
+        self.by_name.insert(user.name().into(), user.id);
+        for name in &user.certificates {
+            self.by_certificate.insert(CertificateId::of(name), user.id);
+        }
+        self.users.insert(user.id, Arc::new(user));
+    }
+
+    pub(super) fn remove(&mut self, id: UserId) {
+        if let Some(user) = self.users.remove(&id) {
+            self.by_name.remove(user.name());
+            for name in &user.certificates {
+                self.by_certificate.remove(&CertificateId::of(name));
+            }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Finds the user of each command, changes the access table and writes audit records.
+
+use std::sync::Arc;
+
+use kelp_seams::mutant;
+
+use super::Execution;
+use crate::access::{
+    AUDIT_RECORDS_MAX, AccessChange, AccessCommand, AccessTable, AuditRecord, Credential,
+    FLAG_CREDENTIAL, User, audit_key,
+};
+use crate::features::ACCESS_FEATURES;
+use crate::model::{CommandOpcode, CommandRef, CommandReply, NodeId, ReplyStatus};
+
+/// The access part of an entry's execution.
+pub(in crate::apply) struct AccessExecution {
+    pub(in crate::apply) table: Arc<AccessTable>,
+    /// The number of the next audit record.
+    pub(in crate::apply) audit_end: u64,
+    /// The credential of the current command, and its user if it has one.
+    caller: Option<(Credential, Option<Arc<User>>)>,
+}
+
+impl AccessExecution {
+    pub(in crate::apply) fn new(table: Arc<AccessTable>, audit_end: u64) -> Self {
+        Self {
+            table,
+            audit_end,
+            caller: None,
+        }
+    }
+
+    /// The user of the current command; `None` for the cluster's own commands in a closed cluster.
+    pub(super) fn user(&self) -> Option<&Arc<User>> {
+        self.caller.as_ref()?.1.as_ref()
+    }
+
+    /// The user whose rights must be checked; `None` while everybody has all rights.
+    pub(super) fn restricted_user(&self) -> Option<&Arc<User>> {
+        self.user()
+            .filter(|_| self.table.revision() > 0 && !mutant!("apply_without_rights"))
+    }
+}
+
+impl Execution<'_> {
+    /// Sets the user of a command, and returns the command without its credential.
+    pub(super) fn authenticate<'c>(
+        &mut self,
+        command: &CommandRef<'c>,
+    ) -> Result<CommandRef<'c>, ReplyStatus> {
+        if command.head.flags & FLAG_CREDENTIAL != 0 && self.features < ACCESS_FEATURES {
+            return Err(ReplyStatus::UnknownFlags);
+        }
+        let (credential, command) = Credential::detach(command).ok_or(ReplyStatus::Malformed)?;
+        let AccessExecution { table, caller, .. } = &mut self.access;
+        if caller.as_ref().is_none_or(|(last, _)| *last != credential) {
+            *caller = Some((credential, table.user_of(&credential).cloned()));
+        }
+        if self.access.user().is_none()
+            && needs_user(command.head.opcode)
+            && !mutant!("apply_without_rights")
+        {
+            return Err(ReplyStatus::Forbidden);
+        }
+        Ok(command)
+    }
+
+    /// Executes an `AccessCommand`. The status is `ConditionFalse` if the table has changed.
+    pub(super) fn change_access(&mut self, node: NodeId, body: &[u8]) -> CommandReply {
+        let Ok(command) = AccessCommand::decode(body) else {
+            return CommandReply::of(ReplyStatus::Malformed);
+        };
+        let (table, now) = (&self.access.table, self.unix_millis());
+        if command
+            .expected
+            .is_some_and(|expected| expected != table.revision())
+        {
+            return CommandReply::of(ReplyStatus::ConditionFalse);
+        }
+        if table.check(&command.change, now).is_err() {
+            return CommandReply::of(ReplyStatus::OutOfRange);
+        }
+        self.audit(node, command.source, command.description);
+        if command.change != AccessChange::Nothing {
+            self.access.caller = None;
+            for (key, value) in Arc::make_mut(&mut self.access.table).change(command.change, now) {
+                match value {
+                    Some(value) => self.batch.put(key, value),
+                    None => self.batch.delete(key),
+                }
+            }
+        }
+        CommandReply::done(self.revision)
+    }
+
+    /// Writes an audit record for the current user, and deletes the one that it displaces.
+    pub(super) fn audit(&mut self, node: NodeId, source: String, command: String) {
+        let user = self.access.user().map(|user| user.name().to_owned());
+        let record = AuditRecord {
+            number: self.access.audit_end,
+            time: self.unix_millis(),
+            node,
+            user: user.unwrap_or_default(),
+            source,
+            command,
+        };
+        self.batch.put(audit_key(record.number), record.encode());
+        if let Some(oldest) = record.number.checked_sub(AUDIT_RECORDS_MAX) {
+            self.batch.delete(audit_key(oldest));
+        }
+        self.access.audit_end += 1;
+    }
+
+    fn unix_millis(&self) -> u64 {
+        let now = self.now();
+        now.clock.get().saturating_add_signed(now.unix_offset)
+    }
+}
+
+/// Whether clients can cause the command. The cluster's own commands carry no credential.
+pub(in crate::apply) fn needs_user(opcode: CommandOpcode) -> bool {
+    !matches!(
+        opcode,
+        CommandOpcode::SWEEP
+            | CommandOpcode::SWEEP_DATES
+            | CommandOpcode::HASH_AT
+            | CommandOpcode::RAISE_FEATURES
+            | CommandOpcode::ANNOUNCE
+            | CommandOpcode::SET_UNIX_OFFSET
+            | CommandOpcode::NOTE_MACHINE
+    )
+}
