@@ -1,5 +1,6 @@
 //! The Kelp process: listeners, forwarding, peers, metrics and the command line.
 
+mod access;
 mod base;
 #[doc(hidden)]
 pub mod benching;
@@ -16,7 +17,7 @@ mod ports;
 mod replica;
 mod security;
 pub use observe::{reports, status_report};
-pub use ports::{backup, http, members};
+pub use ports::{administration, backup, http, members};
 pub use replica::features;
 pub use security::{certs, tls};
 

@@ -114,6 +114,16 @@ pub struct NodeOptions {
     pub memory: fn() -> Option<u64>,
 }
 
+/// The options that are newer than [`NodeOptions`], whose fields stay as in release 0.1.0.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct NodeExtras {
+    /// A port for clients of Redis Cluster.
+    pub resp_cluster: Option<RedisListener>,
+    /// Turns authentication on unless the cluster has ever done so, and is closed until then.
+    pub is_auth_required: bool,
+}
+
 /// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous
 /// than the default: nodes may share a machine, and the log determines when they are flushed.
 /// The caches are sized for a process of 250 MB; the page cache has what they evict.
@@ -245,24 +255,24 @@ impl Node {
         seams: Seams,
         network: NodeNetwork,
     ) -> Result<Self, StartError> {
-        Self::start_with_cluster_port(options, seams, network, None).await
+        Self::start_with(options, seams, network, NodeExtras::default()).await
     }
 
-    /// Like [`Node::start`], with an optional port for clients of Redis Cluster.
+    /// Like [`Node::start`], with further options.
     ///
     /// # Errors
     /// Those of [`Node::start`].
-    pub async fn start_with_cluster_port(
+    pub async fn start_with(
         options: NodeOptions,
         seams: Seams,
         network: NodeNetwork,
-        resp_cluster: Option<RedisListener>,
+        extras: NodeExtras,
     ) -> Result<Self, StartError> {
         let core = Core::start(&options, &seams, network).await?;
         let mut writers = core.start_writes(options.node, &seams);
         writers.extend(startup::integrity::start(&core, &options));
         let refusal = core.start_search(&options);
-        Ok(core.open_ports(options, seams, resp_cluster, writers, refusal))
+        Ok(core.open_ports(options, seams, extras, writers, refusal))
     }
 
     /// The replica, for white-box tests.

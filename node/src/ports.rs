@@ -1,5 +1,6 @@
 //! The client-facing ports and their services.
 
+pub mod administration;
 pub mod backup;
 pub(crate) mod client_port;
 pub(crate) mod connections;

@@ -16,7 +16,8 @@ pub(crate) mod rollback;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_raft::{GroupId, Operation, Raft, Timing};
+use kelp_raft::access::Credential;
+use kelp_raft::{ACCESS_FEATURES, Command, GroupId, Operation, Raft, Timing};
 use kelp_seams::Clock;
 
 use leadership::{Leadership, Route};
@@ -63,10 +64,26 @@ impl Replica {
 
     /// Proposes an internal write and waits for its outcome.
     pub(crate) async fn execute(&self, operation: &Operation, deadline: Duration) -> WriteOutcome {
+        let command = operation.command(0);
+        self.execute_as(Credential::Anonymous, &command, deadline)
+            .await
+    }
+
+    /// Like `execute`, for a command that needs a user. Before the feature version of users, all
+    /// have all rights and commands carry no credential.
+    pub(crate) async fn execute_as(
+        &self,
+        mut credential: Credential,
+        command: &Command,
+        deadline: Duration,
+    ) -> WriteOutcome {
+        if self.raft.features() < ACCESS_FEATURES {
+            credential = Credential::Anonymous;
+        }
         own_write::execute(
             &self.proposer,
             &*self.clock,
-            &operation.command(0),
+            (credential, command),
             deadline,
         )
         .await

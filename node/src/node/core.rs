@@ -21,7 +21,10 @@ use super::startup::ports::Ports;
 use super::startup::{bootstrap, disk, quarantine, replica};
 use super::vital::VitalTasks;
 use super::write_failure::WriteFailure;
-use super::{GROUP, Node, NodeAddresses, NodeNetwork, NodeOptions, Port, StartError, addresses};
+use super::{
+    GROUP, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port, StartError, addresses,
+};
+use crate::access::{self, Access, AccessParts};
 use crate::base::descriptors::UNAUTHENTICATED_MAX;
 use crate::observe::reports::Reports;
 use crate::observe::{NodeSources, Observer, log_leaders, watch_certificate};
@@ -37,7 +40,7 @@ use crate::ports::connections::PortContext;
 use crate::ports::connections::SlowLog;
 use crate::ports::http::ReadinessSource;
 use crate::ports::members::MemberService;
-use crate::ports::redis_port::{RedisListener, Registry, command_names};
+use crate::ports::redis_port::{Registry, command_names};
 use crate::replica::Replica;
 use crate::replica::discovery::{Refusal, SearchParts, search};
 use crate::replica::features::readable_by_all;
@@ -226,6 +229,29 @@ impl Core {
         ]
     }
 
+    /// Starts the access control, and adds its tasks to `writers`.
+    fn start_access(
+        &self,
+        options: &NodeOptions,
+        seams: &Seams,
+        extras: &NodeExtras,
+        writers: &mut Vec<JoinHandle<()>>,
+    ) -> Arc<Access> {
+        let access = Access::new(AccessParts {
+            cluster: options.cluster,
+            replica: Arc::clone(&self.replica),
+            bus: Arc::new(self.links.clone()),
+            executor: Arc::clone(&seams.executor),
+            rng: Arc::clone(&seams.rng),
+            is_required: extras.is_auth_required,
+        });
+        let logging = access::log_records(Arc::clone(&access));
+        let enabling = access::enable_if_required(Arc::clone(&access));
+        writers.push(self.vitals.spawn("audit log", logging));
+        writers.push(self.vitals.spawn("auth option", enabling));
+        access
+    }
+
     /// Builds the state that the client ports share.
     fn port_context(
         &self,
@@ -233,6 +259,7 @@ impl Core {
         seams: &Seams,
         stopping: &Arc<AtomicBool>,
         observer: &Observer,
+        access: Arc<Access>,
     ) -> PortContext {
         let view = Arc::new(NodeView::new(NodeViewParts {
             replica: Arc::clone(&self.replica),
@@ -259,6 +286,7 @@ impl Core {
             node: options.node,
             cluster: options.cluster,
             ranges: Ranges::new(Arc::clone(&self.replica)),
+            access,
             view,
             members: self.members.clone(),
             disk_space: Arc::clone(&self.disk.disk_space),
@@ -290,8 +318,8 @@ impl Core {
         self,
         options: NodeOptions,
         seams: Seams,
-        resp_cluster: Option<RedisListener>,
-        writers: Vec<JoinHandle<()>>,
+        extras: NodeExtras,
+        mut writers: Vec<JoinHandle<()>>,
         refusal: watch::Receiver<Option<Refusal>>,
     ) -> Node {
         let stopping = Arc::new(AtomicBool::new(false));
@@ -316,7 +344,8 @@ impl Core {
             Arc::clone(&seams.clock),
         );
         self.vitals.spawn("certificate", watching);
-        let port = self.port_context(&options, &seams, &stopping, &observer);
+        let access = self.start_access(&options, &seams, &extras, &mut writers);
+        let port = self.port_context(&options, &seams, &stopping, &observer, access);
         let readiness = Readiness::new(Arc::clone(&self.replica), Arc::clone(&stopping));
         let readiness: Arc<dyn ReadinessSource> = Arc::new(readiness);
         let (stop_ports, stop) = watch::channel(false);
@@ -326,7 +355,7 @@ impl Core {
                 .resp
                 .zip(self.addresses.resp)
                 .map(|(listener, address)| (listener, options.resp_tls, address)),
-            resp_cluster,
+            resp_cluster: extras.resp_cluster,
             context: Arc::new(port),
             database: self.database.clone(),
             links: self.links.clone(),

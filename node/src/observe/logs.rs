@@ -6,8 +6,9 @@
 
 mod lines;
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kelp_seams::SystemClock;
 use tracing_subscriber::EnvFilter;
@@ -65,7 +66,22 @@ pub fn init(format: LogFormat, filter: &str) -> Result<(), LogsError> {
         LogFormat::Human => builder.try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
     };
+    HAS_STANDARD_ERROR.store(set.is_ok(), Ordering::Relaxed);
     set.map_err(|_| LogsError::Twice)
+}
+
+/// Whether [`init`] has run. A program that embeds a node keeps its standard error.
+static HAS_STANDARD_ERROR: AtomicBool = AtomicBool::new(false);
+
+/// Writes an audit record as one line of JSON, whatever the log's format, filter and rate limits.
+pub(crate) fn audit_record(record: &str) {
+    if HAS_STANDARD_ERROR.load(Ordering::Relaxed) {
+        let line = format!("{{\"audit\":{record}}}\n");
+        // As for all log lines, a broken standard error does not stop the node.
+        drop(std::io::stderr().write_all(line.as_bytes()));
+    } else {
+        tracing::info!(target: AUDIT_TARGET, record, "audit record");
+    }
 }
 
 /// Checks a filter without setting anything up.

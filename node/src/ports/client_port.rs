@@ -8,6 +8,7 @@
 //! ```
 
 mod answer;
+mod needs;
 mod read;
 mod scan_snapshots;
 mod session;
@@ -27,6 +28,7 @@ use tokio::time::MissedTickBehavior;
 use super::connections::caller::Caller;
 use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
+use crate::access::{Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
 use crate::observe::HandshakeRefusal;
@@ -49,7 +51,7 @@ const SNAPSHOT_EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 /// Maximum concurrent rejections. Further connections are closed without a message.
 const REJECTING_COUNT_MAX: usize = 64;
 
-const TLS_ONLY: &str = "this port speaks TLS: give --ca, --cert and --key";
+const TLS_ONLY: &str = "this port speaks TLS: give --ca, and --cert and --key or --user";
 
 const CROWDED: &str = "too many connections have not said hello yet; try again or another node";
 
@@ -126,7 +128,8 @@ async fn greet_and_serve(
     match met? {
         Accepted::Ready(stream) => {
             let caller = Caller::of(address, &stream);
-            let session = Session::new(Arc::clone(&port), caller);
+            let peer = Peer::of(PortKind::Client, tls, address, &stream);
+            let session = Session::new(Arc::clone(&port), caller, peer);
             connection::serve(stream, Some(unauthenticated), session, port, stop).await
         }
         Accepted::NotTls(stream) => {

@@ -55,6 +55,7 @@ use super::connections::connection;
 use super::connections::connection::End;
 use super::connections::connection_slots::ClientSlot;
 use super::connections::log_panic;
+use crate::access::{Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
 use crate::observe::{HandshakeRefusal, RespMetrics};
@@ -262,9 +263,10 @@ async fn meet_and_serve(
     match met? {
         Accepted::Ready(stream) => {
             let caller = Caller::of(address, &stream);
+            let peer = Peer::of(PortKind::Redis, tls, address, &stream);
             let port = Arc::clone(&context.port);
             let _counted = context.metrics.connected();
-            let session = Session::new(context, caller, slot, mode);
+            let session = Session::new(context, (caller, peer), slot, mode);
             connection::serve(stream, None, session, port, stop).await
         }
         Accepted::NotTls(stream) => {

@@ -11,7 +11,7 @@ use kelp_raft::{KnownFeatures, sstable_format};
 use kelp_storage::DatabaseOptions;
 
 pub(crate) use message::{FEATURES, encode_reply};
-pub(crate) use raise::{RaiseParts, raise};
+pub(crate) use raise::{RaiseParts, members_below, raise};
 
 /// The feature versions that this binary supports.
 pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
@@ -35,7 +35,7 @@ pub const FIRST_RELEASE_FEATURES: KnownFeatures = KnownFeatures {
 
 /// Upgrade tests build a binary with only the features of the first release.
 const fn newest() -> u32 {
-    const NEWEST: u32 = 7;
+    const NEWEST: u32 = 8;
     match option_env!("KELP_BUILD_WITHOUT_NEWEST_FEATURES") {
         Some(_) => FIRST_RELEASE_FEATURES.newest,
         None => NEWEST,

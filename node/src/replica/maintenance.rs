@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_raft::access::Credential;
 use kelp_raft::{Operation, StateError};
 use kelp_redis::{Reply, Request};
 use kelp_seams::{Executor, blocking};
@@ -29,7 +30,11 @@ pub(super) async fn read<T: Send + 'static>(
 pub(super) async fn propose(replica: &Replica, command: Vec<Bytes>) -> Option<Reply> {
     let request = Request::command(command, RespVersion::V3).encode();
     let WriteOutcome::Done { mut reply, .. } = replica
-        .execute(&Operation::Redis { request }, DEADLINE)
+        .execute_as(
+            Credential::Node,
+            &Operation::Redis { request }.command(0),
+            DEADLINE,
+        )
         .await
     else {
         return None;

@@ -11,7 +11,7 @@ use kelp_client::{Client, ClientError, RequestOptions, Transport as _};
 use kelp_node::certs::{Authority, NodeRequest};
 use kelp_node::features::KNOWN_FEATURES;
 use kelp_node::node::{
-    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, RedisListener, StartError,
+    EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, StartError,
     TelemetryMode, database_options, resident_memory,
 };
 use kelp_node::status_report::StatusReport;
@@ -499,12 +499,9 @@ impl TestCluster {
                 .expect("the port is free")
         });
         let seams = seams(test_node.disk.clone());
-        let node = runtime.block_on(Node::start_with_cluster_port(
-            options,
-            seams,
-            network,
-            resp_cluster,
-        ));
+        let mut extras = NodeExtras::default();
+        extras.resp_cluster = resp_cluster;
+        let node = runtime.block_on(Node::start_with(options, seams, network, extras));
         match node {
             Ok(node) => Ok((runtime, node)),
             Err(error) => {

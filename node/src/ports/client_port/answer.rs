@@ -219,7 +219,9 @@ fn text_of(status: ReplyStatus) -> &'static str {
         ReplyStatus::KeyEmpty => "key is empty",
         ReplyStatus::KeyTooLong => "key is over the limit of the cluster",
         ReplyStatus::ValueTooLarge => "value is over the limit of the cluster",
-        ReplyStatus::Forbidden => "not allowed",
+        ReplyStatus::Forbidden => {
+            "the user has just lost the right to do that; nothing was executed"
+        }
         ReplyStatus::TransactionTooLarge => {
             "the transaction would remove more than 1,000 keys of one range, or answer with more than \
              8 MiB"

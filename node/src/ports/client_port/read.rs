@@ -9,10 +9,12 @@ mod cursor;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::access::check_operation;
 use kelp_raft::{
-    CachedRecord, NodeId, Record, ReplyStatus, ScanRange, ScanStep, ScanSteps, StateError,
-    StateView, Transaction,
+    CachedRecord, NodeId, OperationRef, Record, ReplyStatus, ScanRange, ScanStep, ScanSteps,
+    StateError, StateView, Transaction,
 };
+use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
 use kelp_seams::Monotonic;
 use kelp_wire::{
     CollectionType, Response, ResponseFields, Revision, SCAN_ENTRY_HEADER_BYTES, Scan, ScanEntry,
@@ -25,7 +27,8 @@ use super::session::RequestMark;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::lane::footprint::Footprint;
 
-use bounds::Bounds;
+pub(super) use bounds::check_scan;
+use bounds::{Bounds, check_range};
 use cursor::Cursor;
 
 /// Entries are collected into frames of about this size.
@@ -67,6 +70,8 @@ pub(super) enum Read {
     Redis {
         database: u8,
         request: kelp_redis::Request,
+        /// They decide what a listing shows.
+        rights: Arc<Rights>,
     },
 }
 
@@ -103,6 +108,18 @@ impl Read {
         match self {
             Self::Get { database, key, .. } => Footprint::of_key(*database, key),
             Self::Scan(_) | Self::Transaction { .. } | Self::Redis { .. } => Footprint::Everything,
+        }
+    }
+
+    /// Checks it again, against rights that have changed since it arrived.
+    pub(super) fn check(&self, rights: &Rights) -> Result<(), Denial> {
+        match self {
+            Self::Get { key, .. } => rights.check_key(Action::Get, key, KeyAccess::Read),
+            Self::Scan(job) => check_range(rights, &job.range.start, &job.range.end),
+            Self::Transaction { transaction, .. } => {
+                check_operation(rights, &OperationRef::Transaction(transaction.borrow()))
+            }
+            Self::Redis { request, .. } => rights.check_request(request),
         }
     }
 
@@ -172,9 +189,16 @@ impl Read {
                 let answer = view.transaction(*database, transaction.borrow())?;
                 Ok(answered(answer.as_deref(), mark, out))
             }
-            Self::Redis { database, request } => {
+            Self::Redis {
+                database,
+                request,
+                rights,
+            } => {
                 let seed = mark.started.as_nanos();
-                let outcome = view.redis(seed)?.execute(*database, request)?;
+                let outcome = view
+                    .redis(seed)?
+                    .with_rights(rights)
+                    .execute(*database, request)?;
                 let reply = outcome.reply.encode(request.version);
                 Ok(answer::redis_read(out, mark, &reply, token(view)?))
             }

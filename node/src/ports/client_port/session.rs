@@ -6,24 +6,29 @@
 //! The session has no socket: the connection feeds it frames, mailbox messages and ReadIndex
 //! results, and sends its output.
 
+mod administration;
 mod deletions;
+mod hello;
 mod redis;
 mod request;
-mod translate;
+pub(super) mod translate;
 
 use std::error::Error;
 use std::sync::Arc;
 
-use kelp_raft::{LogIndex, ReadError, StateError, StateView};
+use kelp_raft::{LogIndex, ReadError, ReplyStatus, StateError, StateView};
 use kelp_seams::Monotonic;
 use kelp_wire::{
     Decode, FrameError, FrameFault, FrameLimits, Opcode, RequestId, Status, decode_extended,
     decode_request,
 };
+use tokio::sync::watch;
 
 use super::PORT;
 use super::answer;
 use super::read::Read;
+use crate::access::{Gate, Peer, Refusal};
+use crate::ports::administration::status_of;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
@@ -63,6 +68,11 @@ pub(crate) struct RequestMark {
 pub(crate) struct Session {
     port: Arc<PortContext>,
     caller: Caller,
+    gate: Gate,
+    /// Whether a read in flight may have been allowed by rights that are gone.
+    has_user_changed: bool,
+    /// Makes the watches check their rights again.
+    user_changes: watch::Sender<()>,
     lane: Lane<RequestMark, Read>,
     memory_use: MemoryUse,
     /// Taken by the hello.
@@ -72,6 +82,19 @@ pub(crate) struct Session {
 impl ProtocolSession for Session {
     fn mailbox(&self) -> &Mailbox {
         self.lane.mailbox()
+    }
+
+    fn user_changed(&mut self) {
+        self.has_user_changed = true;
+        self.user_changes.send_replace(());
+    }
+
+    fn gate(&self) -> &Gate {
+        &self.gate
+    }
+
+    fn gate_mut(&mut self) -> &mut Gate {
+        &mut self.gate
     }
 
     fn output(&self) -> &Output {
@@ -122,10 +145,10 @@ impl ProtocolSession for Session {
             }) => {
                 let request = decode_extended(request, &input[..consumed], &limits);
                 let flow = self.request(id, opcode, consumed, request);
-                Frame::Taken {
+                flow.map_or(Frame::Later, |flow| Frame::Taken {
                     bytes: consumed,
                     flow,
-                }
+                })
             }
             Ok(Decode::Incomplete { needed }) => Frame::Incomplete { needed },
             Err(error) => {
@@ -164,6 +187,7 @@ impl ProtocolSession for Session {
         }
         self.lane.release();
         self.reply_finished();
+        self.has_user_changed = self.has_user_changed && !self.is_idle();
     }
 
     fn wants_round(&self) -> bool {
@@ -186,9 +210,12 @@ impl ProtocolSession for Session {
 }
 
 impl Session {
-    pub(crate) fn new(port: Arc<PortContext>, caller: Caller) -> Self {
+    pub(crate) fn new(port: Arc<PortContext>, caller: Caller, peer: Peer) -> Self {
         Self {
             caller,
+            gate: Gate::new(&port.access, peer),
+            has_user_changed: false,
+            user_changes: watch::Sender::default(),
             lane: Lane::new(&port),
             memory_use: MemoryUse::new(&port),
             port,
@@ -220,7 +247,15 @@ impl Session {
     }
 
     /// Answers from memory, or sends the read to the disk.
-    fn serve(&mut self, mark: RequestMark, read: Read, view: StateView) {
+    fn serve(&mut self, mark: RequestMark, mut read: Read, view: StateView) {
+        if self.has_user_changed
+            && let Err(refusal) = self.gate.check_again(|rights| read.check(rights))
+        {
+            return self.deny(mark, &refusal);
+        }
+        if let (Read::Redis { rights, .. }, Some(user)) = (&mut read, self.gate.user()) {
+            *rights = Arc::clone(&user.rights);
+        }
         match view.applied() {
             Ok(applied) if applied >= mark.token => {}
             Ok(_) => {
@@ -264,6 +299,7 @@ impl Session {
     fn reply_write(&mut self, mark: RequestMark, outcome: &WriteOutcome) {
         if let WriteOutcome::Done { reply, index } = outcome
             && mark.is_redis
+            && reply.status != ReplyStatus::Forbidden
             && !reply.value.is_empty()
         {
             return self.reply_redis(mark, reply.clone(), *index);
@@ -282,6 +318,11 @@ impl Session {
         let out = &mut self.memory_use.output.bytes;
         answer::refusal(out, mark, status, text, &self.port);
         self.finished(mark, status);
+    }
+
+    fn deny(&mut self, mark: RequestMark, refusal: &Refusal) {
+        let text = refusal.text(self.gate.user_name());
+        self.refuse(mark, status_of(refusal), &text);
     }
 
     fn finished(&mut self, mark: RequestMark, status: Status) {

@@ -13,12 +13,17 @@ use kelp_wire::{
     CollectionType, Response, ResponseFields, ScanEntry, Status, Watch, WatchChange,
     encode_response,
 };
+use tokio::sync::watch::Receiver;
 
 use super::answer;
+use super::needs::check_watch;
 use super::read::FRAME_BYTES_TARGET;
 use super::session::RequestMark;
+use crate::access::{Actor, Refusal};
+use crate::ports::administration::answer_of;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::members::Answer;
 use crate::replica::Replica;
 
 /// How long a request without a deadline waits for a change.
@@ -41,6 +46,7 @@ pub(super) struct WatchJob {
 enum Fault {
     Trimmed(Trimmed),
     NoMajority(ReadError),
+    Refused(Refusal),
 }
 
 impl From<Trimmed> for Fault {
@@ -76,10 +82,27 @@ impl WatchJob {
         }
     }
 
-    /// The reply, once there is one.
-    pub(super) async fn serve(self) -> ServedRead {
+    /// The reply, once there is one or `actor` has lost the right to it.
+    pub(super) async fn serve(self, actor: Actor, mut user_changes: Receiver<()>) -> ServedRead {
+        let denied = async {
+            while user_changes.changed().await.is_ok() {
+                self.check(actor)?;
+            }
+            std::future::pending().await
+        };
+        let changed = tokio::select! {
+            biased;
+            changed = self.changed() => changed,
+            denied = denied => denied,
+        };
         let mut reply = BytesMut::new();
-        let status = match self.changed().await {
+        // The table is published before the changes of its entry, so this sees every earlier one.
+        let status = match self.check(actor).and(changed) {
+            Err(Fault::Refused(refusal)) => {
+                let Answer { status, text } = answer_of(&self.port.access, actor, refusal.into());
+                answer::refusal(&mut reply, self.mark, status, &text, &self.port);
+                status
+            }
             Ok((changed, through)) => {
                 put_changed(&mut reply, self.mark, &changed, through);
                 Status::Ok
@@ -111,6 +134,17 @@ impl WatchJob {
             }
         };
         ServedRead { status, reply }
+    }
+
+    fn check(&self, actor: Actor) -> Result<(), Fault> {
+        let watch = Watch {
+            key: &self.watched.key,
+            is_prefix: self.watched.is_prefix,
+            ..Watch::default()
+        };
+        let access = &self.port.access;
+        let checked = access.check(&access.table(), actor, |rights| check_watch(rights, &watch));
+        checked.map_err(Fault::Refused)
     }
 
     fn replica(&self) -> &Replica {

@@ -20,6 +20,7 @@ use super::connection_slots::UnauthenticatedSlot;
 use super::mailbox::Mailbox;
 use super::output::BYTES_KEPT;
 use super::output::Output;
+use crate::access::Gate;
 use crate::observe::ReadAhead;
 pub(crate) use task::{serve, start_round};
 
@@ -45,6 +46,8 @@ pub(crate) enum Frame {
     Taken { bytes: usize, flow: Flow },
     /// The frame is incomplete until the input has `needed` bytes, which is more than it has now.
     Incomplete { needed: usize },
+    /// Nothing was consumed: the frame is parsed again when the gate has its verdict.
+    Later,
     /// The input is malformed, and the closing message is in the output.
     Broken,
 }
@@ -54,6 +57,11 @@ pub(crate) enum Frame {
 pub(crate) trait ProtocolSession {
     /// Receives the results of pending requests.
     fn mailbox(&self) -> &Mailbox;
+    /// The connection's user.
+    fn gate(&self) -> &Gate;
+    fn gate_mut(&mut self) -> &mut Gate;
+    /// Called when the rights of that user have changed, or the connection has lost its user.
+    fn user_changed(&mut self) {}
     /// The bytes to send.
     fn output(&self) -> &Output;
     fn output_mut(&mut self) -> &mut Output;
@@ -113,6 +121,7 @@ pub(crate) enum End {
     TooFarAhead,
     Drained,
     Killed,
+    UserGone,
 }
 
 /// Where the next bytes of the client go.
@@ -136,6 +145,8 @@ enum Event {
     RoundEnded(Result<StateView, ReadError>),
     Tick,
     StopAsked,
+    /// The access table has changed, or the gate has a verdict.
+    Access,
 }
 
 struct Connection<D> {
@@ -182,14 +193,20 @@ impl<D: ProtocolSession> Connection<D> {
     }
 
     fn handle(&mut self, event: Event) {
+        if self.session.gate_mut().refresh() {
+            self.session.user_changed();
+        }
         match event {
             Event::Completions => self.session.take_completions(),
-            Event::Sent => {}
+            Event::Sent | Event::Access => {}
             Event::Received { bytes: 0 } => {
                 self.input_ended = true;
                 self.session.input_ends(false);
             }
-            Event::Received { .. } => self.input_came(),
+            Event::Received { .. } => {
+                self.session.gate_mut().input_came();
+                self.input_came();
+            }
             Event::ReadAhead { bytes } => {
                 self.backlog.grew(bytes);
                 self.input_came();
@@ -202,6 +219,9 @@ impl<D: ProtocolSession> Connection<D> {
             }
         }
         self.parse();
+        if self.session.gate().is_ended() && self.ending.is_none() {
+            self.ending = Some(End::UserGone);
+        }
         if let Some(bytes) = self.backlog.excess(self.input.len()) {
             self.session.ran_ahead(bytes);
             self.break_off(End::TooFarAhead);
@@ -240,12 +260,10 @@ impl<D: ProtocolSession> Connection<D> {
         loop {
             self.parse_input();
             let continues = self.ending.is_none() && !self.draining && self.lacks_input();
-            if !continues
-                || !self.session.accepts_input()
-                || !self.backlog.move_into(&mut self.input)
-            {
+            if !continues || !self.accepts_input() || !self.backlog.move_into(&mut self.input) {
                 break;
             }
+            self.session.gate_mut().input_came();
         }
         let has_ended = self.input_ended && self.backlog.is_empty();
         if has_ended && self.ending.is_none() && self.lacks_input() {
@@ -262,7 +280,7 @@ impl<D: ProtocolSession> Connection<D> {
     fn parse_input(&mut self) {
         let mut consumed = 0;
         while self.ending.is_none()
-            && self.session.accepts_input()
+            && self.accepts_input()
             && self.input.len() - consumed >= self.needed
         {
             match self.session.frame(&self.input[consumed..]) {
@@ -277,13 +295,18 @@ impl<D: ProtocolSession> Connection<D> {
                     self.needed = needed;
                     break;
                 }
+                Frame::Later => break,
                 Frame::Broken => self.ending = Some(End::Refused),
             }
         }
-        if consumed > 0 {
+        if consumed > 0 && self.session.is_greeted() {
             self.timeouts.frame_came();
         }
         self.input.advance(consumed);
+    }
+
+    fn accepts_input(&self) -> bool {
+        !self.session.gate().is_waiting() && self.session.accepts_input()
     }
 
     /// True if parsing needs more input.
@@ -295,7 +318,11 @@ impl<D: ProtocolSession> Connection<D> {
     fn watch(&mut self) {
         let frame_begun = !self.input.is_empty() && self.input.len() < self.needed;
         // Also runs when the budget is exhausted, or partial frames could hold it forever.
-        let frame = (frame_begun || !self.session.is_greeted()) && self.awaits_input();
+        let frame = if self.session.is_greeted() {
+            frame_begun && self.awaits_input()
+        } else {
+            self.ending.is_none()
+        };
         let output = self.wants_output();
         let clock = self.port.clock.as_ref();
         self.timeouts.watch(frame, output, || clock.monotonic());
@@ -340,7 +367,7 @@ impl<D: ProtocolSession> Connection<D> {
 
     /// True if the connection is ready for more requests.
     fn awaits_input(&self) -> bool {
-        self.ending.is_none() && !self.input_ended && !self.draining && self.session.accepts_input()
+        self.ending.is_none() && !self.input_ended && !self.draining && self.accepts_input()
     }
 
     fn has_input_budget(&self) -> bool {
@@ -365,7 +392,8 @@ impl<D: ProtocolSession> Connection<D> {
             return None;
         }
         // Requests in flight still get their replies; deadlines bound the wait.
-        let over = self.session.is_idle() || self.ending == Some(End::TooSlow);
+        let is_idle = self.session.is_idle() && !self.session.gate().is_waiting();
+        let over = is_idle || self.ending == Some(End::TooSlow);
         self.ending
             .or(self.draining.then_some(End::Drained))
             .filter(|_| over)

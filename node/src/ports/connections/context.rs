@@ -6,6 +6,7 @@ use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock, Executor};
 
 use super::{Budget, ConnectionSlots, SlowLog};
+use crate::access::Access;
 use crate::observe::reports::{ReportKind, Reports};
 use crate::observe::{Observer, RequestMetrics};
 use crate::ports::backup::BackupService;
@@ -52,6 +53,7 @@ pub(crate) struct PortContext {
     pub(crate) node: NodeId,
     pub(crate) cluster: ClusterId,
     pub(crate) ranges: Ranges,
+    pub(crate) access: Arc<Access>,
     pub(crate) view: Arc<dyn ClusterView>,
     pub(crate) members: MemberService,
     pub(crate) disk_space: Arc<DiskSpace>,

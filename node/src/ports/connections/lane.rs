@@ -24,6 +24,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::access::Credential;
 use kelp_raft::{StateError, StateView};
 use kelp_seams::{Executor, Monotonic, mutant};
 use kelp_wire::Status;
@@ -175,14 +176,20 @@ impl<M: Copy, R> Lane<M, R> {
             && self.ready.is_empty())
     }
 
-    /// Queues a write. `encode` appends its command to the given buffer.
+    /// Queues a write. `encode` appends its commands to the given buffer.
     pub(crate) fn write(
         &mut self,
         mark: M,
         footprint: Footprint,
         deadline: Monotonic,
+        credential: Credential,
         encode: impl FnOnce(&mut BytesMut),
     ) {
+        let encode = |buffer: &mut BytesMut| {
+            let start = buffer.len();
+            encode(buffer);
+            credential.attach(buffer, start);
+        };
         let encode = if self.held.is_empty() && !self.is_in_round(footprint) {
             match self.submit(mark, footprint, deadline, encode) {
                 Ok(()) => return,

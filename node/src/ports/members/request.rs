@@ -126,7 +126,7 @@ impl ChangeRequest {
     }
 
     /// Reads the JSON text; the error says what is wrong with it.
-    pub(super) fn decode(json: &[u8]) -> Result<Self, String> {
+    pub(crate) fn decode(json: &[u8]) -> Result<Self, String> {
         if json.len() > REQUEST_BYTES_MAX {
             return Err(format!("a change of over {REQUEST_BYTES_MAX} bytes"));
         }

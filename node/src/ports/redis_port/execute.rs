@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
 use kelp_raft::{
     COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, CommandReply, LogIndex, Operation, REDIS_FEATURES,
     ReplyStatus, Revision, StateError, StateView,
@@ -24,10 +25,10 @@ use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
-use crate::replica::proposer::own_write;
 
 /// The largest encoded request.
-pub(super) const REQUEST_BYTES_MAX: usize = COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES_MAX;
+pub(super) const REQUEST_BYTES_MAX: usize =
+    COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES_MAX - CREDENTIAL_BYTES;
 
 /// The pause before a write that was not executed is sent again: about one commit.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
@@ -183,7 +184,10 @@ impl RedisContext {
     pub(super) async fn propose(&self, call: &Call) -> Result<Executed> {
         let replica = self.replica();
         if replica.raft.redis_settings().is_none()
-            && !replica.raft.wait_for_redis(REPLY_TIME_MAX).await
+            && !replica
+                .raft
+                .wait_for_features(REDIS_FEATURES, REPLY_TIME_MAX)
+                .await
         {
             return Err(Error::new(format!(
                 "TRYAGAIN this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
@@ -196,7 +200,10 @@ impl RedisContext {
         );
         loop {
             let left = end.saturating_duration_since(replica.clock.monotonic());
-            match own_write::execute(&replica.proposer, &*replica.clock, &command, left).await {
+            match replica
+                .execute_as(Credential::Anonymous, &command, left)
+                .await
+            {
                 WriteOutcome::NotExecuted(Refusal::Overloaded)
                 | WriteOutcome::Done {
                     reply:

@@ -49,6 +49,7 @@ use super::execute::Call;
 use super::listener::PortMode;
 use super::read::Read;
 use super::slots::Slots;
+use crate::access::{Gate, Peer};
 use crate::observe::ReadAhead;
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::caller::Caller;
@@ -112,6 +113,7 @@ pub(super) struct Session {
     context: Arc<RedisContext>,
     client: Arc<Client>,
     caller: Caller,
+    gate: Gate,
     /// Whether it came through the cluster-mode port.
     is_cluster: bool,
     parser: RespParser,
@@ -145,6 +147,14 @@ pub(super) struct Session {
 impl ProtocolSession for Session {
     fn mailbox(&self) -> &Mailbox {
         self.lane.mailbox()
+    }
+
+    fn gate(&self) -> &Gate {
+        &self.gate
+    }
+
+    fn gate_mut(&mut self) -> &mut Gate {
+        &mut self.gate
     }
 
     fn output(&self) -> &Output {
@@ -310,7 +320,7 @@ impl ProtocolSession for Session {
 impl Session {
     pub(super) fn new(
         context: Arc<RedisContext>,
-        caller: Caller,
+        (caller, peer): (Caller, Peer),
         slot: ClientSlot,
         mode: PortMode,
     ) -> Self {
@@ -325,6 +335,7 @@ impl Session {
                 mailbox,
             ),
             caller,
+            gate: Gate::new(&port.access, peer),
             is_cluster: mode.is_cluster,
             parser: RespParser::new(RespLimits::NODE),
             version: RespVersion::default(),

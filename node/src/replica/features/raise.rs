@@ -69,7 +69,7 @@ pub(crate) async fn raise(parts: RaiseParts) {
 async fn common(parts: &RaiseParts, own: KnownFeatures) -> Option<u32> {
     let status = parts.replica.raft.status();
     let others = status.members.keys().filter(|node| **node != status.node);
-    let answers = join_all(others.map(|node| ask(parts, *node))).await;
+    let answers = join_all(others.map(|node| ask(&parts.replica, &*parts.bus, *node))).await;
     let mut newest = own.newest;
     for answer in answers {
         match answer {
@@ -81,11 +81,31 @@ async fn common(parts: &RaiseParts, own: KnownFeatures) -> Option<u32> {
     Some(newest)
 }
 
-async fn ask(parts: &RaiseParts, node: NodeId) -> Option<KnownFeatures> {
-    let request = message::encode_request(parts.replica.group);
-    let answer = parts
-        .bus
-        .call(node, PeerClass::Control, request, ANSWER_TIME_MAX);
+/// Describes each other member that keeps the cluster below `version`.
+pub(crate) async fn members_below(
+    replica: &Replica,
+    bus: &dyn PeerBus,
+    version: u32,
+) -> Vec<String> {
+    let status = replica.raft.status();
+    let others = status
+        .members
+        .iter()
+        .filter(|(node, _)| **node != status.node);
+    let reasons = others.map(|(node, member)| async move {
+        let name = &member.name;
+        match ask(replica, bus, *node).await {
+            Some(known) if known.newest >= version => None,
+            Some(_) => Some(format!("node {node} ({name}) runs an older program")),
+            None => Some(format!("node {node} ({name}) does not answer")),
+        }
+    });
+    join_all(reasons).await.into_iter().flatten().collect()
+}
+
+async fn ask(replica: &Replica, bus: &dyn PeerBus, node: NodeId) -> Option<KnownFeatures> {
+    let request = message::encode_request(replica.group);
+    let answer = bus.call(node, PeerClass::Control, request, ANSWER_TIME_MAX);
     match message::decode_reply(answer.await.ok()?) {
         Ok(known) => Some(known),
         Err(error) => {

@@ -3,8 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_raft::access::Credential;
 use kelp_raft::{Command, StateView};
-use kelp_seams::Clock;
+use kelp_seams::{Clock, Monotonic};
 use tokio::sync::oneshot;
 
 use super::outbox::{ConnectionOrder, Refusal, WriteOutcome};
@@ -14,9 +15,22 @@ use super::{Proposer, Ticket, Waiter};
 pub(crate) async fn execute(
     proposer: &Proposer,
     clock: &dyn Clock,
-    command: &Command,
+    (credential, command): (Credential, &Command),
     deadline: Duration,
 ) -> WriteOutcome {
+    match queue(proposer, credential, command, clock.monotonic() + deadline) {
+        Some(completion) => completion.await.unwrap_or(WriteOutcome::Unknown),
+        None => WriteOutcome::NotExecuted(Refusal::Overloaded),
+    }
+}
+
+/// Queues `command`, and returns the receiver of its outcome; `None` if the proposer is full.
+pub(crate) fn queue(
+    proposer: &Proposer,
+    credential: Credential,
+    command: &Command,
+    deadline: Monotonic,
+) -> Option<oneshot::Receiver<WriteOutcome>> {
     let (sender, completion) = oneshot::channel();
     let waiter = OwnWrite {
         completion: Mutex::new(Some(sender)),
@@ -26,13 +40,12 @@ pub(crate) async fn execute(
         token: 0,
     };
     let mut order = ConnectionOrder::default();
-    let deadline = clock.monotonic() + deadline;
-    match proposer.write(&mut order, false, deadline, ticket, |out| {
+    let queued = proposer.write(&mut order, false, deadline, ticket, |out| {
+        let start = out.len();
         command.encode_into(out);
-    }) {
-        Ok(()) => completion.await.unwrap_or(WriteOutcome::Unknown),
-        Err(_) => WriteOutcome::NotExecuted(Refusal::Overloaded),
-    }
+        credential.attach(out, start);
+    });
+    queued.is_ok().then_some(completion)
 }
 
 struct OwnWrite {
@@ -47,7 +60,7 @@ impl Waiter for OwnWrite {
             .ok()
             .and_then(|mut completion| completion.take());
         if let Some(sender) = sender {
-            // The task ends only with the node.
+            // Not every writer waits for the outcome.
             let _ = sender.send(outcome);
         }
     }

@@ -19,7 +19,7 @@ use crate::base::descriptors;
 use crate::cli::base::failure::{Exit, Failure};
 use crate::config::{MemberSettings, NodeSettings, StartSettings};
 use crate::node::{
-    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
+    EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
     database_options, resident_memory,
 };
 use crate::observe::logs;
@@ -27,7 +27,7 @@ use crate::ports::http::HealthPort;
 use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::quarantine::replacement_text;
 use crate::security::certs::Identity;
-use crate::security::tls::{ClientAuth, PortTls, TlsMaterial};
+use crate::security::tls::{PortTls, TlsMaterial};
 
 use crate::cli::base::files;
 use crate::cli::host::background::PriorityExecutor;
@@ -128,7 +128,7 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
     let resp_cluster = open_cluster_port(process, &options.material).await?;
     let network = NodeNetwork::new(Arc::new(TokioTransport));
     let running = tokio::select! {
-        started = Node::start_with_cluster_port(options, seams, network, resp_cluster) => {
+        started = Node::start_with(options, seams, network, NodeExtras { resp_cluster, ..NodeExtras::default() }) => {
             started.map_err(|error| start_failure(&error))?
         }
         end = shutdown.next() => return Ok(end.exit()),
@@ -266,12 +266,7 @@ fn port_tls(
     alpn: &[&[u8]],
 ) -> Result<PortTls, Failure> {
     let plaintext = settings.allows_plaintext(listener);
-    let auth = if plaintext {
-        ClientAuth::Optional
-    } else {
-        ClientAuth::Required
-    };
-    PortTls::new(material, auth, alpn, plaintext)
+    PortTls::with_logins(material, alpn, plaintext)
         .map_err(|error| Failure::caused(Exit::Usage, &error))
 }
 

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use kelp_raft::NodeId;
+use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
 use kelp_wire::{Scan, ScanBound, key_after_prefix};
 
 use super::cursor::Cursor;
@@ -65,4 +66,32 @@ impl Bounds {
         }
         Ok(())
     }
+}
+
+/// Checks the range that the page covers, which a forged cursor cannot widen unnoticed. An invalid
+/// scan passes, and is refused later.
+pub(crate) fn check_scan(rights: &Rights, scan: &Scan<'_>) -> Result<(), Denial> {
+    if rights.allow_all_keys(KeyAccess::Read) {
+        return rights.check(Action::Scan);
+    }
+    Bounds::of(scan).map_or(Ok(()), |own| check_range(rights, &own.start, &own.end))
+}
+
+pub(super) fn check_range(
+    rights: &Rights,
+    start: &Bound<Bytes>,
+    end: &Bound<Bytes>,
+) -> Result<(), Denial> {
+    let after = |key: &Bytes| [&key[..], &[0]].concat();
+    let start = match start {
+        Bound::Included(key) => key.to_vec(),
+        Bound::Excluded(key) => after(key),
+        Bound::Unbounded => Vec::new(),
+    };
+    let end = match end {
+        Bound::Included(key) => Some(after(key)),
+        Bound::Excluded(key) => Some(key.to_vec()),
+        Bound::Unbounded => None,
+    };
+    rights.check_range(Action::Scan, (&start, end.as_deref()), KeyAccess::Read)
 }

@@ -1,5 +1,6 @@
 //! Audit logging of bulk deletes.
 
+use kelp_redis::arguments::shown;
 use kelp_wire::{Operation, Operations};
 
 use super::{RequestMark, Session};
@@ -22,15 +23,26 @@ impl Session {
     pub(super) fn note_deletions(
         &self,
         mark: RequestMark,
+        database: u8,
         operations: &[Operations<'_>],
     ) -> RequestMark {
         if !operations.iter().copied().any(delete_much) {
             return mark;
         }
-        self.note_bulk_delete(mark)
+        let mut steps = operations.iter().flat_map(Operations::iter);
+        let range = steps.find_map(|step| match step {
+            Operation::DeleteRange { start, end } => Some((shown(start), shown(end))),
+            _ => None,
+        });
+        let what = range.map_or_else(
+            || format!("delete {KEYS_MANY} or more keys"),
+            |(start, end)| format!("delete the range from '{start}' to '{end}'"),
+        );
+        self.note_bulk_delete(mark, &format!("{what} in database {database}"))
     }
 
-    pub(super) fn note_bulk_delete(&self, mark: RequestMark) -> RequestMark {
+    pub(super) fn note_bulk_delete(&self, mark: RequestMark, what: &str) -> RequestMark {
+        self.port.access.note(self.gate.actor(), what);
         tracing::info!(target: AUDIT_TARGET, by = %self.caller, "a client deletes many keys");
         RequestMark {
             is_major: true,

@@ -9,6 +9,7 @@ use kelp_redis::{DATABASE_COUNT, Error, Request};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
 use super::{KEYS_MANY, RequestMark, Session};
+use crate::access::Refusal;
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
 use crate::ports::connections::mailbox::ServedRead;
@@ -43,7 +44,18 @@ impl Session {
                 deadline: options.deadline,
                 ..ReadOptions::default()
             };
-            return self.read(mark, Read::Redis { database, request }, options);
+            let Some(rights) = self.gate.user().map(|user| Arc::clone(&user.rights)) else {
+                return self.deny(mark, &Refusal::NoLogin);
+            };
+            return self.read(
+                mark,
+                Read::Redis {
+                    database,
+                    request,
+                    rights,
+                },
+                options,
+            );
         }
         if self.lane.replica().raft.redis_settings().is_none() {
             let text = format!(
@@ -58,8 +70,8 @@ impl Session {
             return self.refuse(mark, Status::Unavailable, &reason);
         }
         let mut calls = specs.iter().zip(&request.commands);
-        if calls.any(|(spec, command)| deletes_much(spec, command)) {
-            mark = self.note_bulk_delete(mark);
+        if let Some((spec, _)) = calls.find(|(spec, command)| deletes_much(spec, command)) {
+            mark = self.note_bulk_delete(mark, &format!("{} in database {database}", spec.name));
         }
         let request = &request.encode();
         self.write(mark, database, OperationRef::Redis { request }, options);
@@ -103,7 +115,7 @@ fn resolve(database: u8, commands: &[Vec<Bytes>]) -> Result<Vec<&'static Spec>, 
 
 fn deletes_much(spec: &Spec, command: &[Bytes]) -> bool {
     match spec.name {
-        "flushall" | "flushdb" => true,
+        "flushall" | "flushdb" | "swapdb" => true,
         "del" | "unlink" => command.len() > KEYS_MANY,
         _ => false,
     }

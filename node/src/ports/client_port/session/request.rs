@@ -1,27 +1,24 @@
-//! Handles a decoded request: hello, admission checks and dispatch.
+//! Handles a decoded request: rights, admission checks and dispatch.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use kelp_raft::access::CREDENTIAL_BYTES;
 use kelp_raft::{COMMAND_BYTES_MAX, CommandHead, LogIndex, OperationRef};
 use kelp_wire::{
-    Consistency, ExtendedRequest, Hello, Opcode, ReadOptions, Request, RequestError, RequestId,
+    Consistency, ExtendedRequest, Opcode, ReadOptions, Request, RequestError, RequestId,
     ResponseFields, Scan, SessionAction, Status, Watch, WriteOptions, encode_error,
 };
 
 use super::{RequestMark, Session, translate};
-use crate::observe::logs::AUDIT_TARGET;
-use crate::observe::reports::{ReportKind, ReportRequest};
-use crate::ports::backup::BackupStep;
+use crate::access::Verdict;
+use crate::observe::reports::ReportKind;
+use crate::ports::client_port::needs;
 use crate::ports::client_port::read::{EPOCH, Read, ScanFault, ScanJob};
 use crate::ports::client_port::watching::WatchJob;
-use crate::ports::client_port::{PORT, answer};
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::connection::{Flow, ProtocolSession};
 use crate::ports::connections::lane::footprint::Footprint;
-use crate::ports::connections::mailbox::ServedRead;
-use crate::security::handshake_refusal::HandshakeRefusal;
 
 /// Deadline of a request that names none.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(5);
@@ -30,25 +27,25 @@ const DEADLINE_DEFAULT: Duration = Duration::from_secs(5);
 const DEADLINE_MAX: Duration = Duration::from_mins(1);
 
 impl Session {
-    /// Takes one well-framed request of `bytes` length.
+    /// Takes one well-framed request of `bytes` length. `None`: it must be presented again.
     pub(super) fn request(
         &mut self,
         id: RequestId,
         opcode: u8,
         bytes: usize,
         request: Result<ExtendedRequest<'_>, RequestError>,
-    ) -> Flow {
+    ) -> Option<Flow> {
         let is_early = !self.is_greeted() && opcode != Opcode::Hello.to_byte();
         let request = match request {
             Ok(request) if !is_early => request,
             Err(error) if !is_early => {
                 self.fault(id, opcode, error.status(), &error.to_string());
-                return self.flow_after_fault();
+                return Some(self.flow_after_fault());
             }
             _ => {
                 let text = "the first frame must be hello (opcode 0x08)";
                 self.fault(id, opcode, Status::Refused, text);
-                return Flow::Close;
+                return Some(Flow::Close);
             }
         };
         let started = self.port.clock.monotonic();
@@ -64,9 +61,19 @@ impl Session {
             waits: opcode == Opcode::Watch.to_byte(),
             is_redis: !matches!(request, ExtendedRequest::Plain(_)),
         };
+        if let Some(Request::Hello(hello)) = plain {
+            return self.hello(mark, &hello);
+        }
+        let verdict = self.gate.decide(|rights| needs::check(rights, &request));
+        if verdict == Verdict::Later {
+            return None;
+        }
         self.memory_use.in_flight_bytes += bytes;
+        if let Verdict::Refused(refusal) = verdict {
+            self.deny(mark, &refusal);
+            return Some(Flow::Continue);
+        }
         match (plain, request) {
-            (Some(Request::Hello(hello)), _) => return self.hello(mark, &hello),
             (Some(plain), _) => self.dispatch(mark, plain),
             (
                 None,
@@ -78,7 +85,7 @@ impl Session {
             ) => self.redis(mark, database, commands, &options),
             (None, _) => self.refuse(mark, Status::Unsupported, "the request is not supported"),
         }
-        Flow::Continue
+        Some(Flow::Continue)
     }
 
     /// Replies to an invalid request.
@@ -180,7 +187,7 @@ impl Session {
                 operations,
                 options,
             } => {
-                let mark = self.note_deletions(mark, &[operations]);
+                let mark = self.note_deletions(mark, database, &[operations]);
                 let batch = translate::batch(operations);
                 let operation = OperationRef::Batch(batch.borrow());
                 self.write(mark, database, operation, &options);
@@ -211,68 +218,8 @@ impl Session {
         if self.admits(mark) {
             let pending_request = self.lane.pending_request(mark);
             let job = WatchJob::new(&self.port, mark, watch, DEADLINE_MAX);
-            tokio::spawn(async move { pending_request.finish(Ok(job.serve().await)) });
-        }
-    }
-
-    fn change_members(&mut self, mark: RequestMark, change: &[u8], deadline: Option<Duration>) {
-        let is_question = ReportRequest::decode(change).is_some();
-        let mark = RequestMark {
-            is_major: !is_question,
-            waits: is_question,
-            ..mark
-        };
-        if self.admits(mark) {
-            let pending_request = self.lane.pending_request(mark);
-            let port = Arc::clone(&self.port);
-            let caller = self.caller.clone();
-            let (change, deadline) = (Bytes::copy_from_slice(change), deadline_of(deadline));
-            tokio::spawn(async move {
-                let answer = port.members.serve(change.clone(), deadline).await;
-                if mark.is_major {
-                    tracing::info!(
-                        target: AUDIT_TARGET,
-                        by = %caller,
-                        change = %change.escape_ascii(),
-                        outcome = answer.status.name(),
-                        answer = answer.text,
-                        "a client changes the cluster"
-                    );
-                }
-                let mut reply = BytesMut::new();
-                if answer.status == Status::Ok {
-                    answer::value(&mut reply, mark, answer.text.as_bytes());
-                } else {
-                    answer::refusal(&mut reply, mark, answer.status, &answer.text, &port);
-                }
-                let status = answer.status;
-                pending_request.finish(Ok(ServedRead { status, reply }));
-            });
-        }
-    }
-
-    fn backup(&mut self, mark: RequestMark, step: &[u8], deadline: Option<Duration>) {
-        if BackupStep::is_begin(step) {
-            tracing::info!(target: AUDIT_TARGET, by = %self.caller, "a client takes a backup");
-        }
-        if self.admits(mark) {
-            let pending_request = self.lane.pending_request(mark);
-            let port = Arc::clone(&self.port);
-            let (step, deadline) = (Bytes::copy_from_slice(step), deadline_of(deadline));
-            tokio::spawn(async move {
-                let mut reply = BytesMut::new();
-                let status = match port.backups.serve(step, deadline).await {
-                    Ok(bytes) => {
-                        answer::value(&mut reply, mark, &bytes);
-                        Status::Ok
-                    }
-                    Err((status, text)) => {
-                        answer::refusal(&mut reply, mark, status, &text, &port);
-                        status
-                    }
-                };
-                pending_request.finish(Ok(ServedRead { status, reply }));
-            });
+            let served = job.serve(self.gate.actor(), self.user_changes.subscribe());
+            tokio::spawn(async move { pending_request.finish(Ok(served.await)) });
         }
     }
 
@@ -315,7 +262,7 @@ impl Session {
         options: &WriteOptions,
     ) {
         let is_read = transaction.is_read_only();
-        let mark = self.note_deletions(mark, &[transaction.then, transaction.otherwise]);
+        let mark = self.note_deletions(mark, database, &[transaction.then, transaction.otherwise]);
         let transaction = translate::transaction(transaction);
         if is_read {
             let options = ReadOptions {
@@ -330,48 +277,6 @@ impl Session {
         }
         let operation = OperationRef::Transaction(transaction.borrow());
         self.write(mark, database, operation, options);
-    }
-
-    fn hello(&mut self, mark: RequestMark, hello: &Hello<'_>) -> Flow {
-        let reply = answer::hello_reply(&self.port, hello.features);
-        if !hello.version_matches() {
-            let (metrics, reason) = (self.port.slots.metrics(), HandshakeRefusal::Protocol);
-            let detail = "it speaks another version of the protocol";
-            metrics.rejected(PORT, reason, self.caller.address(), None, &detail);
-            self.refuse(
-                mark,
-                Status::Unsupported,
-                "no common protocol version; this node speaks 1",
-            );
-            return Flow::Close;
-        }
-        if hello
-            .cluster
-            .is_some_and(|cluster| cluster != reply.cluster)
-        {
-            let text = format!("this node belongs to cluster {}", reply.cluster);
-            self.refuse(mark, Status::WrongCluster, &text);
-            return Flow::Close;
-        }
-        if !hello.user.is_empty() {
-            self.refuse(
-                mark,
-                Status::Refused,
-                "this cluster has no users; connect without a login",
-            );
-            return Flow::Close;
-        }
-        if self.slot.is_none() {
-            self.slot = self.port.slots.slot();
-        }
-        if self.slot.is_none() {
-            let count_max = self.port.slots.client_count_max();
-            let text = format!("this node has {count_max} clients, its most; try another node");
-            self.refuse(mark, Status::Overloaded, &text);
-            return Flow::Close;
-        }
-        self.answer(mark, &reply.encode());
-        Flow::Continue
     }
 
     /// Refuses the request and returns false if the memory budget is exhausted.
@@ -404,16 +309,18 @@ impl Session {
             identity: options.session.map(translate::identity),
             ..operation.head(database)
         };
-        if head.encoded_bytes(operation.body_bytes()) > COMMAND_BYTES_MAX {
+        if head.encoded_bytes(operation.body_bytes() + CREDENTIAL_BYTES) > COMMAND_BYTES_MAX {
             let text =
                 format!("the request is over {COMMAND_BYTES_MAX} bytes as an entry of the log");
             return self.refuse(mark, Status::TooLarge, &text);
         }
         let footprint = Footprint::of_operation(database, &operation);
-        self.lane.write(mark, footprint, deadline, |buffer| {
-            head.encode_into(operation.body_bytes(), buffer);
-            operation.encode_body_into(buffer);
-        });
+        let credential = self.gate.log_credential();
+        self.lane
+            .write(mark, footprint, deadline, credential, |buffer| {
+                head.encode_into(operation.body_bytes(), buffer);
+                operation.encode_body_into(buffer);
+            });
     }
 
     pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, options: ReadOptions) {
@@ -439,6 +346,6 @@ impl Session {
     }
 }
 
-fn deadline_of(asked: Option<Duration>) -> Duration {
+pub(super) fn deadline_of(asked: Option<Duration>) -> Duration {
     asked.unwrap_or(DEADLINE_DEFAULT).min(DEADLINE_MAX)
 }

@@ -10,7 +10,7 @@ use kelp_wire::{Operation, Operations};
 
 const FITS: &str = "a request has fewer items than the log can count";
 
-pub(super) fn expiry(expiry: kelp_wire::Expiry) -> Expiry {
+pub(crate) fn expiry(expiry: kelp_wire::Expiry) -> Expiry {
     match expiry {
         kelp_wire::Expiry::Never => Expiry::Never,
         kelp_wire::Expiry::After(duration) => {
@@ -60,7 +60,7 @@ pub(super) fn transaction(transaction: kelp_wire::Transaction<'_>) -> Transactio
     builder.finish()
 }
 
-fn operation(operation: Operation<'_>) -> OperationRef<'_> {
+pub(crate) fn operation(operation: Operation<'_>) -> OperationRef<'_> {
     match operation {
         Operation::Put { key, value } => OperationRef::put(key, value),
         Operation::Get { key } => OperationRef::Get { key },

@@ -126,6 +126,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
             self.round = None;
             return Poll::Ready(Ok(Event::RoundEnded(result)));
         }
+        if self.connection.session.gate_mut().poll(context).is_ready() {
+            return Poll::Ready(Ok(Event::Access));
+        }
         if self.connection.is_timed() && self.tick.poll_tick(context).is_ready() {
             return Poll::Ready(Ok(Event::Tick));
         }

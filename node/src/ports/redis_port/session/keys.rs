@@ -119,14 +119,19 @@ impl Session {
             self.reply_clock.allow(time_for(operations));
         }
         let deadline = now + DEADLINE;
-        self.lane
-            .write(mark, Footprint::Everything, deadline, |buffer| {
+        self.lane.write(
+            mark,
+            Footprint::Everything,
+            deadline,
+            self.gate.log_credential(),
+            |buffer| {
                 for operation in operations {
                     let head = operation.head(database);
                     head.encode_into(operation.body_bytes(), buffer);
                     operation.encode_body_into(buffer);
                 }
-            });
+            },
+        );
     }
 
     fn write_batches(&mut self, mut mark: Mark, answer: Answer, batches: &[Batch]) {

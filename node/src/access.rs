@@ -1,0 +1,213 @@
+//! Users and their rights on this node: logins, the check of requests, changes and audit records.
+//!
+//! ```text
+//! connection -> Gate -> Access -> the applied AccessTable
+//!                         |-> Logins (passwords)
+//!                         '-> proposer (changes, audit records)
+//! ```
+//!
+//! The applied table may lag. Reads and writes are therefore checked again on their view or in apply.
+//! Everything else, and each refusal, first waits for a ReadIndex round (docs/adr/0027).
+
+mod audit;
+mod changes;
+mod edit;
+mod gate;
+mod logins;
+mod passwords;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::access::{AccessTable, Credential, User, UserId};
+use kelp_raft::{ClusterId, PeerBus, ReadError};
+use kelp_redis::acl::Denial;
+use kelp_seams::{Executor, Rng};
+use tokio::sync::watch;
+
+use crate::replica::Replica;
+
+pub use audit::AuditEntry;
+pub(crate) use audit::log_records;
+pub(crate) use changes::{AccessError, Actor, enable_if_required};
+pub(crate) use edit::UserEdit;
+pub(crate) use gate::{Checked, Gate, Peer, Verdict};
+
+use logins::Logins;
+
+/// How long an allowed request waits for the newest table. Status and metrics must stay quick while
+/// the leader has just failed.
+const CONFIRM_BRIEFLY: Duration = Duration::from_millis(250);
+
+/// How long a refusal or a change waits for it: several elections.
+const CONFIRM_FULLY: Duration = Duration::from_secs(2);
+
+/// The pause after a failed round: an election takes hundreds of milliseconds.
+const ROUND_PAUSE: Duration = Duration::from_millis(20);
+
+/// The port of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PortKind {
+    Client,
+    Redis,
+    Http,
+}
+
+/// Why a login or a request is refused. It was not executed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The connection has no user.
+    NoLogin,
+    /// The user is unknown or off, or the password is wrong. Clients must not learn which.
+    WrongLogin,
+    /// The user lacks a right.
+    Denied(Denial),
+    /// This node's table refuses it, but may be outdated.
+    Unconfirmed,
+    /// Too many logins wait for their hash.
+    Busy,
+}
+
+impl Refusal {
+    /// The message for a client of `user`, without an error code.
+    pub(crate) fn text(&self, user: &str) -> String {
+        match self {
+            Self::NoLogin | Self::WrongLogin => {
+                "login refused: give a user and its password, or the certificate of a user".into()
+            }
+            Self::Denied(denial) => denial.detailed_text(user),
+            Self::Unconfirmed => {
+                "this node's copy of the users refuses that, and no leader confirms the copy; check \
+                 the credentials or try again"
+                    .into()
+            }
+            Self::Busy => "too many logins wait on this node; try again".into(),
+        }
+    }
+}
+
+pub(crate) struct AccessParts {
+    pub(crate) cluster: ClusterId,
+    pub(crate) replica: Arc<Replica>,
+    pub(crate) bus: Arc<dyn PeerBus>,
+    pub(crate) executor: Arc<dyn Executor>,
+    pub(crate) rng: Arc<dyn Rng>,
+    /// The option `auth`: the node is never open before the cluster has turned authentication on.
+    pub(crate) is_required: bool,
+}
+
+/// The access control of one node, shared by all ports.
+pub(crate) struct Access {
+    parts: AccessParts,
+    tables: watch::Receiver<Arc<AccessTable>>,
+    logins: Logins,
+    /// Lets this node's changes take turns, because all but one concurrent change must be repeated.
+    changing: tokio::sync::Mutex<()>,
+    /// Whether a round has ever succeeded. Until then an empty table may be that of a new member.
+    has_confirmed: AtomicBool,
+}
+
+impl Access {
+    pub(crate) fn new(parts: AccessParts) -> Arc<Self> {
+        Arc::new(Self {
+            tables: parts.replica.raft.access(),
+            logins: Logins::new(&parts),
+            changing: tokio::sync::Mutex::default(),
+            has_confirmed: AtomicBool::new(false),
+            parts,
+        })
+    }
+
+    /// The applied table.
+    pub(crate) fn table(&self) -> Arc<AccessTable> {
+        Arc::clone(&self.tables.borrow())
+    }
+
+    /// The table with all changes that were acknowledged before this call.
+    pub(crate) async fn confirmed_table(&self) -> Result<Arc<AccessTable>, Refusal> {
+        let is_confirmed = self.confirm(CONFIRM_FULLY).await;
+        is_confirmed
+            .then(|| self.table())
+            .ok_or(Refusal::Unconfirmed)
+    }
+
+    /// The user of a credential in `table`, if it may use this node.
+    pub(crate) fn user_of<'a>(
+        &self,
+        table: &'a AccessTable,
+        credential: &Credential,
+    ) -> Option<&'a Arc<User>> {
+        let is_closed_early = self.parts.is_required && !table.was_enabled();
+        table.user_of(credential).filter(|user| {
+            !(is_closed_early && matches!(user.id, UserId::DEFAULT | UserId::LEGACY))
+        })
+    }
+
+    /// Checks a password, against the newest table if a leader answers.
+    async fn log_in(
+        &self,
+        peer: Peer,
+        name: Bytes,
+        password: Bytes,
+    ) -> Result<Credential, Refusal> {
+        let name = std::str::from_utf8(&name).unwrap_or_default();
+        let mut is_confirmed = !self.is_unused() && self.confirm_briefly().await;
+        loop {
+            let table = self.table();
+            let user = table.user(name).filter(|user| {
+                user.id != UserId::DEFAULT || !user.needs_no_password || peer.allows_anonymous
+            });
+            let result = self.logins.verify(&peer, user, &password).await;
+            if is_confirmed || result != Err(Refusal::WrongLogin) {
+                return result;
+            }
+            if self.confirmed_table().await?.revision() == table.revision() {
+                return result;
+            }
+            is_confirmed = true;
+        }
+    }
+
+    /// Whether no user was ever changed, so that an allowed request need not wait for a round.
+    fn is_unused(&self) -> bool {
+        self.tables.borrow().revision() == 0 && self.has_confirmed.load(Ordering::Relaxed)
+    }
+
+    async fn confirm_briefly(&self) -> bool {
+        self.parts.replica.leadership.route().is_some() && self.confirm(CONFIRM_BRIEFLY).await
+    }
+
+    /// Waits until the table has all changes that were acknowledged before this call.
+    async fn confirm(&self, time_max: Duration) -> bool {
+        let Replica {
+            raft, leadership, ..
+        } = &*self.parts.replica;
+        let rounds = async {
+            while raft.view_alone().is_none() {
+                let round = async {
+                    let point = raft.read_index(time_max).await?;
+                    raft.wait_applied(point.index, time_max).await
+                };
+                match round.await {
+                    Ok(()) => break,
+                    Err(ReadError::Stopped) => return false,
+                    Err(_) if leadership.is_lost() => return false,
+                    Err(_) => tokio::time::sleep(ROUND_PAUSE).await,
+                }
+            }
+            self.has_confirmed.store(true, Ordering::Relaxed);
+            true
+        };
+        tokio::time::timeout(time_max, rounds).await == Ok(true)
+    }
+}
+
+/// The address of a client in an audit record.
+fn source_text(address: Option<SocketAddr>) -> String {
+    address
+        .map(|address| address.to_string())
+        .unwrap_or_default()
+}

@@ -1,0 +1,80 @@
+//! Reads the audit records, and copies each new one to this node's log.
+
+use std::sync::Arc;
+
+use kelp_raft::access::AuditRecord;
+use serde::{Deserialize, Serialize};
+
+use super::{Access, AccessError};
+use crate::observe::logs;
+
+/// The records that are read at a time: at most 2 MB.
+pub(crate) const PAGE_RECORDS_MAX: usize = 1_000;
+
+/// An audit record as JSON (`docs/formats/access.md`).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AuditEntry {
+    /// Its number in the cluster, from 0.
+    pub number: u64,
+    /// When it was applied, in Unix milliseconds.
+    pub time_ms: u64,
+    /// The node that received the request.
+    pub node: u16,
+    /// The user.
+    pub user: String,
+    /// The client's address; empty if it is not known.
+    pub source: String,
+    /// What was requested, without passwords and values.
+    pub command: String,
+}
+
+impl From<AuditRecord> for AuditEntry {
+    fn from(record: AuditRecord) -> Self {
+        Self {
+            number: record.number,
+            time_ms: record.time,
+            node: record.node.get(),
+            user: record.user,
+            source: record.source,
+            command: record.command,
+        }
+    }
+}
+
+impl Access {
+    /// The number of the next audit record.
+    pub(crate) fn audit_end(&self) -> u64 {
+        *self.parts.replica.raft.audit_end().borrow()
+    }
+
+    /// A page of the records from the number `first` on, oldest first.
+    pub(crate) async fn audit_page(&self, first: u64) -> Result<Vec<AuditEntry>, AccessError> {
+        let view = self.parts.replica.raft.state().view();
+        let read = move || view.audit_records(first, PAGE_RECORDS_MAX);
+        let failed = |error: &dyn std::fmt::Display| AccessError::Unavailable(error.to_string());
+        let records = kelp_seams::blocking(&*self.parts.executor, read).await;
+        let records = records.map_err(|_| failed(&"the node stops"))?;
+        let records = records.map_err(|error| failed(&error))?;
+        Ok(records.into_iter().map(AuditEntry::from).collect())
+    }
+}
+
+/// Logs the records that are applied from now on, until the node stops.
+pub(crate) fn log_records(access: Arc<Access>) -> impl Future<Output = ()> {
+    let mut end = access.parts.replica.raft.audit_end();
+    let mut next = *end.borrow();
+    async move {
+        while end.wait_for(|end| *end > next).await.is_ok() {
+            let page = match access.audit_page(next).await {
+                Ok(page) => page,
+                Err(error) => return tracing::error!(?error, "cannot read the audit records"),
+            };
+            next = page.last().map_or(*end.borrow(), |last| last.number + 1);
+            for entry in page {
+                let json = serde_json::to_string(&entry).expect("texts and numbers always encode");
+                logs::audit_record(&json);
+            }
+        }
+    }
+}

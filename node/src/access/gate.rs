@@ -1,0 +1,378 @@
+//! The user of one connection, and the decision about each of its requests.
+//!
+//! A decision that needs a ReadIndex round or a hash returns [`Verdict::Later`]. The connection then
+//! leaves the request in its input, polls the gate, and presents the same request again.
+
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kelp_raft::ACCESS_FEATURES;
+use kelp_raft::access::{AccessTable, CertificateId, Credential, SerialId, User};
+use kelp_redis::acl::{Denial, Rights};
+use tokio::sync::watch;
+
+use super::{Access, Actor, CONFIRM_FULLY, PortKind, Refusal};
+use crate::security::certs::Identity;
+use crate::security::tls::{ClientCertificate, PortStream, PortTls};
+
+/// What is known about a client before its first request.
+#[derive(Clone, Debug)]
+pub(crate) struct Peer {
+    pub(crate) port: PortKind,
+    pub(crate) address: SocketAddr,
+    pub(crate) certificate: Option<Arc<ClientCertificate>>,
+    /// Whether it may be the user `default` without a password.
+    pub(crate) allows_anonymous: bool,
+}
+
+impl Peer {
+    pub(crate) fn of(
+        port: PortKind,
+        tls: &PortTls,
+        address: SocketAddr,
+        stream: &PortStream,
+    ) -> Self {
+        Self {
+            port,
+            address,
+            certificate: stream.client_certificate().map(Arc::new),
+            allows_anonymous: tls.allows_anonymous(),
+        }
+    }
+}
+
+/// Where an allowed request is checked for the last time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Checked {
+    /// Again on its view or in apply, or it needs no right.
+    Again,
+    /// Only here, so the table must be the newest.
+    Finally,
+}
+
+/// The decision about a request or a login.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Allowed,
+    /// Present it again once [`Gate::poll`] is ready.
+    Later,
+    Refused(Refusal),
+}
+
+/// The result of the last wait. It is about the requests that had arrived when the wait began.
+enum Waited {
+    Confirmed,
+    /// No leader has answered, within the full time or the brief one.
+    Unconfirmed {
+        is_final: bool,
+    },
+    Login(Result<Credential, Refusal>),
+}
+
+/// The access state of one connection.
+///
+/// Invariant: `user` is the user of `credential` in the table that `tables` has last seen.
+pub(crate) struct Gate {
+    access: Arc<Access>,
+    peer: Peer,
+    tables: watch::Receiver<Arc<AccessTable>>,
+    /// Holds the task's waker until the table changes.
+    change: Option<BoxFuture<'static, ()>>,
+    /// The credential of a password login, which replaces the certificate.
+    login: Option<Credential>,
+    credential: Credential,
+    user: Option<Arc<User>>,
+    /// Set for good once the connection has lost its user.
+    is_ended: bool,
+    /// Whether the feature version allows credentials in commands.
+    has_features: bool,
+    waiting: Option<BoxFuture<'static, Waited>>,
+    waited: Option<Waited>,
+}
+
+impl Gate {
+    pub(crate) fn new(access: &Arc<Access>, peer: Peer) -> Self {
+        let mut gate = Self {
+            access: Arc::clone(access),
+            peer,
+            tables: access.tables.clone(),
+            change: None,
+            login: None,
+            credential: Credential::Anonymous,
+            user: None,
+            is_ended: false,
+            has_features: false,
+            waiting: None,
+            waited: None,
+        };
+        gate.resolve();
+        gate
+    }
+
+    pub(crate) fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    /// The user; `None` before a login, and once it is off or its credential is removed.
+    #[inline]
+    pub(crate) fn user(&self) -> Option<&Arc<User>> {
+        self.user.as_ref()
+    }
+
+    /// The name of the user, for messages.
+    pub(crate) fn user_name(&self) -> &str {
+        self.user().map_or("", |user| user.name())
+    }
+
+    /// Whether the connection has lost its user, and must be closed.
+    pub(crate) fn is_ended(&self) -> bool {
+        self.is_ended
+    }
+
+    /// Whether a request waits for its verdict. Later ones must not be taken meanwhile.
+    #[inline]
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.waiting.is_some()
+    }
+
+    /// The client, for checks and changes that outlast the request.
+    pub(crate) fn actor(&self) -> Actor {
+        Actor {
+            credential: self.credential,
+            address: Some(self.peer.address),
+        }
+    }
+
+    /// The credential to attach to the connection's commands.
+    #[inline]
+    pub(crate) fn log_credential(&mut self) -> Credential {
+        if !self.has_features && self.credential != Credential::Anonymous {
+            self.has_features = self.access.parts.replica.raft.features() >= ACCESS_FEATURES;
+            if !self.has_features {
+                return Credential::Anonymous;
+            }
+        }
+        self.credential
+    }
+
+    /// Takes a changed table, and returns whether the connection's user has changed with it. Call it
+    /// after input or a view has arrived, and before they are used.
+    #[inline]
+    pub(crate) fn refresh(&mut self) -> bool {
+        self.has_table_changed() && self.take_table()
+    }
+
+    /// Decides on a request. `check` is the port's one function that knows its right and keys.
+    #[inline]
+    pub(crate) fn decide(
+        &mut self,
+        check: impl FnOnce(&Rights) -> Result<Checked, Denial>,
+    ) -> Verdict {
+        match self.user.as_ref().map(|user| check(&user.rights)) {
+            Some(Ok(Checked::Again)) => Verdict::Allowed,
+            Some(Ok(Checked::Finally)) => self.allow_if_newest(),
+            Some(Err(denial)) => self.refuse_if_newest(Refusal::Denied(denial)),
+            None => self.refuse_if_newest(Refusal::NoLogin),
+        }
+    }
+
+    /// Checks a read again whose view has arrived. The table is then at least as new as the view.
+    pub(crate) fn check_again(
+        &self,
+        check: impl FnOnce(&Rights) -> Result<(), Denial>,
+    ) -> Result<(), Refusal> {
+        let user = self.user.as_ref().ok_or(Refusal::NoLogin)?;
+        check(&user.rights).map_err(Refusal::Denied)
+    }
+
+    /// Decides on a login. If it is refused, the connection keeps its user.
+    pub(crate) fn log_in(&mut self, name: &[u8], password: &[u8]) -> Verdict {
+        if self.is_ended {
+            return Verdict::Refused(Refusal::NoLogin);
+        }
+        let waited = self
+            .waited
+            .take_if(|waited| matches!(waited, Waited::Login(_)));
+        let Some(Waited::Login(result)) = waited else {
+            let (access, peer) = (Arc::clone(&self.access), self.peer.clone());
+            let [name, password] = [name, password].map(Bytes::copy_from_slice);
+            return self
+                .wait(async move { Waited::Login(access.log_in(peer, name, password).await) });
+        };
+        let table = self.access.table();
+        match result {
+            Ok(credential) if self.access.user_of(&table, &credential).is_some() => {
+                self.login = Some(credential);
+                self.resolve();
+                Verdict::Allowed
+            }
+            Ok(_) => Verdict::Refused(Refusal::WrongLogin),
+            Err(refusal) => Verdict::Refused(refusal),
+        }
+    }
+
+    /// Returns to the user of a new connection, which may be none.
+    pub(crate) fn log_out(&mut self) {
+        self.login = None;
+        self.resolve();
+    }
+
+    /// Call it when further requests have arrived: the last round is older than they are.
+    #[inline]
+    pub(crate) fn input_came(&mut self) {
+        self.waited = None;
+    }
+
+    /// Ready when a wait has ended or the table has changed.
+    #[inline]
+    pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if let Some(Poll::Ready(waited)) =
+            self.waiting.as_mut().map(|wait| wait.poll_unpin(context))
+        {
+            (self.waiting, self.waited) = (None, Some(waited));
+            return Poll::Ready(());
+        }
+        if self.has_table_changed() {
+            return Poll::Ready(());
+        }
+        // Polling takes a lock that all connections share, so it is done once for each change.
+        if self.change.is_none() {
+            let mut tables = self.tables.clone();
+            let changed = tokio::task::unconstrained(async move { drop(tables.changed().await) });
+            let change: Pin<&mut _> = self.change.insert(changed.boxed()).as_mut();
+            return change.poll(context);
+        }
+        Poll::Pending
+    }
+
+    /// Runs `decide` or `log_in` to its end, for a port that serves one request at a time.
+    pub(crate) async fn settle(
+        &mut self,
+        decide: impl Fn(&mut Self) -> Verdict,
+    ) -> Result<(), Refusal> {
+        loop {
+            self.refresh();
+            match decide(self) {
+                Verdict::Allowed => return Ok(()),
+                Verdict::Refused(refusal) => return Err(refusal),
+                Verdict::Later => {
+                    if let Some(waiting) = self.waiting.take() {
+                        self.waited = Some(waiting.await);
+                    }
+                }
+            }
+        }
+    }
+
+    #[inline]
+    fn has_table_changed(&self) -> bool {
+        self.tables.has_changed().unwrap_or(false)
+    }
+
+    fn take_table(&mut self) -> bool {
+        let before = self.user.take();
+        self.resolve();
+        self.is_ended |= before.is_some() && self.user.is_none();
+        before.as_ref().map(Arc::as_ptr) != self.user.as_ref().map(Arc::as_ptr)
+    }
+
+    /// Finds the credential and the user in the newest table.
+    fn resolve(&mut self) {
+        let table = Arc::clone(&self.tables.borrow_and_update());
+        self.change = None;
+        let certificate = self.peer.certificate.as_deref();
+        let is_revoked = certificate.is_some_and(|certificate| {
+            let revoked = &table.trust().revoked;
+            revoked.contains_key(&SerialId::of(&certificate.serial))
+        });
+        self.is_ended |= is_revoked;
+        let credential = self.login.or_else(|| match certificate {
+            Some(certificate) => self.credential_of(certificate, &table),
+            None => self.peer.allows_anonymous.then_some(Credential::Anonymous),
+        });
+        self.credential = credential.unwrap_or(self.credential);
+        let credential = credential.filter(|_| !self.is_ended);
+        let user = credential.and_then(|credential| self.access.user_of(&table, &credential));
+        self.user = user.cloned();
+    }
+
+    /// A Kelp client name decides first, then the whole names. Names of two users decide nothing.
+    fn credential_of(
+        &self,
+        certificate: &ClientCertificate,
+        table: &AccessTable,
+    ) -> Option<Credential> {
+        let cluster = self.access.parts.cluster;
+        let client = match &certificate.identity {
+            Identity::Node(of, _) if *of == cluster => Some("admin"),
+            Identity::Client(of, name) if *of == cluster => Some(name.as_str()),
+            _ => None,
+        };
+        let whole = certificate.names.iter().filter(|name| is_whole_name(name));
+        let mut named =
+            whole.filter_map(|name| Some((name, table.user_with_certificate(name)?.id)));
+        let name = match (client, named.next()) {
+            (Some(client), _) if table.user_with_certificate(client).is_some() => client,
+            (_, Some((name, user))) => named.all(|(_, other)| other == user).then_some(name)?,
+            (client, None) => client?,
+        };
+        Some(Credential::Certificate {
+            name: CertificateId::of(name),
+            serial: SerialId::of(&certificate.serial),
+            is_of_cluster: client.is_some(),
+        })
+    }
+
+    /// Without a leader the applied table decides, so that operators can still see the node.
+    fn allow_if_newest(&mut self) -> Verdict {
+        if self.waited.is_some() || self.access.is_unused() {
+            return Verdict::Allowed;
+        }
+        let access = Arc::clone(&self.access);
+        self.wait(async move { Waited::round(access.confirm_briefly().await, false) })
+    }
+
+    fn refuse_if_newest(&mut self, refusal: Refusal) -> Verdict {
+        let has_nothing = self.peer.certificate.is_none() && self.user.is_none();
+        if self.is_ended || (has_nothing && !self.peer.allows_anonymous) {
+            return Verdict::Refused(refusal);
+        }
+        match self.waited {
+            Some(Waited::Confirmed) => Verdict::Refused(refusal),
+            Some(Waited::Unconfirmed { is_final: true }) if has_nothing => {
+                Verdict::Refused(refusal)
+            }
+            Some(Waited::Unconfirmed { is_final: true }) => Verdict::Refused(Refusal::Unconfirmed),
+            _ => {
+                let access = Arc::clone(&self.access);
+                self.wait(async move { Waited::round(access.confirm(CONFIRM_FULLY).await, true) })
+            }
+        }
+    }
+
+    fn wait(&mut self, wait: impl Future<Output = Waited> + Send + 'static) -> Verdict {
+        self.waiting = Some(wait.boxed());
+        Verdict::Later
+    }
+}
+
+impl Waited {
+    fn round(is_confirmed: bool, is_final: bool) -> Self {
+        if is_confirmed {
+            Self::Confirmed
+        } else {
+            Self::Unconfirmed { is_final }
+        }
+    }
+}
+
+/// Whether it is a DNS name, URI or email address. A single word is a client name of the cluster's
+/// CA, which no other CA may claim.
+pub(super) fn is_whole_name(name: &str) -> bool {
+    name.contains(['.', ':', '@'])
+}

@@ -1,0 +1,145 @@
+//! Requests about users, authentication and audit records.
+//!
+//! They are JSON objects in the client request `members`, as reports are: an older node refuses them
+//! as an invalid membership change, and the public opcodes stay as they are.
+
+mod request;
+
+use kelp_raft::access::AccessTable;
+use kelp_redis::acl::Action;
+use kelp_wire::Status;
+use serde::Serialize;
+
+use super::members::Answer;
+use crate::access::{Access, AccessError, Actor, Refusal, UserEdit};
+
+pub use crate::access::AuditEntry;
+pub use request::{AccessRequest, AuthInfo, Changed, UserInfo};
+
+impl AccessRequest {
+    /// The right that it needs; `None` if every user may ask.
+    pub(crate) fn action(&self) -> Option<Action> {
+        match self {
+            Self::WhoAmI | Self::AuthStatus => None,
+            Self::ListUsers { .. } => Some(Action::ListUsers),
+            Self::SetUser { .. } => Some(Action::SetUser),
+            Self::DeleteUser { .. } => Some(Action::DeleteUser),
+            Self::SetAuth { .. } => Some(Action::Auth),
+            Self::Audit { .. } => Some(Action::Audit),
+        }
+    }
+}
+
+/// The users in one reply. With their rules they usually take 200 KB.
+const PAGE_USERS_MAX: usize = 1_000;
+
+/// A page ends at about this size, far below the limit of a frame.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// Executes a request.
+pub(crate) async fn serve(access: &Access, actor: Actor, request: AccessRequest) -> Answer {
+    match execute(access, actor, request).await {
+        Ok(text) => Answer::new(Status::Ok, text),
+        Err(error) => answer_of(access, actor, error),
+    }
+}
+
+/// The status and the message of a failed request.
+pub(crate) fn answer_of(access: &Access, actor: Actor, error: AccessError) -> Answer {
+    match error {
+        AccessError::Refused(refusal) => {
+            let table = access.table();
+            let user = table.user_of(&actor.credential);
+            let text = refusal.text(user.map_or("", |user| user.name()));
+            Answer::new(status_of(&refusal), text)
+        }
+        AccessError::Invalid(text) => Answer::new(Status::BadRequest, text),
+        AccessError::Unavailable(text) => Answer::new(Status::Unavailable, text),
+        AccessError::Unknown => Answer::new(
+            Status::OutcomeUnknown,
+            "the leader has not answered; the change may or may not be made",
+        ),
+    }
+}
+
+/// The status of a refusal in the binary protocol.
+pub(crate) fn status_of(refusal: &Refusal) -> Status {
+    match refusal {
+        Refusal::NoLogin | Refusal::WrongLogin | Refusal::Denied(_) => Status::Refused,
+        Refusal::Unconfirmed => Status::Unavailable,
+        Refusal::Busy => Status::Overloaded,
+    }
+}
+
+async fn execute(
+    access: &Access,
+    actor: Actor,
+    request: AccessRequest,
+) -> Result<String, AccessError> {
+    let action = request.action();
+    let check = |rights: &kelp_redis::acl::Rights| action.map_or(Ok(()), |own| rights.check(own));
+    Ok(match request {
+        AccessRequest::WhoAmI => {
+            let table = access.table();
+            let user = table.user_of(&actor.credential).ok_or(Refusal::NoLogin)?;
+            json(&UserInfo::of(user))
+        }
+        AccessRequest::AuthStatus => json(&AuthInfo::of(&*access.authorize(actor, check).await?)),
+        AccessRequest::ListUsers { from } => {
+            json(&users_page(&*access.authorize(actor, check).await?, &from))
+        }
+        AccessRequest::SetUser {
+            name,
+            rules,
+            exists,
+            generate_password,
+        } => {
+            let mut edit =
+                UserEdit::parse(name.as_bytes(), &rules).map_err(AccessError::Invalid)?;
+            let password = generate_password.then(|| access.generate_password(&mut edit));
+            access.edit_user(actor, check, &edit, exists).await?;
+            json(&Changed { password })
+        }
+        AccessRequest::DeleteUser { name } => {
+            if access
+                .delete_users(actor, std::slice::from_ref(&name))
+                .await?
+                == 0
+            {
+                return Err(AccessError::Invalid(format!("no user is named '{name}'")));
+            }
+            json(&Changed::default())
+        }
+        AccessRequest::SetAuth { on } => {
+            access.set_auth(actor, on).await?;
+            json(&Changed::default())
+        }
+        AccessRequest::Audit { first, last_count } => {
+            access.authorize(actor, check).await?;
+            let newest = last_count.map_or(0, |count| access.audit_end().saturating_sub(count));
+            json(&access.audit_page(first.max(newest)).await?)
+        }
+    })
+}
+
+fn users_page(table: &AccessTable, from: &str) -> Vec<UserInfo> {
+    let mut bytes = 0;
+    let users = table.users().skip_while(|user| user.name() < from);
+    let users = users.map(|user| UserInfo::of(user)).take(PAGE_USERS_MAX);
+    let page = users.take_while(|user| {
+        let fits = bytes < PAGE_BYTES_MAX;
+        bytes += user
+            .keys
+            .iter()
+            .chain(&user.certificates)
+            .map(String::len)
+            .sum::<usize>();
+        bytes += user.commands.len();
+        fits
+    });
+    page.collect()
+}
+
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("texts and numbers always encode")
+}

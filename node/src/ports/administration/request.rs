@@ -1,0 +1,136 @@
+//! The JSON of requests about users, and of their replies. Format: `docs/formats/access.md`.
+
+use kelp_raft::access::{AccessTable, User};
+use serde::{Deserialize, Serialize};
+
+/// A request. It has no `Debug`, because rules hold passwords.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum AccessRequest {
+    /// Returns the client's own [`UserInfo`].
+    WhoAmI,
+    /// Returns an [`AuthInfo`].
+    AuthStatus,
+    /// Returns a page of [`UserInfo`] in the order of the names; an empty one at the end.
+    ListUsers {
+        /// The lowest name.
+        #[serde(default)]
+        from: String,
+    },
+    /// Creates or changes a user, and returns [`Changed`].
+    SetUser {
+        /// Its name.
+        name: String,
+        /// The rules, as for ACL SETUSER.
+        rules: Vec<String>,
+        /// Whether the user must exist, or must not; absent: either.
+        #[serde(default)]
+        exists: Option<bool>,
+        /// Adds a random password after the rules, and returns it.
+        #[serde(default)]
+        generate_password: bool,
+    },
+    /// Removes a user, and returns [`Changed`].
+    DeleteUser {
+        /// Its name.
+        name: String,
+    },
+    /// Turns authentication on or off, and returns [`Changed`].
+    SetAuth {
+        /// False opens the cluster.
+        on: bool,
+    },
+    /// Returns a page of audit records, oldest first; an empty one at the end.
+    Audit {
+        /// The lowest number.
+        #[serde(default)]
+        first: u64,
+        /// Skips all but this many of the newest records.
+        #[serde(default)]
+        last_count: Option<u64>,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Envelope<T> {
+    access: T,
+}
+
+impl AccessRequest {
+    /// The value of the client request `members`.
+    pub fn encode(&self) -> String {
+        let envelope = Envelope { access: self };
+        serde_json::to_string(&envelope).expect("texts and numbers always encode")
+    }
+
+    /// `None` if the value is something else. The error quotes nothing, since that may be a password.
+    pub(crate) fn decode(json: &[u8]) -> Option<Result<Self, &'static str>> {
+        serde_json::from_slice::<Envelope<serde::de::IgnoredAny>>(json).ok()?;
+        let request = serde_json::from_slice::<Envelope<Self>>(json);
+        let text = "the access request is malformed, or of a newer version";
+        Some(request.map(|envelope| envelope.access).map_err(|_| text))
+    }
+}
+
+/// A user without its secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UserInfo {
+    /// Its name.
+    pub name: String,
+    /// Whether it can log in.
+    pub on: bool,
+    /// Whether any password is accepted.
+    pub nopass: bool,
+    /// The numbers of its passwords. The rule `!NUMBER` removes one.
+    pub passwords: Vec<u32>,
+    /// The names of its certificates.
+    pub certificates: Vec<String>,
+    /// Its rules about keys.
+    pub keys: Vec<String>,
+    /// Its rules about commands, separated by spaces.
+    pub commands: String,
+}
+
+impl UserInfo {
+    pub(crate) fn of(user: &User) -> Self {
+        let keys = user.rights.key_rules().iter();
+        Self {
+            name: user.name().to_owned(),
+            on: user.is_on,
+            nopass: user.needs_no_password,
+            passwords: user.passwords.iter().map(|own| own.number).collect(),
+            certificates: user.certificates.clone(),
+            keys: keys.map(ToString::to_string).collect(),
+            commands: user.rights.describe_commands(),
+        }
+    }
+}
+
+/// Whether the cluster demands a login.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AuthInfo {
+    /// Which of `default` and `legacy` admit clients that no user names. Empty once it is on.
+    pub open_users: Vec<String>,
+}
+
+impl AuthInfo {
+    pub(crate) fn of(table: &AccessTable) -> Self {
+        let open_users = table.open_users().map(|user| user.name().to_owned());
+        Self {
+            open_users: open_users.collect(),
+        }
+    }
+}
+
+/// The reply to a change.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Changed {
+    /// The generated password. It is shown only here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+}

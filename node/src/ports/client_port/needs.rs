@@ -1,0 +1,112 @@
+//! The right and the keys that each request of the binary protocol needs.
+//!
+//! No match here has a wildcard, so a new request does not compile until it has its right.
+
+use kelp_raft::OperationRef;
+use kelp_raft::access::check_operation;
+use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
+use kelp_redis::table;
+use kelp_wire::{ExtendedRequest, Operations, Request, Watch, key_after_prefix};
+
+use super::read::check_scan;
+use super::session::translate;
+use crate::access::Checked;
+use crate::observe::reports::{ReportKind, ReportRequest};
+use crate::ports::administration::AccessRequest;
+
+/// Checks a request. One that is invalid passes, and is refused by the code that reads it.
+#[inline]
+pub(super) fn check(rights: &Rights, request: &ExtendedRequest<'_>) -> Result<Checked, Denial> {
+    match request {
+        ExtendedRequest::Plain(request) => check_plain(rights, request),
+        ExtendedRequest::Redis { commands, .. } => {
+            for command in commands.to_vec() {
+                if let Ok(spec) = table::resolve(&command) {
+                    rights.check_command(spec, &command)?;
+                }
+            }
+            Ok(Checked::Again)
+        }
+        // The enum is not exhaustive. A form without a plain one is refused as unsupported.
+        other => other
+            .plain()
+            .map_or(Ok(Checked::Again), |plain| check_plain(rights, &plain)),
+    }
+}
+
+#[inline]
+fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<Checked, Denial> {
+    let finally = |action| rights.check(action).map(|()| Checked::Finally);
+    let again = match *request {
+        Request::Hello(_) | Request::Echo { .. } | Request::Session { .. } => Ok(()),
+        Request::Get { key, .. } => rights.check_key(Action::Get, key, KeyAccess::Read),
+        Request::Put { key, .. } => rights.check_key(Action::Set, key, KeyAccess::Write),
+        Request::Delete { key, .. } => rights.check_key(Action::Delete, key, KeyAccess::Write),
+        Request::Expire { key, .. } => rights.check_key(Action::Expire, key, KeyAccess::Write),
+        Request::Incr { key, .. } => rights.check_key(Action::Increment, key, KeyAccess::ReadWrite),
+        Request::Cas {
+            key,
+            condition,
+            value,
+            options,
+            ..
+        } => {
+            let operation = OperationRef::CompareAndSwap {
+                key,
+                condition,
+                value,
+                expiry: translate::expiry(options.expiry),
+            };
+            check_operation(rights, &operation)
+        }
+        Request::Batch { operations, .. } => check_steps(rights, operations),
+        Request::Txn { transaction, .. } => transaction
+            .comparisons()
+            .try_for_each(|compared| rights.check_key(Action::Get, compared.key, KeyAccess::Read))
+            .and_then(|()| check_steps(rights, transaction.then))
+            .and_then(|()| check_steps(rights, transaction.otherwise)),
+        Request::Scan(scan) => check_scan(rights, &scan),
+        Request::Watch(watch) => check_watch(rights, &watch),
+        Request::Status => return finally(Action::Status),
+        Request::Metrics => return finally(Action::Metrics),
+        Request::SlowLog => return finally(Action::SlowLog),
+        Request::Backup { .. } => return check_backup(rights).map(|()| Checked::Finally),
+        Request::Members { change, .. } => {
+            return members_action(change).map_or(Ok(Checked::Finally), finally);
+        }
+    };
+    again.map(|()| Checked::Again)
+}
+
+pub(super) fn check_watch(rights: &Rights, watch: &Watch<'_>) -> Result<(), Denial> {
+    if !watch.is_prefix {
+        return rights.check_key(Action::Watch, watch.key, KeyAccess::Read);
+    }
+    let end = key_after_prefix(watch.key);
+    rights.check_range(Action::Watch, (watch.key, end.as_deref()), KeyAccess::Read)
+}
+
+/// A backup holds all values.
+pub(super) fn check_backup(rights: &Rights) -> Result<(), Denial> {
+    rights.check_range(Action::Backup, (&[], None), KeyAccess::Read)
+}
+
+fn check_steps(rights: &Rights, steps: Operations<'_>) -> Result<(), Denial> {
+    let mut steps = steps.iter();
+    steps.try_for_each(|step| check_operation(rights, &translate::operation(step)))
+}
+
+/// The request `members` also carries reports and requests about users.
+fn members_action(json: &[u8]) -> Option<Action> {
+    if let Some(request) = AccessRequest::decode(json) {
+        return request.ok()?.action();
+    }
+    Some(
+        match ReportRequest::decode(json).map(|request| request.report) {
+            Some(ReportKind::Status) => Action::Status,
+            Some(ReportKind::Metrics) => Action::Metrics,
+            Some(ReportKind::SlowLog) => Action::SlowLog,
+            None => Action::Members,
+        },
+    )
+}

@@ -1,0 +1,125 @@
+//! Requests that a service of the node answers: members, users and backups.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use kelp_redis::acl::{Action, Rights};
+use kelp_wire::Status;
+
+use super::request::deadline_of;
+use super::{RequestMark, Session};
+use crate::access::{AccessError, Actor};
+use crate::observe::logs::AUDIT_TARGET;
+use crate::observe::reports::ReportRequest;
+use crate::ports::administration::{self, AccessRequest, answer_of};
+use crate::ports::backup::BackupStep;
+use crate::ports::client_port::answer;
+use crate::ports::client_port::needs::check_backup;
+use crate::ports::connections::PortContext;
+use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::members::{Answer, ChangeRequest};
+
+type Served = Result<Bytes, (Status, String)>;
+
+impl Session {
+    pub(super) fn change_members(
+        &mut self,
+        mut mark: RequestMark,
+        json: &[u8],
+        deadline: Option<Duration>,
+    ) {
+        let (port, actor) = (Arc::clone(&self.port), self.gate.actor());
+        match AccessRequest::decode(json) {
+            Some(Ok(request)) => {
+                let access = Arc::clone(&port.access);
+                let work = async move { administration::serve(&access, actor, request).await };
+                return self.spawn(mark, async move { served(work.await) });
+            }
+            Some(Err(text)) => return self.refuse(mark, Status::BadRequest, text),
+            None => {}
+        }
+        let (json, deadline) = (Bytes::copy_from_slice(json), deadline_of(deadline));
+        if ReportRequest::decode(&json).is_some() {
+            mark.waits = true;
+            let work = async move { served(port.members.serve(json, deadline).await) };
+            return self.spawn(mark, work);
+        }
+        let change = match ChangeRequest::decode(&json) {
+            Ok(request) => serde_json::to_string(&request.change).unwrap_or_default(),
+            Err(text) => return self.refuse(mark, Status::BadRequest, &text),
+        };
+        mark.is_major = true;
+        let caller = self.caller.clone();
+        self.spawn(mark, async move {
+            let check = |rights: &Rights| rights.check(Action::Members);
+            let recorded = port
+                .access
+                .record(actor, check, &format!("members {change}"))
+                .await;
+            recorded.map_err(|error| unrecorded(&port, actor, error))?;
+            let answer = port.members.serve(json.clone(), deadline).await;
+            tracing::info!(
+                target: AUDIT_TARGET,
+                by = %caller,
+                change = %json.escape_ascii(),
+                outcome = answer.status.name(),
+                answer = answer.text,
+                "a client changes the cluster"
+            );
+            served(answer)
+        });
+    }
+
+    pub(super) fn backup(&mut self, mark: RequestMark, step: &[u8], deadline: Option<Duration>) {
+        let (port, actor) = (Arc::clone(&self.port), self.gate.actor());
+        let (step, caller) = (Bytes::copy_from_slice(step), self.caller.clone());
+        self.spawn(mark, async move {
+            if BackupStep::is_begin(&step) {
+                tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
+                let recorded = port.access.record(actor, check_backup, "backup").await;
+                recorded.map_err(|error| unrecorded(&port, actor, error))?;
+            }
+            port.backups.serve(step, deadline_of(deadline)).await
+        });
+    }
+
+    /// Answers the request from a task of its own.
+    fn spawn(&mut self, mark: RequestMark, work: impl Future<Output = Served> + Send + 'static) {
+        if !self.admits(mark) {
+            return;
+        }
+        let (pending_request, port) = (self.lane.pending_request(mark), Arc::clone(&self.port));
+        tokio::spawn(async move {
+            let mut reply = BytesMut::new();
+            let status = match work.await {
+                Ok(value) => {
+                    answer::value(&mut reply, mark, &value);
+                    Status::Ok
+                }
+                Err((status, text)) => {
+                    answer::refusal(&mut reply, mark, status, &text, &port);
+                    status
+                }
+            };
+            pending_request.finish(Ok(ServedRead { status, reply }));
+        });
+    }
+}
+
+fn served(Answer { status, text }: Answer) -> Served {
+    match status {
+        Status::Ok => Ok(text.into()),
+        _ => Err((status, text)),
+    }
+}
+
+/// The refusal of a request whose audit record was not written. Without a leader it names the
+/// voters that do not answer, as that of any other request does.
+fn unrecorded(port: &PortContext, actor: Actor, error: AccessError) -> (Status, String) {
+    if matches!(error, AccessError::Unavailable(_)) && port.ranges.first().leadership.is_lost() {
+        return (Status::NoLeader, port.view.hints().no_leader_text.clone());
+    }
+    let Answer { status, text } = answer_of(&port.access, actor, error);
+    (status, text)
+}
