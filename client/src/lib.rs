@@ -35,6 +35,7 @@ mod error;
 mod options;
 mod race;
 mod scan;
+mod tls_files;
 mod transaction;
 mod transport;
 mod watch;

@@ -1,6 +1,7 @@
 //! Alert faults that involve the process or its certificates, and so need real nodes. Samples are
 //! taken back to back, but the alert rules see them five seconds apart.
 
+mod certificates;
 pub mod program;
 
 use std::io::{Read as _, Write as _};
@@ -29,6 +30,9 @@ pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpCertificateExpiresNow", |program| {
         certificate(program, 1)
     }),
+    ("KelpCaExpires", certificates::expiring_ca),
+    ("KelpPortCertificateExpires", certificates::expiring_ports),
+    ("KelpCertificateFilesRefused", certificates::damaged_files),
 ];
 
 /// The nominal time between two samples.
@@ -38,7 +42,9 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const HEALTHY_SAMPLES: usize = 12;
 
 /// Timestamp series that rules compare with the current time, which starts at 0 in rule tests.
-const TIMES: [&str; 2] = [
+const TIMES: [&str; 4] = [
+    "kelp_node_tls_expiry_timestamp_seconds{certificate=\"cluster_ca\"} ",
+    "kelp_node_tls_expiry_timestamp_seconds{certificate=\"client_ports\"} ",
     "kelp_node_certificate_expiry_timestamp_seconds ",
     "kelp_node_last_backup_timestamp_seconds ",
 ];

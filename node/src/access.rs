@@ -29,6 +29,7 @@ use kelp_seams::{Executor, Rng};
 use tokio::sync::watch;
 
 use crate::replica::Replica;
+use crate::replica::certificates::Certificates;
 
 pub use audit::AuditEntry;
 pub(crate) use audit::log_records;
@@ -95,6 +96,7 @@ pub(crate) struct AccessParts {
     pub(crate) bus: Arc<dyn PeerBus>,
     pub(crate) executor: Arc<dyn Executor>,
     pub(crate) rng: Arc<dyn Rng>,
+    pub(crate) certificates: Arc<Certificates>,
     /// The option `auth`: the node is never open before the cluster has turned authentication on.
     pub(crate) is_required: bool,
 }
@@ -119,6 +121,10 @@ impl Access {
             has_confirmed: AtomicBool::new(false),
             parts,
         })
+    }
+
+    pub(crate) fn certificates(&self) -> &Arc<Certificates> {
+        &self.parts.certificates
     }
 
     /// The applied table.

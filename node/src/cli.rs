@@ -198,7 +198,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Recover(args) => recover::run(&args),
         Command::Debug(args) => debug::run(&args),
         Command::Bench(args) => bench::run(&args, above, environment),
-        Command::Certs(args) => certs::run(args),
+        Command::Certs(args) => certs::run(args, above, environment),
         Command::Config(args) => config::run(args, environment),
         Command::Completion(args) => completion::run(&args),
     }

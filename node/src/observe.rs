@@ -19,6 +19,7 @@ use crate::peer::{PeerBook, PeerHealth, RefusalReason};
 use crate::replica::disk_space::DiskSpace;
 use crate::replica::integrity::{Compared, Comparison};
 use crate::replica::quarantine::Alarms;
+use crate::security::tls::TlsMaterial;
 
 mod certificate;
 mod collect;
@@ -87,6 +88,10 @@ pub(crate) trait Sources: Send + Sync + 'static {
     fn disk_free(&self) -> Option<u64> {
         None
     }
+    /// The node's certificates and CAs.
+    fn material(&self) -> Option<&TlsMaterial> {
+        None
+    }
     /// The current monotonic time.
     fn now(&self) -> Monotonic;
     fn wall(&self) -> WallMillis;
@@ -129,6 +134,7 @@ pub(crate) struct NodeSources {
     pub(crate) outbox: Arc<OutboxMetrics>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) comparison: Arc<Comparison>,
+    pub(crate) material: TlsMaterial,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
@@ -171,6 +177,10 @@ impl Sources for NodeSources {
 
     fn compared(&self) -> Compared {
         self.comparison.counts()
+    }
+
+    fn material(&self) -> Option<&TlsMaterial> {
+        Some(&self.material)
     }
 
     fn disk_free(&self) -> Option<u64> {

@@ -1,5 +1,6 @@
 //! One Raft group on this node: leader tracking, the write path and disk checks.
 
+pub(crate) mod certificates;
 pub(crate) mod discovery;
 pub(crate) mod disk_space;
 pub(crate) mod eviction;

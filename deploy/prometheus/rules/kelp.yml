@@ -359,6 +359,34 @@ groups:
           description: "It is valid for another {{ $value | humanizeDuration }}. After that the node is cut off from its peers."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpcertificateexpiresnow"
 
+      - alert: KelpCaExpires
+        expr: kelp_node_tls_expiry_timestamp_seconds{certificate=~"cluster_ca|client_ca"} - time() < 30 * 86400
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A CA that node {{ $labels.instance }} of {{ $labels.job }} trusts expires"
+          description: "After that the node refuses the certificates that it has issued. `kelp certs list` names it."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpcaexpires"
+
+      # ACME clients and cert-manager renew 30 days before the end.
+      - alert: KelpPortCertificateExpires
+        expr: kelp_node_tls_expiry_timestamp_seconds{certificate="client_ports"} - time() < 14 * 86400
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of the client ports of node {{ $labels.instance }} of {{ $labels.job }} expires"
+          description: "After that clients refuse the node. It is the one in `client_certs`."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpportcertificateexpires"
+
+      - alert: KelpCertificateFilesRefused
+        expr: kelp_node_tls_files_refused == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} of {{ $labels.job }} cannot use its certificate files"
+          description: "It keeps the earlier ones, but may not start again. Its log has the reason."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpcertificatefilesrefused"
+
       # Nodes forget at a restart when they were copied; Prometheus remembers for a week.
       - alert: KelpBackupOld
         expr: |

@@ -540,6 +540,57 @@ tests:
               description: "It is valid for another 1d 0h 0m 0s. After that the node is cut off from its peers."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpcertificateexpiresnow
 
+  - name: CAs and port certificates of ten and twenty days, and files that are refused for long or briefly
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n1", certificate="cluster_ca"}'
+        values: '1728000x4'
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n1", certificate="client_ca"}'
+        values: '31536000x4'
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n1", certificate="client_ports"}'
+        values: '864000x4'
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n2", certificate="client_ports"}'
+        values: '1728000x4'
+      - series: 'kelp_node_tls_files_refused{job="kelp", instance="n1"}'
+        values: '1x4'
+      - series: 'kelp_node_tls_files_refused{job="kelp", instance="n2"}'
+        values: '0 0 1 1 0'
+    alert_rule_test:
+      - eval_time: 0s
+        alertname: KelpCaExpires
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: KelpCaExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, instance: n1, certificate: cluster_ca }
+            exp_annotations:
+              summary: "A CA that node n1 of kelp trusts expires"
+              description: "After that the node refuses the certificates that it has issued. `kelp certs list` names it."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpcaexpires
+      - eval_time: 0s
+        alertname: KelpPortCertificateExpires
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: KelpPortCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, instance: n1, certificate: client_ports }
+            exp_annotations:
+              summary: "The certificate of the client ports of node n1 of kelp expires"
+              description: "After that clients refuse the node. It is the one in `client_certs`."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpportcertificateexpires
+      - eval_time: 0s
+        alertname: KelpCertificateFilesRefused
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: KelpCertificateFilesRefused
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, instance: n1 }
+            exp_annotations:
+              summary: "Node n1 of kelp cannot use its certificate files"
+              description: "It keeps the earlier ones, but may not start again. Its log has the reason."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpcertificatefilesrefused
+
   - name: a node that opens more and more
     interval: 15s
     external_labels: { kelp_docs: https://pages.example/kelp }

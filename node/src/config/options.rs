@@ -61,6 +61,30 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "client-certs",
+        value: "DIR",
+        help: "Bundle of an outside CA for the client, Redis and HTTP ports: their certificate \
+               (tls.crt, tls.key), the CAs of clients (ca.crt), or both",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "renew-certs",
+        value: "BOOL",
+        help: "Renew this node's certificate 30 days before it expires, and write it to --certs; \
+               a member with --renewal-ca signs it",
+        default: Some("false"),
+        shape: Shape::Switch,
+    },
+    OptionSpec {
+        name: "renewal-ca",
+        value: "DIR",
+        help: "Sign the renewals of members with the CA in this directory, from `kelp certs init \
+               --beside`",
+        default: None,
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "name",
         value: "NAME",
         help: "Name of this node; must match its name in the member list",

@@ -13,6 +13,9 @@ use super::members::{self, MemberSettings};
 use super::quantity::{parse_bytes, parse_duration};
 use crate::node::TelemetryMode;
 use crate::observe::logs::{self, LogFormat};
+use crate::security::tls::CertificateFiles;
+
+mod certificates;
 
 /// One configuration error.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,6 +98,8 @@ pub struct StartSettings {
     pub sync: SyncMode,
     /// The number of worker threads; `None` derives it from the cores.
     pub workers: Option<usize>,
+    /// The node's bundle again, with the other certificate options.
+    pub certificates: CertificateFiles,
 }
 
 /// The shortest heartbeat: below it, the timers of a busy machine alone start elections.
@@ -207,6 +212,7 @@ impl Reader<'_> {
         let log = self.log_filter();
         let log_format = self.log_format();
         let (sync, workers) = (self.sync(), self.workers());
+        let certificates = self.certificates(certs.as_deref());
         let node = NodeSettings {
             directory: directory?.into(),
             certs: certs?.into(),
@@ -238,6 +244,7 @@ impl Reader<'_> {
             resp_cluster,
             sync: sync?,
             workers,
+            certificates: certificates?,
             health: match health {
                 Some(address) => Some(address?),
                 None => None,

@@ -18,7 +18,7 @@ use super::readiness::Readiness;
 use super::startup::client_ports::ClientPorts;
 use super::startup::disk::DiskWatch;
 use super::startup::ports::Ports;
-use super::startup::{bootstrap, disk, quarantine, replica};
+use super::startup::{bootstrap, certificates, disk, quarantine, replica};
 use super::vital::VitalTasks;
 use super::write_failure::WriteFailure;
 use super::{
@@ -27,7 +27,7 @@ use super::{
 use crate::access::{self, Access, AccessParts};
 use crate::base::descriptors::UNAUTHENTICATED_MAX;
 use crate::observe::reports::Reports;
-use crate::observe::{NodeSources, Observer, log_leaders, watch_certificate};
+use crate::observe::{NodeSources, Observer, log_leaders};
 use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeHost, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
@@ -42,6 +42,7 @@ use crate::ports::http::ReadinessSource;
 use crate::ports::members::MemberService;
 use crate::ports::redis_port::{Registry, command_names};
 use crate::replica::Replica;
+use crate::replica::certificates::Certificates;
 use crate::replica::discovery::{Refusal, SearchParts, search};
 use crate::replica::features::readable_by_all;
 use crate::replica::integrity::Comparison;
@@ -65,6 +66,7 @@ pub(super) struct Core {
     pub(super) vitals: VitalTasks,
     pub(super) alarms: Arc<Alarms>,
     pub(super) fence: Arc<Fence>,
+    certificates: Arc<Certificates>,
     pub(super) peers: PeerServer,
     pub(super) client: Box<dyn Listener>,
     pub(super) http: Box<dyn Listener>,
@@ -129,6 +131,7 @@ impl Core {
             &clock,
             &vitals,
         );
+        let certificates = certificates::start(options, seams, &raft, &links);
         let group = GroupService {
             messages: raft.handler(),
             raft: raft.clone(),
@@ -143,6 +146,7 @@ impl Core {
             group: (GROUP, group),
             redis: Arc::clone(&redis),
             alarms: Arc::clone(&alarms),
+            certificates: Arc::clone(&certificates),
             boot,
             clock: Arc::clone(&clock),
         };
@@ -167,6 +171,7 @@ impl Core {
             vitals,
             alarms,
             fence,
+            certificates,
             peers,
             client,
             http,
@@ -243,6 +248,7 @@ impl Core {
             bus: Arc::new(self.links.clone()),
             executor: Arc::clone(&seams.executor),
             rng: Arc::clone(&seams.rng),
+            certificates: Arc::clone(&self.certificates),
             is_required: extras.is_auth_required,
         });
         let logging = access::log_records(Arc::clone(&access));
@@ -333,17 +339,12 @@ impl Core {
                 outbox: self.replica.proposer.metrics(),
                 disk_space: Arc::clone(&self.disk.disk_space),
                 comparison: Arc::clone(&self.comparison),
+                material: options.material.clone(),
                 clock: Arc::clone(&seams.clock),
             },
             command_names(),
         );
-        observer.set_certificate_expiry(options.material.not_after());
-        let watching = watch_certificate(
-            options.material.clone(),
-            observer.certificate_expiry(),
-            Arc::clone(&seams.clock),
-        );
-        self.vitals.spawn("certificate", watching);
+        certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
         let access = self.start_access(&options, &seams, &extras, &mut writers);
         let port = self.port_context(&options, &seams, &stopping, &observer, access);
         let readiness = Readiness::new(Arc::clone(&self.replica), Arc::clone(&stopping));

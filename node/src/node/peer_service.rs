@@ -1,5 +1,6 @@
 //! Handles peer requests. Group requests, including Raft messages, go to their group. The node
-//! itself handles Redis messages, feature versions and quarantine notices.
+//! itself handles Redis messages, feature versions, certificates and quarantine notices.
+//! A removed node gets only the answers that it needs to learn of its removal.
 
 mod group;
 
@@ -15,6 +16,7 @@ use kelp_seams::Clock;
 
 use crate::ports::members;
 use crate::ports::redis_port::{self, Registry};
+use crate::replica::certificates::{self, Certificates};
 use crate::replica::proposer::forward;
 use crate::replica::quarantine::{self, Alarms};
 use crate::replica::{discovery, disk_space, features, integrity, rollback};
@@ -27,6 +29,7 @@ pub(super) struct PeerService {
     pub(super) group: (GroupId, GroupService),
     pub(super) redis: Arc<Registry>,
     pub(super) alarms: Arc<Alarms>,
+    pub(super) certificates: Arc<Certificates>,
     pub(super) boot: Boot,
     pub(super) clock: Arc<dyn Clock>,
 }
@@ -90,11 +93,18 @@ impl PeerHandler for PeerService {
             Err(error) => return refused(error),
         };
         let answer = match decoded.kind {
+            discovery::DISCOVER => group.discover(from, &decoded),
+            kind if self.certificates.refuses(from, kind < NODE_KIND_FIRST) => {
+                Ok(group.refuse_removed(kind))
+            }
             features::FEATURES => Ok(ready(self.known_features())),
+            certificates::CERTIFICATES => {
+                let answer = Arc::clone(&self.certificates).answer_peer(from, decoded.body);
+                Ok(answer.map(Ok).boxed())
+            }
             redis_port::CURSOR => self.cursor(&decoded).map(ready),
             redis_port::REDIS => self.redis.answer_peer(from, decoded.body).map(ready),
             quarantine::QUARANTINED => self.quarantined(from, &decoded).map(ready),
-            discovery::DISCOVER => group.discover(from, &decoded),
             disk_space::DISK_SPACE => group.disk_space(from, &decoded).map(ready),
             members::MEMBERS => Ok(group.change_members(&decoded)),
             integrity::HASHES => group.hash(&decoded),

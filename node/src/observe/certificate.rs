@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kelp_seams::{Clock, WallMillis};
+use kelp_seams::WallMillis;
 use tokio::time::timeout;
 
 use crate::security::tls::TlsMaterial;
@@ -15,29 +15,24 @@ const WARN_BEFORE: Duration = Duration::from_hours(24 * 30);
 const WARN_EVERY: Duration = Duration::from_hours(24);
 
 /// Checks expiry at startup, daily and after renewal. Stores it in `expiry` as Unix milliseconds.
-pub(crate) async fn watch_certificate(
-    material: TlsMaterial,
-    expiry: Arc<AtomicU64>,
-    clock: Arc<dyn Clock>,
-) {
-    let mut renewals = material.renewals();
+pub(crate) async fn watch_certificate(material: TlsMaterial, expiry: Arc<AtomicU64>) {
+    let mut changes = material.changes();
     loop {
         let not_after = material.not_after();
         expiry.store(not_after.get(), Ordering::Relaxed);
-        match days_left(not_after, clock.wall()) {
+        match days_left(not_after, material.now()) {
             None => {}
             Some(0) => tracing::error!(
                 "the certificate of this node has expired or does so today: new connections with it fail; issue a \
-                 new one, put it in the place of the old one and send the node SIGHUP"
+                 new one and put it in the place of the old one"
             ),
             Some(days) => tracing::warn!(
                 days,
-                "the certificate of this node expires soon: issue a new one, put it in the place of the old one and \
-                 send the node SIGHUP"
+                "the certificate of this node expires soon: issue a new one and put it in the place of the old one"
             ),
         }
         // Wakes after a day or on renewal.
-        let _ = timeout(WARN_EVERY, renewals.next()).await;
+        let _ = timeout(WARN_EVERY, changes.changed()).await;
     }
 }
 

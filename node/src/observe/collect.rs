@@ -18,6 +18,7 @@ use super::{ConnectionMetrics, HandshakeRefusal, RequestMetrics, RespMetrics, So
 use crate::peer::{PeerHealth, RefusalReason};
 use crate::replica::integrity::Compared;
 
+mod certificates;
 mod heartbeats;
 mod storage;
 
@@ -210,6 +211,7 @@ impl Collector for NodeCollector {
         known.retain(|peer| status.members.contains_key(&peer.node));
         samples.extend(peers(&known));
         samples.push(self.refusals());
+        samples.extend(certificates::samples(self.sources.material()));
         samples.push(self.quarantined(&status));
         samples.extend(heartbeats::samples(status.node, &self.sources.heartbeats()));
         samples.into_iter().map(Samples::finish).collect()

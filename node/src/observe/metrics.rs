@@ -262,6 +262,14 @@ families! {
         "Time since the node started.";
     NODE_CPU = Counter "kelp_node_cpu_seconds_total" []
         "Processor time of the process, finer than that of the process family.";
+    TLS_EXPIRY = Gauge "kelp_node_tls_expiry_timestamp_seconds" ["certificate"]
+        "Unix time at which the first CA of the cluster or of clients expires, or the outside certificate of the client ports.";
+    TLS_RELOADS = Counter "kelp_node_tls_reloads_total" ["result"]
+        "Changes of the certificate files that were used (ok) or refused (failed).";
+    TLS_FILES_REFUSED = Gauge "kelp_node_tls_files_refused" []
+        "1 while the certificate files are unusable and the node keeps earlier ones.";
+    TLS_RENEWALS = Counter "kelp_node_tls_renewals_total" ["result"]
+        "Attempts of the node to renew its own certificate, by result (ok, failed).";
     CERTIFICATE_EXPIRY = Gauge "kelp_node_certificate_expiry_timestamp_seconds" []
         "Unix time at which the node's certificate expires, or its CA's if earlier; absent while unknown.";
 }

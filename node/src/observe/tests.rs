@@ -447,7 +447,13 @@ fn names_follow_the_rules() {
         "tables",
         "keyspaces",
     ];
-    let flags = ["disk_full", "poisoned", "blocked", "quarantined"];
+    let flags = [
+        "disk_full",
+        "poisoned",
+        "blocked",
+        "quarantined",
+        "files_refused",
+    ];
     // The sender defines their unit.
     let foreign = ["kelp_telemetry_value"];
     let mut seen = BTreeSet::new();
@@ -512,7 +518,11 @@ fn every_family_is_exported() {
     let text = observer.render();
     for family in ALL {
         let header = format!("# HELP {} ", family.name);
-        let absent_here = family.name == "kelp_storage_wal_sync_age_seconds";
+        let absent_here = [
+            "kelp_storage_wal_sync_age_seconds",
+            metrics::TLS_EXPIRY.name,
+        ]
+        .contains(&family.name);
         assert_eq!(text.contains(&header), !absent_here, "{}", family.name);
     }
 }

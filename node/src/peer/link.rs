@@ -36,6 +36,7 @@ use super::pipe::{FramePipe, invalid};
 use super::silence_timeout::SilenceTimeout;
 use crate::base::lock::lock;
 use crate::security::link_secret::HeldSecret;
+use crate::security::tls::Sniffed;
 use calls::Calls;
 
 /// Limits the output buffer, so that calls that are still queued can expire unsent.
@@ -78,7 +79,7 @@ enum Phase {
     Stopped,
 }
 
-type PeerStream = TlsStream<BoxStream>;
+type PeerStream = TlsStream<Sniffed<BoxStream>>;
 
 /// A connection after the handshake.
 struct Dialled {
@@ -252,7 +253,7 @@ impl Link {
         let context = &self.context;
         let stream = context.transport.connect(&address).await;
         let stream = stream.map_err(|error| format!("cannot connect to {address}: {error}"))?;
-        let stream = context.tls.connect(self.peer, stream).await;
+        let stream = context.tls.connect_link(self.peer, stream).await;
         let stream = stream.map_err(|error| format!("tls with {address} failed: {error}"))?;
         let mut pipe = FramePipe::new(stream);
         let greeted = self.greet(&mut pipe).await;

@@ -210,7 +210,7 @@ impl Acceptor {
             let detail = "plaintext, this port speaks tls only";
             return Err(Refused::new(RefusalReason::Plaintext, detail));
         }
-        self.links.tls().accept(stream).await.map_err(failed)
+        self.links.tls().accept_link(stream).await.map_err(failed)
     }
 
     fn check(

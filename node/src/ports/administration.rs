@@ -1,8 +1,9 @@
-//! Requests about users, authentication and audit records.
+//! Requests about users, authentication, certificates and audit records.
 //!
 //! They are JSON objects in the client request `members`, as reports are: an older node refuses them
 //! as an invalid membership change, and the public opcodes stay as they are.
 
+mod certificates;
 mod request;
 
 use kelp_raft::access::AccessTable;
@@ -14,6 +15,7 @@ use super::members::Answer;
 use crate::access::{Access, AccessError, Actor, Refusal, UserEdit};
 
 pub use crate::access::AuditEntry;
+pub use certificates::{CaInfo, CertsInfo, CertsRequest, MemberCertificate, RevokedInfo};
 pub use request::{AccessRequest, AuthInfo, Changed, UserInfo};
 
 impl AccessRequest {
@@ -26,6 +28,7 @@ impl AccessRequest {
             Self::DeleteUser { .. } => Some(Action::DeleteUser),
             Self::SetAuth { .. } => Some(Action::Auth),
             Self::Audit { .. } => Some(Action::Audit),
+            Self::Certs(_) => Some(Action::Certs),
         }
     }
 }
@@ -113,6 +116,9 @@ async fn execute(
         AccessRequest::SetAuth { on } => {
             access.set_auth(actor, on).await?;
             json(&Changed::default())
+        }
+        AccessRequest::Certs(request) => {
+            json(&certificates::execute(access, actor, request).await?)
         }
         AccessRequest::Audit { first, last_count } => {
             access.authorize(actor, check).await?;

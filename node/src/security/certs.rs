@@ -1,9 +1,9 @@
 //! The cluster's certificate authority (CA), which issues node and client certificates.
 //!
-//! There is one CA per cluster. The cluster id is in its subject (`CN=kelp <hex>`) and in every
+//! The cluster id is in the subject of each of the cluster's CAs (`CN=kelp <hex>`) and in every
 //! leaf's name: `n<id>.<hex>.kelp.internal` for a node, `u.<name>.<hex>.kelp.internal` for a
 //! client. So a foreign certificate fails by both signature and name. `kelp certs` and `kelp dev`
-//! call this module; a running node reads only its bundle, never the CA key.
+//! call this module. A running node reads a CA key only if it is to sign renewals.
 //!
 //! Secret keys come from the cryptographic library's own generator; the cluster id and serial
 //! numbers come from the [`Rng`] seam. Files are described in `docs/operations/certificates.md`.
@@ -21,13 +21,18 @@ use rcgen::{
 mod bundle;
 mod error;
 mod files;
+pub(crate) mod layout;
 mod names;
+pub(crate) mod pem;
+mod public_key;
 mod summary;
 #[cfg(test)]
 mod tests;
 
 pub use bundle::{Bundle, BundleKind};
 pub use error::CertsError;
+pub(crate) use files::read_public;
+pub(crate) use names::is_internal_name;
 pub use names::{Identity, client_name, node_name};
 pub use summary::{CertificateSummary, describe};
 pub(crate) use summary::{summarize, summarize_der};
@@ -50,12 +55,17 @@ pub const AUTHORITY_CERTIFICATE_FILE: &str = "ca.crt";
 /// File name of the CA key. It exists only in the CA's directory.
 pub const AUTHORITY_KEY_FILE: &str = "ca.key";
 
+/// The cluster's other CAs, in the directory of a second CA. Its bundles trust them too.
+pub const PREVIOUS_AUTHORITIES_FILE: &str = "previous.crt";
+
 /// The CA of one cluster.
 ///
 /// Invariants: the key belongs to the certificate, and `cluster` is the id written in it.
 pub struct Authority {
     cluster: ClusterId,
     certificate_pem: String,
+    /// The other CAs for the `ca.crt` of its bundles.
+    previous_pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -90,16 +100,16 @@ pub fn init_authority(
     clock: &dyn Clock,
     rng: &dyn Rng,
 ) -> Result<Authority, CertsError> {
+    let authority = Authority::generate(random_cluster(rng), clock, rng)?;
+    authority.write(directory)?;
+    Ok(authority)
+}
+
+/// The id of a new cluster.
+pub(crate) fn random_cluster(rng: &dyn Rng) -> ClusterId {
     let mut cluster = [0; 16];
     rng.fill(&mut cluster);
-    let authority = Authority::generate(ClusterId::new(cluster), clock, rng)?;
-    files::create_directory(directory)?;
-    let key_path = directory.join(AUTHORITY_KEY_FILE);
-    let certificate_path = directory.join(AUTHORITY_CERTIFICATE_FILE);
-    files::check_absent(&[&key_path, &certificate_path])?;
-    files::write_secret(&key_path, &authority.issuer.key().serialize_pem())?;
-    files::write_public(&certificate_path, &authority.certificate_pem)?;
-    Ok(authority)
+    ClusterId::new(cluster)
 }
 
 impl Authority {
@@ -109,23 +119,57 @@ impl Authority {
         clock: &dyn Clock,
         rng: &dyn Rng,
     ) -> Result<Self, CertsError> {
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        Self::generate_for(cluster, AUTHORITY_LIFETIME, clock, rng)
+    }
+
+    /// Like [`Authority::generate`], valid for `lifetime`.
+    pub fn generate_for(
+        cluster: ClusterId,
+        lifetime: Duration,
+        clock: &dyn Clock,
+        rng: &dyn Rng,
+    ) -> Result<Self, CertsError> {
+        let key = generate_key()?;
         let mut params = authority_params(cluster);
-        set_validity(&mut params, clock.wall(), AUTHORITY_LIFETIME);
+        set_validity(&mut params, clock.wall(), lifetime);
         params.serial_number = Some(random_serial(rng));
         let certificate_pem = params.self_signed(&key)?.pem();
         Ok(Self {
             cluster,
             certificate_pem,
+            previous_pem: String::new(),
             issuer: Issuer::new(params, key),
         })
+    }
+
+    /// Makes this a second CA: its bundles also trust the CAs in `previous_pem`.
+    #[must_use]
+    pub fn beside(self, previous_pem: &str) -> Self {
+        Self {
+            previous_pem: previous_pem.to_owned(),
+            ..self
+        }
+    }
+
+    /// Writes the CA to `directory`, which is created if absent. Writes nothing if a file exists.
+    pub fn write(&self, directory: &Path) -> Result<(), CertsError> {
+        files::create_directory(directory)?;
+        let key = directory.join(AUTHORITY_KEY_FILE);
+        let certificate = directory.join(AUTHORITY_CERTIFICATE_FILE);
+        let previous = directory.join(PREVIOUS_AUTHORITIES_FILE);
+        files::check_absent(&[&key, &certificate, &previous])?;
+        files::write_secret(&key, &self.issuer.key().serialize_pem())?;
+        if !self.previous_pem.is_empty() {
+            files::write_public(&previous, &self.previous_pem)?;
+        }
+        files::write_public(&certificate, &self.certificate_pem)
     }
 
     /// Opens the CA in `directory` and checks that its key matches its certificate.
     pub fn open(directory: &Path) -> Result<Self, CertsError> {
         let certificate_path = directory.join(AUTHORITY_CERTIFICATE_FILE);
         let key_path = directory.join(AUTHORITY_KEY_FILE);
-        let certificate_pem = files::read_public(&certificate_path)?;
+        let certificate_pem = read_public(&certificate_path)?;
         let key_pem = files::read_key(&key_path)?;
         let key = KeyPair::from_pem(&key_pem).map_err(|source| CertsError::Malformed {
             path: key_path.clone(),
@@ -140,9 +184,11 @@ impl Authority {
         if summary.public_key != key.der_bytes() {
             return Err(CertsError::KeyMismatch { path: key_path });
         }
+        let previous = files::read_optional(&directory.join(PREVIOUS_AUTHORITIES_FILE))?;
         Ok(Self {
             cluster,
             certificate_pem,
+            previous_pem: previous.unwrap_or_default(),
             issuer: Issuer::new(authority_params(cluster), key),
         })
     }
@@ -164,17 +210,21 @@ impl Authority {
         clock: &dyn Clock,
         rng: &dyn Rng,
     ) -> Result<Bundle, CertsError> {
-        let name = node_name(self.cluster, request.node);
-        let mut sans = vec![names::dns_san(&name)?];
-        for host in &request.hosts {
-            sans.push(names::host_san(host)?);
-        }
-        let usages = vec![
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        ];
-        let leaf = Leaf { name, sans, usages };
+        let leaf = Leaf::node(self.cluster, request)?;
         self.issue(BundleKind::Node, leaf, request.lifetime, clock, rng)
+    }
+
+    /// Certifies the public key of a node, which keeps the private key. Both texts are PEM.
+    pub(crate) fn sign_node(
+        &self,
+        request: &NodeRequest,
+        public_key_pem: &str,
+        clock: &dyn Clock,
+        rng: &dyn Rng,
+    ) -> Result<String, CertsError> {
+        let key = public_key::PublicKey::from_pem(public_key_pem)?;
+        let leaf = Leaf::node(self.cluster, request)?;
+        self.sign(leaf, &key, request.lifetime, clock, rng)
     }
 
     /// Issues a client certificate for `name`, a single DNS label: `[a-z0-9-]`, at most 63
@@ -201,7 +251,23 @@ impl Authority {
         clock: &dyn Clock,
         rng: &dyn Rng,
     ) -> Result<Bundle, CertsError> {
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let key = generate_key()?;
+        Ok(Bundle {
+            kind,
+            authority_pem: format!("{}{}", self.certificate_pem, self.previous_pem),
+            certificate_pem: self.sign(leaf, &key, lifetime, clock, rng)?,
+            key_pem: key.serialize_pem(),
+        })
+    }
+
+    fn sign(
+        &self,
+        leaf: Leaf,
+        key: &impl PublicKeyData,
+        lifetime: Duration,
+        clock: &dyn Clock,
+        rng: &dyn Rng,
+    ) -> Result<String, CertsError> {
         let mut params = CertificateParams::default();
         params.distinguished_name = common_name(leaf.name);
         params.subject_alt_names = leaf.sans;
@@ -211,14 +277,12 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         params.serial_number = Some(random_serial(rng));
         set_validity(&mut params, clock.wall(), lifetime);
-        let certificate = params.signed_by(&key, &self.issuer)?;
-        Ok(Bundle {
-            kind,
-            authority_pem: self.certificate_pem.clone(),
-            certificate_pem: certificate.pem(),
-            key_pem: key.serialize_pem(),
-        })
+        Ok(params.signed_by(key, &self.issuer)?.pem())
     }
+}
+
+pub(crate) fn generate_key() -> Result<KeyPair, CertsError> {
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }
 
 /// The parts of a leaf that differ between nodes and clients.
@@ -226,6 +290,21 @@ struct Leaf {
     name: String,
     sans: Vec<SanType>,
     usages: Vec<ExtendedKeyUsagePurpose>,
+}
+
+impl Leaf {
+    fn node(cluster: ClusterId, request: &NodeRequest) -> Result<Self, CertsError> {
+        let name = node_name(cluster, request.node);
+        let mut sans = vec![names::dns_san(&name)?];
+        for host in &request.hosts {
+            sans.push(names::host_san(host)?);
+        }
+        let usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
+        Ok(Self { name, sans, usages })
+    }
 }
 
 /// The parameters depend only on the cluster id, so a reopened CA signs identically.

@@ -13,7 +13,7 @@ pub enum HandshakeRefusal {
     Expired,
     /// It sent no certificate, but one is required.
     NoCertificate,
-    /// Its certificate is from another CA, or not for clients.
+    /// Its certificate is from another CA, revoked, or not for clients.
     Foreign,
     /// It speaks another protocol, or another version of TLS.
     Protocol,

@@ -1,5 +1,8 @@
 //! TLS configuration for all ports of a node.
 //!
+//! Each handshake uses the current `snapshot` of the node's files and the cluster's decisions. A
+//! new snapshot closes the `open_connections` whose certificates it does not accept.
+//!
 //! Two families of configuration come from one bundle. [`PeerTls`] is for the peer port: TLS 1.3,
 //! certificates on both sides, and no resumption at all, because a resumed session would skip the
 //! certificate check. [`PortTls`] is for the client and HTTP ports, where the first byte decides
@@ -9,38 +12,52 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kelp_raft::NodeId;
 use kelp_seams::{Clock, WallMillis};
-use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::time_provider::TimeProvider;
+use tokio::sync::watch;
 
-use crate::security::certs::{Bundle, BundleKind, CertificateSummary, CertsError, summarize_der};
+use crate::base::lock::lock;
+use crate::security::certs::layout::DirectoryFiles;
+use crate::security::certs::{Bundle, CertificateSummary, CertsError};
 
-mod any_node;
+mod accepting;
 mod client_certificate;
+mod contents;
+mod dialling;
+mod expiring_clients;
+mod issuer;
+mod open_connections;
 mod own;
-mod own_certificate;
 mod peer;
 mod port;
 mod refused;
+mod reload;
+mod snapshot;
 mod sniff;
 #[cfg(test)]
 mod tests;
 
-pub use any_node::ForeignNode;
 pub(crate) use client_certificate::ClientCertificate;
-pub use own::OwnTls;
+pub use dialling::ForeignNode;
+pub(crate) use issuer::Issuer;
+pub use own::{OwnTls, bundle_tls};
 pub use peer::PeerTls;
 pub use port::{Accepted, ClientAuth, PortStream, PortTls};
 pub use refused::RefusedClient;
+pub use reload::CertificateFiles;
+pub(crate) use reload::{FileTexts, Upkeep};
+pub(crate) use snapshot::{Decisions, Snapshot};
 pub use sniff::{FirstByte, Sniffed, sniff};
 
-use own_certificate::{OwnCertificate, Renewals};
+use contents::Contents;
+use expiring_clients::ExpiringClients;
+use open_connections::OpenConnections;
 
 /// Why a TLS configuration could not be made.
 #[derive(Debug, thiserror::Error)]
@@ -67,27 +84,28 @@ pub enum TlsError {
 
 /// A parsed bundle together with the provider and clock that its users need.
 ///
-/// Cheap to clone. All clones and derived configurations present one certificate, which
-/// [`TlsMaterial::renew`] replaces. The key is never printed.
+/// Cheap to clone. All clones and derived configurations present one certificate and trust the same
+/// CAs, also after a change. The key is never printed.
 #[derive(Clone)]
 pub struct TlsMaterial {
-    parts: Arc<Parts>,
-    own: Arc<OwnCertificate>,
+    shared: Arc<Shared>,
     provider: Arc<CryptoProvider>,
-    clock: Arc<dyn TimeProvider>,
+    clock: Arc<SeamTime>,
 }
 
-struct Parts {
-    roots: Arc<RootCertStore>,
-    /// The latest expiry time of the trusted CAs.
-    authority_not_after: WallMillis,
+struct Shared {
+    current: watch::Sender<Arc<Snapshot>>,
+    /// Locked while `current` is replaced, so that no connection misses a change.
+    open: Mutex<OpenConnections>,
+    expiring: ExpiringClients,
+    upkeep: Upkeep,
 }
 
 impl TlsMaterial {
-    /// Reads the node bundle in `directory`.
+    /// Reads the node bundle in `directory`, once. [`TlsMaterial::open`] follows its changes.
     pub fn load(directory: &Path, clock: Arc<dyn Clock>) -> Result<Self, TlsError> {
-        let bundle = Bundle::read(directory, BundleKind::Node)?;
-        Self::from_bundle(&bundle, default_provider(), clock)
+        let texts = FileTexts::of(DirectoryFiles::read_node(directory)?);
+        Self::new(&texts, Upkeep::default(), default_provider(), clock)
     }
 
     /// Parses a bundle that is already in memory.
@@ -96,23 +114,26 @@ impl TlsMaterial {
         provider: Arc<CryptoProvider>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, TlsError> {
-        let unusable = |error: &dyn fmt::Display| TlsError::Bundle(error.to_string());
-        let mut roots = RootCertStore::empty();
-        let mut authority_not_after = WallMillis::new(0);
-        for authority in CertificateDer::pem_slice_iter(bundle.authority_pem.as_bytes()) {
-            let authority = authority.map_err(|error| unusable(&error))?;
-            let summary = summarize_der(&authority).map_err(|error| unusable(&error))?;
-            authority_not_after = authority_not_after.max(summary.not_after);
-            roots.add(authority)?;
-        }
-        let own = own_certificate::certified(bundle, &provider)?;
-        let parts = Parts {
-            roots: Arc::new(roots),
-            authority_not_after,
+        let texts = FileTexts::of(DirectoryFiles::of(bundle));
+        Self::new(&texts, Upkeep::default(), provider, clock)
+    }
+
+    fn new(
+        texts: &FileTexts,
+        upkeep: Upkeep,
+        provider: Arc<CryptoProvider>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, TlsError> {
+        let contents = Arc::new(Contents::parse(texts, &provider)?);
+        let snapshot = Snapshot::new(contents, Decisions::default(), &provider);
+        let shared = Shared {
+            current: watch::Sender::new(Arc::new(snapshot)),
+            open: Mutex::default(),
+            expiring: ExpiringClients::default(),
+            upkeep,
         };
         Ok(Self {
-            parts: Arc::new(parts),
-            own: Arc::new(OwnCertificate::new(own)),
+            shared: Arc::new(shared),
             provider,
             clock: Arc::new(SeamTime(clock)),
         })
@@ -120,18 +141,57 @@ impl TlsMaterial {
 
     /// The summary of the current certificate.
     pub fn summary(&self) -> Arc<CertificateSummary> {
-        self.own.current().summary
+        Arc::clone(&self.snapshot().contents.own.summary)
     }
 
-    /// The expiry time of the certificate or of the CA, whichever is earlier.
+    /// The expiry time of the certificate or of a CA above it, whichever is earlier.
     pub fn not_after(&self) -> WallMillis {
-        let not_after = self.summary().not_after;
-        not_after.min(self.parts.authority_not_after)
+        self.snapshot().not_after
     }
 
-    /// Subscribes to certificate renewals.
-    pub(crate) fn renewals(&self) -> Renewals {
-        self.own.renewals()
+    /// What the node presents and accepts now.
+    pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
+        Arc::clone(&self.shared.current.borrow())
+    }
+
+    /// Subscribes to changes of the certificates and of the trust in them.
+    pub(crate) fn changes(&self) -> watch::Receiver<Arc<Snapshot>> {
+        self.shared.current.subscribe()
+    }
+
+    /// Puts the cluster's decisions into effect. Calls take turns, so none can undo a later one.
+    pub(crate) fn decide(&self, decide: impl FnOnce(&Decisions) -> Decisions) {
+        let mut open = lock(&self.shared.open);
+        let current = self.snapshot();
+        let decisions = decide(&current.decisions);
+        if current.decisions != decisions {
+            self.publish(current.with_decisions(decisions), &mut open);
+        }
+    }
+
+    /// Whether `node` is a former member.
+    pub(crate) fn has_removed(&self, node: NodeId) -> bool {
+        self.shared
+            .current
+            .borrow()
+            .decisions
+            .removed
+            .contains(&node)
+    }
+
+    fn publish(&self, snapshot: Snapshot, open: &mut OpenConnections) {
+        let snapshot = Arc::new(snapshot);
+        self.shared.current.send_replace(Arc::clone(&snapshot));
+        open.close_refused(&snapshot);
+    }
+
+    /// The clock by which certificates expire.
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        self.clock.0.as_ref()
+    }
+
+    pub(crate) fn now(&self) -> WallMillis {
+        self.clock().wall()
     }
 }
 
@@ -160,7 +220,10 @@ impl fmt::Debug for SeamTime {
 
 impl TimeProvider for SeamTime {
     fn current_time(&self) -> Option<UnixTime> {
-        let since_epoch = Duration::from_millis(self.0.wall().get());
-        Some(UnixTime::since_unix_epoch(since_epoch))
+        Some(unix_time(self.0.wall()))
     }
+}
+
+fn unix_time(time: WallMillis) -> UnixTime {
+    UnixTime::since_unix_epoch(Duration::from_millis(time.get()))
 }

@@ -70,6 +70,9 @@ pub(crate) struct TestCluster {
     authority: Authority,
     members: BTreeMap<NodeId, Member>,
     options: ClusterOptions,
+    /// The certificates with which the first nodes start, if the test has its own. Their ports are
+    /// then those of `kelp start` on loopback.
+    pub(crate) materials: Vec<TlsMaterial>,
 }
 
 /// Per-test overrides.
@@ -185,6 +188,15 @@ impl TestCluster {
 
     /// Starts `count` nodes and waits until their ports are open.
     pub(crate) fn start_with(count: u16, options: ClusterOptions) -> Self {
+        Self::start_certified(count, options, Vec::new())
+    }
+
+    /// The same, with the test's own certificates for cluster 0707….
+    pub(crate) fn start_certified(
+        count: u16,
+        options: ClusterOptions,
+        materials: Vec<TlsMaterial>,
+    ) -> Self {
         let clock = SystemClock::new();
         let authority =
             Authority::generate(ClusterId::new([7; 16]), &clock, &rng()).expect("keys can be made");
@@ -196,6 +208,7 @@ impl TestCluster {
             authority,
             members,
             options,
+            materials,
         };
         for (id, member) in cluster.members.clone() {
             cluster.prepare_node(id, member, None);
@@ -438,22 +451,36 @@ impl TestCluster {
         database.expect("nobody uses it")
     }
 
-    fn launch(&self, at: usize) -> Result<(Runtime, Node), StartError> {
-        let test_node = &self.nodes[at];
+    /// A node's certificates, and the TLS of its client, Redis and HTTP ports.
+    fn tls(&self, at: usize) -> (TlsMaterial, [PortTls; 3]) {
+        if let Some(material) = self.materials.get(at) {
+            let port = || PortTls::with_logins(material, &[], true).expect("usable bundle");
+            return (
+                material.clone(),
+                [port(), port().with_tls12(), port().with_tls12()],
+            );
+        }
         let clock = SystemClock::new();
         let bundle = self
             .authority
-            .issue_node(&NodeRequest::local(test_node.id), &clock, &rng())
+            .issue_node(&NodeRequest::local(self.nodes[at].id), &clock, &rng())
             .expect("certificate");
         let material = TlsMaterial::from_bundle(&bundle, default_provider(), Arc::new(clock))
             .expect("usable bundle");
-        let client_tls = || {
-            if self.options.tls_only {
-                PortTls::new(&material, ClientAuth::Required, &[], false).expect("usable bundle")
-            } else {
-                PortTls::plaintext()
-            }
+        let client_tls = if self.options.tls_only {
+            PortTls::new(&material, ClientAuth::Required, &[], false).expect("usable bundle")
+        } else {
+            PortTls::plaintext()
         };
+        (
+            material,
+            [client_tls.clone(), client_tls, PortTls::plaintext()],
+        )
+    }
+
+    fn launch(&self, at: usize) -> Result<(Runtime, Node), StartError> {
+        let test_node = &self.nodes[at];
+        let (material, [client_tls, resp_tls, http_tls]) = self.tls(at);
         let address = |text: &str| text.parse().expect("members have socket addresses here");
         let options = NodeOptions {
             node: test_node.id,
@@ -471,9 +498,9 @@ impl TestCluster {
             seeds: test_node.seeds.clone().unwrap_or_default(),
             timing: Timing::default(),
             telemetry: self.options.telemetry,
-            client_tls: client_tls(),
-            resp_tls: client_tls(),
-            http_tls: PortTls::plaintext(),
+            client_tls,
+            resp_tls,
+            http_tls,
             material,
             limits: self.options.limits,
             database: self.options.database(),

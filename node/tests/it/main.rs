@@ -2,6 +2,7 @@
 
 mod admission;
 mod backup;
+mod certificates;
 mod cluster;
 mod collections;
 mod conditional;

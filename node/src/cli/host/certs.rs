@@ -1,14 +1,19 @@
-//! `kelp certs`: creates a cluster's CA and issues node and client certificates.
+//! `kelp certs`: creates CAs and issues certificates. `cluster` has the commands that ask a cluster.
+
+mod cluster;
+mod listing;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
-use kelp_raft::NodeId;
+use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{OsRng, Rng, SystemClock};
 
-use crate::cli::base::{Exit, Failure, console};
-use crate::security::certs::{Authority, CertsError, NodeRequest, init_authority};
+use crate::cli::base::{ClientArgs, Environment, Exit, Failure, console};
+use crate::security::certs::{
+    Authority, CertsError, Identity, NodeRequest, pem, random_cluster, summarize_der,
+};
 
 /// A day, the unit in which lifetimes are given.
 const DAY: Duration = Duration::from_hours(24);
@@ -27,18 +32,41 @@ gets a bundle of three files: its certificate, its key and the CA certificate.
 Examples:
   kelp certs init --ca-dir ca                      a new cluster: prints its id
   kelp certs issue --ca-dir ca --node 1 --out n1   the bundle of node 1: copy it to its host
-  kelp certs issue --ca-dir ca --client app --out app   the bundle of a client";
+  kelp certs issue --ca-dir ca --client app --out app   the bundle of a client
+  kelp certs list                                  the CAs and certificates of a running cluster
+  kelp certs revoke app/client.crt                 refuse this certificate from now on
+  kelp certs init --ca-dir ca2 --beside n1/ca.crt  a second CA, for `kelp certs trust ca2/ca.crt`";
 
 #[derive(Debug, Subcommand)]
 enum CertsCommand {
-    /// Create the certificate authority (CA) of a new cluster and print the cluster id
-    Init {
-        /// Directory for the CA certificate and key
-        #[arg(long, value_name = "DIR")]
-        ca_dir: PathBuf,
-    },
+    /// Create a certificate authority (CA) and print the cluster id
+    Init(InitArgs),
     /// Issue a certificate bundle for a node or a client
     Issue(IssueArgs),
+    #[command(flatten)]
+    Cluster(Box<cluster::ClusterCommand>),
+}
+
+#[derive(Debug, Args)]
+struct InitArgs {
+    /// Directory for the CA certificate and key
+    #[arg(long, value_name = "DIR")]
+    ca_dir: PathBuf,
+    /// Create a second CA for the cluster of this ca.crt; its bundles trust both [default: a new
+    /// cluster]
+    #[arg(long, value_name = "FILE")]
+    beside: Option<PathBuf>,
+    /// The cluster id, if the CAs of --beside are not Kelp's own
+    #[arg(long, value_name = "ID", requires = "beside")]
+    cluster: Option<String>,
+    /// Validity in days
+    #[arg(
+        long,
+        value_name = "DAYS",
+        default_value_t = 7300,
+        value_parser = value_parser!(u32).range(1..=7300),
+    )]
+    days: u32,
 }
 
 #[derive(Debug, Args)]
@@ -74,25 +102,71 @@ struct IssueArgs {
     days: u32,
 }
 
-pub(crate) fn run(args: CertsArgs) -> Result<Exit, Failure> {
+pub(crate) fn run(
+    args: CertsArgs,
+    above: ClientArgs,
+    environment: Environment<'_>,
+) -> Result<Exit, Failure> {
     match args.command {
-        CertsCommand::Init { ca_dir } => {
-            let authority = init_authority(&ca_dir, &SystemClock::new(), &rng()?)
-                .map_err(|error| refused(&error))?;
-            console::data(format!("{}\n", authority.cluster()).as_bytes())?;
-            console::message(format!(
-                "made the authority in {dir}: keep {dir}/ca.key off the nodes; \
-                 next: kelp certs issue --ca-dir {dir} --node 1 --out n1",
-                dir = ca_dir.display()
-            ));
-            Ok(Exit::Done)
-        }
+        CertsCommand::Init(args) => init(&args),
+        CertsCommand::Cluster(command) => cluster::run(*command, above, environment),
         CertsCommand::Issue(args) => {
             issue(&args, &rng()?).map_err(|error| refused(&error))?;
             say_issued(&args.out);
             Ok(Exit::Done)
         }
     }
+}
+
+fn init(args: &InitArgs) -> Result<Exit, Failure> {
+    let (rng, dir) = (rng()?, args.ca_dir.display());
+    let (cluster, previous, next) = match &args.beside {
+        None => {
+            let next = format!(
+                "keep {dir}/ca.key off the nodes; next: kelp certs issue --ca-dir {dir} --node 1 --out n1"
+            );
+            (random_cluster(&rng), String::new(), next)
+        }
+        Some(path) => {
+            let (cluster, previous) = read_previous(path, args.cluster.as_deref())?;
+            (
+                cluster,
+                previous,
+                format!("next: kelp certs trust {dir}/ca.crt"),
+            )
+        }
+    };
+    Authority::generate_for(cluster, DAY * args.days, &SystemClock::new(), &rng)
+        .and_then(|authority| authority.beside(&previous).write(&args.ca_dir))
+        .map_err(|error| refused(&error))?;
+    console::data(format!("{cluster}\n").as_bytes())?;
+    console::message(format!("made the authority in {dir}: {next}"));
+    Ok(Exit::Done)
+}
+
+/// The cluster and the PEM text of the CAs in a file.
+fn read_previous(path: &Path, given: Option<&str>) -> Result<(ClusterId, String), Failure> {
+    let unusable = |reason: String| Failure::usage(format!("{}: {reason}", path.display()));
+    let certificates = cluster::read_certificates(path)?;
+    let cluster = given.map(str::parse::<ClusterId>).transpose();
+    let mut cluster =
+        cluster.map_err(|_| Failure::usage("--cluster: an id has 32 hexadecimal digits"))?;
+    for certificate in &certificates {
+        let summary = summarize_der(certificate).map_err(unusable)?;
+        if !summary.is_ca {
+            return Err(unusable(
+                "it is not a CA; give the ca.crt of a bundle".to_owned(),
+            ));
+        }
+        if let Identity::Authority(named) = summary.identity
+            && *cluster.get_or_insert(named) != named
+        {
+            return Err(unusable(format!("it has a CA of another cluster, {named}")));
+        }
+    }
+    let unnamed =
+        || unusable("it names no cluster; give --cluster, as `kelp status` shows it".to_owned());
+    Ok((cluster.ok_or_else(unnamed)?, pem::encode(&certificates)))
 }
 
 fn issue(args: &IssueArgs, rng: &dyn Rng) -> Result<(), CertsError> {

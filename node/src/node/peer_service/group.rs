@@ -155,6 +155,20 @@ impl GroupService {
         self.disks.answer(from, &request.body)
     }
 
+    /// Executes nothing for a removed node, but keeps the link on which it asks whether it is one.
+    pub(super) fn refuse_removed(
+        &self,
+        kind: u8,
+    ) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+        let reply = if kind == forward::FORWARD {
+            let refusal = Err(SubmitError::NotLeader { leader: None });
+            forward::encode_reply(self.clock.wall(), &refusal)
+        } else {
+            Bytes::new()
+        };
+        sleep(UNCHECKED_PAUSE).map(|()| Ok(reply)).boxed()
+    }
+
     /// Sends a delayed empty reply while this node does not take part in Raft yet. The sender
     /// treats it as a failed call and retries on the same connection.
     pub(super) fn answer_later(&self) -> BoxFuture<'static, Result<Bytes, HandleError>> {

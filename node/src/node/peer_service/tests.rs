@@ -22,6 +22,8 @@ use crate::replica::proposer::outbox::OutboxLimits;
 use crate::replica::proposer::packer::{Packer, SubmitError};
 use crate::replica::quarantine::Notice;
 use crate::replica::rollback::{Exchange, ExchangeParts, Gate, PeerPositions};
+use crate::security::certs::{Authority, NodeRequest};
+use crate::security::tls::{Decisions, TlsMaterial, default_provider};
 
 const GROUP: GroupId = GroupId::new(0);
 
@@ -117,6 +119,12 @@ async fn service_behind(gate: Arc<Gate>) -> PeerService {
     tokio::spawn(packing);
     let members = MemberService::new(raft.clone(), Arc::new(NoPeers), GROUP);
     let redis = Arc::new(Registry::new(NodeId::new(1), Boot::new(1), clock.clone()));
+    let (cluster, rng) = (ClusterId::new([7; 16]), SeededRng::new(1));
+    let authority = Authority::generate(cluster, &*clock, &rng).unwrap();
+    let bundle = authority.issue_node(&NodeRequest::local(node), &*clock, &rng);
+    let material = TlsMaterial::from_bundle(&bundle.unwrap(), default_provider(), clock.clone());
+    let own = (GROUP, raft.clone());
+    let certificates = Certificates::new(material.unwrap(), own, Arc::new(NoPeers), seams);
     let group = GroupService {
         messages: raft.handler(),
         raft,
@@ -131,9 +139,28 @@ async fn service_behind(gate: Arc<Gate>) -> PeerService {
         group: (GROUP, group),
         redis,
         alarms: Arc::new(Alarms::new(node)),
+        certificates,
         boot: Boot::new(1),
         clock,
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_gets_no_answer_but_that_to_its_search() {
+    let service = service().await;
+    let answer = async |kind| ask(&service, kind, Bytes::new()).await.unwrap();
+    assert!(!answer(features::FEATURES).await.is_empty());
+    service.certificates.material.decide(|before| Decisions {
+        removed: (1..10).map(NodeId::new).collect(),
+        ..before.clone()
+    });
+    for kind in (0..=u8::MAX).filter(|kind| ![discovery::DISCOVER, forward::FORWARD].contains(kind))
+    {
+        assert!(answer(kind).await.is_empty(), "{kind}");
+    }
+    let refusal = Err(SubmitError::NotLeader { leader: None });
+    let refusal = forward::encode_reply(service.clock.wall(), &refusal);
+    assert_eq!(answer(forward::FORWARD).await, refusal);
 }
 
 async fn ask(service: &PeerService, kind: u8, body: Bytes) -> Result<Bytes, HandleError> {

@@ -50,6 +50,8 @@ pub enum AccessRequest {
         #[serde(default)]
         last_count: Option<u64>,
     },
+    /// Manages CAs and revocations, and returns a [`CertsInfo`](super::CertsInfo).
+    Certs(super::CertsRequest),
 }
 
 #[derive(Serialize, Deserialize)]

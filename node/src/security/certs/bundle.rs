@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use super::{CertsError, bundle_paths, files};
+use super::{CertsError, bundle_paths, files, layout};
 
 /// Node or client. Determines the file names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,14 +58,18 @@ impl Bundle {
         self.write(directory)
     }
 
-    /// Reads the bundle of `kind` in `directory`.
+    /// Reads the bundle of `kind` in `directory`. Without Kelp's file names there, it reads
+    /// `tls.crt` and `tls.key`, or `fullchain.pem` and `privkey.pem`.
     pub fn read(directory: &Path, kind: BundleKind) -> Result<Self, CertsError> {
         let (authority, certificate, key) = bundle_paths(directory, kind);
+        let authority_pem = files::read_public(&authority)?;
+        let pair = layout::find_pair(directory, &[kind]).unwrap_or((certificate, key));
+        let (certificate_pem, key_pem) = layout::read_pair(&pair)?;
         Ok(Self {
             kind,
-            authority_pem: files::read_public(&authority)?,
-            certificate_pem: files::read_public(&certificate)?,
-            key_pem: files::read_key(&key)?,
+            authority_pem,
+            certificate_pem,
+            key_pem,
         })
     }
 }

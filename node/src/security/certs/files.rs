@@ -10,8 +10,11 @@ use std::path::Path;
 
 use super::CertsError;
 
-/// A PEM file here is a few kilobytes; a larger one is a mistake and is not read into memory.
-const FILE_BYTES_MAX: u64 = 256 * 1024;
+/// Holds a revocation list of 80,000 certificates. A larger file is not read into memory.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// Kubernetes puts this link into each volume of a secret.
+const KUBERNETES_LINK: &str = "..data";
 
 const MODE_PUBLIC: u32 = 0o644;
 /// Owner only.
@@ -34,17 +37,38 @@ pub(super) fn create_directory(path: &Path) -> Result<(), CertsError> {
 }
 
 /// Refuses if any of the files is there.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an operator's files, see the module"
-)]
 pub(super) fn check_absent(paths: &[&Path]) -> Result<(), CertsError> {
-    match paths.iter().find(|path| path.exists()) {
+    match paths.iter().find(|path| exists(path)) {
         Some(path) => Err(CertsError::Exists {
             path: (*path).to_owned(),
         }),
         None => Ok(()),
     }
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "an operator's files, see the module"
+)]
+pub(super) fn exists(path: &Path) -> bool {
+    path.exists()
+}
+
+/// Replaces `to` by `from` in one step, durably.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "an operator's files, see the module"
+)]
+pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CertsError> {
+    fs::rename(from, to).map_err(|source| io_error(to, source))?;
+    sync_directory_of(to)
+}
+
+/// Makes the name of a file durable.
+pub(super) fn sync_directory_of(path: &Path) -> Result<(), CertsError> {
+    let directory = path.with_file_name(".");
+    let synced = open(&directory)?.sync_all();
+    synced.map_err(|source| io_error(&directory, source))
 }
 
 /// Removes a file; one that is not there is no error.
@@ -67,16 +91,25 @@ pub(super) fn write_secret(path: &Path, text: &str) -> Result<(), CertsError> {
     create(path, text, MODE_SECRET)
 }
 
-pub(super) fn read_public(path: &Path) -> Result<String, CertsError> {
+pub(crate) fn read_public(path: &Path) -> Result<String, CertsError> {
     let file = open(path)?;
     read(path, file)
+}
+
+/// Like [`read_public`], for a file that may be absent.
+pub(super) fn read_optional(path: &Path) -> Result<Option<String>, CertsError> {
+    match read_public(path) {
+        Err(CertsError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some),
+    }
 }
 
 pub(super) fn read_key(path: &Path) -> Result<String, CertsError> {
     let file = open(path)?;
     let metadata = file.metadata().map_err(|source| io_error(path, source))?;
     let mode = metadata.permissions().mode() & 0o777;
-    if mode & MODE_FORBIDDEN != 0 {
+    // Kubernetes gives the files of a secret mode 0644, in a volume that only their pod can see.
+    if mode & MODE_FORBIDDEN != 0 && !exists(&path.with_file_name(KUBERNETES_LINK)) {
         return Err(CertsError::KeyExposed {
             path: path.to_owned(),
             mode,
@@ -115,18 +148,26 @@ fn open(path: &Path) -> Result<File, CertsError> {
 }
 
 fn read(path: &Path, file: File) -> Result<String, CertsError> {
-    let mut text = String::new();
+    let malformed = |reason| CertsError::Malformed {
+        path: path.to_owned(),
+        reason,
+    };
+    let mut bytes = Vec::new();
     let mut limited = file.take(FILE_BYTES_MAX + 1);
     limited
-        .read_to_string(&mut text)
+        .read_to_end(&mut bytes)
         .map_err(|source| io_error(path, source))?;
-    if u64::try_from(text.len()).is_ok_and(|bytes| bytes <= FILE_BYTES_MAX) {
-        return Ok(text);
+    if limited.limit() == 0 {
+        return Err(malformed(format!(
+            "it has more than {FILE_BYTES_MAX} bytes"
+        )));
     }
-    Err(CertsError::Malformed {
-        path: path.to_owned(),
-        reason: format!("it has more than {FILE_BYTES_MAX} bytes"),
-    })
+    let text = String::from_utf8(bytes)
+        .map_err(|_| malformed("it is not PEM text; convert DER or UTF-16 first".to_owned()))?;
+    // Editors add a byte order mark. Vault's fields end without a newline, and get concatenated.
+    Ok(text
+        .replace('\u{feff}', "")
+        .replace("----------BEGIN", "-----\n-----BEGIN"))
 }
 
 fn io_error(path: &Path, source: io::Error) -> CertsError {

@@ -31,6 +31,23 @@ pub enum Identity {
     Foreign,
 }
 
+impl Identity {
+    /// The cluster that it belongs to.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        match self {
+            Self::Authority(cluster) | Self::Node(cluster, _) | Self::Client(cluster, _) => {
+                Some(*cluster)
+            }
+            Self::Foreign => None,
+        }
+    }
+}
+
+/// Whether a lower-case DNS name is below the domain of the internal names.
+pub(crate) fn is_internal_name(name: &str) -> bool {
+    name.trim_end_matches('.').ends_with(DOMAIN)
+}
+
 /// The name that a node's certificate carries and that a dialling peer demands.
 pub fn node_name(cluster: ClusterId, node: NodeId) -> String {
     format!("n{}.{cluster}.{DOMAIN}", node.get())
@@ -100,7 +117,7 @@ pub(super) fn host_san(host: &str) -> Result<SanType, CertsError> {
         })
     };
     let lower = host.to_ascii_lowercase();
-    if lower.trim_end_matches('.').ends_with(DOMAIN) {
+    if is_internal_name(&lower) {
         return refuse("names below kelp.internal are given by the authority");
     }
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');

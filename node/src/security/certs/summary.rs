@@ -32,7 +32,12 @@ pub struct CertificateSummary {
     pub server: bool,
     /// Whether it is valid for client authentication.
     pub client: bool,
-    pub(super) public_key: Vec<u8>,
+    pub(crate) is_ca: bool,
+    pub(crate) public_key: Vec<u8>,
+    /// The serial number, big endian, without leading zero bytes.
+    pub(crate) serial_bytes: Vec<u8>,
+    /// The issuer's subject in DER, by which revocation lists name it.
+    pub(crate) issuer_der: Vec<u8>,
 }
 
 /// Describes the first certificate in the PEM file `path`.
@@ -83,8 +88,17 @@ pub(crate) fn summarize_der(der: &CertificateDer<'_>) -> Result<CertificateSumma
         not_after: wall(certificate.validity().not_after),
         server: has(|usage| usage.server_auth),
         client: has(|usage| usage.client_auth),
+        is_ca: certificate.is_ca(),
+        serial_bytes: without_leading_zeros(certificate.raw_serial()).to_vec(),
+        issuer_der: certificate.issuer().as_raw().to_vec(),
         public_key: certificate.public_key().subject_public_key.data.to_vec(),
     })
+}
+
+/// A serial number without the zero byte that DER puts before a set sign bit.
+pub(crate) fn without_leading_zeros(serial: &[u8]) -> &[u8] {
+    let zeros = serial.iter().take_while(|byte| **byte == 0).count();
+    &serial[zeros..]
 }
 
 /// The identity of the only internal name. Several such names are ambiguous and count as foreign.

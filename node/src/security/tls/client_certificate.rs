@@ -4,7 +4,7 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::security::certs::{Identity, summarize_der};
+use crate::security::certs::Identity;
 
 /// The certificate that a client has presented.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(crate) struct ClientCertificate {
 }
 
 impl ClientCertificate {
-    pub(super) fn of(leaf: &CertificateDer<'_>) -> Option<Self> {
+    pub(super) fn of(leaf: &CertificateDer<'_>, identity: Identity) -> Option<Self> {
         let (_, certificate) = X509Certificate::from_der(leaf).ok()?;
         let extension = certificate.subject_alternative_name().ok()?;
         let names = extension
@@ -31,7 +31,7 @@ impl ClientCertificate {
             _ => None,
         });
         Some(Self {
-            identity: summarize_der(leaf).ok()?.identity,
+            identity,
             names: names.collect(),
             serial: certificate.raw_serial().to_vec(),
         })

@@ -1,22 +1,25 @@
-//! TLS to a node's own ports for `kelp health`, authenticated with the node's bundle.
+//! TLS from commands to the ports of nodes, authenticated with a bundle.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
+use kelp_client::Tls;
 use kelp_raft::{ClusterId, NodeId};
-use rustls::pki_types::ServerName;
+use kelp_seams::Clock;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::peer::client_config;
-use super::{TlsError, TlsMaterial};
-use crate::security::certs::node_name;
+use super::dialling::Wanted;
+use super::{FileTexts, TlsError, TlsMaterial, Upkeep, default_provider};
+use crate::security::certs::BundleKind;
+use crate::security::certs::layout::DirectoryFiles;
 
 /// Connects to the node that owns a bundle.
 pub struct OwnTls {
-    connector: TlsConnector,
-    name: ServerName<'static>,
+    material: TlsMaterial,
+    wanted: Wanted,
+    alpn: Vec<u8>,
 }
 
 impl OwnTls {
@@ -27,10 +30,13 @@ impl OwnTls {
         node: NodeId,
         alpn: &[u8],
     ) -> Result<Self, TlsError> {
-        let name = ServerName::try_from(node_name(cluster, node));
+        let node = Some(node);
+        let wanted = Wanted { cluster, node };
+        material.client_config(wanted)?;
         Ok(Self {
-            connector: TlsConnector::from(Arc::new(client_config(material, alpn)?)),
-            name: name.map_err(|error| TlsError::Bundle(error.to_string()))?,
+            material: material.clone(),
+            wanted,
+            alpn: alpn.to_vec(),
         })
     }
 
@@ -39,6 +45,31 @@ impl OwnTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        self.connector.connect(self.name.clone(), stream).await
+        let dialled = self.material.dial(self.wanted, &self.alpn, stream).await;
+        dialled.map(|(stream, _)| stream)
     }
+}
+
+/// TLS with the client or node bundle in `directory`, read once.
+///
+/// A certificate with a name of a cluster accepts any node of that cluster, at any address. With
+/// another certificate, or with `ca.crt` alone, the host of the endpoint is verified.
+pub fn bundle_tls(directory: &Path, clock: Arc<dyn Clock>) -> Result<Tls, TlsError> {
+    let files = DirectoryFiles::read(directory, &[BundleKind::Client, BundleKind::Node])?;
+    if files.authorities.is_some() && files.pair.is_some() {
+        let (texts, clock) = (FileTexts::of(files), Arc::clone(&clock));
+        let material = TlsMaterial::new(&texts, Upkeep::default(), default_provider(), clock)?;
+        if let Some(cluster) = material.summary().identity.cluster() {
+            let wanted = Wanted {
+                cluster,
+                node: None,
+            };
+            return Ok(Tls {
+                config: Arc::new(material.client_config(wanted)?.0),
+                server_name: Some(wanted.name()),
+            });
+        }
+    }
+    Tls::from_directory_with_clock(directory, clock)
+        .map_err(|error| TlsError::Bundle(error.to_string()))
 }

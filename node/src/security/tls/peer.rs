@@ -1,25 +1,22 @@
 //! Mutual TLS between nodes: both sides authenticate their node id and cluster.
 //!
-//! The dialler demands the name of the node that it wants; rustls checks it during the handshake.
+//! The dialler demands the name of the node that it wants, which is checked during the handshake.
 //! The acceptor learns from the peer hello who the dialler claims to be and calls
 //! [`PeerTls::verify_peer`] with the certificate.
 
 use std::io;
-use std::sync::Arc;
 
 use kelp_raft::{ClusterId, NodeId};
-use rustls::client::Resumption;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
-use rustls::version::TLS13;
-use rustls::{ClientConfig, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use tokio_rustls::TlsStream;
 
-use super::any_node::AnyNode;
-use super::refused::{self, NamingVerifier};
-use super::{TlsError, TlsMaterial};
-use crate::security::certs::{Identity, node_name};
+use super::accepting::Acceptor;
+use super::dialling::Wanted;
+use super::issuer::Side;
+use super::port::ONLY_TLS13;
+use super::snapshot::{Party, Verified};
+use super::{ClientAuth, Sniffed, TlsError, TlsMaterial};
+use crate::security::certs::{CertificateSummary, Identity, node_name, summarize_der};
 use crate::security::link_secret::LinkSecret;
 
 /// ALPN of the peer protocol, so that no other TLS service is mistaken for a peer.
@@ -30,27 +27,25 @@ const ALPN_PEER: &[u8] = b"kelp-peer/1";
 pub struct PeerTls {
     cluster: ClusterId,
     node: NodeId,
-    acceptor: TlsAcceptor,
-    connector: TlsConnector,
-    /// Accepts any node of the cluster.
-    inquirer: TlsConnector,
+    acceptor: Acceptor,
 }
 
 impl PeerTls {
     /// Builds the client and server configurations. Checks that the certificate is that of `node`.
     pub fn new(material: &TlsMaterial, cluster: ClusterId, node: NodeId) -> Result<Self, TlsError> {
-        check_own_identity(material, cluster, node)?;
-        let mut inquiry = client_config(material, ALPN_PEER)?;
-        let any_node = AnyNode::new(material, cluster)?;
-        inquiry
-            .dangerous()
-            .set_certificate_verifier(Arc::new(any_node));
+        check_identity(&material.summary(), cluster, node)?;
+        let acceptor = Acceptor {
+            material: material.clone(),
+            party: Party::Node(Side::Client),
+            auth: ClientAuth::Required,
+            alpn: [ALPN_PEER.to_vec()].into(),
+            versions: ONLY_TLS13,
+        };
+        acceptor.configure()?;
         Ok(Self {
             cluster,
             node,
-            acceptor: TlsAcceptor::from(Arc::new(server_config(material)?)),
-            connector: TlsConnector::from(Arc::new(client_config(material, ALPN_PEER)?)),
-            inquirer: TlsConnector::from(Arc::new(inquiry)),
+            acceptor,
         })
     }
 
@@ -69,9 +64,21 @@ impl PeerTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        Ok(TlsStream::Server(
-            refused::accept(&self.acceptor, stream).await?,
-        ))
+        Ok(TlsStream::Server(self.acceptor.accept(stream).await?.0))
+    }
+
+    /// Like [`PeerTls::accept`]. The stream fails once the peer's certificate is no longer accepted.
+    pub(crate) async fn accept_link<S>(
+        &self,
+        stream: Sniffed<S>,
+    ) -> io::Result<TlsStream<Sniffed<S>>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let (mut stream, verified) = self.acceptor.accept(stream).await?;
+        let material = &self.acceptor.material;
+        stream.get_mut().0.presented = verified.map(|verified| material.follow(verified));
+        Ok(TlsStream::Server(stream))
     }
 
     /// Runs the client handshake and accepts only `peer`. The caller sets the timeout.
@@ -79,10 +86,21 @@ impl PeerTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let name = ServerName::try_from(node_name(self.cluster, peer));
-        let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-        let connected = self.connector.connect(name, stream).await?;
-        Ok(TlsStream::Client(connected))
+        Ok(self.dial(Some(peer), stream).await?.0)
+    }
+
+    /// Like [`PeerTls::connect`]. The stream fails once the peer's certificate is no longer accepted.
+    pub(crate) async fn connect_link<S>(
+        &self,
+        peer: NodeId,
+        stream: S,
+    ) -> io::Result<TlsStream<Sniffed<S>>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let (mut stream, verified) = self.dial(Some(peer), Sniffed::unread(stream)).await?;
+        stream.get_mut().0.presented = Some(self.acceptor.material.follow(verified));
+        Ok(stream)
     }
 
     /// Connects to any node of the cluster and returns its id. The caller sets the timeout.
@@ -90,18 +108,23 @@ impl PeerTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        // The verifier uses the certificate's own name, so any valid name works here.
-        let name = ServerName::try_from(node_name(self.cluster, self.node));
-        let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-        let connected = self.inquirer.connect(name, stream).await?;
-        let certificates = connected.get_ref().1.peer_certificates();
-        let leaf = certificates.and_then(|certificates| certificates.first());
-        match leaf.map(crate::security::certs::summarize_der) {
-            Some(Ok(summary)) if let Identity::Node(_, node) = summary.identity => {
-                Ok((node, TlsStream::Client(connected)))
-            }
+        let (stream, verified) = self.dial(None, stream).await?;
+        match verified.identity {
+            Identity::Node(_, node) => Ok((node, stream)),
             _ => Err(io::Error::other("it is no node")),
         }
+    }
+
+    async fn dial<S>(&self, node: Option<NodeId>, stream: S) -> io::Result<(TlsStream<S>, Verified)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let cluster = self.cluster;
+        let material = &self.acceptor.material;
+        let (stream, verified) = material
+            .dial(Wanted { cluster, node }, ALPN_PEER, stream)
+            .await?;
+        Ok((TlsStream::Client(stream), verified))
     }
 
     /// Exports the secret that authenticates the dialler's datagrams.
@@ -126,63 +149,22 @@ impl PeerTls {
         let Some(leaf) = certificates.first() else {
             return Err(TlsError::Bundle("peer sent no certificate".to_owned()));
         };
-        check_name(leaf, &node_name(self.cluster, claimed))
+        let summary = summarize_der(leaf).map_err(TlsError::Bundle)?;
+        check_identity(&summary, self.cluster, claimed)
     }
 }
 
-fn check_own_identity(
-    material: &TlsMaterial,
+/// Only the whole name counts: a wildcard, which an outside CA may issue, stands for no node.
+fn check_identity(
+    certificate: &CertificateSummary,
     cluster: ClusterId,
     node: NodeId,
 ) -> Result<(), TlsError> {
-    let own = material.own.current();
-    let leaf = own.key.end_entity_cert()?;
-    check_name(leaf, &node_name(cluster, node))
-}
-
-fn check_name(leaf: &CertificateDer<'_>, expected: &str) -> Result<(), TlsError> {
-    let parsed = ParsedCertificate::try_from(leaf)?;
-    let name = ServerName::try_from(expected)
-        .map_err(|error| TlsError::Bundle(format!("{expected}: {error}")))?;
-    rustls::client::verify_server_name(&parsed, &name).map_err(|_| TlsError::WrongIdentity {
-        expected: expected.to_owned(),
-        found: crate::security::certs::summarize_der(leaf)
-            .map_or_else(|error| error, |summary| summary.names.join(", ")),
+    if certificate.identity == Identity::Node(cluster, node) {
+        return Ok(());
+    }
+    Err(TlsError::WrongIdentity {
+        expected: node_name(cluster, node),
+        found: certificate.names.join(", "),
     })
-}
-
-fn server_config(material: &TlsMaterial) -> Result<ServerConfig, TlsError> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(
-        Arc::clone(&material.parts.roots),
-        Arc::clone(&material.provider),
-    )
-    .build()
-    .map_err(|error| TlsError::Bundle(error.to_string()))?;
-    let mut config = ServerConfig::builder_with_details(
-        Arc::clone(&material.provider),
-        Arc::clone(&material.clock),
-    )
-    .with_protocol_versions(&[&TLS13])?
-    .with_client_cert_verifier(Arc::new(NamingVerifier(verifier)))
-    .with_cert_resolver(Arc::clone(&material.own) as _);
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    config.max_early_data_size = 0;
-    config.alpn_protocols = vec![ALPN_PEER.to_vec()];
-    Ok(config)
-}
-
-/// The dialling configuration: presents the node's certificate and trusts only the cluster CA.
-pub(super) fn client_config(material: &TlsMaterial, alpn: &[u8]) -> Result<ClientConfig, TlsError> {
-    let mut config = ClientConfig::builder_with_details(
-        Arc::clone(&material.provider),
-        Arc::clone(&material.clock),
-    )
-    .with_protocol_versions(&[&TLS13])?
-    .with_root_certificates(Arc::clone(&material.parts.roots))
-    .with_client_cert_resolver(Arc::clone(&material.own) as _);
-    config.resumption = Resumption::disabled();
-    config.enable_early_data = false;
-    config.alpn_protocols = vec![alpn.to_vec()];
-    Ok(config)
 }

@@ -2,22 +2,23 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use kelp_client::BoxStream;
-use rustls::ServerConfig;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::version::TLS13;
+use rustls::SupportedProtocolVersion;
+use rustls::version::{TLS12, TLS13};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::refused::{self, NamingVerifier, RefusedClient};
-use super::{ClientCertificate, FirstByte, Sniffed, TlsError, TlsMaterial, sniff};
+use super::accepting::Acceptor;
+use super::snapshot::{Party, Verified};
+use super::{ClientCertificate, FirstByte, RefusedClient, Sniffed, TlsError, TlsMaterial, sniff};
 use crate::base::closing;
-use crate::security::certs::{Identity, summarize_der};
+use crate::security::certs::Identity;
 use crate::security::handshake_refusal::HandshakeRefusal;
+
+pub(super) static ONLY_TLS13: &[&SupportedProtocolVersion] = &[&TLS13];
+static ALSO_TLS12: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 /// Whether clients must present a certificate from the cluster CA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +32,7 @@ pub enum ClientAuth {
 /// The TLS mode of one listening port. Cheap to clone.
 #[derive(Clone)]
 pub struct PortTls {
-    acceptor: Option<TlsAcceptor>,
+    acceptor: Option<Acceptor>,
     plaintext: bool,
     /// Whether a client without any credential can be the user `default`.
     anonymous: bool,
@@ -56,9 +57,16 @@ impl PortTls {
         alpn: &[&[u8]],
         plaintext: bool,
     ) -> Result<Self, TlsError> {
-        let config = server_config(material, auth, alpn)?;
+        let acceptor = Acceptor {
+            material: material.clone(),
+            party: Party::Client,
+            auth,
+            alpn: alpn.iter().map(|protocol| protocol.to_vec()).collect(),
+            versions: ONLY_TLS13,
+        };
+        acceptor.configure()?;
         Ok(Self {
-            acceptor: Some(TlsAcceptor::from(Arc::new(config))),
+            acceptor: Some(acceptor),
             plaintext,
             anonymous: plaintext || auth == ClientAuth::Optional,
         })
@@ -75,6 +83,16 @@ impl PortTls {
             anonymous: plaintext,
             ..Self::new(material, ClientAuth::Optional, alpn, plaintext)?
         })
+    }
+
+    /// The same port, which also speaks TLS 1.2 with ECDHE and AEAD ciphers. That is for the Redis
+    /// and HTTP ports, because older Java and .NET clients lack TLS 1.3.
+    #[must_use]
+    pub fn with_tls12(mut self) -> Self {
+        if let Some(acceptor) = &mut self.acceptor {
+            acceptor.versions = ALSO_TLS12;
+        }
+        self
     }
 
     pub(crate) fn allows_anonymous(&self) -> bool {
@@ -104,7 +122,12 @@ impl PortTls {
         let (first, stream) = sniff(stream).await?;
         match (first, &self.acceptor) {
             (FirstByte::Tls, Some(acceptor)) => {
-                let stream = refused::accept(acceptor, stream).await?;
+                let (mut stream, verified) = acceptor.accept(stream).await?;
+                if let Some(verified) = verified {
+                    let material = &acceptor.material;
+                    material.shared.expiring.note(&verified, material.now());
+                    stream.get_mut().0.presented = Some(material.follow(verified));
+                }
                 Ok(Accepted::Ready(PortStream::Tls(Box::new(stream))))
             }
             (FirstByte::Plaintext, _) if self.plaintext => {
@@ -143,13 +166,15 @@ pub enum PortStream {
 impl PortStream {
     /// The client's identity; `None` without TLS, without a certificate, or with a foreign one.
     pub fn identity(&self) -> Option<Identity> {
+        let identity = &self.verified()?.identity;
+        (*identity != Identity::Foreign).then(|| identity.clone())
+    }
+
+    fn verified(&self) -> Option<&Verified> {
         let Self::Tls(stream) = self else {
             return None;
         };
-        let (_, session) = stream.get_ref();
-        let leaf = session.peer_certificates()?.first()?;
-        let summary = summarize_der(leaf).ok()?;
-        (summary.identity != Identity::Foreign).then_some(summary.identity)
+        Some(&stream.get_ref().0.presented.as_ref()?.verified)
     }
 
     /// The verified certificate of the client, if it has presented one.
@@ -157,43 +182,14 @@ impl PortStream {
         let Self::Tls(stream) = self else {
             return None;
         };
-        ClientCertificate::of(stream.get_ref().1.peer_certificates()?.first()?)
+        let leaf = stream.get_ref().1.peer_certificates()?.first()?;
+        ClientCertificate::of(leaf, self.verified()?.identity.clone())
     }
 
     /// Whether the connection is encrypted.
     pub fn is_tls(&self) -> bool {
         matches!(self, Self::Tls(_))
     }
-}
-
-fn server_config(
-    material: &TlsMaterial,
-    auth: ClientAuth,
-    alpn: &[&[u8]],
-) -> Result<ServerConfig, TlsError> {
-    let mut verifier = WebPkiClientVerifier::builder_with_provider(
-        Arc::clone(&material.parts.roots),
-        Arc::clone(&material.provider),
-    );
-    if auth == ClientAuth::Optional {
-        verifier = verifier.allow_unauthenticated();
-    }
-    let verifier = verifier
-        .build()
-        .map_err(|error| TlsError::Bundle(error.to_string()))?;
-    let mut config = ServerConfig::builder_with_details(
-        Arc::clone(&material.provider),
-        Arc::clone(&material.clock),
-    )
-    .with_protocol_versions(&[&TLS13])?
-    .with_client_cert_verifier(Arc::new(NamingVerifier(verifier)))
-    .with_cert_resolver(Arc::clone(&material.own) as _);
-    // No resumption: it would outlive a CA rotation, and connections are long-lived anyway.
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    config.max_early_data_size = 0;
-    config.alpn_protocols = alpn.iter().map(|protocol| protocol.to_vec()).collect();
-    Ok(config)
 }
 
 impl AsyncRead for PortStream {

@@ -1,10 +1,14 @@
-//! Distinguishes TLS from plaintext by peeking at the first byte of a connection.
+//! The stream below TLS. It distinguishes TLS from plaintext by peeking at the first byte, and fails
+//! once the certificate of the other side is no longer accepted.
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+
+use super::open_connections::{Presented, Transfer};
 
 /// First byte of every TLS connection: the content type of a handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -23,6 +27,24 @@ pub enum FirstByte {
 pub struct Sniffed<S> {
     first: Option<u8>,
     stream: S,
+    /// The certificate of the other side, after the handshake.
+    pub(super) presented: Option<Arc<Presented>>,
+}
+
+impl<S> Sniffed<S> {
+    /// A stream of which nothing has been read.
+    pub(super) fn unread(stream: S) -> Self {
+        Self {
+            first: None,
+            stream,
+            presented: None,
+        }
+    }
+
+    fn check(&self, transfer: Transfer, context: &Context<'_>) -> io::Result<()> {
+        let presented = self.presented.as_ref();
+        presented.map_or(Ok(()), |presented| presented.check(transfer, context))
+    }
 }
 
 /// Waits for the first byte of `stream`. The caller bounds the time.
@@ -38,8 +60,9 @@ where
     } else {
         FirstByte::Plaintext
     };
-    let first = Some(first);
-    Ok((kind, Sniffed { first, stream }))
+    let mut sniffed = Sniffed::unread(stream);
+    sniffed.first = Some(first);
+    Ok((kind, sniffed))
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Sniffed<S> {
@@ -54,6 +77,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Sniffed<S> {
             buffer.put_slice(&[first]);
             return Poll::Ready(Ok(()));
         }
+        self.check(Transfer::Read, context)?;
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }
@@ -64,6 +88,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Sniffed<S> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.check(Transfer::Write, context)?;
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -72,6 +97,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Sniffed<S> {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.check(Transfer::Write, context)?;
         Pin::new(&mut self.stream).poll_write_vectored(context, slices)
     }
 

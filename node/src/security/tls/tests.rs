@@ -1,12 +1,17 @@
 use kelp_client::BoxStream;
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{ManualClock, SeededRng};
-use rustls::pki_types::{PrivateKeyDer, ServerName};
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 use super::*;
-use crate::security::certs::{Authority, Identity, LEAF_LIFETIME, NodeRequest};
+use crate::security::certs::{Authority, Identity, LEAF_LIFETIME, NodeRequest, summarize_der};
 use crate::security::handshake_refusal::HandshakeRefusal;
+
+mod files;
+mod outside;
 
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
 
@@ -276,11 +281,11 @@ async fn a_renewed_certificate_is_shown_in_new_handshakes_of_both_directions() {
     };
     let before = material.summary().serial.clone();
     assert_eq!(shown().await, (before.clone(), before.clone()));
-    let mut renewals = material.renewals();
+    let changes = material.changes();
     let now = material
         .renew(&another_bundle(&authority, 1, &clock))
         .unwrap();
-    renewals.next().await;
+    assert!(changes.has_changed().unwrap());
     assert_ne!(now.serial, before);
     assert_eq!(shown().await, (now.serial.clone(), now.serial.clone()));
     assert_eq!(material.not_after(), now.not_after);

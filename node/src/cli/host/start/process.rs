@@ -27,7 +27,7 @@ use crate::ports::http::HealthPort;
 use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::quarantine::replacement_text;
 use crate::security::certs::Identity;
-use crate::security::tls::{PortTls, TlsMaterial};
+use crate::security::tls::{CertificateFiles, PortTls, TlsMaterial};
 
 use crate::cli::base::files;
 use crate::cli::host::background::PriorityExecutor;
@@ -38,7 +38,7 @@ use shutdown::Shutdown;
 pub(crate) use failure::fenced;
 
 mod failure;
-mod renewal;
+mod hangup;
 mod shutdown;
 
 /// The time a failed node gets to close its database, so that a hung disk cannot block the exit.
@@ -63,6 +63,7 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
         resp_cluster: None,
         sync: SyncMode::Always,
         workers: None,
+        certificates: CertificateFiles::new(&settings.certs),
     };
     run_process(&settings, parent)
 }
@@ -117,12 +118,11 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
     }
     origin::refuse_copy(&settings.directory)?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-    let options = node_options(settings, Arc::clone(&clock))?;
+    let options = node_options(process, Arc::clone(&clock))?;
     let (node, cluster) = (options.node, options.cluster);
     let seams = seams(clock)?;
-    let _renewing =
-        renewal::Renewing::start(&settings.certs, &options.material, &seams.executor)
-            .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
+    let _hangups = hangup::reload_on_hangup(&options.material)
+        .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
     let health = open_health(process.health).await?;
     let resp_cluster = open_cluster_port(process, &options.material).await?;
@@ -226,7 +226,14 @@ pub(crate) fn identity(
     certs: &Path,
     clock: Arc<dyn Clock>,
 ) -> Result<(TlsMaterial, NodeId, ClusterId), Failure> {
-    let material = TlsMaterial::load(certs, clock).map_err(|error| {
+    open_certificates(&CertificateFiles::new(certs), clock)
+}
+
+fn open_certificates(
+    files: &CertificateFiles,
+    clock: Arc<dyn Clock>,
+) -> Result<(TlsMaterial, NodeId, ClusterId), Failure> {
+    let material = TlsMaterial::open(files.clone(), clock).map_err(|error| {
         Failure::caused(Exit::Usage, &error).hint(
             "give the bundle of this node with --certs; `kelp certs issue --node N` makes one",
         )
@@ -234,7 +241,7 @@ pub(crate) fn identity(
     let Identity::Node(cluster, node) = material.summary().identity else {
         return Err(Failure::usage(format!(
             "{}: not the certificate of a node: `kelp certs issue --node N` makes one",
-            certs.display()
+            files.certs.display()
         )));
     };
     Ok((material, node, cluster))
@@ -248,7 +255,7 @@ async fn open_cluster_port(
     let Some(address) = settings.resp_cluster else {
         return Ok(None);
     };
-    let tls = port_tls(&settings.node, material, address, &[])?;
+    let tls = port_tls(&settings.node, material, address, &[])?.with_tls12();
     let listener = TokioTransport.listen(address).await;
     listener
         .and_then(|listener| RedisListener::cluster_mode(listener, tls))
@@ -271,8 +278,9 @@ fn port_tls(
 }
 
 /// Builds the node's options from the settings and the identity in its certificate.
-fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOptions, Failure> {
-    let (material, node, cluster) = identity(&settings.certs, clock)?;
+fn node_options(process: &StartSettings, clock: Arc<dyn Clock>) -> Result<NodeOptions, Failure> {
+    let settings = &process.node;
+    let (material, node, cluster) = open_certificates(&process.certificates, clock)?;
     let initial_peers = initial_peers(settings, node, cluster)?;
     let port = |listener, alpn| port_tls(settings, &material, listener, alpn);
     Ok(NodeOptions {
@@ -293,9 +301,9 @@ fn node_options(settings: &NodeSettings, clock: Arc<dyn Clock>) -> Result<NodeOp
         },
         telemetry: settings.telemetry,
         client_tls: port(settings.client, CLIENT_ALPN)?,
-        http_tls: port(settings.http, HTTP_ALPN)?,
+        http_tls: port(settings.http, HTTP_ALPN)?.with_tls12(),
         // Redis clients do not use ALPN. Without a Redis listener this value is unused.
-        resp_tls: port(settings.resp.unwrap_or(settings.client), &[])?,
+        resp_tls: port(settings.resp.unwrap_or(settings.client), &[])?.with_tls12(),
         limits: NodeLimits {
             connection_count_max: descriptors::prepare(NodeLimits::default().connection_count_max),
             ..NodeLimits::default()

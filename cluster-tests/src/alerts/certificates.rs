@@ -1,0 +1,88 @@
+//! Faults in the certificate files of a running node.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use kelp_node::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
+use kelp_raft::{ClusterId, NodeId};
+use kelp_seams::{OsRng, SystemClock};
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{DAY, HEALTHY_SAMPLES, INTERVAL, ask, sample};
+use crate::DevCluster;
+use crate::sim::alerts::Sampled;
+
+/// The directory of `client_certs`, beside that of the cluster.
+const OUTSIDE: &str = "outside";
+
+/// A second CA of ten days in the `ca.crt` of node 1.
+pub(super) fn expiring_ca(program: &Path) -> Result<Sampled> {
+    change_files(program, "ok", |certs, _| {
+        let first = Authority::open(certs)?;
+        let (clock, rng) = (SystemClock::new(), OsRng::open()?);
+        let second = Authority::generate_for(first.cluster(), 10 * DAY, &clock, &rng)?;
+        let both = [first.certificate_pem(), second.certificate_pem()].concat();
+        Ok(fs::write(certs.join("n1/ca.crt"), both)?)
+    })
+}
+
+/// A certificate of ten days for the client ports.
+pub(super) fn expiring_ports(program: &Path) -> Result<Sampled> {
+    change_files(program, "ok", |_, outside| {
+        fs::remove_dir_all(outside)?;
+        write_outside(outside, 10 * DAY)
+    })
+}
+
+pub(super) fn damaged_files(program: &Path) -> Result<Sampled> {
+    change_files(program, "failed", |certs, _| {
+        Ok(fs::write(certs.join("n1/node.crt"), "no certificate")?)
+    })
+}
+
+/// Samples before and after `change`, which gets the cluster's and the outside certificates. Node 1
+/// must count a reload with this `result`.
+fn change_files(
+    program: &Path,
+    result: &str,
+    change: fn(&Path, &Path) -> Result<()>,
+) -> Result<Sampled> {
+    let folder = tempfile::tempdir()?;
+    let outside = folder.path().join(OUTSIDE);
+    write_outside(&outside, LEAF_LIFETIME)?;
+    let variables = [(
+        "KELP_CLIENT_CERTS",
+        outside.to_str().context("a strange path")?,
+    )];
+    let cluster = DevCluster::start_with(program, &folder.path().join("cluster"), &variables)?;
+    let mut sampled = Sampled::new(INTERVAL);
+    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
+    sampled.fault_after = sampled.count;
+    change(&cluster.directory().join("certs"), &outside)?;
+    let node = cluster.node(1)?;
+    let pid = Pid::from_raw(i32::try_from(node.pid.context("node 1 is down")?)?);
+    kill_process(pid.context("no process has the number 0")?, Signal::HUP)?;
+    let counted = format!("kelp_node_tls_reloads_total{{result=\"{result}\"}} 1");
+    let until = Instant::now() + Duration::from_secs(30);
+    while !ask(&node.http)?.contains(&counted) {
+        ensure!(Instant::now() < until, "node 1 does not read its files");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    sample(&cluster, &mut sampled, 30)?;
+    cluster.stop()?;
+    Ok(sampled.finished())
+}
+
+/// Writes a server certificate of another CA, without `ca.crt`, as ACME clients do.
+fn write_outside(directory: &Path, lifetime: Duration) -> Result<()> {
+    let (clock, rng) = (SystemClock::new(), OsRng::open()?);
+    let request = NodeRequest {
+        lifetime,
+        ..NodeRequest::local(NodeId::new(1))
+    };
+    let authority = Authority::generate(ClusterId::new([9; 16]), &clock, &rng)?;
+    Bundle::write(&authority.issue_node(&request, &clock, &rng)?, directory)?;
+    Ok(fs::remove_file(directory.join("ca.crt"))?)
+}

@@ -1,0 +1,191 @@
+//! `kelp certs list`, `trust`, `distrust`, `revoke` and `renew`, which ask a running cluster.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Subcommand;
+use kelp_client::{ClientError, RequestOptions, Status};
+use rustls::pki_types::CertificateDer;
+
+use super::listing;
+use crate::cli::base::connection::Target;
+use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
+use crate::ports::administration::{AccessRequest, CertsInfo, CertsRequest};
+use crate::security::certs::{CertificateSummary, pem, read_public, summarize_der};
+
+/// The node waits for members that are down, and for their renewals.
+const TIMEOUT_MIN: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ClusterCommand {
+    /// List the CAs, the certificates of the members, and the revocations
+    List {
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+    /// Accept node and client certificates of another CA too, on all nodes
+    Trust {
+        /// The certificate of the CA
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+    /// Refuse all certificates of a CA, and close their connections
+    Distrust {
+        /// The certificate of the CA, or its id in `kelp certs list`
+        #[arg(value_name = "FILE|ID")]
+        which: String,
+        /// Even if a member needs the CA or does not answer
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+    /// Refuse one certificate for ever, and close its connections
+    Revoke {
+        /// The certificate, or its serial number in hexadecimal
+        #[arg(value_name = "FILE|SERIAL")]
+        which: String,
+        /// Even if a member or this command uses it
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+    /// Make members that run with --renew-certs renew their certificates now
+    Renew {
+        /// Only this member [default: all]
+        #[arg(long, value_name = "N")]
+        node: Option<u16>,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+}
+
+pub(super) fn run(
+    command: ClusterCommand,
+    above: ClientArgs,
+    environment: Environment<'_>,
+) -> Result<Exit, Failure> {
+    let (client, request) = match command {
+        ClusterCommand::List { client } => (client, CertsRequest::List),
+        ClusterCommand::Renew { node, client } => (client, CertsRequest::Renew { node }),
+        // Only the certificates are sent, also if the file holds a key too.
+        ClusterCommand::Trust { file, client } => {
+            let pem = pem::encode(&read_certificates(&file)?);
+            (client, CertsRequest::Trust { pem })
+        }
+        ClusterCommand::Distrust {
+            which,
+            force,
+            client,
+        } => {
+            let id = id_of(&which)?;
+            (client, CertsRequest::Distrust { id, force })
+        }
+        ClusterCommand::Revoke {
+            which,
+            force,
+            client,
+        } => (client, revocation(&which, force)?),
+    };
+    let target = client.resolve(above, environment)?;
+    let info = ask(&target, &request)?;
+    match request {
+        CertsRequest::List => listing::print(&info, target.output)?,
+        CertsRequest::Renew { .. } => {
+            listing::print(&info, target.output)?;
+            if info.members.iter().any(|member| member.error.is_some()) {
+                return Err(Failure::new(
+                    Exit::Refused,
+                    "not all certificates were renewed",
+                ));
+            }
+        }
+        CertsRequest::Trust { .. } => console::message(
+            "the cluster trusts it; add it to the ca.crt of all clients before a node gets a \
+             certificate of it",
+        ),
+        CertsRequest::Distrust { id, .. } => console::message(format!("distrusted the CA {id}")),
+        CertsRequest::Revoke { serial, .. } => console::message(format!("revoked {serial}")),
+    }
+    Ok(Exit::Done)
+}
+
+fn id_of(which: &str) -> Result<String, Failure> {
+    let path = Path::new(which);
+    if !is_file(which) {
+        return Ok(which.to_ascii_lowercase());
+    }
+    match read_summaries(path)?.as_slice() {
+        [only] => Ok(pem::key_id(only)),
+        _ => Err(Failure::usage(format!(
+            "{which} has several certificates: give the id of one, as `kelp certs list` shows it"
+        ))),
+    }
+}
+
+fn revocation(which: &str, force: bool) -> Result<CertsRequest, Failure> {
+    let (serial, not_after_ms) = if is_file(which) {
+        let leaf = read_summaries(Path::new(which))?.swap_remove(0);
+        if leaf.is_ca {
+            return Err(Failure::usage(format!(
+                "{which} is a CA: use `kelp certs distrust`"
+            )));
+        }
+        (leaf.serial_bytes, Some(leaf.not_after.get()))
+    } else {
+        (pem::parse_serial(which).map_err(Failure::usage)?, None)
+    };
+    Ok(CertsRequest::Revoke {
+        serial: pem::hexadecimal(&serial),
+        not_after_ms,
+        force,
+    })
+}
+
+/// A mistyped path is reported as a missing file, not as a bad number.
+fn is_file(which: &str) -> bool {
+    which.contains(['/', '.']) || files::exists(Path::new(which))
+}
+
+pub(super) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
+    let text = read_public(path).map_err(|error| Failure::caused(Exit::Usage, &error))?;
+    pem::certificates(&text).map_err(|reason| unusable(path, &reason))
+}
+
+fn read_summaries(path: &Path) -> Result<Vec<CertificateSummary>, Failure> {
+    let certificates = read_certificates(path)?;
+    let summaries: Result<_, _> = certificates.iter().map(summarize_der).collect();
+    summaries.map_err(|reason| unusable(path, &reason))
+}
+
+fn unusable(path: &Path, reason: &str) -> Failure {
+    Failure::usage(format!("{}: {reason}", path.display()))
+}
+
+fn ask(target: &Target, request: &CertsRequest) -> Result<CertsInfo, Failure> {
+    let options = RequestOptions {
+        timeout: (!target.is_timeout_given).then_some(TIMEOUT_MIN),
+        ..target.request_options()
+    };
+    let request = AccessRequest::Certs(request.clone()).encode();
+    let reply = client_runtime()?.block_on(async {
+        let reply = target.client()?.change_members(&request, &options).await;
+        reply.map_err(|error| match error {
+            // The command is well formed, but the state of the cluster forbids it.
+            ClientError::Refused {
+                status: Status::BadRequest,
+                message,
+            } => Failure::new(Exit::Refused, message),
+            error => Failure::from(&error),
+        })
+    })?;
+    serde_json::from_str(&reply).map_err(|error| {
+        Failure::new(
+            Exit::Refused,
+            format!("the reply is not understood: {error}"),
+        )
+    })
+}

@@ -1,0 +1,126 @@
+//! The requests about a member's certificate. Format: docs/formats/peer.md, part 3.
+
+use bytes::Bytes;
+use kelp_raft::{EnvelopeError, GroupId, NODE_KIND_FIRST, PeerReply, PeerRequest};
+use kelp_seams::WallMillis;
+
+/// Kind of the message.
+pub(crate) const CERTIFICATES: u8 = NODE_KIND_FIRST + 10;
+
+/// TLS carries no longer chain either.
+const TEXT_BYTES_MAX: usize = 128 << 10;
+
+/// What a member is asked for. Each answer is a chain in PEM form, or the reason for a refusal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Request {
+    /// The chain that it presents.
+    Describe,
+    /// A certificate for the sender. The text has its new public key, then its current chain.
+    Sign(String),
+    /// That it renews its certificate now.
+    Renew,
+}
+
+/// Bytes that are not a message of this version.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum MessageError {
+    #[error("malformed message about a certificate")]
+    Malformed,
+    #[error(transparent)]
+    Envelope(#[from] EnvelopeError),
+}
+
+pub(super) fn encode_request(group: GroupId, request: &Request) -> Bytes {
+    let body = match request {
+        Request::Describe => join(0, ""),
+        Request::Sign(text) => join(1, text),
+        Request::Renew => join(2, ""),
+    };
+    let kind = CERTIFICATES;
+    PeerRequest { kind, group, body }.encode()
+}
+
+pub(super) fn decode_request(body: &[u8]) -> Result<Request, MessageError> {
+    match split(body)? {
+        (0, "") => Ok(Request::Describe),
+        (1, text) => Ok(Request::Sign(text.to_owned())),
+        (2, "") => Ok(Request::Renew),
+        _ => Err(MessageError::Malformed),
+    }
+}
+
+pub(super) fn encode_reply(wall: WallMillis, answer: &Result<String, String>) -> Bytes {
+    let body = match answer {
+        Ok(chain) => join(0, chain),
+        Err(refusal) => join(1, refusal),
+    };
+    let kind = CERTIFICATES;
+    PeerReply { kind, wall, body }.encode()
+}
+
+pub(super) fn decode_reply(reply: Bytes) -> Result<Result<String, String>, MessageError> {
+    let PeerReply { kind, body, .. } = PeerReply::decode(reply)?;
+    match (kind, split(&body)?) {
+        (CERTIFICATES, (0, chain)) => Ok(Ok(chain.to_owned())),
+        (CERTIFICATES, (1, refusal)) => Ok(Err(refusal.to_owned())),
+        _ => Err(MessageError::Malformed),
+    }
+}
+
+fn join(code: u8, text: &str) -> Bytes {
+    [&[code], text.as_bytes()].concat().into()
+}
+
+fn split(body: &[u8]) -> Result<(u8, &str), MessageError> {
+    let parts = body
+        .split_first()
+        .filter(|(_, text)| text.len() <= TEXT_BYTES_MAX);
+    let (code, text) = parts.ok_or(MessageError::Malformed)?;
+    let text = str::from_utf8(text).map_err(|_| MessageError::Malformed)?;
+    Ok((*code, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::golden;
+
+    const GROUP: GroupId = GroupId::new(0);
+
+    #[test]
+    fn messages_have_the_golden_bytes_and_are_read_back() {
+        let requests = [
+            Request::Describe,
+            Request::Sign("pem".to_owned()),
+            Request::Renew,
+        ];
+        let encoded = requests
+            .each_ref()
+            .map(|request| encode_request(GROUP, request));
+        golden::check("certificates_requests.bin", &encoded.concat());
+        for (request, encoded) in requests.into_iter().zip(encoded) {
+            let body = PeerRequest::decode(encoded).unwrap().body;
+            assert_eq!(decode_request(&body), Ok(request));
+        }
+        let answers = [Ok("pem".to_owned()), Err("no".to_owned())];
+        let encoded = answers
+            .each_ref()
+            .map(|answer| encode_reply(WallMillis::new(5), answer));
+        golden::check("certificates_replies.bin", &encoded.concat());
+        assert_eq!(encoded.map(|reply| decode_reply(reply).unwrap()), answers);
+        assert!(decode_request(&join(1, &"x".repeat(TEXT_BYTES_MAX + 1))).is_err());
+    }
+
+    proptest! {
+        #[test]
+        fn only_what_was_encoded_is_decoded(code in 0..4_u8, rest in any::<Vec<u8>>()) {
+            let body = [&[code], rest.as_slice()].concat();
+            if let Ok(request) = decode_request(&body) {
+                prop_assert!(encode_request(GROUP, &request).ends_with(&body));
+            }
+            prop_assert!(decode_reply(body.into()).is_err() || code == 1);
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Certificates and revocation lists in PEM text, and the short forms that commands print.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
+use sha2::{Digest, Sha256};
+use x509_parser::prelude::{CertificateRevocationList, FromDer};
+
+use super::CertificateSummary;
+use super::summary::without_leading_zeros;
+
+/// RFC 7468 has lines of 64 characters, which are 48 bytes.
+const LINE_BYTES: usize = 48;
+
+/// The bytes of a SHA-256 that name a CA. They tell CAs apart and secure nothing.
+const KEY_ID_BYTES: usize = 8;
+
+/// RFC 5280 allows 20 bytes, and some CAs use a few more.
+const SERIAL_BYTES_MAX: usize = 32;
+
+/// The certificates in `pem`, at least one.
+pub(crate) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    match found {
+        Ok(found) if found.is_empty() => Err("it holds no certificate".to_owned()),
+        found => found.map_err(|error| error.to_string()),
+    }
+}
+
+/// The PEM text of certificates.
+pub(crate) fn encode<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> String {
+    let mut text = String::new();
+    for certificate in certificates {
+        text.push_str("-----BEGIN CERTIFICATE-----\n");
+        for line in certificate.chunks(LINE_BYTES) {
+            STANDARD.encode_string(line, &mut text);
+            text.push('\n');
+        }
+        text.push_str("-----END CERTIFICATE-----\n");
+    }
+    text
+}
+
+/// The id of a CA: the start of the SHA-256 of its public key, in hexadecimal.
+pub(crate) fn key_id(certificate: &CertificateSummary) -> String {
+    hexadecimal(&Sha256::digest(&certificate.public_key)[..KEY_ID_BYTES])
+}
+
+/// Reads a serial number as OpenSSL, Vault and Kelp print it: hexadecimal, perhaps with separators.
+pub(crate) fn parse_serial(text: &str) -> Result<Vec<u8>, String> {
+    let bare = text
+        .trim()
+        .trim_start_matches("serial=")
+        .trim_start_matches("0x");
+    let letters = bare.chars().filter(|letter| !matches!(letter, ':' | '-'));
+    let digits: Option<Vec<u8>> = letters
+        .map(|letter| letter.to_digit(16)?.try_into().ok())
+        .collect();
+    let digits = digits.filter(|digits| (1..=2 * SERIAL_BYTES_MAX).contains(&digits.len()));
+    let digits = digits.ok_or_else(|| {
+        format!(
+            "a serial number has 1 to {} hexadecimal digits",
+            2 * SERIAL_BYTES_MAX
+        )
+    })?;
+    let pairs = digits.rchunks(2).rev();
+    let bytes: Vec<u8> = pairs
+        .map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit))
+        .collect();
+    Ok(without_leading_zeros(&bytes).to_vec())
+}
+
+pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    digits
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
+}
+
+/// The serial numbers in revocation lists, by issuer.
+///
+/// The lists come from the operator's files, as the CAs do, so their signatures and dates are not
+/// checked: an outdated list must not stop logins.
+#[derive(Debug, Default)]
+pub(crate) struct RevocationLists(BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>);
+
+impl RevocationLists {
+    /// Adds the lists in `pem`, which must have at least one.
+    pub(crate) fn add(&mut self, pem: &str) -> Result<(), String> {
+        let mut lists = CertificateRevocationListDer::pem_slice_iter(pem.as_bytes()).peekable();
+        if lists.peek().is_none() {
+            return Err("it holds no revocation list".to_owned());
+        }
+        for list in lists {
+            let list = list.map_err(|error| error.to_string())?;
+            let (_, list) =
+                CertificateRevocationList::from_der(&list).map_err(|error| error.to_string())?;
+            let revoked = list.iter_revoked_certificates();
+            let serials = self.0.entry(list.issuer().as_raw().to_vec()).or_default();
+            serials.extend(revoked.map(|entry| without_leading_zeros(entry.raw_serial()).to_vec()));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn contains(&self, certificate: &CertificateSummary) -> bool {
+        let serials = self.0.get(&certificate.issuer_der);
+        serials.is_some_and(|serials| serials.contains(&certificate.serial_bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_serial_number_is_read_as_tools_print_it() {
+        for text in [
+            "0af2",
+            "AF2",
+            "00:0a:f2",
+            "0a-f2",
+            "serial=0AF2\r\n",
+            "0xaf2",
+        ] {
+            assert_eq!(parse_serial(text), Ok(vec![0x0a, 0xf2]), "{text}");
+        }
+        for text in ["", ":", "app/client.crt", &"f".repeat(65)] {
+            assert!(parse_serial(text).is_err(), "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_printed_serial_number_is_read_back(
+            serial in prop::collection::vec(any::<u8>(), 1..=SERIAL_BYTES_MAX),
+            other: String,
+        ) {
+            prop_assert_eq!(parse_serial(&hexadecimal(&serial)).unwrap(), without_leading_zeros(&serial));
+            let _ = parse_serial(&other);
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! Certificates that expire, are replaced and are revoked in a running cluster.
+//!
+//! TLS has a clock of its own here, so that months pass while Raft keeps the real time.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "what an operator does: changes files and runs commands"
+)]
+#![expect(clippy::unwrap_used, reason = "a failure fails the test")]
+
+mod ports;
+mod replacement;
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kelp_client::{Tls, TokioTransport, Transport as _};
+use kelp_node::certs::{Authority, Bundle, NodeRequest, describe};
+use kelp_node::tls::{CertificateFiles, TlsMaterial};
+use kelp_raft::{ClusterId, NodeId};
+use kelp_seams::{Clock, ManualClock, OsRng, SystemClock, WallMillis};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::runtime::Runtime;
+
+use crate::cluster::{ClusterOptions, TestCluster, eventually, runtime};
+
+const CLUSTER: ClusterId = ClusterId::new([7; 16]);
+const DAY: Duration = Duration::from_hours(24);
+
+/// The certificate directories of a test, and their clock.
+struct Files {
+    folder: TempDir,
+    clock: Arc<ManualClock>,
+    start: WallMillis,
+}
+
+impl Files {
+    fn new() -> Self {
+        let files = Self {
+            folder: tempfile::tempdir().unwrap(),
+            clock: Arc::new(ManualClock::new()),
+            start: SystemClock::new().wall(),
+        };
+        files.set_day(0);
+        files
+    }
+
+    fn set_day(&self, day: u64) {
+        self.clock
+            .set_wall(WallMillis::new(self.start.get() + day * 86_400_000));
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    fn authority(&self, name: &str, days: u32) -> Authority {
+        let authority = Authority::generate_for(CLUSTER, days * DAY, &*self.clock, &rng()).unwrap();
+        authority.write(&self.path(name)).unwrap();
+        authority
+    }
+
+    fn issue_node(&self, authority: &Authority, node: u16, days: u32) {
+        let request = NodeRequest {
+            lifetime: days * DAY,
+            ..NodeRequest::local(NodeId::new(node))
+        };
+        let bundle = authority.issue_node(&request, &*self.clock, &rng());
+        self.install(&format!("n{node}"), &bundle.unwrap());
+    }
+
+    fn issue_client(&self, authority: &Authority, name: &str, days: u32) {
+        let bundle = authority.issue_client(name, days * DAY, &*self.clock, &rng());
+        self.install(name, &bundle.unwrap());
+    }
+
+    /// Moves the files into place one by one, as an operator does.
+    fn install(&self, name: &str, bundle: &Bundle) {
+        bundle.write(&self.path("issued")).unwrap();
+        fs::create_dir_all(self.path(name)).unwrap();
+        for file in fs::read_dir(self.path("issued"))
+            .unwrap()
+            .map(Result::unwrap)
+        {
+            fs::rename(file.path(), self.path(name).join(file.file_name())).unwrap();
+        }
+    }
+
+    fn tls(&self, name: &str) -> Tls {
+        Tls::from_directory_with_clock(self.path(name), self.clock.clone()).unwrap()
+    }
+}
+
+/// Three nodes that follow the directories `n1` to `n3`.
+struct Certified {
+    cluster: TestCluster,
+    options: Vec<CertificateFiles>,
+    files: Files,
+    runtime: Runtime,
+}
+
+impl Certified {
+    fn start(files: Files, configure: impl Fn(u16, &mut CertificateFiles, &Files)) -> Self {
+        let options = (1..=3).map(|node| {
+            let mut options = CertificateFiles::new(files.path(&format!("n{node}")));
+            configure(node, &mut options, &files);
+            options
+        });
+        let options: Vec<_> = options.collect();
+        let open = |options| TlsMaterial::open(options, files.clock.clone()).unwrap();
+        let materials = options.iter().cloned().map(open).collect();
+        let cluster = TestCluster::start_certified(3, ClusterOptions::default(), materials);
+        cluster.wait_for_leader();
+        Self {
+            cluster,
+            options,
+            files,
+            runtime: runtime(),
+        }
+    }
+
+    /// Restarts a follower from its files and its data, so that it needs new peer connections.
+    fn restart_follower(&mut self) {
+        let at = (self.cluster.wait_for_leader() + 1) % 3;
+        self.cluster.stop(at);
+        let material = TlsMaterial::open(self.options[at].clone(), self.files.clock.clone());
+        self.cluster.materials[at] = material.unwrap();
+        self.cluster.start_node(at);
+        self.cluster.wait_for_leader();
+    }
+
+    /// Does what SIGHUP does, and waits until the node presents the certificate in its files.
+    fn reload(&self, at: usize) {
+        let material = &self.cluster.materials[at];
+        let serial = describe(&self.options[at].certs.join("node.crt"))
+            .unwrap()
+            .serial;
+        material.request_reload();
+        self.wait_until(|| material.summary().serial == serial);
+    }
+
+    fn wait_until(&self, holds: impl Fn() -> bool) {
+        self.runtime
+            .block_on(eventually(async || holds().then_some(())));
+    }
+
+    fn wait_for_metric(&self, at: usize, line: &str) {
+        self.runtime.block_on(eventually(async || {
+            let mut stream = TokioTransport
+                .connect(&self.cluster.nodes[at].member.http)
+                .await
+                .ok()?;
+            stream
+                .write_all(b"GET /metrics HTTP/1.0\r\n\r\n")
+                .await
+                .ok()?;
+            let mut text = String::new();
+            stream.read_to_string(&mut text).await.ok()?;
+            text.contains(line).then_some(())
+        }));
+    }
+
+    /// Runs `kelp` against the first node. Returns its exit code and all its output.
+    fn run(&self, arguments: &str) -> (Option<i32>, String) {
+        let output = Command::new(env!("CARGO_BIN_EXE_kelp"))
+            .current_dir(self.files.folder.path())
+            .env("KELP_ENDPOINTS", &self.cluster.nodes[0].member.client)
+            .args(arguments.split(' '))
+            .output()
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat());
+        (output.status.code(), text.unwrap())
+    }
+
+    fn kelp(&self, arguments: &str) -> String {
+        let (exit, text) = self.run(arguments);
+        assert_eq!(exit, Some(0), "kelp {arguments}: {text}");
+        text
+    }
+
+    fn refuses(&self, arguments: &str, reason: &str) {
+        let (exit, text) = self.run(arguments);
+        assert!(
+            exit == Some(5) && text.contains(reason),
+            "kelp {arguments}: {exit:?} {text}"
+        );
+    }
+}
+
+fn rng() -> OsRng {
+    OsRng::open().unwrap()
+}
