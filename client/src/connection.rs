@@ -16,7 +16,7 @@
 //! - Requests and bytes in flight stay within [`ConnectionOptions`]; further callers wait.
 
 mod driver;
-mod handshake;
+pub(crate) mod handshake;
 mod in_flight;
 mod liveness;
 mod reply;
@@ -83,7 +83,8 @@ pub struct Tls {
     pub server_name: Option<ServerName<'static>>,
 }
 
-/// A name and its password.
+/// A name and its password. It is sent only over TLS or to a loopback address; see
+/// [`Transport::connect_privately`].
 #[derive(Clone)]
 pub struct Login {
     /// The user, at most 255 bytes.
@@ -237,7 +238,11 @@ impl Connection {
         options: &ConnectionOptions,
         deadline: Instant,
     ) -> Result<Self, ConnectError> {
-        handshake::open(transport, address, options, deadline).await
+        let deadlines = handshake::Deadlines {
+            dial: deadline,
+            hello: deadline,
+        };
+        handshake::open(transport, address, options, deadlines).await
     }
 
     /// The node's answer to hello: version, cluster and node id.

@@ -31,6 +31,18 @@ pub trait Transport: Send + Sync + 'static {
     /// cancel.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>>;
 
+    /// Like `connect`, for a stream that will carry a password without TLS. `None`: others could
+    /// read such a stream, so none was opened.
+    ///
+    /// [`TokioTransport`] connects only to loopback addresses. The default connects to any, which
+    /// suits a tunnel or a simulated network.
+    fn connect_privately<'a>(
+        &'a self,
+        address: &'a str,
+    ) -> BoxFuture<'a, io::Result<Option<BoxStream>>> {
+        Box::pin(async move { self.connect(address).await.map(Some) })
+    }
+
     /// Opens a socket for datagrams on an address of this machine; port 0 takes any free port.
     fn bind_datagrams(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>>;
 

@@ -396,7 +396,14 @@ impl<'a> Retries<'a> {
     /// The result of the call. A refusal does not prove that earlier attempts had no effect.
     fn decide(&mut self, result: Result<Reply, ClientError>) -> Result<Reply, ClientError> {
         match (result, self.doubt.take()) {
-            (Err(error), Some(reason)) if error.executed() == Executed::No => {
+            (Err(error), Some(mut reason)) if error.executed() == Executed::No => {
+                if let ClientError::Refused {
+                    status: Status::Refused,
+                    message,
+                } = error
+                {
+                    reason = format!("{reason}; the retry was refused: {message}");
+                }
                 Err(ClientError::OutcomeUnknown { reason })
             }
             (result, _) => result,

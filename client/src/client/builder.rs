@@ -76,7 +76,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Logs in with a name and password; no login by default.
+    /// Logs in with a name and password; no login by default. Needs [TLS](Self::tls), except on
+    /// loopback. A refused login is not retried.
     pub fn login(mut self, login: Login) -> Self {
         self.connection.login = Some(login);
         self
@@ -117,7 +118,8 @@ impl ClientBuilder {
         self
     }
 
-    /// How long opening a connection may take before another node is tried; 1 s by default.
+    /// How long opening a connection may take before another node is tried; 1 s by default. The
+    /// check of a password may take 2 s more.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self

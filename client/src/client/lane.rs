@@ -12,11 +12,16 @@ use tokio::time::{Instant, timeout_at};
 
 use super::builder::Settings;
 use super::session::LaneSession;
+use crate::connection::handshake::{self, Deadlines};
 use crate::connection::{ConnectError, Connection};
 
 /// How long a connection stays reusable after a refusal: longer than an election, and short enough
 /// that its host is probably still up.
 const PASSED_KEPT: Duration = Duration::from_secs(5);
+
+/// Extra time for a hello with a password. A node hashes one password at a time, and delays an
+/// address with many failures by a second; a new attempt would only wait again.
+const LOGIN_TIME: Duration = Duration::from_secs(2);
 
 pub(super) struct Lane {
     /// Assigns sequence numbers to this lane's writes.
@@ -103,12 +108,16 @@ impl Lane {
             }
             state.endpoint
         };
-        let dial_deadline = deadline.min(Instant::now() + settings.connect_timeout);
-        let opened = Connection::open(
+        let dial = deadline.min(Instant::now() + settings.connect_timeout);
+        let hello = match settings.connection.login {
+            Some(_) => deadline.min(dial + LOGIN_TIME),
+            None => dial,
+        };
+        let opened = handshake::open(
             settings.transport.as_ref(),
             &settings.endpoints[endpoint],
             &settings.connection,
-            dial_deadline,
+            Deadlines { dial, hello },
         )
         .await;
         let mut state = self.lock();

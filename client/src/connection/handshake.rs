@@ -12,30 +12,39 @@ use tokio_rustls::TlsConnector;
 
 use super::driver::Driver;
 use super::shared::Shared;
-use super::{CallError, ConnectError, Connection, ConnectionOptions, Handle, NodeInfo, Reply, Tls};
+use super::{CallError, ConnectError, Connection, ConnectionOptions, Handle, NodeInfo, Reply};
 use crate::race::first_of;
 use crate::transport::{BoxStream, Transport};
 
+/// When the steps of opening a connection must be complete.
+#[derive(Clone, Copy)]
+pub(crate) struct Deadlines {
+    /// Name resolution, TCP and TLS.
+    pub(crate) dial: Instant,
+    /// The reply to the hello.
+    pub(crate) hello: Instant,
+}
+
 /// Connects to the first node that responds at this address. A host may accept connections and
 /// never respond, so an address counts as working only after the hello.
-pub(super) async fn open(
+pub(crate) async fn open(
     transport: &dyn Transport,
     address: &str,
     options: &ConnectionOptions,
-    deadline: Instant,
+    deadlines: Deadlines,
 ) -> Result<Connection, ConnectError> {
     let found = if address.parse::<SocketAddr>().is_ok() {
         Vec::new()
     } else {
         // If name resolution fails, the dial below reports the error.
-        let resolved = timeout_at(deadline, transport.resolve(address)).await;
+        let resolved = timeout_at(deadlines.dial, transport.resolve(address)).await;
         resolved.ok().and_then(Result::ok).unwrap_or_default()
     };
     if found.len() < 2 {
-        return open_at(transport, address, address, options, deadline).await;
+        return open_at(transport, address, address, options, deadlines).await;
     }
     let open = |found: SocketAddr| async move {
-        open_at(transport, &found.to_string(), address, options, deadline).await
+        open_at(transport, &found.to_string(), address, options, deadlines).await
     };
     first_of(&found, open).await
 }
@@ -46,33 +55,34 @@ async fn open_at(
     target: &str,
     address: &str,
     options: &ConnectionOptions,
-    deadline: Instant,
+    deadlines: Deadlines,
 ) -> Result<Connection, ConnectError> {
     let timed_out = || ConnectError::TimedOut {
         address: address.to_owned(),
     };
-    let dialled = dial(transport, target, address, options.tls.as_ref());
-    let stream = timeout_at(deadline, dialled)
+    let dialled = dial(transport, target, address, options);
+    let stream = timeout_at(deadlines.dial, dialled)
         .await
         .map_err(|_| timed_out())??;
     let shared = Arc::new(Shared::new(options));
     // The task ends with the last handle: see `Handle`.
     tokio::spawn(Driver::new(Arc::clone(&shared), stream, options));
     let handle = Arc::new(Handle { shared });
-    let reply = say_hello(&handle, options, deadline)
-        .await
-        .map_err(|error| match error {
-            CallError::TimedOut { .. } => timed_out(),
-            CallError::Lost { reason, .. } => ConnectError::Lost {
-                address: address.to_owned(),
-                reason,
-            },
-            CallError::Invalid(fault) => ConnectError::Refused {
-                address: address.to_owned(),
-                status: fault.status(),
-                message: fault.to_string(),
-            },
-        })?;
+    let reply =
+        say_hello(&handle, options, deadlines.hello)
+            .await
+            .map_err(|error| match error {
+                CallError::TimedOut { .. } => timed_out(),
+                CallError::Lost { reason, .. } => ConnectError::Lost {
+                    address: address.to_owned(),
+                    reason,
+                },
+                CallError::Invalid(fault) => ConnectError::Refused {
+                    address: address.to_owned(),
+                    status: fault.status(),
+                    message: fault.to_string(),
+                },
+            })?;
     let hello =
         check_hello(&reply, options).map_err(|(status, message)| ConnectError::Refused {
             address: address.to_owned(),
@@ -131,16 +141,23 @@ async fn dial(
     transport: &dyn Transport,
     target: &str,
     address: &str,
-    tls: Option<&Tls>,
+    options: &ConnectionOptions,
 ) -> Result<BoxStream, ConnectError> {
-    let stream = transport
-        .connect(target)
-        .await
-        .map_err(|source| ConnectError::Unreachable {
-            address: address.to_owned(),
-            source,
-        })?;
-    let Some(tls) = tls else {
+    let connected = if options.login.is_some() && options.tls.is_none() {
+        transport.connect_privately(target).await
+    } else {
+        transport.connect(target).await.map(Some)
+    };
+    let stream = connected.map_err(|source| ConnectError::Unreachable {
+        address: address.to_owned(),
+        source,
+    })?;
+    let stream = stream.ok_or_else(|| ConnectError::Refused {
+        address: address.to_owned(),
+        status: Status::Refused,
+        message: "a password is sent only over TLS or to a loopback address".to_owned(),
+    })?;
+    let Some(tls) = &options.tls else {
         return Ok(stream);
     };
     let failed = |source| ConnectError::Tls {

@@ -40,11 +40,20 @@ impl Transport for TokioTransport {
     }
 
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
+        async move { connect_to_any(&self.resolve(address).await?).await }.boxed()
+    }
+
+    fn connect_privately<'a>(
+        &'a self,
+        address: &'a str,
+    ) -> BoxFuture<'a, io::Result<Option<BoxStream>>> {
         async move {
-            let addresses = self.resolve(address).await?;
-            let stream = first_of(&addresses, dial).await?;
-            prepare(&stream)?;
-            Ok(Box::new(stream) as BoxStream)
+            let mut addresses = self.resolve(address).await?;
+            addresses.retain(|address| address.ip().to_canonical().is_loopback());
+            if addresses.is_empty() {
+                return Ok(None);
+            }
+            connect_to_any(&addresses).await.map(Some)
         }
         .boxed()
     }
@@ -82,6 +91,12 @@ impl Transport for TokioTransport {
         }
         .boxed()
     }
+}
+
+async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<BoxStream> {
+    let stream = first_of(addresses, dial).await?;
+    prepare(&stream)?;
+    Ok(Box::new(stream))
 }
 
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {

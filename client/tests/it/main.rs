@@ -9,6 +9,7 @@ mod exactly_once;
 mod failover;
 mod hello;
 mod limits;
+mod logins;
 mod names;
 mod network;
 mod older_nodes;
