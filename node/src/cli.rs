@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+mod access;
 pub(crate) mod base;
 mod bench;
 mod cluster;
@@ -20,6 +21,7 @@ pub(crate) mod dev;
 pub(crate) mod host;
 pub(crate) mod transfer;
 
+use access::{audit, auth, login, user};
 pub use base::{ClientArgs, Exit, Failure, OutputFormat, failure};
 use base::{Environment, console};
 use cluster::{doctor, leader, member, slowlog, status, top};
@@ -97,6 +99,16 @@ enum Command {
     Member(member::MemberArgs),
     /// Show the leader, or transfer leadership
     Leader(leader::LeaderArgs),
+    /// Show, add, change or remove users
+    User(user::UserArgs),
+    /// Turn authentication on or off
+    Auth(auth::AuthArgs),
+    /// Show who changed the cluster or deleted many keys
+    Audit(audit::AuditArgs),
+    /// Save a user's password for later commands
+    Login(login::LoginArgs),
+    /// Remove a saved password
+    Logout(login::LogoutArgs),
     /// Show the live activity of each node
     Top(top::TopArgs),
     /// Collect a diagnostic report, without keys or values
@@ -186,6 +198,11 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Status(args) => status::run(args, above, environment),
         Command::Member(args) => member::run(args, above, environment),
         Command::Leader(args) => leader::run(args, above, environment),
+        Command::User(args) => user::run(args, above, environment),
+        Command::Auth(args) => auth::run(args, above, environment),
+        Command::Audit(args) => audit::run(args, above, environment),
+        Command::Login(args) => login::log_in(args, above, environment),
+        Command::Logout(args) => login::log_out(&args, &above, environment),
         Command::Top(args) => top::run(args, above, environment),
         Command::Doctor(args) => doctor::run(args, above, environment),
         Command::Slowlog(args) => slowlog::run(args, above, environment),

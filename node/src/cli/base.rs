@@ -7,6 +7,9 @@ pub mod failure;
 pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod interruption;
+pub(crate) mod login;
+pub(crate) mod refusal;
+pub(crate) mod saved_logins;
 pub(crate) mod text;
 
 pub use connection::{ClientArgs, OutputFormat};

@@ -190,7 +190,10 @@ pub(super) fn run(
             load.fill(&connections).await?;
         }
         tokio::select! {
-            measured = load.measure(&connections, &watchers, &pace) => Ok(measured),
+            measured = load.measure(&connections, &watchers, &pace) => {
+                load::check_allowed(&connections)?;
+                load::check_allowed(&watchers).map(|()| measured)
+            }
             _ = tokio::signal::ctrl_c() => Err(Failure::new(Exit::Interrupted, "interrupted")),
         }
     })?;

@@ -1,4 +1,4 @@
-//! Connection options (endpoints, TLS, timeouts) and the exit codes of failed calls.
+//! Connection options (endpoints, TLS, login, timeouts) and the exit codes of failed calls.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -7,16 +7,21 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use kelp_client::{
-    Client, ClientBuilder, ClientError, Consistency, Executed, RequestOptions, Status, Tls,
+    Client, ClientBuilder, ClientError, Connection, ConnectionOptions, Consistency, Executed,
+    Login, RequestOptions, Status, Tls, TokioTransport,
 };
+use kelp_raft::ClusterId;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
+use tokio::time::Instant;
 
 use super::Environment;
 use super::Exit;
 use super::Failure;
-use super::files;
+use super::login::LoginOptions;
+use super::saved_logins::SavedLogins;
+use super::{files, refusal};
 use crate::config::quantity::parse_duration;
 
 /// The client address of a node with default settings.
@@ -48,6 +53,16 @@ pub struct ClientArgs {
     /// Private key of the client certificate [env: KELP_KEY]
     #[arg(id = "key-file", long = "key", value_name = "FILE")]
     key: Option<PathBuf>,
+    /// A client's or a node's bundle, instead of --ca, --cert and --key
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["cert", "key-file"])]
+    certs: Option<PathBuf>,
+    /// Log in as this user [env: KELP_USER]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Read the user's password from this file; - is standard input [env: KELP_PASSWORD_FILE, or
+    /// the password itself in KELP_PASSWORD]
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
     /// Request timeout including retries, such as 500ms or 5s [default: 5s] [env: KELP_TIMEOUT]
     #[arg(long, value_name = "DURATION")]
     timeout: Option<String>,
@@ -80,7 +95,12 @@ pub(crate) struct Target {
     /// The timeout of a call, including retries.
     pub(crate) timeout: Duration,
     pub(crate) is_timeout_given: bool,
-    pub(crate) tls: Option<Tls>,
+    tls: Option<Tls>,
+    /// The file of the trusted CA.
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) login: Option<Login>,
+    /// The cluster that a saved login is for.
+    cluster: Option<ClusterId>,
     pub(crate) consistency: Consistency,
     pub(crate) output: OutputFormat,
 }
@@ -96,24 +116,64 @@ impl ClientArgs {
         key.map_err(|_| Failure::usage("--key: the name of a column is text"))
     }
 
+    /// The endpoints that the options name.
+    pub(crate) fn endpoints(
+        &self,
+        above: &Self,
+        environment: Environment<'_>,
+    ) -> Result<Vec<String>, Failure> {
+        let variable = environment("KELP_ENDPOINTS").filter(|text| !text.is_empty());
+        let given = [&self.endpoints, &above.endpoints, &variable];
+        let given = given.into_iter().find_map(Option::as_deref);
+        parse_endpoints(given.unwrap_or(ENDPOINT_DEFAULT))
+    }
+
     /// Merges and validates the options. Precedence: after the command name, before it,
-    /// environment, defaults.
+    /// environment, `kelp login`, defaults.
     pub(crate) fn resolve(
         self,
         above: Self,
         environment: Environment<'_>,
     ) -> Result<Target, Failure> {
+        self.resolve_with(above, environment, SavedLogins::path(environment))
+    }
+
+    /// Like `resolve`, but ignores what `kelp login` has saved.
+    pub(crate) fn resolve_without_saved(
+        self,
+        above: Self,
+        environment: Environment<'_>,
+    ) -> Result<Target, Failure> {
+        self.resolve_with(above, environment, None)
+    }
+
+    fn resolve_with(
+        self,
+        above: Self,
+        environment: Environment<'_>,
+        logins: Option<PathBuf>,
+    ) -> Result<Target, Failure> {
         let variable = |name: &str| environment(name).filter(|text| !text.is_empty());
-        let path = |below: Option<PathBuf>, above: Option<PathBuf>, name: &str| {
-            below
-                .or(above)
-                .or_else(|| variable(name).map(PathBuf::from))
+        let endpoints = self.endpoints(&above, environment)?;
+        let flags = self.tls_files()?.or(above.tls_files()?);
+        let login = LoginOptions::merge(
+            self.user.or(above.user),
+            self.password_file.or(above.password_file),
+            flags.cert.is_some(),
+            environment,
+        )?;
+        let mut tls = flags.or(TlsFiles {
+            ca: variable("KELP_CA").map(PathBuf::from),
+            cert: variable("KELP_CERT").map(PathBuf::from),
+            key: variable("KELP_KEY").map(PathBuf::from),
+        });
+        let needs_password = !login.has_password() && (login.user.is_some() || tls.cert.is_none());
+        let saved = match logins.filter(|_| needs_password) {
+            Some(path) => SavedLogins::read(&path)?.find(&endpoints),
+            None => None,
         };
-        let endpoints = self
-            .endpoints
-            .or(above.endpoints)
-            .or_else(|| variable("KELP_ENDPOINTS"))
-            .unwrap_or_else(|| ENDPOINT_DEFAULT.to_owned());
+        let saved = saved.filter(|saved| login.user.as_ref().is_none_or(|own| *own == saved.user));
+        tls.ca = tls.ca.or_else(|| saved.as_ref()?.ca.clone());
         let timeout = self
             .timeout
             .or(above.timeout)
@@ -122,25 +182,34 @@ impl ClientArgs {
             .consistency
             .or(above.consistency)
             .or_else(|| variable("KELP_CONSISTENCY"));
-        let tls = TlsFiles {
-            ca: path(self.ca, above.ca, "KELP_CA"),
-            cert: path(self.cert, above.cert, "KELP_CERT"),
-            key: path(self.key, above.key, "KELP_KEY"),
-        };
         Ok(Target {
-            endpoints: parse_endpoints(&endpoints)?,
+            endpoints,
             is_timeout_given: timeout.is_some(),
             timeout: match timeout {
                 Some(text) => parse_timeout(&text)?,
                 None => TIMEOUT_DEFAULT,
             },
+            ca: tls.ca.clone(),
             tls: tls.load()?,
+            cluster: saved.as_ref().map(|saved| saved.cluster_id),
             consistency: match consistency {
                 Some(text) => parse_consistency(&text)?,
                 None => Consistency::Linearizable,
             },
             output: self.output.or(above.output).unwrap_or_default(),
+            // Last, because it may prompt.
+            login: login.resolve(saved.as_ref())?,
         })
+    }
+
+    fn tls_files(&self) -> Result<TlsFiles, Failure> {
+        let named = TlsFiles {
+            ca: self.ca.clone(),
+            cert: self.cert.clone(),
+            key: self.key.clone(),
+        };
+        let bundle = self.certs.as_deref().map(TlsFiles::of_bundle).transpose()?;
+        Ok(named.or(bundle.unwrap_or_default()))
     }
 }
 
@@ -183,6 +252,22 @@ impl Target {
         build(builder.connections(connections))
     }
 
+    /// One connection to one node, in one attempt.
+    pub(crate) async fn connect(&self, endpoint: &str) -> Result<Connection, Failure> {
+        // The builder checks the form of the endpoint.
+        self.client_of(endpoint)?;
+        let address = endpoint
+            .split_once("://")
+            .map_or(endpoint, |(_, rest)| rest);
+        let address = address.trim_end_matches('/');
+        let (options, deadline) = (self.connection_options(), Instant::now() + self.timeout);
+        let opened = Connection::open(&TokioTransport, address, &options, deadline).await;
+        opened.map_err(|error| match error.refusal() {
+            Some(status) => with_hint(Failure::caused(Exit::Refused, &error), status),
+            None => Failure::caused(Exit::Unavailable, &error),
+        })
+    }
+
     /// The options for every read.
     pub(crate) fn request_options(&self) -> RequestOptions {
         RequestOptions {
@@ -194,11 +279,23 @@ impl Target {
     fn builder(&self) -> ClientBuilder {
         // A command exits after its reply, so a session would cost more than it saves.
         let builder = Client::builder().timeout(self.timeout).exactly_once(false);
-        match &self.tls {
-            Some(tls) => builder.tls(tls.clone()),
-            None => builder,
+        builder.connection_options(self.connection_options())
+    }
+
+    fn connection_options(&self) -> ConnectionOptions {
+        ConnectionOptions {
+            tls: self.tls.clone(),
+            login: self.login.clone(),
+            cluster: self.cluster,
+            ..ConnectionOptions::default()
         }
     }
+}
+
+/// TLS with the certificate in a bundle.
+pub(crate) fn tls_of_bundle(directory: &Path) -> Result<Tls, Failure> {
+    let tls = TlsFiles::of_bundle(directory)?.load()?;
+    Ok(tls.expect("a bundle names its CA"))
 }
 
 fn build(builder: ClientBuilder) -> Result<Client, Failure> {
@@ -251,6 +348,7 @@ fn parse_consistency(text: &str) -> Result<Consistency, Failure> {
         })
 }
 
+#[derive(Default)]
 struct TlsFiles {
     ca: Option<PathBuf>,
     cert: Option<PathBuf>,
@@ -258,6 +356,32 @@ struct TlsFiles {
 }
 
 impl TlsFiles {
+    /// The files of a client's bundle, a node's, or one that cert-manager wrote.
+    fn of_bundle(directory: &Path) -> Result<Self, Failure> {
+        let names = files::list(directory);
+        let names = names.map_err(|error| Failure::file(Exit::Usage, directory, &error))?;
+        let mut stems = ["client", "node", "tls"].into_iter();
+        let Some(stem) = stems.find(|stem| names.contains(&format!("{stem}.crt"))) else {
+            return Err(
+                unusable(directory, &"no client.crt, node.crt or tls.crt in it")
+                    .hint("`kelp certs issue` writes a bundle"),
+            );
+        };
+        Ok(Self {
+            ca: Some(directory.join("ca.crt")),
+            cert: Some(directory.join(format!("{stem}.crt"))),
+            key: Some(directory.join(format!("{stem}.key"))),
+        })
+    }
+
+    fn or(self, other: Self) -> Self {
+        Self {
+            ca: self.ca.or(other.ca),
+            cert: self.cert.or(other.cert),
+            key: self.key.or(other.key),
+        }
+    }
+
     fn load(self) -> Result<Option<Tls>, Failure> {
         let identity = match (self.cert, self.key) {
             (None, None) => None,
@@ -319,6 +443,19 @@ fn unusable(path: &Path, reason: &dyn std::fmt::Display) -> Failure {
     Failure::usage(format!("{}: {reason}", path.display()))
 }
 
+/// Adds advice to a refusal, unless the node's message already contains it.
+fn with_hint(failure: Failure, status: Status) -> Failure {
+    match (status, refusal::hint(&failure.message)) {
+        (Status::Refused, Some(hint)) => failure.hint(hint),
+        (Status::Refused, None) if !failure.message.contains("--ca") => {
+            failure.hint("see --ca, --cert and --key")
+        }
+        (Status::WrongCluster, _) => failure
+            .hint("the saved login is for another cluster: run `kelp logout` or `kelp login`"),
+        _ => failure,
+    }
+}
+
 impl From<&ClientError> for Failure {
     fn from(error: &ClientError) -> Self {
         match error {
@@ -341,14 +478,7 @@ impl From<&ClientError> for Failure {
                     Status::BadRequest | Status::Unsupported => Exit::Usage,
                     _ => Exit::Refused,
                 };
-                let failure = Self::new(exit, error.to_string());
-                match status {
-                    // Skip the hint if the node's message already contains it.
-                    Status::Refused if !failure.message.contains("--ca") => {
-                        failure.hint("see --ca, --cert and --key")
-                    }
-                    _ => failure,
-                }
+                with_hint(Self::new(exit, error.to_string()), *status)
             }
             other => Self::new(
                 match other.executed() {

@@ -9,7 +9,7 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -67,6 +67,29 @@ pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
     file.sync_all()?;
     fs::rename(&staged, path)?;
     sync_directory_of(path)
+}
+
+/// Like `write_atomically`, for a secret: the file is never accessible to other users. Creates its
+/// directory.
+pub(crate) fn write_privately(path: &Path, contents: &[u8]) -> io::Result<()> {
+    path.parent().map_or(Ok(()), create_directory)?;
+    let staged = path.with_added_extension(format!("{}.new", std::process::id()));
+    remove(&staged)?;
+    let mut options = OpenOptions::new();
+    let file = options
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&staged)?;
+    write_durably(&file, &staged, contents)?;
+    fs::rename(&staged, path)?;
+    sync_directory_of(path)
+}
+
+/// Whether only the owner has access to a file.
+pub(crate) fn is_private(path: &Path) -> io::Result<bool> {
+    let mode = fs::metadata(path)?.permissions().mode() & 0o777;
+    Ok(mode & !MODE_PRIVATE == 0)
 }
 
 /// Makes the directory entry of `path` durable.

@@ -6,9 +6,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use kelp_client::wire::Request;
-use kelp_client::{
-    ConnectError, Connection, ConnectionOptions, Executed, Reply, Status, TokioTransport,
-};
+use kelp_client::{ClientError, Connection, Executed, Reply, Status};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -50,6 +48,8 @@ pub(super) struct Link<'a> {
     current: RefCell<Connection>,
     reopening: Mutex<()>,
     next_endpoint: Cell<usize>,
+    /// A refused login or a missing right, which ends the work of this link.
+    refusal: RefCell<Option<Failure>>,
 }
 
 impl<'a> Load<'a> {
@@ -57,20 +57,19 @@ impl<'a> Load<'a> {
     pub(super) async fn connect(&self, count: u16) -> Result<Vec<Link<'a>>, Failure> {
         let mut links = Vec::new();
         for index in 0..usize::from(count) {
-            let connection =
-                open(self.target, index)
-                    .await
-                    .map_err(|error| match error.refusal() {
-                        Some(_) => Failure::caused(Exit::Refused, &error)
-                            .hint("see --ca, --cert and --key"),
-                        None => Failure::caused(Exit::Unavailable, &error)
-                            .hint("start the cluster, or name its nodes with --endpoints"),
-                    })?;
+            let connection = open(self.target, index).await;
+            let connection = connection.map_err(|failure| match failure.exit {
+                Exit::Unavailable => {
+                    failure.hint("start the cluster, or name its nodes with --endpoints")
+                }
+                _ => failure,
+            })?;
             links.push(Link {
                 target: self.target,
                 current: RefCell::new(connection),
                 reopening: Mutex::new(()),
                 next_endpoint: Cell::new(index + 1),
+                refusal: RefCell::default(),
             });
         }
         Ok(links)
@@ -92,6 +91,7 @@ impl<'a> Load<'a> {
             }
         }))
         .await;
+        check_allowed(links)?;
         match failure.take() {
             None => Ok(()),
             Some(Executed::Unknown) => Err(Failure::new(
@@ -131,7 +131,9 @@ impl<'a> Load<'a> {
         let tally = RefCell::new(Tally::new());
         let work = join_all(self.workers(links).map(async |(stream, link)| {
             let mut workload = Workload::new(&self.workload, stream);
-            while let Some(due) = schedule.next().await {
+            while link.refusal.borrow().is_none()
+                && let Some(due) = schedule.next().await
+            {
                 let operation = workload.next();
                 let outcome = link.perform(&operation).await;
                 if due < begin {
@@ -222,6 +224,12 @@ impl Link<'_> {
         match connection.call(&request, deadline).await {
             Ok(reply) => match reply.status {
                 Status::Ok | Status::NotFound => Ok(reply),
+                status @ Status::Refused => {
+                    let message = reply.error_text();
+                    let refusal = Failure::from(&ClientError::Refused { status, message });
+                    self.refusal.replace(Some(refusal));
+                    Err(Executed::No)
+                }
                 refusal => Err(refusal.executed()),
             },
             Err(error) => {
@@ -241,20 +249,26 @@ impl Link<'_> {
         }
         sleep(RECONNECT_PAUSE).await;
         let index = self.next_endpoint.replace(self.next_endpoint.get() + 1);
-        if let Ok(connection) = open(self.target, index).await {
-            self.current.replace(connection);
+        match open(self.target, index).await {
+            Ok(connection) => drop(self.current.replace(connection)),
+            Err(failure) if failure.exit == Exit::Refused => {
+                self.refusal.replace(Some(failure));
+            }
+            Err(_) => {}
         }
     }
 }
 
-async fn open(target: &Target, index: usize) -> Result<Connection, ConnectError> {
-    let endpoint = &target.endpoints[index % target.endpoints.len()];
-    let options = ConnectionOptions {
-        tls: target.tls.clone(),
-        ..ConnectionOptions::default()
-    };
-    let deadline = Instant::now() + target.timeout;
-    Connection::open(&TokioTransport, endpoint, &options, deadline).await
+/// Fails if a node has refused the user of a link, or one of its requests.
+pub(super) fn check_allowed(links: &[Link<'_>]) -> Result<(), Failure> {
+    let refusal = links.iter().find_map(|link| link.refusal.take());
+    refusal.map_or(Ok(()), Err)
+}
+
+async fn open(target: &Target, index: usize) -> Result<Connection, Failure> {
+    target
+        .connect(&target.endpoints[index % target.endpoints.len()])
+        .await
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a rate is far below 2^53")]

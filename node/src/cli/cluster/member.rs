@@ -11,7 +11,7 @@ use super::status::ask_members;
 use super::status::states;
 use crate::cli::base::connection::Target;
 use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
+    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
 };
 use crate::config::MemberSettings;
 use crate::config::quantity::parse_duration;
@@ -253,11 +253,11 @@ pub(crate) fn request_change(
         let client = target.client()?;
         let reply = client.change_members(&request.encode(), &options).await;
         reply.map_err(|error| match error {
-            // This refusal is not about permissions, so omit the certificate hint.
+            // The leader has refused the change itself, so omit the certificate hint.
             ClientError::Refused {
                 status: Status::Refused,
                 message,
-            } => Failure::new(Exit::Refused, message),
+            } if refusal::hint(&message).is_none() => Failure::new(Exit::Refused, message),
             error => Failure::from(&error),
         })
     })?;

@@ -16,6 +16,7 @@ use super::control;
 use super::control::Action;
 use super::layout::Layout;
 use super::ports;
+use crate::cli::base::connection::tls_of_bundle;
 use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::base::files;
 use crate::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
@@ -49,7 +50,7 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
         client: at(ports.client),
         http: at(ports.http),
     };
-    let id = add_member(&cluster, member.clone()).await?;
+    let id = add_member(&layout, &cluster, member.clone()).await?;
     let authority = Authority::open(&layout.authority());
     let bundle = authority.and_then(|authority| {
         authority.issue_node(
@@ -81,9 +82,19 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
 }
 
 /// Adds the member to the cluster and returns its id.
-async fn add_member(cluster: &ClusterFile, member: RequestedMember) -> Result<u16, Failure> {
+async fn add_member(
+    layout: &Layout,
+    cluster: &ClusterFile,
+    member: RequestedMember,
+) -> Result<u16, Failure> {
     let endpoints = cluster.nodes.iter().map(|node| node.client.as_str());
-    let client = Client::builder().endpoints(endpoints).build();
+    // The certificate of a member is an administrator also after `kelp auth enable`.
+    let Some(running) = cluster.nodes.iter().find(|node| node.pid.is_some()) else {
+        let text = "no node runs: start them with `kelp dev node start`";
+        return Err(Failure::new(Exit::Unavailable, text));
+    };
+    let tls = tls_of_bundle(&layout.node_certs(running.id))?;
+    let client = Client::builder().endpoints(endpoints).tls(tls).build();
     let client = client.map_err(|error| Failure::from(&error))?;
     let request = ChangeRequest {
         expected: None,

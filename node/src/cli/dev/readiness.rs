@@ -1,29 +1,32 @@
 //! Waits until a cluster serves: a leader is elected and every node answers and follows it.
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kelp_client::{Client, ClientError};
+use kelp_client::Client;
 use tokio::time::sleep;
 
+use crate::cli::base::Failure;
+use crate::cli::base::connection::tls_of_bundle;
 use crate::observe::status_report::{ReportedRole, StatusReport};
 
 const POLL: Duration = Duration::from_millis(50);
 /// A node that needs longer than this to answer is not ready.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits until all nodes at `endpoints` follow one leader, and returns its id.
-pub(crate) async fn wait(endpoints: Vec<String>) -> u16 {
-    let clients: Result<Vec<Client>, ClientError> = endpoints
-        .iter()
-        .map(|endpoint| {
-            Client::builder()
-                .endpoints([endpoint])
-                .timeout(ANSWER_TIMEOUT)
-                .build()
-        })
-        .collect();
-    let clients = clients.expect("addresses made by this program are host:port");
+/// A client of one node. It shows the node's own certificate, which is an administrator also after
+/// `kelp auth enable`.
+pub(crate) fn client(endpoint: &str, certs: &Path) -> Result<Client, Failure> {
+    let builder = Client::builder()
+        .endpoints([endpoint])
+        .timeout(ANSWER_TIMEOUT);
+    let client = builder.tls(tls_of_bundle(certs)?).build();
+    client.map_err(|error| Failure::from(&error))
+}
+
+/// Waits until the nodes of all `clients` follow one leader, and returns its id.
+pub(crate) async fn wait(clients: Vec<Client>) -> u16 {
     loop {
         let reports = join_all(clients.iter().map(ask)).await;
         if let Some(leader) = common_leader(&reports) {

@@ -141,7 +141,7 @@ impl Supervisor {
         self.start_intact()?;
         self.publish().map_err(|error| self.broken(&error))?;
         let deadline_at = Instant::now() + deadline;
-        let ready = readiness::wait(self.started_endpoints());
+        let ready = readiness::wait(self.started_clients()?);
         tokio::pin!(ready);
         loop {
             tokio::select! {
@@ -152,7 +152,7 @@ impl Supervisor {
                         // A node that was removed while it was down has learned that and exited.
                         _ if self.forget_removed() => {
                             self.publish().map_err(|error| self.broken(&error))?;
-                            ready.set(readiness::wait(self.started_endpoints()));
+                            ready.set(readiness::wait(self.started_clients()?));
                         }
                         None => {}
                         Some(failure) if failure.exit == Exit::Unavailable => {
@@ -174,9 +174,11 @@ impl Supervisor {
         }
     }
 
-    fn started_endpoints(&self) -> Vec<String> {
+    fn started_clients(&self) -> Result<Vec<kelp_client::Client>, Failure> {
         let started = self.cluster.nodes.iter().filter(|node| node.pid.is_some());
-        started.map(|node| node.client.clone()).collect()
+        started
+            .map(|node| readiness::client(&node.client, &self.layout.node_certs(node.id)))
+            .collect()
     }
 
     /// Starts the nodes whose data is not known to be damaged, if they are a majority.

@@ -13,7 +13,8 @@ use directory::Restoring;
 #[command(after_help = "\
 Creates the data directory for the first node of a new cluster. The cluster has a new id, so it
 needs new certificates. Its revisions start far above the old ones. Client sessions and the old
-membership are not restored. Then start the node and add the others, which copy its data.
+membership are not restored; users and their passwords are. Then start the node and add the
+others, which copy its data.
 
 Examples:
   kelp certs init --ca-dir ca
@@ -35,6 +36,9 @@ pub(crate) struct RestoreArgs {
     /// Node name [default: n followed by the node id]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
+    /// Leave out the users; the new cluster is open until `kelp auth enable`
+    #[arg(long)]
+    without_users: bool,
 }
 
 pub(crate) fn run(args: &RestoreArgs) -> Result<Exit, Failure> {
@@ -43,6 +47,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<Exit, Failure> {
         directory: &args.dir,
         certs: &args.certs,
         name: args.name.as_deref(),
+        has_users: !args.without_users,
     })?;
     let text = format!(
         "node {} of the new cluster {} goes on after revision {}; start it with `kelp start --dir {} \

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::view::Answer;
 use crate::cli::base::connection::Target;
+use crate::cli::base::refusal::is_denial;
 use crate::cli::base::{Exit, Failure};
 use crate::observe::reports::{ReportKind, ReportRequest};
 use crate::observe::status_report::{ReportedMember, StatusReport};
@@ -94,7 +95,13 @@ pub(crate) async fn ask_members_for(
             ..Answer::heard(member, report)
         }
     }));
-    Ok((best.report.clone(), answers.await))
+    let answers = answers.await;
+    // A missing right is no fault of a node.
+    let mut reported = answers.iter().flat_map(|answer| &answer.reported);
+    match reported.find_map(|result| result.as_ref().err().filter(|text| is_denial(text))) {
+        Some(denial) => Err(Failure::new(Exit::Refused, denial)),
+        None => Ok((best.report.clone(), answers)),
+    }
 }
 
 /// Queries the given endpoints. Fails if none answers.

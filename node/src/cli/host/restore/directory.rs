@@ -24,6 +24,7 @@ pub(crate) struct Restoring<'a> {
     pub(crate) directory: &'a Path,
     pub(crate) certs: &'a Path,
     pub(crate) name: Option<&'a str>,
+    pub(crate) has_users: bool,
 }
 
 /// The first node of the new cluster.
@@ -63,7 +64,11 @@ pub(crate) fn run(restoring: &Restoring<'_>) -> Result<Restored, Failure> {
     let options = readable_by_all(&DatabaseOptions::default());
     let database = Database::open(&unfinished, options, seams(clock)?);
     let database = database.map_err(|error| Failure::caused(Exit::Refused, &error))?;
-    let restored = kelp_raft::restore(&database, &folder, &new);
+    let restored = if restoring.has_users {
+        kelp_raft::restore(&database, &folder, &new)
+    } else {
+        kelp_raft::restore_without_users(&database, &folder, &new)
+    };
     database.close();
     drop(database);
     let revision = restored.map_err(|error| {

@@ -1,0 +1,9 @@
+//! Commands for users, authentication and audit records.
+
+pub(crate) mod audit;
+pub(crate) mod auth;
+pub(crate) mod login;
+mod output;
+mod request;
+mod rules;
+pub(crate) mod user;

@@ -1,0 +1,87 @@
+//! `kelp audit`: shows who changed the cluster or deleted many keys.
+
+use clap::Args;
+use time::OffsetDateTime;
+
+use super::output::{print, table};
+use super::request::send;
+use crate::cli::base::{ClientArgs, Environment, Exit, Failure, OutputFormat};
+use crate::ports::administration::{AccessRequest, AuditEntry};
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The cluster keeps the newest 10,000 records: changes of users, certificates, members and the
+leader, backups, and deletions of ranges. They hold no passwords or values. Oldest first; times
+are in UTC.
+
+Examples:
+  kelp audit --last 20
+  kelp audit --from 1200 -o json | jq 'select(.user != \"deploy\")'")]
+pub(crate) struct AuditArgs {
+    /// Show only the newest N records
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    last: Option<u64>,
+    /// Start at the record with this number
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    from: u64,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(crate) fn run(
+    args: AuditArgs,
+    above: ClientArgs,
+    environment: Environment<'_>,
+) -> Result<Exit, Failure> {
+    let target = args.client.resolve(above, environment)?;
+    let (mut first, mut last_count) = (args.from, args.last);
+    let mut entries = Vec::new();
+    loop {
+        let page: Vec<AuditEntry> = send(&target, &AccessRequest::Audit { first, last_count })?;
+        let Some(last) = page.last() else { break };
+        (first, last_count) = (last.number.saturating_add(1), None);
+        entries.extend(page);
+    }
+    if target.output != OutputFormat::Table {
+        for entry in &entries {
+            print(target.output, entry, String::new)?;
+        }
+        return Ok(Exit::Done);
+    }
+    print(target.output, &(), || {
+        let header = ["NUMBER", "TIME", "NODE", "USER", "SOURCE", "COMMAND"].map(str::to_owned);
+        table(std::iter::once(header).chain(entries.into_iter().map(cells)))
+    })
+}
+
+fn cells(entry: AuditEntry) -> [String; 6] {
+    let source = Some(entry.source).filter(|source| !source.is_empty());
+    [
+        entry.number.to_string(),
+        utc(entry.time_ms),
+        entry.node.to_string(),
+        entry.user,
+        source.unwrap_or_else(|| "-".to_owned()),
+        entry.command,
+    ]
+}
+
+/// The time as in RFC 3339, or the number itself after the year 9999.
+fn utc(unix_ms: u64) -> String {
+    let Ok(time) = OffsetDateTime::from_unix_timestamp((unix_ms / 1_000).cast_signed()) else {
+        return unix_ms.to_string();
+    };
+    let (hour, minute, second) = time.to_hms();
+    format!("{}T{hour:02}:{minute:02}:{second:02}Z", time.date())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_in_utc() {
+        assert_eq!(utc(1_709_168_461_999), "2024-02-29T01:01:01Z");
+        assert_eq!(utc(u64::MAX), u64::MAX.to_string());
+    }
+}

@@ -1,0 +1,162 @@
+//! Sends an [`AccessRequest`] to the first node that can serve it.
+//!
+//! `Client` is not used: it would cut its last attempt short, and report an unknown outcome where
+//! the node was about to say why it refuses.
+
+use std::time::Duration;
+
+use kelp_client::wire::Request;
+use kelp_client::{ClientError, Executed, Status};
+use kelp_raft::ClusterId;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use super::output::printable;
+use crate::cli::base::connection::Target;
+use crate::cli::base::{Exit, Failure, client_runtime};
+use crate::ports::administration::AccessRequest;
+
+/// Longer than a node takes to make or refuse a change.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The time to connect and log in, before the next endpoint is tried.
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// The pause between attempts: a fraction of an election.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Sends a request and decodes its reply.
+pub(super) fn send<T: DeserializeOwned>(
+    target: &Target,
+    request: &AccessRequest,
+) -> Result<T, Failure> {
+    send_and_identify(target, request).map(|(reply, _)| reply)
+}
+
+/// Like `send`, and also returns the cluster that has answered.
+pub(super) fn send_and_identify<T: DeserializeOwned>(
+    target: &Target,
+    request: &AccessRequest,
+) -> Result<(T, ClusterId), Failure> {
+    let (json, cluster) = client_runtime()?.block_on(retry(target, request))?;
+    let reply = serde_json::from_slice(&json)
+        .map_err(|_| Failure::new(Exit::Refused, "a node sent what is not understood"))?;
+    Ok((reply, cluster))
+}
+
+async fn retry(
+    target: &Target,
+    request: &AccessRequest,
+) -> Result<(bytes::Bytes, ClusterId), Failure> {
+    let end = Instant::now() + target.timeout;
+    let (mut attempts, mut refusal) = (0, None);
+    loop {
+        let endpoint = &target.endpoints[attempts as usize % target.endpoints.len()];
+        attempts += 1;
+        let (reached, reason) = match attempt(target, endpoint, request).await {
+            Ok(reply) => return Ok(reply),
+            Err(Attempt::Final(failure)) => return Err(failure),
+            Err(Attempt::Unreached(reason)) => (refusal.is_some(), reason),
+            Err(Attempt::Unserved(reason)) => (true, refusal.insert(reason).clone()),
+        };
+        if Instant::now() + RETRY_PAUSE >= end {
+            return Err(Failure::from(&ClientError::Unavailable {
+                attempts,
+                reached,
+                reason: refusal.unwrap_or(reason),
+            }));
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// A failed attempt. Unless it is final, nothing was executed.
+enum Attempt {
+    Unreached(String),
+    Unserved(String),
+    Final(Failure),
+}
+
+async fn attempt(
+    target: &Target,
+    endpoint: &str,
+    request: &AccessRequest,
+) -> Result<(bytes::Bytes, ClusterId), Attempt> {
+    let connection = target.within(CONNECT_TIME_MAX).connect(endpoint).await;
+    let connection = connection.map_err(|failure| match failure.exit {
+        Exit::Unavailable => Attempt::Unreached(failure.message),
+        _ => Attempt::Final(failure),
+    })?;
+    let json = request.encode();
+    let call = Request::Members {
+        change: json.as_bytes(),
+        deadline: None,
+    };
+    let time_max = if is_change(request) {
+        target.timeout.max(ANSWER_TIME_MAX)
+    } else {
+        target.timeout
+    };
+    let (executed, reason) = match connection.call(&call, Instant::now() + time_max).await {
+        Ok(reply) if reply.status == Status::Ok => {
+            return Ok((reply.value, connection.hello().cluster));
+        }
+        Ok(reply) if reply.status.is_transient() || reply.status == Status::OutcomeUnknown => {
+            (reply.status.executed(), reply.error_text())
+        }
+        Ok(reply) => {
+            let message = printable(&reply.error_text());
+            return Err(Attempt::Final(refusal(endpoint, reply.status, message)));
+        }
+        Err(error) => (error.executed(), error.to_string()),
+    };
+    if executed == Executed::No || !is_change(request) {
+        return Err(Attempt::Unserved(reason));
+    }
+    let unknown = Failure::new(Exit::Unknown, format!("outcome unknown: {reason}"));
+    Err(Attempt::Final(
+        unknown.hint("`kelp audit` shows whether the change was made"),
+    ))
+}
+
+fn is_change(request: &AccessRequest) -> bool {
+    !matches!(
+        request,
+        AccessRequest::WhoAmI
+            | AccessRequest::AuthStatus
+            | AccessRequest::ListUsers { .. }
+            | AccessRequest::Audit { .. }
+    )
+}
+
+fn refusal(endpoint: &str, status: Status, message: String) -> Failure {
+    let starts = |starts: &[&str]| starts.iter().any(|start| message.starts_with(start));
+    let exit = match status {
+        // An older node reads the request as a change of members.
+        Status::BadRequest if starts(&["not a change of members", "a change of over"]) => {
+            let text = format!("{endpoint} runs a release without users");
+            return Failure::new(Exit::Refused, text).hint("upgrade all nodes first");
+        }
+        Status::BadRequest if starts(&["no user is named", "the user '"]) => Exit::Negative,
+        Status::BadRequest if starts(&["Error in ACL SETUSER", "Usernames"]) => Exit::Usage,
+        Status::BadRequest => Exit::Refused,
+        _ => return Failure::from(&ClientError::Refused { status, message }),
+    };
+    Failure::new(
+        exit,
+        message.replace("Error in ACL SETUSER modifier", "rule"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_node_is_named() {
+        let answer = "not a change of members: unknown field `access`".to_owned();
+        let failure = refusal("a:1", Status::BadRequest, answer);
+        let expected = "a:1 runs a release without users; upgrade all nodes first";
+        assert_eq!(failure, Failure::new(Exit::Refused, expected));
+    }
+}

@@ -1,0 +1,124 @@
+//! Translates roles, prefixes and keys into rules of the ACL language.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+
+use bytes::Bytes;
+use clap::{Args, ValueEnum};
+use kelp_redis::acl::{KeyAccess, KeyRule};
+
+use crate::cli::base::Failure;
+
+/// A fixed set of rules. They are applied in this order, so that no role takes a right of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Role {
+    /// Read, scan and watch keys, and subscribe to channels
+    Read,
+    /// Read and write keys, publish, and run scripts
+    Write,
+    /// See status, metrics and slow requests
+    Metrics,
+    /// See status, and change the members and the leader; with read on all keys, take backups
+    Operate,
+    /// Everything, including users and the audit records
+    Admin,
+}
+
+impl Role {
+    fn rules(self) -> &'static str {
+        match self {
+            Self::Read => "+@read +@transaction +@pubsub -publish -spublish",
+            Self::Write => "+@all -@metrics",
+            Self::Metrics => "+@metrics",
+            Self::Operate => "+@operate",
+            Self::Admin => "~* +@all +@admin +@operate",
+        }
+    }
+}
+
+/// The flags that give a user rights and certificates.
+#[derive(Debug, Default, Args)]
+pub(super) struct RightsArgs {
+    /// The user's roles, separated by commas
+    #[arg(long = "role", value_enum, value_name = "ROLE", value_delimiter = ',')]
+    roles: Vec<Role>,
+    /// Limit the role read or write to the keys with this prefix; may be repeated
+    #[arg(long = "prefix", value_name = "TEXT")]
+    prefixes: Vec<OsString>,
+    /// Limit the role read or write to this key; may be repeated
+    #[arg(long = "single-key", value_name = "KEY")]
+    keys: Vec<OsString>,
+    /// Let this certificate log in as the user: the name from `kelp certs issue --client`, or a
+    /// whole DNS name, URI or email address in it; may be repeated
+    #[arg(long = "certificate", value_name = "NAME")]
+    certificates: Vec<String>,
+    /// Rules of the ACL language, such as '-flushall %R~logs:*'; applied after the roles
+    #[arg(long = "rules", value_name = "RULES", allow_hyphen_values = true)]
+    raw: Vec<String>,
+}
+
+impl RightsArgs {
+    /// The rules for these flags. Roles replace all former rights.
+    pub(super) fn rules(&self) -> Result<Vec<String>, Failure> {
+        let mut ordered = self.roles.clone();
+        ordered.sort_unstable();
+        let mut rules = Vec::new();
+        if !ordered.is_empty() {
+            rules.extend(["resetkeys", "-@all"].map(str::to_owned));
+        }
+        rules.extend(self.key_rules()?);
+        let of_roles = ordered.iter().flat_map(|role| role.rules().split(' '));
+        rules.extend(of_roles.map(str::to_owned));
+        rules.extend(self.certificates.iter().map(|name| format!("cert={name}")));
+        for rule in self.raw.iter().flat_map(|text| text.split_whitespace()) {
+            let is_number = |text: &str| text.parse::<u32>().is_ok() && text.len() <= 10;
+            let holds_hash = rule.strip_prefix('!').is_some_and(|rest| !is_number(rest));
+            if holds_hash || rule.starts_with(['>', '<', '#']) {
+                return Err(Failure::usage(
+                    "--rules takes no password or hash, because other users of a host can read \
+                     command lines; use --new-password-file",
+                ));
+            }
+            rules.push(rule.to_owned());
+        }
+        Ok(rules)
+    }
+
+    fn key_rules(&self) -> Result<Vec<String>, Failure> {
+        let has = |role| self.roles.contains(&role);
+        let prefixes = self.prefixes.iter().map(|text| (text.as_bytes(), true));
+        let keys = self.keys.iter().map(|text| (text.as_bytes(), false));
+        let mut limits: Vec<_> = prefixes.chain(keys).collect();
+        let has_keys = (has(Role::Read) || has(Role::Write)) && !has(Role::Admin);
+        match (has_keys, limits.is_empty()) {
+            (false, true) => return Ok(Vec::new()),
+            (false, false) => {
+                return Err(Failure::usage(
+                    "--prefix and --single-key need --role read or --role write, without admin",
+                ));
+            }
+            // An unset shell variable must not grant all keys.
+            (true, false) if limits.iter().any(|(key, _)| key.is_empty()) => {
+                return Err(Failure::usage(
+                    "--prefix or --single-key is empty; leave it out to allow all keys",
+                ));
+            }
+            (true, false) => {}
+            (true, true) => limits.push((&[], true)),
+        }
+        let access = if has(Role::Write) {
+            KeyAccess::ReadWrite
+        } else {
+            KeyAccess::Read
+        };
+        let rules = limits.into_iter().map(|(key, is_prefix)| KeyRule {
+            access,
+            key: Bytes::copy_from_slice(key),
+            is_prefix,
+        });
+        Ok(rules.map(|rule| rule.to_string()).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,104 @@
+//! The rights that roles, prefixes and keys give.
+
+use std::os::unix::ffi::OsStringExt;
+
+use kelp_redis::acl::{Action, Rights};
+use proptest::prelude::*;
+
+use super::*;
+
+fn of_roles(roles: &[Role]) -> RightsArgs {
+    RightsArgs {
+        roles: roles.to_vec(),
+        ..RightsArgs::default()
+    }
+}
+
+/// The rights of a former administrator after these flags.
+fn rights(args: &RightsArgs) -> Rights {
+    let mut rights = Rights::all("ann");
+    for rule in args.rules().unwrap() {
+        rights.apply(rule.as_bytes()).unwrap();
+    }
+    rights
+}
+
+#[test]
+fn each_role_replaces_the_rights_with_its_own() {
+    use Action::{Get, Members, Metrics, Set, SetUser, Status};
+    let all = [Get, Set, Status, Metrics, Members, SetUser];
+    for (role, expected) in [
+        (Role::Read, &[Get][..]),
+        (Role::Write, &[Get, Set]),
+        (Role::Metrics, &[Status, Metrics]),
+        (Role::Operate, &[Status, Members]),
+        (Role::Admin, &all),
+    ] {
+        let rights = rights(&of_roles(&[role]));
+        let allowed = all.into_iter().filter(|action| rights.allow(*action));
+        assert_eq!(allowed.collect::<Vec<_>>(), expected, "{role:?}");
+        let writes = rights.allow_all_keys(KeyAccess::Write);
+        assert_eq!(writes, expected.contains(&Set), "{role:?}");
+    }
+}
+
+#[test]
+fn no_role_takes_a_right_of_another() {
+    let roles = Role::value_variants();
+    for (first, second) in roles
+        .iter()
+        .flat_map(|own| roles.iter().map(move |other| (*own, *other)))
+    {
+        let (alone, both) = (
+            rights(&of_roles(&[first])),
+            rights(&of_roles(&[first, second])),
+        );
+        for action in Action::ALL {
+            assert!(both.allow(*action) || !alone.allow(*action), "{both}");
+        }
+        for spec in kelp_redis::table::all()
+            .iter()
+            .filter(|spec| spec.name.contains("publish"))
+        {
+            let allows = |rights: &Rights| rights.check_command(spec, &[]).is_ok();
+            assert!(allows(&both) || !allows(&alone), "{both}");
+        }
+    }
+}
+
+#[test]
+fn passwords_and_limits_without_effect_are_refused() {
+    let hash = format!("!{}", "0".repeat(64));
+    for raw in [">secret", "on <secret", "#secret", &hash] {
+        let args = RightsArgs {
+            raw: vec![raw.to_owned()],
+            ..RightsArgs::default()
+        };
+        let message = args.rules().unwrap_err().message;
+        assert!(message.starts_with("--rules takes no password"), "{raw}");
+    }
+    for (role, prefix) in [(Role::Admin, "a"), (Role::Metrics, "a"), (Role::Read, "")] {
+        let args = RightsArgs {
+            prefixes: vec![prefix.into()],
+            ..of_roles(&[role])
+        };
+        assert!(args.rules().is_err(), "{role:?}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn any_bytes_are_a_key_and_never_a_pattern(
+        key in prop_oneof![
+            prop::collection::vec(any::<u8>(), 1..12),
+            r"[*?\[\\x4 ]{1,6}".prop_map(String::into_bytes),
+        ],
+    ) {
+        let args = RightsArgs {
+            keys: vec![OsString::from_vec(key.clone())],
+            ..of_roles(&[Role::Read])
+        };
+        let expected = KeyRule { access: KeyAccess::Read, key: key.into(), is_prefix: false };
+        prop_assert_eq!(rights(&args).key_rules().to_vec(), [expected]);
+    }
+}

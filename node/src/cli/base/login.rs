@@ -1,0 +1,124 @@
+//! The user and the password of a command: from flags, the environment, `kelp login` or a prompt.
+//!
+//! No flag takes a password, because other users of a host can read command lines.
+
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use ::console::Term;
+use kelp_client::Login;
+
+use super::failure::plain;
+use super::saved_logins::SavedLogin;
+use super::{Environment, Failure, text};
+
+/// Far above any password, and far below what a node buffers before a login.
+const PASSWORD_BYTES_MAX: u64 = 4_096;
+
+/// The options that name a user and its password.
+#[derive(Default)]
+pub(crate) struct LoginOptions {
+    pub(crate) user: Option<String>,
+    source: Option<Source>,
+}
+
+enum Source {
+    File(PathBuf),
+    Variable(String),
+}
+
+impl LoginOptions {
+    /// Merges the flags with the environment. Flags win, also the flag of a certificate.
+    pub(crate) fn merge(
+        user: Option<String>,
+        password_file: Option<PathBuf>,
+        has_certificate_flag: bool,
+        environment: Environment<'_>,
+    ) -> Result<Self, Failure> {
+        if has_certificate_flag && user.is_none() && password_file.is_none() {
+            return Ok(Self::default());
+        }
+        let variable = |name: &str| environment(name).filter(|text| !text.is_empty());
+        let variables = (variable("KELP_PASSWORD_FILE"), variable("KELP_PASSWORD"));
+        let source = match (password_file, variables) {
+            (Some(path), _) => Some(Source::File(path)),
+            (None, (Some(_), Some(_))) => {
+                let text = "set KELP_PASSWORD or KELP_PASSWORD_FILE, not both";
+                return Err(Failure::usage(text));
+            }
+            (None, (Some(path), None)) => Some(Source::File(path.into())),
+            (None, (None, password)) => password.map(Source::Variable),
+        };
+        let user = user.or_else(|| variable("KELP_USER"));
+        if user.as_ref().map_or(source.is_some(), String::is_empty) {
+            let text = "a password needs a user: give --user NAME or set KELP_USER";
+            return Err(Failure::usage(text));
+        }
+        Ok(Self { user, source })
+    }
+
+    pub(crate) fn has_password(&self) -> bool {
+        self.source.is_some()
+    }
+
+    /// The login to send. Asks on the terminal for a password that is neither given nor saved.
+    pub(crate) fn resolve(self, saved: Option<&SavedLogin>) -> Result<Option<Login>, Failure> {
+        if let Some(saved) = saved {
+            return Ok(Some(Login {
+                user: saved.user.clone(),
+                password: saved.password.clone(),
+            }));
+        }
+        let Some(user) = self.user else {
+            return Ok(None);
+        };
+        let password = match self.source {
+            Some(Source::File(path)) => read_password(&path)?,
+            Some(Source::Variable(password)) => password,
+            None if has_terminal() => ask_password(&format!("password of {user}"))?,
+            None => {
+                return Err(Failure::usage(
+                    "--user needs a password: give --password-file FILE, or set KELP_PASSWORD or \
+                     KELP_PASSWORD_FILE",
+                ));
+            }
+        };
+        Ok(Some(Login { user, password }))
+    }
+}
+
+/// Reads a password from a file; `-` is standard input.
+pub(crate) fn read_password(path: &Path) -> Result<String, Failure> {
+    let bytes = text::read(path, PASSWORD_BYTES_MAX)?;
+    password_of(&bytes).map_err(|problem| Failure::usage(format!("{}: {problem}", path.display())))
+}
+
+/// Asks for a password without showing it.
+pub(crate) fn ask_password(prompt: &str) -> Result<String, Failure> {
+    if !has_terminal() {
+        return Err(Failure::usage("there is no terminal to ask for a password"));
+    }
+    let terminal = Term::stderr();
+    let line = terminal
+        .write_str(&format!("{prompt}: "))
+        .and_then(|()| terminal.read_secure_line())
+        .map_err(|error| Failure::usage(format!("cannot read the password: {}", plain(&error))))?;
+    password_of(line.as_bytes()).map_err(Failure::usage)
+}
+
+fn has_terminal() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// The only line of a text. Its spaces are part of the password.
+fn password_of(bytes: &[u8]) -> Result<String, &'static str> {
+    let text = std::str::from_utf8(bytes).map_err(|_| "the password is not UTF-8")?;
+    match text.trim_end_matches(['\r', '\n']) {
+        "" => Err("the password is empty"),
+        line if line.contains(['\r', '\n']) => Err("a password is one line, and this has several"),
+        line => Ok(line.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests;
