@@ -141,7 +141,7 @@ pub fn database_options() -> DatabaseOptions {
 /// Bounds of a node's client port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeLimits {
-    /// Client connections at once; more are refused as overloaded. Default 1,024.
+    /// Client connections at once; more are refused as overloaded. Default 10,000.
     pub connection_count_max: usize,
     /// Bytes that all client connections may hold for requests, replies and half-read frames;
     /// beyond it requests are refused as overloaded. Default 256 MiB.
@@ -151,7 +151,7 @@ pub struct NodeLimits {
 impl Default for NodeLimits {
     fn default() -> Self {
         Self {
-            connection_count_max: 1_024,
+            connection_count_max: 10_000,
             held_bytes_max: 256 << 20,
         }
     }

@@ -25,6 +25,10 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Probes without an answer after which the connection is broken.
 const KEEPALIVE_PROBES: u32 = 3;
 
+/// Connections that wait to be accepted: all clients of a node that reconnect at once. Beyond it a
+/// client waits a second or more for its next try. Linux lowers it to `net.core.somaxconn`.
+const LISTEN_BACKLOG: i32 = 16_384;
+
 /// The real network.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TokioTransport;
@@ -34,6 +38,7 @@ impl Transport for TokioTransport {
         async move {
             #[expect(clippy::disallowed_methods, reason = "this is the transport seam")]
             let listener = TcpListener::bind(address).await?;
+            SockRef::from(&listener).listen(LISTEN_BACKLOG)?;
             Ok(Box::new(listener) as Box<dyn Listener>)
         }
         .boxed()

@@ -5,9 +5,12 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Maximum client connections that have not sent HELLO yet. A connection stays in this state for a
-/// few milliseconds, so a burst of reconnects passes.
-pub(crate) const UNAUTHENTICATED_MAX: usize = 256;
+/// The fewest places for connections before their login. A connection stays in this state for a few
+/// round trips.
+const UNAUTHENTICATED_MIN: usize = 256;
+
+/// Clients for each such place. When all reconnect at once, they pass in this many groups.
+const CLIENTS_PER_UNAUTHENTICATED: usize = 8;
 
 /// Descriptors withheld from clients, 64 each for: HTTP; logs and tables; links to six peers in
 /// both directions; connections being rejected; the health port and libraries.
@@ -15,6 +18,11 @@ const RESERVED_COUNT: usize = 320;
 
 /// Client connections that are allowed however low the limit is.
 const CLIENT_COUNT_MIN: usize = 16;
+
+/// How many connections may wait for their login, besides the clients.
+pub(crate) fn unauthenticated_max(client_count_max: usize) -> usize {
+    UNAUTHENTICATED_MIN.max(client_count_max / CLIENTS_PER_UNAUTHENTICATED)
+}
 
 /// Raises the open file limit. Returns how many of the `wanted` client connections fit.
 pub(crate) fn prepare(wanted: usize) -> usize {
@@ -51,7 +59,9 @@ fn client_count_max(limit: Option<u64>, wanted: usize) -> usize {
     let limit = limit.map_or(usize::MAX, |limit| {
         usize::try_from(limit).unwrap_or(usize::MAX)
     });
-    let left = limit.saturating_sub(RESERVED_COUNT + UNAUTHENTICATED_MAX);
+    let shared = limit.saturating_sub(RESERVED_COUNT);
+    let unauthenticated = UNAUTHENTICATED_MIN.max(shared / (CLIENTS_PER_UNAUTHENTICATED + 1));
+    let left = shared.saturating_sub(unauthenticated);
     wanted.min(left.max(CLIENT_COUNT_MIN))
 }
 
@@ -72,6 +82,17 @@ mod tests {
             assert_eq!(client_count_max(limit, 1_024), expected, "{limit:?}");
         }
         assert_eq!(client_count_max(None, 10), 10);
+    }
+
+    #[test]
+    fn connections_before_their_login_fit_into_the_limit_too() {
+        assert_eq!(unauthenticated_max(10_000), 1_250);
+        assert_eq!(client_count_max(Some(11_570), 10_000), 10_000);
+        for limit in [1_024_u16, 2_700, 4_096, 10_240] {
+            let clients = client_count_max(Some(limit.into()), 10_000);
+            let used = clients + unauthenticated_max(clients) + RESERVED_COUNT;
+            assert!(used.abs_diff(limit.into()) <= 1, "{used} of {limit}");
+        }
     }
 
     #[test]

@@ -113,7 +113,7 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "client",
         value: "ADDR",
-        help: "Address for clients; requires TLS and a client certificate except on loopback",
+        help: "Address for clients; requires TLS except on loopback",
         default: Some("127.0.0.1:4800"),
         shape: Shape::Single,
     },
@@ -127,8 +127,7 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "http",
         value: "ADDR",
-        help: "Address for /metrics, /livez and /readyz; requires TLS and a client certificate \
-               except on loopback",
+        help: "Address for /metrics, /livez and /readyz; /metrics requires TLS except on loopback",
         default: Some("127.0.0.1:4802"),
         shape: Shape::Single,
     },
@@ -143,8 +142,8 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "resp",
         value: "ADDR",
-        help: "Address for Redis clients; requires TLS and a client certificate except on \
-               loopback. Disabled by default; usually 127.0.0.1:6379",
+        help: "Address for Redis clients; requires TLS except on loopback. Disabled by default; \
+               usually 127.0.0.1:6379",
         default: None,
         shape: Shape::Single,
     },
@@ -158,9 +157,26 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "insecure",
         value: "BOOL",
-        help: "Allow plaintext without a login on addresses that other hosts can reach",
+        help: "Allow plaintext on addresses that other hosts can reach; without a login until \
+               authentication is on",
         default: Some("false"),
         shape: Shape::Switch,
+    },
+    OptionSpec {
+        name: "auth",
+        value: "BOOL",
+        help: "Demand a login from the first start, as after `kelp auth enable`. No effect on a \
+               cluster that has ever turned authentication on",
+        default: Some("false"),
+        shape: Shape::Switch,
+    },
+    OptionSpec {
+        name: "max-clients",
+        value: "COUNT",
+        help: "Maximum connections on the client port and the Redis ports together; fewer if the \
+               limit of open files is too low",
+        default: Some("10000"),
+        shape: Shape::Single,
     },
     OptionSpec {
         name: "heartbeat",

@@ -16,6 +16,7 @@ use crate::observe::logs::{self, LogFormat};
 use crate::security::tls::CertificateFiles;
 
 mod certificates;
+mod relations;
 
 /// One configuration error.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,12 +101,11 @@ pub struct StartSettings {
     pub workers: Option<usize>,
     /// The node's bundle again, with the other certificate options.
     pub certificates: CertificateFiles,
+    /// Whether the node demands a login from its first start.
+    pub auth: bool,
+    /// The most client connections.
+    pub max_clients: usize,
 }
-
-/// The shortest heartbeat: below it, the timers of a busy machine alone start elections.
-const HEARTBEAT_MIN: Duration = Duration::from_millis(10);
-/// The longest election timeout: above it, an operator would take the cluster for dead.
-const ELECTION_MAX: Duration = Duration::from_mins(1);
 
 /// The shortest scrub interval: below it, a node would do little else.
 const SCRUB_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -118,6 +118,8 @@ const SNAPSHOT_RATE_MIN: u64 = 1 << 20;
 
 /// The most worker threads: above the core count of any machine.
 const WORKERS_MAX: usize = 1_024;
+/// The most client connections: about what Linux allows a process as open files.
+const CLIENTS_MAX: usize = 1_000_000;
 
 impl StartSettings {
     /// Turns merged text into settings.
@@ -150,8 +152,7 @@ impl NodeSettings {
         StartSettings::check(merged).map(|settings| settings.node)
     }
 
-    /// Whether a listener allows unauthenticated plaintext: on loopback, or with `--insecure`.
-    /// Otherwise it requires TLS and a client certificate.
+    /// Whether a listener allows plaintext: on loopback, or with `--insecure`.
     pub fn allows_plaintext(&self, listener: SocketAddr) -> bool {
         self.insecure || listener.ip().is_loopback()
     }
@@ -213,6 +214,7 @@ impl Reader<'_> {
         let log_format = self.log_format();
         let (sync, workers) = (self.sync(), self.workers());
         let certificates = self.certificates(certs.as_deref());
+        let (auth, max_clients) = (self.switch("auth"), self.max_clients());
         let node = NodeSettings {
             directory: directory?.into(),
             certs: certs?.into(),
@@ -245,6 +247,8 @@ impl Reader<'_> {
             sync: sync?,
             workers,
             certificates: certificates?,
+            auth: auth?,
+            max_clients: max_clients?,
             health: match health {
                 Some(address) => Some(address?),
                 None => None,
@@ -377,6 +381,17 @@ impl Reader<'_> {
         count
     }
 
+    fn max_clients(&mut self) -> Option<usize> {
+        let text = self.text("max-clients")?;
+        let count = text.parse().ok();
+        let count = count.filter(|count| (1..=CLIENTS_MAX).contains(count));
+        if count.is_none() {
+            let message = format!("'{text}' is not a number from 1 to {CLIENTS_MAX}");
+            self.problem("max-clients", message);
+        }
+        count
+    }
+
     fn log_filter(&mut self) -> Option<String> {
         let text = self.text("log")?.to_owned();
         match logs::check_filter(&text) {
@@ -457,43 +472,6 @@ impl Reader<'_> {
             .filter(|item| !item.is_empty())
             .map(ToOwned::to_owned)
             .collect()
-    }
-
-    fn check_addresses(&mut self, settings: &StartSettings) {
-        let StartSettings { node, health, .. } = settings;
-        let mut listeners = vec![
-            ("client", node.client),
-            ("peer", node.peer),
-            ("http", node.http),
-        ];
-        listeners.extend(node.resp.map(|address| ("resp", address)));
-        listeners.extend(
-            settings
-                .resp_cluster
-                .map(|address| ("resp-cluster", address)),
-        );
-        listeners.extend(health.map(|address| ("health", address)));
-        for (index, (option, address)) in listeners.iter().enumerate() {
-            let same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;
-            if let Some((other, _)) = listeners.iter().take(index).find(same) {
-                self.problem(option, format!("{address} is also the {other} address"));
-            }
-        }
-    }
-
-    fn check_timing(&mut self, settings: &NodeSettings) {
-        if settings.heartbeat < HEARTBEAT_MIN {
-            self.problem("heartbeat", format!("less than {HEARTBEAT_MIN:?}"));
-        }
-        if settings.election_min < settings.heartbeat * 2 {
-            self.problem("election-min", "less than twice the heartbeat");
-        }
-        if settings.election_max <= settings.election_min {
-            self.problem("election-max", "not above election-min");
-        }
-        if settings.election_max > ELECTION_MAX {
-            self.problem("election-max", format!("more than {ELECTION_MAX:?}"));
-        }
     }
 }
 

@@ -25,7 +25,7 @@ use super::{
     GROUP, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port, StartError, addresses,
 };
 use crate::access::{self, Access, AccessParts};
-use crate::base::descriptors::UNAUTHENTICATED_MAX;
+use crate::base::descriptors::unauthenticated_max;
 use crate::observe::reports::Reports;
 use crate::observe::{NodeSources, Observer, log_leaders};
 use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeHost, watch_clocks};
@@ -38,7 +38,7 @@ use crate::ports::connections::ConnectionSlots;
 use crate::ports::connections::NodeReports;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::SlowLog;
-use crate::ports::http::ReadinessSource;
+use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
 use crate::ports::redis_port::{Registry, command_names};
 use crate::replica::Replica;
@@ -310,7 +310,7 @@ impl Core {
             reports,
             slots: ConnectionSlots::new(
                 limits.connection_count_max,
-                UNAUTHENTICATED_MAX,
+                unauthenticated_max(limits.connection_count_max),
                 Arc::clone(&connections),
             ),
             budget: Budget::new(limits.held_bytes_max, connections),
@@ -349,6 +349,12 @@ impl Core {
         let port = self.port_context(&options, &seams, &stopping, &observer, access);
         let readiness = Readiness::new(Arc::clone(&self.replica), Arc::clone(&stopping));
         let readiness: Arc<dyn ReadinessSource> = Arc::new(readiness);
+        let http = HttpPort {
+            tls: options.http_tls,
+            observer: observer.clone(),
+            readiness: Arc::clone(&readiness),
+            access: Some(Arc::clone(&port.access)),
+        };
         let (stop_ports, stop) = watch::channel(false);
         let client_ports = ClientPorts {
             client: (self.client, options.client_tls),
@@ -365,9 +371,7 @@ impl Core {
         };
         let client_ports = client_ports.open(&self.vitals, &stop);
         let (stop_http, stop) = watch::channel(false);
-        let asked = Arc::clone(&readiness);
-        let http = crate::ports::http::run(self.http, options.http_tls, observer, asked, stop);
-        let http_port = self.vitals.spawn("http port", http);
+        let http_port = self.vitals.spawn("http port", http.serve(self.http, stop));
         let heartbeats = self.heartbeats;
         // Not a vital task: an external datagram must not be able to stop the node.
         let own = options.node;

@@ -1,42 +1,41 @@
 //! The HTTP port: Prometheus metrics, and liveness and readiness probes.
 //!
-//! Serves only `/metrics`, `/livez` and `/readyz` (`?verbose` lists the checks), and never reads a
-//! request body. The node defines readiness through [`ReadinessSource`]. `HealthPort` optionally
-//! serves the probes to clients without a certificate.
+//! Serves only the paths in `routes`, and never reads a request body. The node defines readiness
+//! through [`ReadinessSource`]. `HealthPort` optionally serves the probes on a port of their own.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use axum::extract::{RawQuery, State};
-use axum::handler::Handler;
 use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::{HeaderName, StatusCode};
-use axum::routing::{MethodRouter, get};
 use kelp_client::{BoxStream, Listener};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::access::{Access, Gate, Peer, PortKind};
 use crate::base::accept::AcceptLoop;
-use crate::observe::{ConnectionMetrics, Observer};
-use crate::security::tls::{PortStream, PortTls};
+use crate::observe::Observer;
+use crate::security::tls::{Accepted, PortStream, PortTls};
 
+use client::Client;
 pub(crate) use health::HealthPort;
 
+mod client;
 mod connections;
 mod health;
+mod routes;
 #[cfg(test)]
 mod tests;
+
+/// The name of the port in logs.
+const PORT: &str = "http";
 
 /// Connections at a time. Prometheus and a few probes need one each.
 const CONNECTIONS_MAX: usize = 64;
 
 /// Time for the first byte and the TLS handshake.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-
-/// The version of the text format that Prometheus expects to be named.
-const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 const PLAIN_TYPE: &str = "text/plain; charset=utf-8";
 
@@ -60,13 +59,18 @@ pub trait ReadinessSource: Send + Sync + 'static {
     fn checks(&self) -> Vec<ReadinessCheck>;
 }
 
-#[derive(Clone)]
-struct Pages {
-    observer: Observer,
-    readiness: Arc<dyn ReadinessSource>,
+/// What the port serves, and to whom.
+pub(crate) struct HttpPort {
+    pub(crate) tls: PortTls,
+    pub(crate) observer: Observer,
+    pub(crate) readiness: Arc<dyn ReadinessSource>,
+    /// `None`: there are no users, and `tls` alone decides.
+    pub(crate) access: Option<Arc<Access>>,
 }
 
 /// Serves the HTTP port until `stop` is set or its sender is dropped, then closes all connections.
+///
+/// It knows no users: each client that `tls` accepts may read all paths.
 pub async fn run(
     listener: Box<dyn Listener>,
     tls: PortTls,
@@ -74,50 +78,62 @@ pub async fn run(
     readiness: Arc<dyn ReadinessSource>,
     stop: watch::Receiver<bool>,
 ) {
-    let refusals = observer.connections();
-    let router = router(Pages {
+    let port = HttpPort {
+        tls,
         observer,
         readiness,
-    });
-    let enter = |stream, address| enter(stream, address, tls.clone(), Arc::clone(&refusals));
-    let accepting = AcceptLoop::new(listener, "http");
-    connections::serve(accepting, CONNECTIONS_MAX, &router, enter, stop).await;
+        access: None,
+    };
+    port.serve(listener, stop).await;
 }
 
-fn router(pages: Pages) -> Router {
-    Router::new()
-        .route("/metrics", get(metrics).options(methods))
-        .route("/livez", check(live))
-        .route("/readyz", check(ready))
-        .with_state(pages)
-}
-
-/// A probe route. Only the status matters, so OPTIONS is answered like GET and HEAD.
-fn check<H, T, S>(handler: H) -> MethodRouter<S>
-where
-    H: Handler<T, S> + Clone,
-    T: 'static,
-    S: Clone + Send + Sync + 'static,
-{
-    get(handler.clone()).options(handler)
-}
-
-/// Runs the handshake. Returns `None` if the connection is refused.
-async fn enter(
-    stream: BoxStream,
-    address: SocketAddr,
-    tls: PortTls,
-    refusals: Arc<ConnectionMetrics>,
-) -> Option<PortStream> {
-    match timeout(HANDSHAKE_TIME_MAX, tls.accept(stream)).await {
-        Ok(Ok(stream)) => return Some(stream),
-        Ok(Err(error)) => {
-            refusals.handshake_failed("http", address, &error);
-            tracing::debug!(%error, "http connection refused");
-        }
-        Err(_) => tracing::debug!("http connection was silent"),
+impl HttpPort {
+    /// Serves until `stop` is set or its sender is dropped, then closes all connections.
+    pub(crate) async fn serve(self, listener: Box<dyn Listener>, stop: watch::Receiver<bool>) {
+        let (port, router) = (Arc::new(self), routes::router());
+        let enter = |stream, address| {
+            let (port, router) = (Arc::clone(&port), router.clone());
+            async move {
+                let (stream, client) = port.enter(stream, address).await?;
+                Some((stream, router.with_state(Arc::new(client))))
+            }
+        };
+        let accepting = AcceptLoop::new(listener, PORT);
+        connections::serve(accepting, CONNECTIONS_MAX, enter, stop).await;
     }
-    None
+
+    /// Runs the handshake. Returns `None` if the connection is refused.
+    async fn enter(
+        self: Arc<Self>,
+        stream: BoxStream,
+        address: SocketAddr,
+    ) -> Option<(PortStream, Client)> {
+        let stream = match timeout(HANDSHAKE_TIME_MAX, self.tls.meet(stream)).await {
+            Ok(Ok(Accepted::Ready(stream))) => stream,
+            Ok(Ok(Accepted::NotTls(stream))) => PortStream::Plain(stream),
+            Ok(Err(error)) => {
+                let metrics = self.observer.connections();
+                metrics.handshake_failed(PORT, address, &error);
+                tracing::debug!(%error, "http connection refused");
+                return None;
+            }
+            Err(_) => {
+                tracing::debug!("http connection was silent");
+                return None;
+            }
+        };
+        let peer = Peer::of(PortKind::Http, &self.tls, address, &stream);
+        let is_revoked = |access| Gate::new(access, peer.clone()).is_ended();
+        if self.access.as_ref().is_some_and(is_revoked) {
+            return None;
+        }
+        let client = Client {
+            is_probe_only: !stream.is_tls() && !self.tls.allows_plaintext(),
+            port: self,
+            peer,
+        };
+        Some((stream, client))
+    }
 }
 
 type Page = (StatusCode, [(HeaderName, &'static str); 2], String);
@@ -133,32 +149,4 @@ fn verdict(is_ready: bool) -> (StatusCode, &'static str) {
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
     }
-}
-
-async fn methods() -> (StatusCode, [(HeaderName, &'static str); 1]) {
-    (StatusCode::NO_CONTENT, [(ALLOW, METHODS)])
-}
-
-async fn metrics(State(pages): State<Pages>) -> Page {
-    page(StatusCode::OK, METRICS_TYPE, pages.observer.render())
-}
-
-/// Any reply proves liveness: a node with a hung disk exits by itself.
-async fn live() -> Page {
-    page(StatusCode::OK, PLAIN_TYPE, "ok\n".to_owned())
-}
-
-async fn ready(State(pages): State<Pages>, RawQuery(query): RawQuery) -> Page {
-    let checks = pages.readiness.checks();
-    let (status, word) = verdict(checks.iter().all(|check| check.ready));
-    let verbose = query.is_some_and(|query| query.split('&').any(|key| key == "verbose"));
-    // Failed checks are listed even without `verbose`.
-    let shown = checks.iter().filter(|check| verbose || !check.ready);
-    let lines = shown.map(|check| {
-        let sign = if check.ready { '+' } else { '-' };
-        format!("[{sign}]{} {}\n", check.name, check.detail)
-    });
-    let mut text: String = lines.collect();
-    text.push_str(word);
-    page(status, PLAIN_TYPE, text)
 }

@@ -59,6 +59,33 @@ fn a_client_over_the_limit_is_refused_until_another_leaves() {
 }
 
 #[test]
+fn idle_connections_leave_the_budget_to_requests() {
+    const BUDGET: usize = 1 << 20;
+    let cluster = limited(NodeLimits {
+        held_bytes_max: BUDGET,
+        ..NodeLimits::default()
+    });
+    cluster.wait_for_leader();
+    let member = &cluster.nodes[0].member;
+    let runtime = Runtime::new().expect("a runtime can be made");
+    runtime.block_on(async {
+        let client = cluster.client(0);
+        client.put("k", vec![b'v'; 30_000]).await.expect("executed");
+        let mut idle = Vec::new();
+        for _ in 0..100 {
+            let (mut connection, _) = greet(&member.client).await;
+            connection.send(&get(2, b"k")).await;
+            let reply = connection.next().await.expect("it is answered");
+            assert_eq!(reply.status, Status::Ok);
+            idle.push(connection);
+        }
+        let held = metric(&member.http, "kelp_client_held_bytes").await;
+        assert!(held < BUDGET as u64 / 2, "{held} bytes held");
+        client.put("k", "v").await.expect("executed");
+    });
+}
+
+#[test]
 fn a_port_that_speaks_tls_only_says_so_to_a_client_without_it() {
     let options = ClusterOptions {
         tls_only: true,

@@ -13,7 +13,7 @@ use crate::sim::setup::{CLIENT_PORT, address};
 use crate::sim::{DiskSpeed, Failure, Host};
 
 /// More than a node's limit of unauthenticated connections.
-const IDLE_CONNECTIONS: usize = 300;
+const IDLE_CONNECTIONS: usize = 1_300;
 
 pub(super) const CAUSES: &[Cause] = &[
     Cause::new("KelpErrors", |watched| {

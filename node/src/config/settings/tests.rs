@@ -36,6 +36,22 @@ fn defaults_are_loopback_and_the_documented_ports() {
 }
 
 #[test]
+fn auth_and_the_client_limit_are_read_and_checked() {
+    let check = |given: &[(&'static str, &str)]| {
+        let flags = BASE.iter().chain(given);
+        let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
+        let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge()).unwrap();
+        (settings.auth, settings.max_clients)
+    };
+    let usual = crate::node::NodeLimits::default().connection_count_max;
+    assert_eq!(check(&[]), (false, usual));
+    assert_eq!(check(&[("auth", "true"), ("max-clients", "7")]), (true, 7));
+    let problem = "max-clients: '0' is not a number from 1 to 1000000";
+    check_problem(&[("max-clients", "0")], problem);
+    check_problem(&[("auth", "on")], "auth: 'on' is neither true nor false");
+}
+
+#[test]
 fn all_problems_are_listed_at_once() {
     let Problems(problems) = settings(&[
         ("client", "nowhere"),

@@ -8,6 +8,10 @@ use crate::observe::ConnectionMetrics;
 /// At this multiple of the budget, large output that cannot be refused in advance is not kept either.
 const OVERFLOW_FACTOR: usize = 4;
 
+/// Idle connections keep their empty buffers only while less than this part of the budget is held.
+/// With the default budget, that covers more than a thousand connections with small requests.
+const IDLE_DIVISOR: usize = 8;
+
 /// Bytes held by the connections of a node. Cheap to clone.
 ///
 /// The limit is soft: a connection reports its usage and checks before it allocates, so the sum
@@ -27,6 +31,12 @@ pub(crate) struct Share {
 impl Budget {
     pub(crate) fn new(bytes_max: usize, metrics: Arc<ConnectionMetrics>) -> Self {
         Self { metrics, bytes_max }
+    }
+
+    /// Whether a connection that waits may keep its empty buffers.
+    #[inline]
+    pub(crate) fn allows_idle_buffers(&self) -> bool {
+        self.metrics.held_bytes().load(Ordering::Relaxed) < self.bytes_max / IDLE_DIVISOR
     }
 
     pub(crate) fn share(&self) -> Share {

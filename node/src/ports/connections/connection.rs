@@ -277,6 +277,17 @@ impl<D: ProtocolSession> Connection<D> {
         }
     }
 
+    /// Frees empty buffers, so that thousands of idle connections do not use up the budget.
+    fn release_buffers(&mut self) {
+        if self.input.is_empty() {
+            self.input = BytesMut::new();
+        }
+        if self.session.output().is_empty() {
+            self.session.output_mut().clear();
+        }
+        self.session.report_held(self.input.capacity());
+    }
+
     fn parse_input(&mut self) {
         let mut consumed = 0;
         while self.ending.is_none()

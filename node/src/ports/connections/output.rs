@@ -2,8 +2,7 @@
 
 use bytes::{Buf, BytesMut};
 
-/// An empty buffer that has grown over this size is given back. With input and output kept at this
-/// size, a thousand idle connections hold half of the default budget.
+/// An empty buffer that has grown over this size is given back.
 pub(crate) const BYTES_KEPT: usize = 64 << 10;
 
 /// A buffer that answers are appended to and sent bytes are taken from.

@@ -32,16 +32,15 @@ const HEAD_BYTES_MAX: usize = 8192;
 const HEADERS_MAX: usize = 64;
 
 /// Serves up to `count_max` connections until `stop` is set or its sender is dropped, then closes
-/// all. `enter` prepares a stream for HTTP or refuses it.
+/// all. `enter` prepares a stream and its router, or refuses the stream.
 pub(super) async fn serve<S, F>(
     mut accepting: AcceptLoop,
     count_max: usize,
-    router: &Router,
     enter: impl Fn(BoxStream, SocketAddr) -> F,
     mut stop: watch::Receiver<bool>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    F: Future<Output = Option<S>> + Send + 'static,
+    F: Future<Output = Option<(S, Router)>> + Send + 'static,
 {
     let mut connections = JoinSet::new();
     let mut by_age: VecDeque<AbortHandle> = VecDeque::with_capacity(count_max);
@@ -58,9 +57,9 @@ pub(super) async fn serve<S, F>(
             tracing::debug!(%address, "too many http connections, closed the oldest");
             oldest.abort();
         }
-        let (entering, router) = (enter(stream, address), router.clone());
+        let entering = enter(stream, address);
         let served = async move {
-            if let Some(stream) = entering.await {
+            if let Some((stream, router)) = entering.await {
                 answer(stream, router).await;
             }
         };

@@ -10,10 +10,12 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use axum::Router;
 use axum::extract::State;
+use axum::http::StatusCode;
+use axum::routing::get;
 use kelp_client::{Listener, Transport};
 use tokio::sync::watch;
 
-use super::{PLAIN_TYPE, Page, ReadinessSource, check, connections, live, page, verdict};
+use super::{PLAIN_TYPE, Page, ReadinessSource, connections, page, verdict};
 use crate::base::accept::AcceptLoop;
 
 /// Connections at a time. A probe has one for some milliseconds.
@@ -70,12 +72,16 @@ impl HealthPort {
 
 async fn run(listener: Box<dyn Listener>, node: NodeToAsk, stop: watch::Receiver<bool>) {
     let router = Router::new()
-        .route("/livez", check(live))
-        .route("/readyz", check(is_ready))
+        .route("/livez", get(live).options(live))
+        .route("/readyz", get(is_ready).options(is_ready))
         .with_state(node);
-    let enter = |stream, _| ready(Some(stream));
+    let enter = |stream, _| ready(Some((stream, router.clone())));
     let accepting = AcceptLoop::new(listener, "health");
-    connections::serve(accepting, CONNECTIONS_MAX, &router, enter, stop).await;
+    connections::serve(accepting, CONNECTIONS_MAX, enter, stop).await;
+}
+
+async fn live() -> Page {
+    page(StatusCode::OK, PLAIN_TYPE, "ok\n".to_owned())
 }
 
 async fn is_ready(State(node): State<NodeToAsk>) -> Page {

@@ -1,7 +1,7 @@
 //! Probes the local node's `/readyz` endpoint.
 //!
 //! Uses the HTTP port from the node's configuration, and the node's own certificate if that port
-//! requires one. A container image therefore needs no other tool for its health check.
+//! requires one for the reasons. A container image therefore needs no other tool for its health check.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -40,6 +40,17 @@ pub(crate) struct Health {
 /// # Errors
 /// `Unavailable` when nothing answers there in time.
 pub(crate) async fn ask(settings: &NodeSettings) -> Result<Health, Failure> {
+    if settings.allows_plaintext(settings.http) {
+        let health = ask_with(settings, None).await?;
+        // Once authentication is on, a client without a credential gets only the last line.
+        if health.text.lines().count() > 1 {
+            return Ok(health);
+        }
+    }
+    ask_with(settings, Some(own_tls(settings)?)).await
+}
+
+async fn ask_with(settings: &NodeSettings, tls: Option<OwnTls>) -> Result<Health, Failure> {
     let address = reachable(settings.http);
     let no_answer = |what: &dyn std::fmt::Display| {
         Failure::new(
@@ -50,8 +61,7 @@ pub(crate) async fn ask(settings: &NodeSettings) -> Result<Health, Failure> {
     let asked = async {
         let stream = TokioTransport.connect(&address.to_string()).await;
         let mut stream = stream.map_err(|error| no_answer(&error))?;
-        if !settings.allows_plaintext(settings.http) {
-            let tls = own_tls(settings)?;
+        if let Some(tls) = tls {
             let secured = tls.connect(stream).await;
             stream = Box::new(secured.map_err(|error| no_answer(&error))?);
         }

@@ -64,6 +64,8 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
         sync: SyncMode::Always,
         workers: None,
         certificates: CertificateFiles::new(&settings.certs),
+        auth: false,
+        max_clients: NodeLimits::default().connection_count_max,
     };
     run_process(&settings, parent)
 }
@@ -125,10 +127,13 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
     let executor = Arc::clone(&seams.executor);
     let health = open_health(process.health).await?;
-    let resp_cluster = open_cluster_port(process, &options.material).await?;
+    let extras = NodeExtras {
+        resp_cluster: open_cluster_port(process, &options.material).await?,
+        is_auth_required: process.auth,
+    };
     let network = NodeNetwork::new(Arc::new(TokioTransport));
     let running = tokio::select! {
-        started = Node::start_with(options, seams, network, NodeExtras { resp_cluster, ..NodeExtras::default() }) => {
+        started = Node::start_with(options, seams, network, extras) => {
             started.map_err(|error| start_failure(&error))?
         }
         end = shutdown.next() => return Ok(end.exit()),
@@ -305,7 +310,7 @@ fn node_options(process: &StartSettings, clock: Arc<dyn Clock>) -> Result<NodeOp
         // Redis clients do not use ALPN. Without a Redis listener this value is unused.
         resp_tls: port(settings.resp.unwrap_or(settings.client), &[])?.with_tls12(),
         limits: NodeLimits {
-            connection_count_max: descriptors::prepare(NodeLimits::default().connection_count_max),
+            connection_count_max: descriptors::prepare(process.max_clients),
             ..NodeLimits::default()
         },
         database: DatabaseOptions {

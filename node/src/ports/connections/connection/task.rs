@@ -105,7 +105,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
             match self.poll_event(context)? {
                 Poll::Ready(event) => self.connection.handle(event),
                 Poll::Pending if has_sent && self.connection.wants_output() => {}
-                Poll::Pending => return Poll::Pending,
+                Poll::Pending => {
+                    if !self.connection.port.budget.allows_idle_buffers() {
+                        self.connection.release_buffers();
+                    }
+                    return Poll::Pending;
+                }
             }
         }
         context.waker().wake_by_ref();
