@@ -14,30 +14,38 @@ mod changes;
 mod edit;
 mod gate;
 mod logins;
+mod openness;
 mod passwords;
+mod refusals;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User, UserId};
 use kelp_raft::{ClusterId, PeerBus, ReadError};
 use kelp_redis::acl::Denial;
-use kelp_seams::{Executor, Rng};
+use kelp_seams::{Clock, Executor, Rng};
 use tokio::sync::watch;
 
+use crate::observe::AccessMetrics;
 use crate::replica::Replica;
 use crate::replica::certificates::Certificates;
 
+pub(crate) use crate::observe::PortKind;
 pub use audit::AuditEntry;
 pub(crate) use audit::log_records;
 pub(crate) use changes::{AccessError, Actor, enable_if_required};
 pub(crate) use edit::UserEdit;
 pub(crate) use gate::{Checked, Gate, Peer, Verdict};
+pub(crate) use logins::HASHING_JOB;
+pub(crate) use openness::{Reach, report_openness};
 
 use logins::Logins;
+use openness::OpenClients;
+use refusals::RefusalLines;
 
 /// How long an allowed request waits for the newest table. Status and metrics must stay quick while
 /// the leader has just failed.
@@ -48,14 +56,6 @@ const CONFIRM_FULLY: Duration = Duration::from_secs(2);
 
 /// The pause after a failed round: an election takes hundreds of milliseconds.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
-
-/// The port of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PortKind {
-    Client,
-    Redis,
-    Http,
-}
 
 /// Why a login or a request is refused. It was not executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +97,9 @@ pub(crate) struct AccessParts {
     pub(crate) executor: Arc<dyn Executor>,
     pub(crate) rng: Arc<dyn Rng>,
     pub(crate) certificates: Arc<Certificates>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) metrics: Arc<AccessMetrics>,
+    pub(crate) reach: Reach,
     /// The option `auth`: the node is never open before the cluster has turned authentication on.
     pub(crate) is_required: bool,
 }
@@ -106,6 +109,8 @@ pub(crate) struct Access {
     parts: AccessParts,
     tables: watch::Receiver<Arc<AccessTable>>,
     logins: Logins,
+    refusal_lines: Mutex<RefusalLines>,
+    open_clients: Mutex<OpenClients>,
     /// Lets this node's changes take turns, because all but one concurrent change must be repeated.
     changing: tokio::sync::Mutex<()>,
     /// Whether a round has ever succeeded. Until then an empty table may be that of a new member.
@@ -116,7 +121,14 @@ impl Access {
     pub(crate) fn new(parts: AccessParts) -> Arc<Self> {
         Arc::new(Self {
             tables: parts.replica.raft.access(),
-            logins: Logins::new(&parts),
+            logins: Logins::start(
+                &*parts.executor,
+                Arc::clone(&parts.clock),
+                &*parts.rng,
+                Arc::clone(&parts.metrics),
+            ),
+            refusal_lines: Mutex::default(),
+            open_clients: Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             has_confirmed: AtomicBool::new(false),
             parts,
@@ -146,10 +158,14 @@ impl Access {
         table: &'a AccessTable,
         credential: &Credential,
     ) -> Option<&'a Arc<User>> {
-        let is_closed_early = self.parts.is_required && !table.was_enabled();
-        table.user_of(credential).filter(|user| {
-            !(is_closed_early && matches!(user.id, UserId::DEFAULT | UserId::LEGACY))
-        })
+        let user = table.user_of(credential);
+        user.filter(|user| !self.is_closed_early(table, user))
+    }
+
+    /// Whether the option `auth` turns the user off, before the cluster has done so.
+    fn is_closed_early(&self, table: &AccessTable, user: &User) -> bool {
+        let is_open = matches!(user.id, UserId::DEFAULT | UserId::LEGACY);
+        is_open && self.parts.is_required && !table.was_enabled()
     }
 
     /// Checks a password, against the newest table if a leader answers.
@@ -160,13 +176,28 @@ impl Access {
         password: Bytes,
     ) -> Result<Credential, Refusal> {
         let name = std::str::from_utf8(&name).unwrap_or_default();
+        let result = self.verify(&peer, name, &password).await;
+        self.note_password(&peer, &self.table(), name, &result);
+        result
+    }
+
+    async fn verify(
+        &self,
+        peer: &Peer,
+        name: &str,
+        password: &[u8],
+    ) -> Result<Credential, Refusal> {
         let mut is_confirmed = !self.is_unused() && self.confirm_briefly().await;
         loop {
             let table = self.table();
             let user = table.user(name).filter(|user| {
                 user.id != UserId::DEFAULT || !user.needs_no_password || peer.allows_anonymous
             });
-            let result = self.logins.verify(&peer, user, &password).await;
+            let user = user.filter(|user| !self.is_closed_early(&table, user));
+            let result = self
+                .logins
+                .verify(peer.address.ip(), name.as_bytes(), user, password);
+            let result = result.await;
             if is_confirmed || result != Err(Refusal::WrongLogin) {
                 return result;
             }

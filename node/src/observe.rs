@@ -21,6 +21,7 @@ use crate::replica::integrity::{Compared, Comparison};
 use crate::replica::quarantine::Alarms;
 use crate::security::tls::TlsMaterial;
 
+mod access;
 mod certificate;
 mod collect;
 mod leader;
@@ -40,6 +41,7 @@ pub use crate::security::handshake_refusal::HandshakeRefusal;
 // Its name in release 0.1.0.
 #[doc(hidden)]
 pub use HandshakeRefusal as DoorReason;
+pub(crate) use access::{AccessMetrics, LoginOutcome, OpenUser, PortKind};
 pub(crate) use certificate::watch_certificate;
 pub(crate) use leader::log_leaders;
 pub use ports::ConnectionMetrics;

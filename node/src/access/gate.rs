@@ -44,6 +44,15 @@ impl Peer {
             allows_anonymous: tls.allows_anonymous(),
         }
     }
+
+    /// The name of its certificate, for the operator.
+    pub(super) fn certificate_name(&self) -> Option<&str> {
+        let certificate = self.certificate.as_deref()?;
+        match &certificate.identity {
+            Identity::Client(_, name) => Some(name),
+            _ => certificate.names.first().map(String::as_str),
+        }
+    }
 }
 
 /// Where an allowed request is checked for the last time.
@@ -91,6 +100,8 @@ pub(crate) struct Gate {
     is_ended: bool,
     /// Whether the feature version allows credentials in commands.
     has_features: bool,
+    /// Whether a login, or the lack of one, has been counted.
+    is_noted: bool,
     waiting: Option<BoxFuture<'static, Waited>>,
     waited: Option<Waited>,
 }
@@ -107,6 +118,7 @@ impl Gate {
             user: None,
             is_ended: false,
             has_features: false,
+            is_noted: false,
             waiting: None,
             waited: None,
         };
@@ -173,12 +185,15 @@ impl Gate {
         &mut self,
         check: impl FnOnce(&Rights) -> Result<Checked, Denial>,
     ) -> Verdict {
-        match self.user.as_ref().map(|user| check(&user.rights)) {
+        let verdict = match self.user.as_ref().map(|user| check(&user.rights)) {
+            Some(Ok(Checked::Again)) if self.is_noted => return Verdict::Allowed,
             Some(Ok(Checked::Again)) => Verdict::Allowed,
             Some(Ok(Checked::Finally)) => self.allow_if_newest(),
             Some(Err(denial)) => self.refuse_if_newest(Refusal::Denied(denial)),
             None => self.refuse_if_newest(Refusal::NoLogin),
-        }
+        };
+        self.note(&verdict);
+        verdict
     }
 
     /// Checks a read again whose view has arrived. The table is then at least as new as the view.
@@ -205,6 +220,7 @@ impl Gate {
                 .wait(async move { Waited::Login(access.log_in(peer, name, password).await) });
         };
         let table = self.access.table();
+        self.is_noted |= result.is_ok();
         match result {
             Ok(credential) if self.access.user_of(&table, &credential).is_some() => {
                 self.login = Some(credential);
@@ -272,6 +288,22 @@ impl Gate {
     #[inline]
     fn has_table_changed(&self) -> bool {
         self.tables.has_changed().unwrap_or(false)
+    }
+
+    /// Counts a denial. The first verdict of a connection without a password counts as its login.
+    #[cold]
+    fn note(&mut self, verdict: &Verdict) {
+        if *verdict != Verdict::Later && !std::mem::replace(&mut self.is_noted, true) {
+            match (&self.user, verdict) {
+                (None, Verdict::Refused(refusal)) => {
+                    self.access.note_not_admitted(&self.peer, refusal);
+                }
+                _ => self.access.note_admitted(&self.peer, &self.credential),
+            }
+        }
+        if let Verdict::Refused(Refusal::Denied(_)) = verdict {
+            self.access.note_denied(&self.peer, self.user_name());
+        }
     }
 
     fn take_table(&mut self) -> bool {

@@ -9,8 +9,9 @@ use kelp_raft::{ClusterId, Member, NodeId, RaftStatus, Role, SnapshotTransfer, S
 use kelp_seams::{Clock, WallMillis};
 use kelp_wire::HeartbeatRole;
 
+use crate::access::Access;
 use crate::observe::status_report::{
-    ReportedHeartbeat, ReportedLink, ReportedMember, ReportedQuarantine, ReportedRole,
+    FullStatus, ReportedHeartbeat, ReportedLink, ReportedMember, ReportedQuarantine, ReportedRole,
     ReportedTransfer, StatusReport,
 };
 use crate::peer::heartbeat::{Heartbeats, Lost, PeerLiveness};
@@ -39,6 +40,7 @@ pub(super) struct NodeViewParts {
     pub(super) clock: Arc<dyn Clock>,
     /// Provides the certificate's expiry time.
     pub(super) material: TlsMaterial,
+    pub(super) access: Arc<Access>,
 }
 
 pub(super) struct NodeView {
@@ -143,7 +145,8 @@ impl ClusterView for NodeView {
             certificate_left_s: Some(self.certificate_left()),
             relaxed_sync: (sync != SyncMode::Always).then(|| sync.to_string()),
         };
-        report.to_json()
+        let access = Some(self.parts.access.report());
+        FullStatus { report, access }.to_json()
     }
 }
 

@@ -1,5 +1,7 @@
 //! The startup sequence of a node.
 
+mod access;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -24,7 +26,7 @@ use super::write_failure::WriteFailure;
 use super::{
     GROUP, Node, NodeAddresses, NodeExtras, NodeNetwork, NodeOptions, Port, StartError, addresses,
 };
-use crate::access::{self, Access, AccessParts};
+use crate::access::Access;
 use crate::base::descriptors::unauthenticated_max;
 use crate::observe::reports::Reports;
 use crate::observe::{NodeSources, Observer, log_leaders};
@@ -234,30 +236,6 @@ impl Core {
         ]
     }
 
-    /// Starts the access control, and adds its tasks to `writers`.
-    fn start_access(
-        &self,
-        options: &NodeOptions,
-        seams: &Seams,
-        extras: &NodeExtras,
-        writers: &mut Vec<JoinHandle<()>>,
-    ) -> Arc<Access> {
-        let access = Access::new(AccessParts {
-            cluster: options.cluster,
-            replica: Arc::clone(&self.replica),
-            bus: Arc::new(self.links.clone()),
-            executor: Arc::clone(&seams.executor),
-            rng: Arc::clone(&seams.rng),
-            certificates: Arc::clone(&self.certificates),
-            is_required: extras.is_auth_required,
-        });
-        let logging = access::log_records(Arc::clone(&access));
-        let enabling = access::enable_if_required(Arc::clone(&access));
-        writers.push(self.vitals.spawn("audit log", logging));
-        writers.push(self.vitals.spawn("auth option", enabling));
-        access
-    }
-
     /// Builds the state that the client ports share.
     fn port_context(
         &self,
@@ -277,6 +255,7 @@ impl Core {
             stopping: Arc::clone(stopping),
             clock: Arc::clone(&seams.clock),
             material: options.material.clone(),
+            access: Arc::clone(&access),
         })) as Arc<dyn ClusterView>;
         let slow_log = Arc::<SlowLog>::default();
         let reports = Arc::new(NodeReports {
@@ -345,7 +324,7 @@ impl Core {
             command_names(),
         );
         certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
-        let access = self.start_access(&options, &seams, &extras, &mut writers);
+        let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
         let port = self.port_context(&options, &seams, &stopping, &observer, access);
         let readiness = Readiness::new(Arc::clone(&self.replica), Arc::clone(&stopping));
         let readiness: Arc<dyn ReadinessSource> = Arc::new(readiness);

@@ -198,6 +198,7 @@ impl Collector for NodeCollector {
         let mut samples = self.node(&status);
         samples.extend(self.client());
         samples.extend(self.connections());
+        samples.extend(self.connections.access().samples());
         samples.extend(self.resp());
         samples.extend(self.outbox());
         let disk_free = self.sources.disk_free();

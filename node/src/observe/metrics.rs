@@ -60,6 +60,17 @@ families! {
     CLIENT_HELD_BYTES = Gauge "kelp_client_held_bytes" []
         "Bytes that client connections hold for requests, replies and half-read frames.";
 
+    LOGINS = Counter "kelp_logins_total" ["port", "method", "result"]
+        "Logins by password, by certificate or anonymous. On the HTTP port each request is one.";
+    ACCESS_DENIED = Counter "kelp_access_denied_requests_total" ["port"]
+        "Requests that a port refused because their user lacks a right.";
+    PASSWORD_HASHES = Counter "kelp_access_password_hashes_total" []
+        "Slow hashes of passwords that were computed, for logins and for changes of users.";
+    ACCESS_OPEN = Gauge "kelp_access_open" ["user"]
+        "1 while this built-in user admits clients that no user names, else 0.";
+    ACCESS_EXPOSED = Gauge "kelp_access_exposed" ["user"]
+        "1 while this built-in user is open on an address that other hosts can reach, else 0.";
+
     RESP_CONNECTIONS = Gauge "kelp_resp_connections" []
         "Open connections of Redis clients; they count as greeted client connections, too.";
     RESP_COMMANDS = Counter "kelp_resp_commands_total" ["command"]

@@ -3,8 +3,10 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use super::AccessMetrics;
 use crate::security::handshake_refusal::HandshakeRefusal;
 use crate::security::tls::RefusedClient;
 
@@ -15,6 +17,7 @@ pub struct ConnectionMetrics {
     unauthenticated: AtomicUsize,
     held_bytes: AtomicUsize,
     refused: [AtomicU64; HandshakeRefusal::ALL.len()],
+    access: Arc<AccessMetrics>,
 }
 
 impl ConnectionMetrics {
@@ -31,6 +34,11 @@ impl ConnectionMetrics {
     /// Bytes held by all connections.
     pub(crate) fn held_bytes(&self) -> &AtomicUsize {
         &self.held_bytes
+    }
+
+    /// Their logins and refused requests.
+    pub(crate) fn access(&self) -> &Arc<AccessMetrics> {
+        &self.access
     }
 
     /// Counts a rejected connection.

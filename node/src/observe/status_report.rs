@@ -4,6 +4,8 @@
 //! fields that they do not know, so that old programs understand newer nodes; a field is never
 //! renamed or given another meaning.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 /// The current Raft role of a node.
@@ -188,18 +190,51 @@ pub struct StatusReport {
 impl StatusReport {
     /// The JSON text.
     pub fn encode(&self) -> Vec<u8> {
-        self.to_json().into_bytes()
-    }
-
-    /// The JSON text, as a string.
-    pub(crate) fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("numbers and texts always encode")
+        serde_json::to_vec(self).expect("numbers and texts always encode")
     }
 
     /// Reads the JSON text of this or a newer node.
     pub fn decode(json: &[u8]) -> Result<Self, serde_json::Error> {
         serde_json::from_slice(json)
     }
+}
+
+/// The whole reply: the report, and the parts that its public fields do not cover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FullStatus {
+    #[serde(flatten)]
+    pub(crate) report: StatusReport,
+    /// Absent in reports of older nodes.
+    #[serde(default)]
+    pub(crate) access: Option<ReportedAccess>,
+}
+
+impl FullStatus {
+    pub(crate) fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("numbers and texts always encode")
+    }
+}
+
+/// Whether the cluster is open, and which clients depend on that.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReportedAccess {
+    /// Which of `default` and `legacy` admit clients that no user names.
+    pub(crate) open_users: Vec<String>,
+    /// Whether a client on another host can be one of them.
+    pub(crate) exposed: bool,
+    /// Their latest clients since the node started, newest first.
+    pub(crate) open_clients: Vec<ReportedOpenClient>,
+}
+
+/// A client that has logged in as `default` without a password, or as `legacy`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReportedOpenClient {
+    pub(crate) user: String,
+    pub(crate) address: IpAddr,
+    /// The client name in its certificate.
+    pub(crate) certificate: Option<String>,
+    /// Seconds since its last login.
+    pub(crate) login_age_s: u64,
 }
 
 #[cfg(test)]

@@ -422,6 +422,8 @@ fn heartbeats_and_telemetry_are_shown() {
 fn names_follow_the_rules() {
     let parts = [
         "client",
+        "logins",
+        "access",
         "resp",
         "proposer",
         "storage",
@@ -453,6 +455,8 @@ fn names_follow_the_rules() {
         "blocked",
         "quarantined",
         "files_refused",
+        "open",
+        "exposed",
     ];
     // The sender defines their unit.
     let foreign = ["kelp_telemetry_value"];
@@ -501,7 +505,7 @@ fn series_are_bounded_however_many_peers_there_are() {
     // Each operation has its statuses and its histogram.
     let of_operations = OPERATIONS * (STATUSES + BUCKETS + 2);
     assert!(
-        series < 1_321 + of_operations + command_names().len(),
+        series < 1_362 + of_operations + command_names().len(),
         "{series} series"
     );
     assert!(

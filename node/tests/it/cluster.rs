@@ -67,7 +67,7 @@ impl TestNode {
 pub(crate) struct TestCluster {
     pub(crate) nodes: Vec<TestNode>,
     directory: TempDir,
-    authority: Authority,
+    pub(crate) authority: Authority,
     members: BTreeMap<NodeId, Member>,
     options: ClusterOptions,
     /// The certificates with which the first nodes start, if the test has its own. Their ports are
@@ -81,6 +81,8 @@ pub(crate) struct ClusterOptions {
     pub(crate) limits: NodeLimits,
     /// The client ports speak nothing but TLS.
     pub(crate) tls_only: bool,
+    /// The HTTP port follows the rules for an address that other hosts can reach.
+    pub(crate) is_http_public: bool,
     /// Drops all datagrams from the start.
     pub(crate) udp_blocked: bool,
     pub(crate) telemetry: TelemetryMode,
@@ -472,10 +474,9 @@ impl TestCluster {
         } else {
             PortTls::plaintext()
         };
-        (
-            material,
-            [client_tls.clone(), client_tls, PortTls::plaintext()],
-        )
+        let http_tls = PortTls::with_logins(&material, &[], !self.options.is_http_public);
+        let http_tls = http_tls.expect("usable bundle");
+        (material, [client_tls.clone(), client_tls, http_tls])
     }
 
     fn launch(&self, at: usize) -> Result<(Runtime, Node), StartError> {

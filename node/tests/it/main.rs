@@ -14,6 +14,7 @@ mod examples;
 mod expiry;
 mod frames;
 mod heartbeats;
+mod http_logins;
 mod limited_fs;
 mod links;
 mod membership;

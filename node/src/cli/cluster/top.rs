@@ -217,6 +217,7 @@ mod tests {
     #[test]
     fn counters_become_rates() {
         let answer = Answer {
+            access: None,
             member: ReportedMember {
                 id: 2,
                 name: "n2".to_owned(),

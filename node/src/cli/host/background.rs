@@ -1,13 +1,15 @@
 //! Runs background jobs at a lower CPU priority than requests.
 //!
-//! Flushes and compactions would otherwise take CPU from requests on a busy node. Their threads
-//! still get a tenth of a request thread's share; the engine stalls writes if that is too little.
+//! Flushes, compactions and password hashes would otherwise take CPU from requests on a busy node. Their
+//! threads still get a tenth of a request thread's share; the engine stalls writes if that is too little.
 
 use kelp_seams::{BlockingWork, Executor, Job, JobHandle, Step, ThreadExecutor};
 use rustix::process::{getpriority_process, setpriority_process};
 
+use crate::access::HASHING_JOB;
+
 /// The names of the background jobs.
-const BACKGROUND: [&str; 4] = ["compaction", "flush", "remover", "scrub"];
+const BACKGROUND: [&str; 5] = ["compaction", "flush", "remover", "scrub", HASHING_JOB];
 
 /// The increase in their nice value.
 const NICER: i32 = 10;
@@ -75,7 +77,7 @@ mod tests {
         let usual = rustix::process::getpriority_process(None).expect("it is known");
         let executor = PriorityExecutor(ThreadExecutor::new(Arc::new(SystemClock::new())));
         let low = (usual + NICER).min(NICENESS_MAX);
-        for (name, expected) in [("applier", usual), ("compaction", low)] {
+        for (name, expected) in [("applier", usual), ("compaction", low), ("passwords", low)] {
             let (sender, receiver) = mpsc::channel();
             let job = executor.spawn(name, Box::new(ReportNice(sender)));
             assert_eq!(receiver.recv().expect("the job runs"), expected, "{name}");

@@ -14,7 +14,7 @@ use crate::cli::base::connection::Target;
 use crate::cli::base::refusal::is_denial;
 use crate::cli::base::{Exit, Failure};
 use crate::observe::reports::{ReportKind, ReportRequest};
-use crate::observe::status_report::{ReportedMember, StatusReport};
+use crate::observe::status_report::{FullStatus, ReportedMember, StatusReport};
 
 /// A node that needs longer to answer counts as down, unless `--timeout` says otherwise.
 const NODE_TIME_MAX: Duration = Duration::from_secs(2);
@@ -54,7 +54,7 @@ impl Times {
 /// An endpoint that answered, and its report.
 struct Found {
     endpoint: String,
-    report: StatusReport,
+    status: FullStatus,
 }
 
 /// Queries every member. Also returns the report of the most up-to-date endpoint.
@@ -69,20 +69,20 @@ pub(crate) async fn ask_members_for(
 ) -> Result<(StatusReport, Vec<Answer>), Failure> {
     let times = Times::of(target);
     let found = find(target, times).await?;
-    let best = found.iter().max_by_key(|found| found.report.applied);
+    let best = found.iter().max_by_key(|found| found.status.report.applied);
     let Some(best) = best else {
         return Err(no_answer(Vec::new(), &target.endpoints));
     };
-    let mut members = best.report.members.clone();
+    let mut members = best.status.report.members.clone();
     if members.is_empty() {
-        members.push(lone_member(&best.report, target));
+        members.push(lone_member(&best.status.report, target));
     }
-    let cluster = &best.report.cluster_id;
+    let cluster = &best.status.report.cluster_id;
     // Each member proceeds independently, so silent ones do not use up the others' time.
     let found = &found;
     let answers = join_all(members.into_iter().map(|member| async move {
         let answer = ask_member(target, times, found, cluster, &member).await;
-        let (report, route) = match answer {
+        let (FullStatus { report, access }, route) = match answer {
             Ok(answer) => answer,
             Err(failure) => return Answer::silent(member, failure.message),
         };
@@ -91,6 +91,7 @@ pub(crate) async fn ask_members_for(
             async move { reported.await.map_err(|failure| failure.message) }
         });
         Answer {
+            access,
             reported: join_all(reported).await,
             ..Answer::heard(member, report)
         }
@@ -100,17 +101,17 @@ pub(crate) async fn ask_members_for(
     let mut reported = answers.iter().flat_map(|answer| &answer.reported);
     match reported.find_map(|result| result.as_ref().err().filter(|text| is_denial(text))) {
         Some(denial) => Err(Failure::new(Exit::Refused, denial)),
-        None => Ok((best.report.clone(), answers)),
+        None => Ok((best.status.report.clone(), answers)),
     }
 }
 
 /// Queries the given endpoints. Fails if none answers.
 async fn find(target: &Target, times: Times) -> Result<Vec<Found>, Failure> {
     let asked = target.endpoints.iter().map(|endpoint| async move {
-        let report = ask(target, endpoint, times.deadline()).await?;
+        let status = ask(target, endpoint, times.deadline()).await?;
         Ok::<_, Failure>(Found {
             endpoint: endpoint.clone(),
-            report,
+            status,
         })
     });
     let mut asked: FuturesUnordered<_> = asked.collect();
@@ -144,19 +145,19 @@ async fn ask_member(
     found: &[Found],
     cluster: &str,
     member: &ReportedMember,
-) -> Result<(StatusReport, Route), Failure> {
+) -> Result<(FullStatus, Route), Failure> {
     let is_it = |report: &StatusReport| report.node == member.id && report.cluster_id == *cluster;
-    if let Some(found) = found.iter().find(|found| is_it(&found.report)) {
-        return Ok((found.report.clone(), Route::Direct(found.endpoint.clone())));
+    if let Some(found) = found.iter().find(|found| is_it(&found.status.report)) {
+        return Ok((found.status.clone(), Route::Direct(found.endpoint.clone())));
     }
     let deadline = times.deadline();
     let direct = Box::pin(async {
-        let report = ask(target, &member.client, deadline).await?;
-        if !is_it(&report) {
+        let status = ask(target, &member.client, deadline).await?;
+        if !is_it(&status.report) {
             let text = format!("another node answers at {}", member.client);
             return Err(Failure::new(Exit::Refused, text));
         }
-        Ok((report, Route::Direct(member.client.clone())))
+        Ok((status, Route::Direct(member.client.clone())))
     });
     let through = Box::pin(async {
         sleep(HEAD_START).await;
@@ -175,7 +176,7 @@ async fn ask_through(
     found: &[Found],
     node: u16,
     deadline: Instant,
-) -> Result<(StatusReport, Route), Failure> {
+) -> Result<(FullStatus, Route), Failure> {
     let mut failure = no_answer(Vec::new(), &target.endpoints);
     for found in found {
         let route = Route::Through {
@@ -184,8 +185,8 @@ async fn ask_through(
         };
         let report = route.report(target, ReportKind::Status, deadline).await;
         match report.and_then(|json| decode(&json, &found.endpoint)) {
-            Ok(report) if report.cluster_id == found.report.cluster_id => {
-                return Ok((report, route));
+            Ok(status) if status.report.cluster_id == found.status.report.cluster_id => {
+                return Ok((status, route));
             }
             Ok(_) => {}
             Err(error) => failure = error,
@@ -254,14 +255,14 @@ impl Route {
 }
 
 /// Asks one node how it sees itself and the cluster.
-async fn ask(target: &Target, endpoint: &str, deadline: Instant) -> Result<StatusReport, Failure> {
+async fn ask(target: &Target, endpoint: &str, deadline: Instant) -> Result<FullStatus, Failure> {
     let route = Route::Direct(endpoint.to_owned());
     let json = route.report(target, ReportKind::Status, deadline).await?;
     decode(&json, endpoint)
 }
 
-fn decode(json: &str, endpoint: &str) -> Result<StatusReport, Failure> {
-    StatusReport::decode(json.as_bytes()).map_err(|error| {
+fn decode(json: &str, endpoint: &str) -> Result<FullStatus, Failure> {
+    serde_json::from_str(json).map_err(|error| {
         Failure::new(
             Exit::Refused,
             format!("{endpoint} sent a status that is not understood: {error}"),

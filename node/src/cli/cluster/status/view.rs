@@ -1,5 +1,6 @@
 //! Combines the nodes' reports into one view of the cluster and its health.
 
+mod access;
 mod checker;
 mod explain;
 
@@ -10,7 +11,8 @@ use serde::Serialize;
 
 use crate::cli::base::Exit;
 use crate::observe::status_report::{
-    ReportedHeartbeat, ReportedMember, ReportedQuarantine, ReportedRole, StatusReport,
+    ReportedAccess, ReportedHeartbeat, ReportedMember, ReportedQuarantine, ReportedRole,
+    StatusReport,
 };
 
 use checker::{Checker, behind};
@@ -21,6 +23,8 @@ pub(crate) struct Answer {
     pub(crate) member: ReportedMember,
     /// `None` if the member did not answer.
     pub(crate) report: Option<StatusReport>,
+    /// `None` also if the member is too old to have users.
+    pub(crate) access: Option<ReportedAccess>,
     /// Why there is no answer.
     pub(crate) failure: Option<String>,
     /// The additional reports or their errors, in request order.
@@ -39,6 +43,7 @@ impl Answer {
         Self {
             member,
             report: Some(report),
+            access: None,
             failure: None,
             reported: Vec::new(),
         }
@@ -49,6 +54,7 @@ impl Answer {
         Self {
             member,
             report: None,
+            access: None,
             failure: Some(failure),
             reported: Vec::new(),
         }
@@ -84,6 +90,8 @@ pub(super) struct ClusterView {
     quarantined: Vec<ReportedQuarantine>,
     /// How many more voters may go down before writes stop.
     can_lose: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access: Option<ReportedAccess>,
     #[serde(skip)]
     voters: usize,
     #[serde(skip)]
@@ -173,6 +181,7 @@ impl ClusterView {
             heartbeats_blocked: blocked(&reports),
             quarantined,
             can_lose: checker.can_lose(),
+            access: access::combined(answers),
             voters: answers.iter().filter(|answer| answer.member.voter).count(),
             notes: explain::notes(answers, &checker),
             health,
@@ -251,7 +260,8 @@ impl ClusterView {
         if !notes.is_empty() {
             notes.push('\n');
         }
-        format!("{quarantined}{notes}{}", self.note_of_heartbeats())
+        let open = self.access.as_ref().map(access::note).unwrap_or_default();
+        format!("{quarantined}{notes}{}{open}", self.note_of_heartbeats())
     }
 
     fn note_of_heartbeats(&self) -> String {

@@ -70,6 +70,7 @@ pub(super) fn up(id: u16, leader: Option<u16>) -> Answer {
             certificate_left_s: None,
             relaxed_sync: None,
         }),
+        access: None,
         failure: None,
         reported: Vec::new(),
     }
@@ -79,6 +80,7 @@ pub(super) fn down(id: u16) -> Answer {
     Answer {
         member: member(id),
         report: None,
+        access: None,
         failure: None,
         reported: Vec::new(),
     }
