@@ -2,6 +2,7 @@
 //! taken back to back, but the alert rules see them five seconds apart.
 
 mod certificates;
+mod logins;
 pub mod program;
 
 use std::io::{Read as _, Write as _};
@@ -25,6 +26,8 @@ pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpSlowSync", slow_syncs),
     ("KelpDescriptors", descriptors),
     ("KelpClientsRefused", refused_clients),
+    ("KelpLoginsRefused", logins::wrong_passwords),
+    ("KelpClusterOpen", logins::open_to_other_hosts),
     ("KelpBackupOld", old_backup),
     ("KelpCertificateExpires", |program| certificate(program, 10)),
     ("KelpCertificateExpiresNow", |program| {

@@ -233,6 +233,30 @@ groups:
           description: "Its log says who they are. An expired certificate stops a program that worked until today."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpclientsrefused"
 
+      - alert: KelpLoginsRefused
+        expr: |
+          sum by (job, port, result) (
+            rate(kelp_logins_total{result!~"ok|no_credential|unconfirmed"}[2m])
+          ) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} refuses logins on the {{ $labels.port }} port: {{ $labels.result }}"
+          description: "For five minutes. The logs of the nodes have the addresses."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelploginsrefused"
+
+      - alert: KelpClusterOpen
+        expr: |
+          max by (job, user) (
+            kelp_access_exposed == 1 and on (job, instance) kelp_node_uptime_seconds > 3600
+          )
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} is open to other hosts as the user {{ $labels.user }}"
+          description: "Authentication is off. `kelp status` lists the clients that have no user of their own."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpclusteropen"
+
       - alert: KelpSlowRedis
         expr: |
           histogram_quantile(0.99, sum by (job, le) (

@@ -96,6 +96,56 @@ tests:
               description: "Its log says who they are. An expired certificate stops a program that worked until today."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpclientsrefused
 
+  - name: an outdated password, a few typing errors, and clients that first try without a login
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_logins_total{job="kelp", instance="n1", port="redis", method="password", result="wrong_password"}'
+        values: '0x9 1+1x10'
+      - series: 'kelp_logins_total{job="kelp", instance="n1", port="client", method="password", result="wrong_password"}'
+        values: '0 1 3x18'
+      - series: 'kelp_logins_total{job="kelp", instance="n1", port="http", method="anonymous", result="no_credential"}'
+        values: '0+9x20'
+      - series: 'kelp_logins_total{job="kelp", instance="n1", port="redis", method="password", result="ok"}'
+        values: '0+9x20'
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: KelpLoginsRefused
+        exp_alerts: []
+      - eval_time: 17m
+        alertname: KelpLoginsRefused
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, port: redis, result: wrong_password }
+            exp_annotations:
+              summary: "kelp refuses logins on the redis port: wrong_password"
+              description: "For five minutes. The logs of the nodes have the addresses."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelploginsrefused
+
+  - name: a new cluster that stays open, and one on loopback
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_access_exposed{job="kelp", instance="n1", user="legacy"}'
+        values: '1x70'
+      - series: 'kelp_node_uptime_seconds{job="kelp", instance="n1"}'
+        values: '0+60x70'
+      - series: 'kelp_access_exposed{job="kelp-dev", instance="n1", user="legacy"}'
+        values: '0x70'
+      - series: 'kelp_node_uptime_seconds{job="kelp-dev", instance="n1"}'
+        values: '9000+60x70'
+    alert_rule_test:
+      - eval_time: 59m
+        alertname: KelpClusterOpen
+        exp_alerts: []
+      - eval_time: 63m
+        alertname: KelpClusterOpen
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, user: legacy }
+            exp_annotations:
+              summary: "kelp is open to other hosts as the user legacy"
+              description: "Authentication is off. `kelp status` lists the clients that have no user of their own."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpclusteropen
+
   - name: a backup of almost two days ago, whose node was restarted
     interval: 1m
     external_labels: { kelp_docs: https://pages.example/kelp }
