@@ -186,6 +186,9 @@ fn text_of(spec: &OptionSpec, value: &toml::Value) -> Result<String, &'static st
         (Shape::Switch, toml::Value::Boolean(yes)) => Ok(yes.to_string()),
         (Shape::Switch, _) => Err("true or false"),
         (Shape::Single, toml::Value::String(text)) => Ok(text.clone()),
+        (Shape::Single, toml::Value::Integer(count)) if spec.value == "COUNT" => {
+            Ok(count.to_string())
+        }
         (Shape::Single, _) => Err("a text in quotes"),
         (Shape::List(separator), toml::Value::Array(items)) => {
             let items: Option<Vec<&str>> = items.iter().map(toml::Value::as_str).collect();

@@ -2,8 +2,7 @@
 
 use super::*;
 
-const FILE: &str =
-    "client = \"10.0.0.1:1\"\nhttp = \"10.0.0.1:2\"\njoin = [\"a:1\", \"b:2\"]\ninsecure = true\n";
+const FILE: &str = "client = \"10.0.0.1:1\"\nhttp = \"10.0.0.1:2\"\njoin = [\"a:1\", \"b:2\"]\ninsecure = true\nmax_clients = 500\n";
 
 fn layers() -> Layers {
     let mut layers = Layers::with_flags(BTreeMap::from([("client", "10.0.0.3:1".to_owned())]));
@@ -35,9 +34,10 @@ fn the_highest_layer_that_has_a_value_wins() {
 }
 
 #[test]
-fn lists_and_switches_of_the_file_become_text() {
+fn lists_counts_and_switches_of_the_file_become_text() {
     check("join", "a:1,b:2", "file kelp.toml");
     check("insecure", "true", "file kelp.toml");
+    check("max-clients", "500", "file kelp.toml");
 }
 
 #[test]
