@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use kelp_client::{Tls, TokioTransport, Transport as _};
 use kelp_node::certs::{Authority, Bundle, NodeRequest, describe};
+use kelp_node::features::KNOWN_FEATURES;
 use kelp_node::tls::{CertificateFiles, TlsMaterial};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock, ManualClock, OsRng, SystemClock, WallMillis};
@@ -114,12 +115,15 @@ impl Certified {
         let materials = options.iter().cloned().map(open).collect();
         let cluster = TestCluster::start_certified(3, ClusterOptions::default(), materials);
         cluster.wait_for_leader();
-        Self {
+        let nodes = Self {
             cluster,
             options,
             files,
             runtime: runtime(),
-        }
+        };
+        let raised = format!("feature_version{{group=\"0\"}} {}", KNOWN_FEATURES.newest);
+        (0..3).for_each(|at| nodes.wait_for_metric(at, &raised));
+        nodes
     }
 
     /// Restarts a follower from its files and its data, so that it needs new peer connections.
