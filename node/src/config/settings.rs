@@ -184,10 +184,7 @@ impl Reader<'_> {
     /// Reads all options before giving up, so that every problem is seen.
     fn settings(&mut self) -> Option<StartSettings> {
         let directory = self.required("dir", "the data directory, as in --dir /var/lib/kelp");
-        let certs = self.required(
-            "certs",
-            "the bundle of this node, as in --certs /etc/kelp/certs; `kelp certs issue` makes it",
-        );
+        let certificates = self.certificates();
         let client = self.address("client");
         let peer = self.address("peer");
         let http = self.address("http");
@@ -213,11 +210,10 @@ impl Reader<'_> {
         let log = self.log_filter();
         let log_format = self.log_format();
         let (sync, workers) = (self.sync(), self.workers());
-        let certificates = self.certificates(certs.as_deref());
         let (auth, max_clients) = (self.switch("auth"), self.max_clients());
         let node = NodeSettings {
             directory: directory?.into(),
-            certs: certs?.into(),
+            certs: certificates.as_ref()?.certs.clone(),
             name,
             client: client?,
             peer: peer?,

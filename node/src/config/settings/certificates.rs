@@ -6,7 +6,11 @@ use super::Reader;
 use crate::security::tls::CertificateFiles;
 
 impl Reader<'_> {
-    pub(super) fn certificates(&mut self, certs: Option<&str>) -> Option<CertificateFiles> {
+    pub(super) fn certificates(&mut self) -> Option<CertificateFiles> {
+        let certs = self.required(
+            "certs",
+            "the bundle of this node, as in --certs /etc/kelp/certs; `kelp certs issue` makes it",
+        );
         let renews = self.switch("renew-certs");
         let directory = |option| {
             self.text(option)

@@ -27,6 +27,10 @@ impl Certificates {
         let Some(files) = &upkeep.files else {
             return;
         };
+        let snapshot = self.material.snapshot();
+        if let Err(error) = snapshot.verify_node(snapshot.own_chain(), self.material.now()) {
+            tracing::error!(%error, "peers with the same CAs refuse the certificate of this node");
+        }
         let mut changes = self.material.changes();
         let (mut refused, mut is_requested) = (None, false);
         let (mut renew_at, mut pause) = (Instant::now(), COMPARE_EVERY);

@@ -74,7 +74,8 @@ impl Certificates {
         self.apply_decisions();
         let (chain, snapshot) = (pem::certificates(&signed)?, self.material.snapshot());
         let verified = snapshot.verify_node(&chain, self.material.now());
-        let verified = verified.map_err(|error| format!("its CA is not usable: {error}"))?;
+        let verified = verified
+            .map_err(|error| format!("its CA is not usable, see `kelp certs trust` ({error})"))?;
         if verified.identity != self.material.summary().identity
             || verified.leaf.public_key != key.der_bytes()
         {
@@ -135,7 +136,8 @@ impl Certificates {
         let signed = authority
             .sign_node(&request, text, clock, rng)
             .map_err(explain)?;
-        tracing::info!(node = %from, "signed the renewal of a certificate");
+        let serial = summarize_der(&pem::certificates(&signed)?[0])?.serial;
+        tracing::info!(node = %from, serial, "signed the renewal of a certificate");
         Ok(signed)
     }
 }
