@@ -17,6 +17,7 @@ use futures_util::future::BoxFuture;
 use kelp_raft::{ACCESS_FEATURES, GroupId, NodeId, PeerBus, PeerClass, Raft};
 use kelp_storage::Seams;
 use rustls::pki_types::CertificateDer;
+use tokio::time::{Instant, sleep};
 
 use super::Replica;
 use crate::security::certs::pem;
@@ -27,6 +28,11 @@ pub(crate) use message::{CERTIFICATES, Request};
 /// Time for a member to answer. A renewal asks another member in turn, and syncs files.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 const RENEWAL_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// A failed call is repeated for longer than a link pauses after the restart of its peer. No request
+/// does harm twice.
+const REPEAT_FOR: Duration = Duration::from_secs(1);
+const REPEAT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The certificates of one node.
 pub(crate) struct Certificates {
@@ -98,8 +104,16 @@ impl Certificates {
             Request::Describe | Request::Sign(_) => ANSWER_TIME_MAX,
         };
         let request = message::encode_request(self.group, &request);
-        let reply = self.bus.call(node, PeerClass::Control, request, time_max);
-        let reply = reply.await.map_err(|error| error.to_string())?;
+        let until = Instant::now() + REPEAT_FOR;
+        let reply = loop {
+            let call = self
+                .bus
+                .call(node, PeerClass::Control, request.clone(), time_max);
+            match call.await {
+                Err(_) if Instant::now() < until => sleep(REPEAT_PAUSE).await,
+                reply => break reply.map_err(|error| error.to_string())?,
+            }
+        };
         message::decode_reply(reply).map_err(|error| error.to_string())?
     }
 
