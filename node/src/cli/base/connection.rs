@@ -11,6 +11,7 @@ use kelp_client::{
     Login, RequestOptions, Status, Tls, TokioTransport,
 };
 use kelp_raft::ClusterId;
+use kelp_seams::SystemClock;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
@@ -23,6 +24,7 @@ use super::login::LoginOptions;
 use super::saved_logins::SavedLogins;
 use super::{files, refusal};
 use crate::config::quantity::parse_duration;
+use crate::security::tls::bundle_tls;
 
 /// The client address of a node with default settings.
 const ENDPOINT_DEFAULT: &str = "127.0.0.1:4800";
@@ -166,6 +168,7 @@ impl ClientArgs {
             ca: variable("KELP_CA").map(PathBuf::from),
             cert: variable("KELP_CERT").map(PathBuf::from),
             key: variable("KELP_KEY").map(PathBuf::from),
+            bundle: None,
         });
         let needs_password = !login.has_password() && (login.user.is_some() || tls.cert.is_none());
         let saved = match logins.filter(|_| needs_password) {
@@ -207,6 +210,7 @@ impl ClientArgs {
             ca: self.ca.clone(),
             cert: self.cert.clone(),
             key: self.key.clone(),
+            bundle: None,
         };
         let bundle = self.certs.as_deref().map(TlsFiles::of_bundle).transpose()?;
         Ok(named.or(bundle.unwrap_or_default()))
@@ -353,6 +357,8 @@ struct TlsFiles {
     ca: Option<PathBuf>,
     cert: Option<PathBuf>,
     key: Option<PathBuf>,
+    /// Their directory, if all three are those of one bundle.
+    bundle: Option<PathBuf>,
 }
 
 impl TlsFiles {
@@ -371,11 +377,14 @@ impl TlsFiles {
             ca: Some(directory.join("ca.crt")),
             cert: Some(directory.join(format!("{stem}.crt"))),
             key: Some(directory.join(format!("{stem}.key"))),
+            bundle: Some(directory.to_owned()),
         })
     }
 
     fn or(self, other: Self) -> Self {
+        let has_own = self.ca.is_some() || self.cert.is_some() || self.key.is_some();
         Self {
+            bundle: if has_own { self.bundle } else { other.bundle },
             ca: self.ca.or(other.ca),
             cert: self.cert.or(other.cert),
             key: self.key.or(other.key),
@@ -383,6 +392,12 @@ impl TlsFiles {
     }
 
     fn load(self) -> Result<Option<Tls>, Failure> {
+        if let Some(directory) = self.bundle {
+            let tls = bundle_tls(&directory, Arc::new(SystemClock::new()));
+            return tls
+                .map(Some)
+                .map_err(|error| Failure::caused(Exit::Usage, &error));
+        }
         let identity = match (self.cert, self.key) {
             (None, None) => None,
             (Some(cert), Some(key)) => Some((cert, key)),

@@ -211,3 +211,22 @@ fn a_member_removes_itself_with_its_own_certificate_which_then_counts_as_revoked
     }
     assert!(nodes.kelp("certs list").contains("removed node 3"));
 }
+
+#[test]
+fn a_port_with_an_outside_certificate_serves_kelp_and_gives_outside_names_no_rights() {
+    let files = Files::new();
+    let [own, outside] = ["ca", "outside"].map(|name| files.authority(name, 100));
+    files.issue_node(&outside, 1, 100);
+    fs::rename(files.path("n1"), files.path("ports")).unwrap();
+    files.issue_client(&outside, "admin", 100);
+    (1..=3).for_each(|node| files.issue_node(&own, node, 100));
+    let nodes = Certified::start(files, |_, options, files| {
+        options.client_certs = Some(files.path("ports"));
+    });
+    nodes.kelp("--certs n2 put key value");
+    let admin = "--ca outside/ca.crt --cert admin/client.crt --key admin/client.key";
+    let node = "--ca outside/ca.crt --cert ports/node.crt --key ports/node.key";
+    for shown in [admin, node] {
+        nodes.refuses(&format!("{shown} get key"), "login refused");
+    }
+}
