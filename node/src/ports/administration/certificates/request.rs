@@ -1,4 +1,4 @@
-//! The JSON of requests about certificates, and of their reply. Format: `docs/formats/access.md`.
+//! The JSON of requests about certificates, and of their reply. Format: `docs/formats/certificates.md`.
 
 use kelp_raft::access::Revocation;
 use serde::{Deserialize, Serialize};
