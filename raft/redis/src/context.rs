@@ -11,7 +11,7 @@ use kelp_seams::mutant;
 use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::acl::{Denial, KeyAccess, Rights};
+use crate::acl::{Denial, Rights};
 use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
@@ -175,12 +175,6 @@ impl<'a> Context<'a> {
     pub fn execute_as(mut self, request: &Request, rights: Option<&'a Rights>) -> Result<Outcome> {
         self.rights = rights;
         self.execute(request)
-    }
-
-    /// Whether a listing may show this user key.
-    pub(crate) fn may_read(&self, key: &[u8]) -> bool {
-        self.rights
-            .is_none_or(|rights| rights.allow_key(key, KeyAccess::Read))
     }
 
     /// Executes a request. The only errors are `Store` and `Corrupt`; all others become replies.

@@ -6,6 +6,7 @@
 use bytes::{Buf, Bytes};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::acl::KeyAccess;
 use crate::arguments::{integer, is, keyword, next};
 use crate::collection::cursor::parse_cursor;
 use crate::layout::{Global, join, prefix_span, record_key};
@@ -55,7 +56,7 @@ pub(super) fn scan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
         span.start = span.start.max(join(&[&record_key(database, &last), &[0]]));
     }
     let (mut found, mut bytes, mut last, mut has_more) = (Vec::new(), 0, Bytes::new(), false);
-    for (visited, row) in (0..).zip(context.scan(span, Direction::Forward)) {
+    for (visited, row) in (0..).zip(readable_rows(context, span)) {
         let row = row?;
         if context.environment.is_replicated && (visited == count || bytes >= PAGE_BYTES_MAX) {
             has_more = true;
@@ -85,8 +86,21 @@ pub(super) fn scan(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
 /// Both parts hold a key, so this takes at most log2(keys) seeks on average.
 pub(super) fn randomkey(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {
     let all = records(context, &[]);
-    let Some((mut low, _)) = context.first(all.clone(), Direction::Forward)? else {
-        return Ok(Reply::Null);
+    let mut parts = Vec::new();
+    for part in readable_parts(context, all.clone()) {
+        let first = context.first(part.clone(), Direction::Forward)?;
+        parts.extend(first.map(|(first, _)| first..part.end));
+    }
+    let Span {
+        start: mut low,
+        end,
+    } = match parts.len() {
+        0 => return Ok(Reply::Null),
+        1 => parts.swap_remove(0),
+        _ => parts
+            .into_iter()
+            .max_by_key(|_| context.random())
+            .expect("there are several"),
     };
     let seek = |span, direction| {
         context
@@ -94,7 +108,7 @@ pub(super) fn randomkey(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply>
             .map(|row| row.0)
             .ok_or(Error::Corrupt("key order"))
     };
-    let mut high = seek(all.clone(), Direction::Reverse)?;
+    let mut high = seek(low.clone()..end.clone(), Direction::Reverse)?;
     while low < high {
         let shared = low
             .iter()
@@ -108,7 +122,7 @@ pub(super) fn randomkey(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply>
         if context.random() & 1 == 0 {
             high = seek(low.clone()..pivot, Direction::Reverse)?;
         } else {
-            low = seek(pivot..all.end.clone(), Direction::Forward)?;
+            low = seek(pivot..end.clone(), Direction::Forward)?;
         }
     }
     let neighbours = live_keys(context, low..all.end).chain(live_keys(context, all.start..high));
@@ -130,10 +144,34 @@ pub(super) fn live_keys<'a>(
     context: &'a Context<'_>,
     span: Span,
 ) -> impl Iterator<Item = Result<Bytes>> + 'a {
-    context
-        .scan(span, Direction::Forward)
+    readable_rows(context, span)
         .map(|row| Ok(if_live(context, row?)?.map(|(key, _)| key)))
         .filter_map(Result::transpose)
+}
+
+fn readable_rows<'a>(
+    context: &'a Context<'_>,
+    span: Span,
+) -> impl Iterator<Item = Result<Row>> + 'a {
+    let parts = readable_parts(context, span).into_iter();
+    parts.flat_map(|part| context.scan(part, Direction::Forward))
+}
+
+/// The parts of a span of records that the user may read, in order. The keys of other users then
+/// cost no work, and leave no trace in a cursor.
+fn readable_parts(context: &Context<'_>, span: Span) -> Vec<Span> {
+    let Some(rights) = context
+        .rights
+        .filter(|rights| !rights.allow_all_keys(KeyAccess::Read))
+    else {
+        return vec![span];
+    };
+    let key = |key: Bytes| record_key(context.database, &key);
+    let parts = rights.readable_ranges().into_iter().map(|(start, end)| {
+        let end = end.map_or_else(|| span.end.clone(), key);
+        key(start).max(span.start.clone())..end.min(span.end.clone())
+    });
+    parts.filter(|part| part.start < part.end).collect()
 }
 
 fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, Value)>> {
@@ -141,8 +179,7 @@ fn if_live(context: &Context<'_>, (key, record): Row) -> Result<Option<(Bytes, V
     let has_expired = value
         .deadline
         .is_some_and(|deadline| context.has_passed(deadline));
-    let is_shown = !has_expired && context.may_read(&key[2..]);
-    Ok(is_shown.then(|| (key.slice(2..), value)))
+    Ok((!has_expired).then(|| (key.slice(2..), value)))
 }
 
 /// Stores a position, which is a database and a user key, and returns its cursor.
