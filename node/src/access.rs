@@ -16,6 +16,7 @@ mod gate;
 mod logins;
 mod openness;
 mod passwords;
+mod refusal_log;
 mod refusals;
 
 use std::net::SocketAddr;
@@ -42,9 +43,11 @@ pub(crate) use edit::UserEdit;
 pub(crate) use gate::{Checked, Gate, Peer, Verdict};
 pub(crate) use logins::HASHING_JOB;
 pub(crate) use openness::{Reach, report_openness};
+pub(crate) use refusal_log::RefusalEntry;
 
 use logins::Logins;
 use openness::OpenClients;
+use refusal_log::RefusalLog;
 use refusals::RefusalLines;
 
 /// How long an allowed request waits for the newest table. Status and metrics must stay quick while
@@ -111,6 +114,7 @@ pub(crate) struct Access {
     logins: Logins,
     refusal_lines: Mutex<RefusalLines>,
     open_clients: Mutex<OpenClients>,
+    refusals: RefusalLog,
     /// Lets this node's changes take turns, because all but one concurrent change must be repeated.
     changing: tokio::sync::Mutex<()>,
     /// Whether a round has ever succeeded. Until then an empty table may be that of a new member.
@@ -129,6 +133,7 @@ impl Access {
             ),
             refusal_lines: Mutex::default(),
             open_clients: Mutex::default(),
+            refusals: RefusalLog::default(),
             changing: tokio::sync::Mutex::default(),
             has_confirmed: AtomicBool::new(false),
             parts,

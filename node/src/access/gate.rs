@@ -189,7 +189,10 @@ impl Gate {
             Some(Ok(Checked::Again)) if self.is_noted => return Verdict::Allowed,
             Some(Ok(Checked::Again)) => Verdict::Allowed,
             Some(Ok(Checked::Finally)) => self.allow_if_newest(),
-            Some(Err(denial)) => self.refuse_if_newest(Refusal::Denied(denial)),
+            Some(Err(denial)) => {
+                let verdict = self.refuse_if_newest(Refusal::Denied(denial));
+                self.logged(self.user_name().as_bytes(), verdict)
+            }
             None => self.refuse_if_newest(Refusal::NoLogin),
         };
         self.note(&verdict);
@@ -202,7 +205,11 @@ impl Gate {
         check: impl FnOnce(&Rights) -> Result<(), Denial>,
     ) -> Result<(), Refusal> {
         let user = self.user.as_ref().ok_or(Refusal::NoLogin)?;
-        check(&user.rights).map_err(Refusal::Denied)
+        let checked = check(&user.rights).map_err(Refusal::Denied);
+        checked.inspect_err(|refusal| {
+            self.access
+                .log_refusal(&self.peer, user.name().as_bytes(), refusal);
+        })
     }
 
     /// Decides on a login. If it is refused, the connection keeps its user.
@@ -221,7 +228,7 @@ impl Gate {
         };
         let table = self.access.table();
         self.is_noted |= result.is_ok();
-        match result {
+        let verdict = match result {
             Ok(credential) if self.access.user_of(&table, &credential).is_some() => {
                 self.login = Some(credential);
                 self.resolve();
@@ -229,7 +236,19 @@ impl Gate {
             }
             Ok(_) => Verdict::Refused(Refusal::WrongLogin),
             Err(refusal) => Verdict::Refused(refusal),
+        };
+        self.logged(name, verdict)
+    }
+
+    /// `Some` once the table is the newest, or no leader confirms it. Until then the request must be
+    /// presented again, as after [`Verdict::Later`].
+    pub(crate) fn wait_for_table(&mut self) -> Option<()> {
+        if self.waited.is_some() {
+            return Some(());
         }
+        let access = Arc::clone(&self.access);
+        self.wait(async move { Waited::round(access.confirm_briefly().await, false) });
+        None
     }
 
     /// Returns to the user of a new connection, which may be none.
@@ -385,6 +404,14 @@ impl Gate {
                 self.wait(async move { Waited::round(access.confirm(CONFIRM_FULLY).await, true) })
             }
         }
+    }
+
+    /// Keeps a refusal for ACL LOG.
+    fn logged(&self, user: &[u8], verdict: Verdict) -> Verdict {
+        if let Verdict::Refused(refusal) = &verdict {
+            self.access.log_refusal(&self.peer, user, refusal);
+        }
+        verdict
     }
 
     fn wait(&mut self, wait: impl Future<Output = Waited> + Send + 'static) -> Verdict {

@@ -7,10 +7,11 @@
 //!                                                             '-> registry <- applier, other nodes
 //! ```
 //!
-//! Connection slots and the memory budget are shared with the client port. A client gets its slot
-//! on accept, because Redis clients may connect long before they send a command. Differences from
-//! Redis are listed in docs/operations/redis.md.
+//! Connection slots and the memory budget are shared with the client port. A client that needs no
+//! login gets its slot on accept, because Redis clients may connect long before they send a command.
+//! Differences from Redis are listed in docs/operations/redis.md.
 
+mod acl;
 mod answer;
 mod blocking;
 mod clients;
@@ -51,11 +52,12 @@ use tokio::task::JoinSet;
 
 use super::connections::PortContext;
 use super::connections::caller::Caller;
+use super::connections::client_timeouts::FRAME_TIME_MAX;
 use super::connections::connection;
 use super::connections::connection::End;
-use super::connections::connection_slots::ClientSlot;
+use super::connections::connection_slots::{ClientSlot, UnauthenticatedSlot};
 use super::connections::log_panic;
-use crate::access::{Peer, PortKind};
+use crate::access::{Gate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
 use crate::observe::{HandshakeRefusal, RespMetrics};
@@ -81,9 +83,18 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 /// Maximum concurrent rejections. Further connections are closed without a message.
 const REJECTING_COUNT_MAX: usize = 64;
 
-const FULL: &str = "-ERR max number of clients reached\r\n";
+const FULL: &str = "ERR max number of clients reached";
 
-const TLS_ONLY: &str = "-ERR this port speaks TLS only; give a certificate of this cluster\r\n";
+const CROWDED: &str = "ERR max number of clients reached: too many have not logged in yet";
+
+const TLS_ONLY: &str = "ERR this port speaks TLS only; connect with TLS and the CA of this cluster";
+
+/// The connection slot of a client.
+enum Slot {
+    Client(ClientSlot),
+    /// It has no user yet.
+    Unauthenticated(UnauthenticatedSlot),
+}
 
 /// State shared by all Redis connections.
 pub(crate) struct RedisContext {
@@ -157,6 +168,19 @@ impl RedisContext {
         &self.peers.registry
     }
 
+    /// A slot for a new connection, or the text of its refusal.
+    async fn admit(&self, has_user: bool) -> Result<Slot, &'static str> {
+        let slots = &self.port.slots;
+        if has_user {
+            return slots.slot().map(Slot::Client).ok_or(FULL);
+        }
+        let Some(permit) = slots.wait_for_permit().await else {
+            slots.refused(HandshakeRefusal::Crowded);
+            return Err(CROWDED);
+        };
+        Ok(Slot::Unauthenticated(slots.unauthenticated(permit)))
+    }
+
     fn next_seed(&self) -> u64 {
         self.seed.fetch_add(1, Ordering::Relaxed)
     }
@@ -221,14 +245,20 @@ async fn accept(
             () = asked_to_stop(&mut stop) => break,
             accepted = accepting.next() => accepted,
         };
-        if let Some(slot) = context.port.slots.slot() {
-            let (tls, context, stop) = (tls.clone(), Arc::clone(&context), stop.clone());
-            connections.spawn(async move {
-                let ended = meet_and_serve(stream, address, slot, &tls, mode, context, stop).await;
-                tracing::debug!(?ended, "redis connection ended");
-            });
-        } else if rejected.len() < REJECTING_COUNT_MAX {
-            rejected.spawn(reject(stream, FULL));
+        let is_open = tls.allows_anonymous() && context.is_default_open();
+        match context.admit(is_open).await {
+            Ok(slot) => {
+                let (tls, context, stop) = (tls.clone(), Arc::clone(&context), stop.clone());
+                connections.spawn(async move {
+                    let ended =
+                        meet_and_serve(stream, address, slot, &tls, mode, context, stop).await;
+                    tracing::debug!(?ended, "redis connection ended");
+                });
+            }
+            Err(text) if rejected.len() < REJECTING_COUNT_MAX => {
+                rejected.spawn(reject(stream, text));
+            }
+            Err(_) => {}
         }
     }
     drop(accepting);
@@ -240,17 +270,17 @@ async fn accept(
 async fn meet_and_serve(
     stream: BoxStream,
     address: SocketAddr,
-    slot: ClientSlot,
+    slot: Slot,
     tls: &PortTls,
     mode: PortMode,
     context: Arc<RedisContext>,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<End> {
-    // A plaintext client may stay idle for long before its first command.
-    let time_max = if tls.allows_plaintext() {
-        Duration::MAX
-    } else {
-        HANDSHAKE_TIME_MAX
+    let time_max = match slot {
+        _ if !tls.allows_plaintext() => HANDSHAKE_TIME_MAX,
+        // A plaintext client may stay idle for long before its first command.
+        Slot::Client(_) => Duration::MAX,
+        Slot::Unauthenticated(_) => FRAME_TIME_MAX,
     };
     let met = tokio::select! {
         met = tokio::time::timeout(time_max, tls.meet(stream)) => met?,
@@ -265,9 +295,21 @@ async fn meet_and_serve(
             let caller = Caller::of(address, &stream);
             let peer = Peer::of(PortKind::Redis, tls, address, &stream);
             let port = Arc::clone(&context.port);
+            let gate = Gate::new(&port.access, peer);
+            let slot = match (slot, gate.user().is_some()) {
+                (slot @ Slot::Client(_), true) | (slot @ Slot::Unauthenticated(_), false) => {
+                    Ok(slot)
+                }
+                (_, has_user) => context.admit(has_user).await,
+            };
+            let (slot, unauthenticated) = match slot {
+                Ok(Slot::Client(slot)) => (Some(slot), None),
+                Ok(Slot::Unauthenticated(slot)) => (None, Some(slot)),
+                Err(text) => return reject(stream, text).await.map(|()| End::Refused),
+            };
             let _counted = context.metrics.connected();
-            let session = Session::new(context, (caller, peer), slot, mode);
-            connection::serve(stream, None, session, port, stop).await
+            let session = Session::new(context, (caller, gate), slot, mode);
+            connection::serve(stream, unauthenticated, session, port, stop).await
         }
         Accepted::NotTls(stream) => {
             let (connections, reason) = (context.port.slots.metrics(), HandshakeRefusal::Plaintext);
@@ -283,7 +325,7 @@ async fn reject<S>(mut stream: S, text: &str) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    stream.write_all(text.as_bytes()).await?;
+    stream.write_all(format!("-{text}\r\n").as_bytes()).await?;
     let (mut reader, mut writer) = tokio::io::split(stream);
     closing::close(&mut reader, &mut writer).await;
     Ok(())

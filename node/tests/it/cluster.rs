@@ -15,7 +15,7 @@ use kelp_node::node::{
     TelemetryMode, database_options, resident_memory,
 };
 use kelp_node::status_report::StatusReport;
-use kelp_node::tls::{ClientAuth, PortTls, TlsMaterial, default_provider};
+use kelp_node::tls::{ClientAuth, OwnTls, PortTls, TlsMaterial, default_provider};
 use kelp_raft::{
     ClusterId, Deadline, GroupId, LogRetention, Member, NewCluster, NodeId, RestoreError,
     SNAPSHOT_BYTES_PER_SECOND, StampMillis, Survivor, Timing,
@@ -77,12 +77,15 @@ pub(crate) struct TestCluster {
 
 /// Per-test overrides.
 #[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub(crate) struct ClusterOptions {
     pub(crate) limits: NodeLimits,
     /// The client ports speak nothing but TLS.
     pub(crate) tls_only: bool,
     /// The HTTP port follows the rules for an address that other hosts can reach.
     pub(crate) is_http_public: bool,
+    /// The client ports also speak TLS, with or without a client certificate.
+    pub(crate) logins: bool,
     /// Drops all datagrams from the start.
     pub(crate) udp_blocked: bool,
     pub(crate) telemetry: TelemetryMode,
@@ -471,6 +474,8 @@ impl TestCluster {
             .expect("usable bundle");
         let client_tls = if self.options.tls_only {
             PortTls::new(&material, ClientAuth::Required, &[], false).expect("usable bundle")
+        } else if self.options.logins {
+            PortTls::with_logins(&material, &[], true).expect("usable bundle")
         } else {
             PortTls::plaintext()
         };
@@ -573,6 +578,33 @@ impl TestCluster {
             .exactly_once(exactly_once)
             .build()
             .expect("valid endpoints")
+    }
+
+    /// Connects to a node with a new client certificate.
+    pub(crate) fn tls_of(&self, at: usize, name: &str) -> OwnTls {
+        let (clock, lifetime) = (SystemClock::new(), Duration::from_hours(1));
+        let bundle = self.authority.issue_client(name, lifetime, &clock, &rng());
+        let bundle = bundle.expect("certificate");
+        TlsMaterial::from_bundle(&bundle, default_provider(), Arc::new(clock))
+            .and_then(|material| {
+                OwnTls::new(
+                    &material,
+                    self.authority.cluster(),
+                    self.nodes[at].id,
+                    b"resp",
+                )
+            })
+            .expect("usable bundle")
+    }
+
+    /// The audit records in a running node's state, each as `user: command`.
+    pub(crate) fn audit(&self, at: usize) -> Vec<String> {
+        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let records = node.raft().state().view().audit_records(0, usize::MAX);
+        let records = records.expect("the state can be read").into_iter();
+        records
+            .map(|record| format!("{}: {}", record.user, record.command))
+            .collect()
     }
 
     /// A node's status report.

@@ -18,6 +18,7 @@ mod replicated;
 mod scan;
 mod sync_modes;
 mod transactions;
+mod users;
 mod wire;
 
 use std::future::Future;

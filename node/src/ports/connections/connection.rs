@@ -65,7 +65,7 @@ pub(crate) trait ProtocolSession {
     /// The bytes to send.
     fn output(&self) -> &Output;
     fn output_mut(&mut self) -> &mut Output;
-    /// True once the client has completed its hello, which has a timeout.
+    /// True once the client has completed its hello or login, which has a timeout.
     fn is_greeted(&self) -> bool;
     /// False while the connection applies backpressure.
     fn accepts_input(&self) -> bool;
@@ -369,7 +369,7 @@ impl<D: ProtocolSession> Connection<D> {
         let is_open = self.ending.is_none() && !self.input_ended && !self.draining;
         if self.backlog.is_empty() && self.awaits_input() && self.has_input_budget() {
             Reading::Input
-        } else if is_open && self.backlog.is_allowed() {
+        } else if is_open && self.backlog.is_allowed() && self.session.is_greeted() {
             Reading::Backlog
         } else {
             Reading::Not

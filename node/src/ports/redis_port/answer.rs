@@ -3,8 +3,10 @@
 //! `CLUSTERDOWN` and `TRYAGAIN` mean that the write was not executed; `INDOUBT` that it may be.
 
 use kelp_raft::{CommandReply, ReplyStatus, VALUE_BYTES_MAX};
+use kelp_redis::Error;
 use kelp_wire::RespEncoder;
 
+use crate::access;
 use crate::observe::CommandResult;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::lane::LaneRefusal;
@@ -12,6 +14,7 @@ use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 
 pub(super) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(super) const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
+pub(super) const NO_LOGIN: &str = "NOAUTH Authentication required.";
 pub(super) const SYNTAX: &str = "ERR syntax error";
 
 /// The reply format of a write.
@@ -83,6 +86,18 @@ pub(super) fn lane_text(refusal: LaneRefusal, port: &PortContext) -> String {
     match refusal {
         LaneRefusal::Leaderless => leaderless_text(port),
         refusal => format!("TRYAGAIN {}", refusal.text()),
+    }
+}
+
+/// The error for a login or a command of `user` that access control has refused.
+pub(super) fn refusal_error(refusal: &access::Refusal, user: &str) -> Error {
+    match refusal {
+        access::Refusal::NoLogin => Error::of(NO_LOGIN),
+        access::Refusal::WrongLogin => {
+            Error::of("WRONGPASS invalid username-password pair or user is disabled.")
+        }
+        access::Refusal::Denied(denial) => denial.error(user),
+        temporary => Error::new(format!("TRYAGAIN {}", temporary.text(user))),
     }
 }
 

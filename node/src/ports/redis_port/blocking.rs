@@ -21,11 +21,13 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RedisContext;
+use super::answer::NO_LOGIN;
 use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
 use super::registry::WAIT_MAX;
 use super::session::REPLY_TIME_MAX;
 use super::watches::Key;
+use crate::access::Access;
 pub(super) use put_back::PutBack;
 pub(super) use queues::WaitQueues;
 use queues::Waiter;
@@ -78,6 +80,7 @@ impl RedisContext {
             (_, Some(Interrupt::Error), _) => {
                 Err(Error::of("UNBLOCKED client unblocked via CLIENT UNBLOCK"))
             }
+            (_, Some(Interrupt::Refused(error)), _) => Err(error),
             (.., Some(reply)) => Ok(Some(call.answered(&reply))),
             // It never saw the keys empty, so it may not say that they were.
             (.., None) => self.execute(call).await.map(Some),
@@ -96,8 +99,9 @@ pub(super) async fn dispatch(context: Arc<RedisContext>) {
             .map(|waiter| waiter.id)
             .collect();
         let (view, seed) = (raft.state().view(), context.next_seed());
+        let access = Arc::clone(&context.port.access);
         let admitted = context
-            .on_disk(move || admit(&view, seed, changed))
+            .on_disk(move || admit(&view, &access, seed, changed))
             .await
             .unwrap_or_else(|error| {
                 for id in all {
@@ -137,9 +141,11 @@ type Admitted = (Arc<Waiter>, Option<Reply>);
 
 fn admit(
     view: &StateView,
+    access: &Access,
     seed: u64,
     changed: Vec<(Key, Vec<Arc<Waiter>>)>,
 ) -> std::result::Result<Vec<Admitted>, StateError> {
+    let table = access.table();
     let mut view = view.redis(seed)?;
     let (mut admitted, mut tried, mut has_written) = (Vec::new(), BTreeSet::new(), false);
     for ((database, key), waiters) in changed {
@@ -151,6 +157,11 @@ fn admit(
             if !(has_type || waiter.blocked.wakes_on_removal) || !tried.insert(waiter.id) {
                 continue;
             }
+            let Some(user) = access.user_of(&table, &waiter.call.credential) else {
+                admitted.push((waiter, Some(Error::of(NO_LOGIN).into())));
+                continue;
+            };
+            view = view.with_rights(&user.rights);
             let outcome = view.execute(database, &waiter.call.request)?;
             has_written |= outcome.needs_log;
             if outcome.blocked.is_none() {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use kelp_raft::Revision;
-use kelp_redis::Reply;
+use kelp_redis::{Error, Reply};
 use kelp_seams::Monotonic;
 use kelp_wire::RespVersion;
 use tokio::sync::oneshot;
@@ -56,6 +56,8 @@ pub(super) struct Client {
 )]
 pub(super) struct Details {
     pub(super) name: String,
+    /// Empty before a login.
+    pub(super) user: String,
     pub(super) library: String,
     pub(super) library_version: String,
     pub(super) database: u8,
@@ -79,6 +81,8 @@ pub(super) struct Details {
 pub(super) enum Interrupt {
     Timeout,
     Error,
+    /// Its user is gone, or has lost the right.
+    Refused(Error),
 }
 
 /// Output that answers no command.

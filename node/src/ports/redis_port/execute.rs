@@ -14,6 +14,8 @@ use kelp_raft::{
     COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, CommandReply, LogIndex, Operation, REDIS_FEATURES,
     ReplyStatus, Revision, StateError, StateView,
 };
+use kelp_redis::acl::Rights;
+use kelp_redis::table::Spec;
 use kelp_redis::{
     Context, Environment, Error, MemoryStore, Outcome, Overlay, Reply, Request, Result, table,
 };
@@ -39,11 +41,15 @@ const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
 /// Half of the threads for blocking work, so that scripts that loop leave some for other reads.
 pub(super) const LONG_TRIALS_MAX: usize = 2;
 
-/// A request with its database.
+/// A view, and the rights that a user has on it.
+pub(super) type UserView = (StateView, Arc<Rights>);
+
+/// A request with its database and the credential of its client.
 #[derive(Clone)]
 pub(super) struct Call {
     pub(super) database: u8,
     pub(super) request: Request,
+    pub(super) credential: Credential,
 }
 
 /// An encoded reply, from the log or from a view.
@@ -53,6 +59,16 @@ pub(super) struct Executed {
     pub(super) is_blocked: bool,
     /// Set if it went through the log.
     pub(super) position: Option<(LogIndex, Revision)>,
+}
+
+impl Executed {
+    /// Fails if the reply is an error.
+    pub(super) fn into_result(mut self) -> Result<()> {
+        match Reply::decode(&mut self.reply) {
+            Some(Reply::Error(text)) => Err(Error::Reply(text)),
+            _ => Ok(()),
+        }
+    }
 }
 
 impl Call {
@@ -110,6 +126,19 @@ impl RedisContext {
         view.map_err(|refusal| Error::new(lane_text(refusal, &self.port)))
     }
 
+    /// Like `view`, for a command that is checked again on it.
+    pub(super) async fn view_for(
+        &self,
+        credential: Credential,
+        spec: &Spec,
+        arguments: &[Bytes],
+    ) -> Result<UserView> {
+        let (view, rights) = (self.view().await?, self.rights_of(credential)?);
+        let checked = rights.check_command(spec, arguments);
+        checked.map_err(|denial| denial.error(rights.user()))?;
+        Ok((view, rights))
+    }
+
     /// Waits until the registry and the settings reflect all writes acknowledged before this call.
     /// Returns a revision up to which they do.
     pub(super) async fn catch_up(&self) -> Result<Revision> {
@@ -147,6 +176,7 @@ impl RedisContext {
     /// Runs a request on a view and drops its writes.
     pub(super) async fn trial(&self, call: &Arc<Call>) -> Result<Outcome> {
         let (view, seed, call) = (self.view().await?, self.next_seed(), Arc::clone(call));
+        let rights = self.rights_of(call.credential)?;
         let is_pop = |command: &Vec<Bytes>| {
             table::resolve(command).is_ok_and(|spec| spec.has(table::Flag::Blocking))
         };
@@ -162,6 +192,7 @@ impl RedisContext {
         self.on_disk(move || {
             view.redis(seed)?
                 .for_trials(settings)
+                .with_rights(&rights)
                 .execute(call.database, &call.request)
         })
         .await
@@ -200,10 +231,7 @@ impl RedisContext {
         );
         loop {
             let left = end.saturating_duration_since(replica.clock.monotonic());
-            match replica
-                .execute_as(Credential::Anonymous, &command, left)
-                .await
-            {
+            match replica.execute_as(call.credential, &command, left).await {
                 WriteOutcome::NotExecuted(Refusal::Overloaded)
                 | WriteOutcome::Done {
                     reply:

@@ -5,7 +5,9 @@ mod process;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use kelp_raft::access::Credential;
 use kelp_raft::{LogIndex, NodeId, Role, StateError, StateView};
+use kelp_redis::acl::{KeyAccess, Rights};
 use kelp_redis::arguments::is;
 use kelp_redis::{DATABASE_COUNT, Reply, Result};
 use sha2::{Digest, Sha256};
@@ -49,7 +51,7 @@ const SECTIONS: [Section; 12] = [
 
 impl RedisContext {
     /// The named sections, or the default ones. Unknown names are ignored.
-    pub(super) async fn info(&self, names: &[Bytes]) -> Result<Reply> {
+    pub(super) async fn info(&self, credential: Credential, names: &[Bytes]) -> Result<Reply> {
         let has = |word: &str| names.iter().any(|name| is(name, word));
         let (has_all, has_default) = (
             has("all") || has("everything"),
@@ -63,10 +65,9 @@ impl RedisContext {
             .collect();
         if wants("Keyspace") {
             let (view, storage_bytes) = (self.replica().raft.state().view(), self.storage_bytes());
-            sections.push((
-                "Keyspace",
-                self.on_disk(move || keyspace(&view, storage_bytes)).await?,
-            ));
+            let rights = self.rights_of(credential)?;
+            let lines = self.on_disk(move || keyspace(&view, &rights, storage_bytes));
+            sections.push(("Keyspace", lines.await?));
         }
         let sections = sections.into_iter().map(|(title, lines)| {
             lines
@@ -225,17 +226,19 @@ fn kelp(context: &RedisContext) -> Vec<String> {
     )
 }
 
+/// Empty for a user who may not read all keys.
 fn keyspace(
     view: &StateView,
+    rights: &Rights,
     storage_bytes: usize,
 ) -> std::result::Result<Vec<String>, StateError> {
     let mut lines = Vec::new();
-    for database in 0..DATABASE_COUNT {
+    for database in (0..DATABASE_COUNT).filter(|_| rights.allow_all_keys(KeyAccess::Read)) {
         let Size {
             keys,
             expiring,
             exact,
-        } = size(view, database, SIZE_EXACT_MAX, storage_bytes)?;
+        } = size(view, rights, database, SIZE_EXACT_MAX, storage_bytes)?;
         if keys > 0 {
             lines.push(format!(
                 "db{database}:keys={keys},expires={expiring},avg_ttl=0,exact={}",

@@ -1,7 +1,8 @@
 //! CONFIG GET and CONFIG SET.
 //!
 //! A parameter is replicated (`kelp_redis::Settings`), local to this node until it restarts, or
-//! fixed. Setting a fixed one succeeds only with the value that it has.
+//! fixed. Setting a fixed one succeeds only with the value that it has. `requirepass` changes the user
+//! `default`, and cannot be read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -9,6 +10,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
 use kelp_raft::{SyncMode, SyncModeError, VALUE_BYTES_MAX};
+use kelp_redis::acl::Action;
 use kelp_redis::arguments::{integer, is, keyword, shown};
 use kelp_redis::settings::refusal;
 use kelp_redis::{DATABASE_COUNT, Error, Glob, Reply, Request, Result, Settings};
@@ -16,6 +18,7 @@ use kelp_wire::RespVersion;
 
 use super::RedisContext;
 use super::execute::Call;
+use crate::access::Actor;
 use crate::base::lock::lock;
 use crate::observe::logs::AUDIT_TARGET;
 
@@ -85,6 +88,7 @@ struct Update {
     sync_mode: Option<SyncMode>,
     numbers: Vec<(usize, i64)>,
     tuning: Vec<(String, String)>,
+    password: Option<Bytes>,
 }
 
 impl Default for Parameters {
@@ -146,13 +150,25 @@ impl RedisContext {
     }
 
     /// Checks all pairs before it applies the first.
-    pub(super) async fn config_set(&self, by: &str, pairs: &[Bytes]) -> Result<Reply> {
+    pub(super) async fn config_set(
+        &self,
+        (by, actor): (&str, Actor),
+        pairs: &[Bytes],
+    ) -> Result<Reply> {
         let Update {
             mut replicated,
             sync_mode,
             numbers,
             tuning,
+            password,
         } = self.check(pairs)?;
+        if password.is_some() {
+            // Otherwise the right to tune a node would lead to all rights.
+            self.authorize(actor, Action::SetUser).await?;
+        }
+        let names: Vec<_> = pairs.iter().step_by(2).map(|name| shown(name)).collect();
+        let description = format!("config set {}", names.join(" ").to_lowercase());
+        self.port.access.note(actor, &description);
         if let Some(mode) = sync_mode {
             self.replica()
                 .raft
@@ -168,8 +184,10 @@ impl RedisContext {
             self.propose(&Call {
                 database: 0,
                 request: Request::command(replicated, RespVersion::V2),
+                credential: actor.credential,
             })
-            .await?;
+            .await?
+            .into_result()?;
             // It is executed; this only lets the connection's next command see it.
             let _applied_or_late = self.catch_up().await;
         }
@@ -178,7 +196,16 @@ impl RedisContext {
         }
         lock(&self.parameters.tuning).extend(tuning);
         lock(&self.registry().tracking).trim(self.parameters.get(Local::TrackedKeysMax));
-        Ok(Reply::ok())
+        // Last, because the client may lose its user by it.
+        let rules = match password {
+            None => return Ok(Reply::ok()),
+            Some(password) if password.is_empty() => vec!["nopass".into()],
+            Some(password) => {
+                let rule = [&b">"[..], &password].concat();
+                vec!["on".into(), "resetpass".into(), rule.into()]
+            }
+        };
+        self.set_user(actor, b"default", &rules).await
     }
 
     fn check(&self, pairs: &[Bytes]) -> Result<Update> {
@@ -195,6 +222,12 @@ impl RedisContext {
                 &pair[1],
             );
             let refuse = |reason: &str| Err(refusal(&pair[0], reason));
+            if name == "requirepass" {
+                if update.password.replace(value.clone()).is_some() {
+                    return refuse("duplicate parameter");
+                }
+                continue;
+            }
             let Some(now) = current.get(&name) else {
                 return Err(Error::new(format!(
                     "ERR Unknown option or number of arguments for CONFIG SET - '{}'",

@@ -1,10 +1,13 @@
 //! Reads that wait for a view, and those that walk the keys: SCAN, KEYS and DBSIZE.
+//!
+//! They visit only the ranges that the user may read.
 
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{CachedRecord, ScanRange, ScanStep, StateError, StateView};
+use kelp_raft::{CachedRecord, Record, ScanRange, ScanStep, StateError, StateView};
+use kelp_redis::acl::{KeyAccess, Rights};
 use kelp_redis::arguments::is;
 use kelp_redis::cluster::slot_of;
 use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
@@ -90,7 +93,7 @@ impl ScanJob {
     pub(super) fn serve(
         &self,
         database: u8,
-        view: &StateView,
+        (view, rights): (&StateView, &Rights),
         access: Access,
         encoder: &mut RespEncoder<'_>,
     ) -> Result<Option<Status>, StateError> {
@@ -105,11 +108,13 @@ impl ScanJob {
         let mut cursor = 0;
         let cursors = &self.registry.cursors;
         let cursor_after = |key| cursors.keep(Position { database, key }).number();
-        let mut steps = view
-            .scan(self.range(database))
-            .with_collections()
-            .steps(SKIPPED_STEP);
-        while let Some(found) = steps.next() {
+        let prefix = self.pattern.as_ref().map_or(&[][..], Glob::prefix);
+        let ranges = readable(rights, database, prefix, self.after.as_deref());
+        let steps = ranges.flat_map(|range| {
+            let mut steps = view.scan(range).with_collections().steps(SKIPPED_STEP);
+            std::iter::from_fn(move || Some((steps.next()?, steps.kind())))
+        });
+        for (found, kind) in steps {
             let key = match found? {
                 ScanStep::Record(key, _) => key,
                 ScanStep::Passed(more, key) => {
@@ -133,10 +138,7 @@ impl ScanJob {
             }
             count += 1;
             bytes += key.len();
-            let has_type = self
-                .kind
-                .as_ref()
-                .is_none_or(|name| is(name, steps.kind().name()));
+            let has_type = self.kind.as_ref().is_none_or(|name| is(name, kind.name()));
             if has_type && self.pattern.as_ref().is_none_or(|glob| glob.matches(&key)) {
                 keys.push(key.clone());
             }
@@ -153,24 +155,17 @@ impl ScanJob {
         }
         Ok(Some(Status::Ok))
     }
-
-    fn range(&self, database: u8) -> ScanRange {
-        let prefix = self.pattern.as_ref().map_or(&[][..], Glob::prefix);
-        let mut range = prefix_range(database, prefix);
-        if let Some(after) = self.after.as_ref().filter(|after| after[..] >= *prefix) {
-            range.start = Bound::Excluded(after.clone());
-        }
-        range
-    }
 }
 
 /// KEYS. Unlike in a script, its work is not limited: it delays no write.
-pub(super) fn keys(view: &StateView, database: u8, pattern: &Glob) -> Result<Reply, StateError> {
+pub(super) fn keys(
+    view: &StateView,
+    rights: &Rights,
+    database: u8,
+    pattern: &Glob,
+) -> Result<Reply, StateError> {
     let (mut found, mut bytes, mut steps) = (Vec::new(), 0, MATCH_STEPS_MAX);
-    for record in view
-        .scan(prefix_range(database, pattern.prefix()))
-        .with_collections()
-    {
+    for record in records(view, rights, database, pattern.prefix()) {
         let (key, _) = record?;
         steps += 64 * key.len() as u64;
         match pattern.matches_within(&key, &mut steps) {
@@ -190,12 +185,37 @@ pub(super) fn keys(view: &StateView, database: u8, pattern: &Glob) -> Result<Rep
     Ok(Reply::Array(found))
 }
 
-fn prefix_range(database: u8, prefix: &[u8]) -> ScanRange {
-    ScanRange {
-        start: Bound::Included(Bytes::copy_from_slice(prefix)),
-        end: key_after_prefix(prefix).map_or(Bound::Unbounded, Bound::Excluded),
-        ..ScanRange::all(database)
-    }
+/// The readable records with a prefix, in order.
+pub(super) fn records(
+    view: &StateView,
+    rights: &Rights,
+    database: u8,
+    prefix: &[u8],
+) -> impl Iterator<Item = Result<(Bytes, Record), StateError>> {
+    readable(rights, database, prefix, None).flat_map(|range| view.scan(range).with_collections())
+}
+
+/// The ranges of the readable keys that have a prefix and follow `after`, in order. Some may be empty.
+fn readable(
+    rights: &Rights,
+    database: u8,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+) -> impl Iterator<Item = ScanRange> + use<> {
+    let next = after.map(|after| Bytes::from([after, &[0]].concat()));
+    let first = Bytes::copy_from_slice(prefix).max(next.unwrap_or_default());
+    let last = key_after_prefix(prefix);
+    rights
+        .readable_ranges()
+        .into_iter()
+        .map(move |(start, end)| {
+            let end = end.into_iter().chain(last.clone()).min();
+            ScanRange {
+                start: Bound::Included(start.max(first.clone())),
+                end: end.map_or(Bound::Unbounded, Bound::Excluded),
+                ..ScanRange::all(database)
+            }
+        })
 }
 
 /// How many keys a database has.
@@ -207,17 +227,19 @@ pub(super) struct Size {
     pub(super) exact: bool,
 }
 
-/// Counts up to `exact_max` keys. Beyond that, estimates from the average record size.
+/// Counts up to `exact_max` keys. Beyond that, estimates from the average record size. That is
+/// not possible for a part of the keys, so such a part is counted to its end.
 pub(super) fn size(
     view: &StateView,
+    rights: &Rights,
     database: u8,
     exact_max: usize,
     storage_bytes: usize,
 ) -> Result<Size, StateError> {
     let (mut keys, mut expiring, mut bytes) = (0_usize, 0, 0_usize);
-    for found in view.scan(ScanRange::all(database)).with_collections() {
+    for found in records(view, rights, database, &[]) {
         let (key, record) = found?;
-        if keys == exact_max {
+        if keys == exact_max && rights.allow_all_keys(KeyAccess::Read) {
             let per_key = (bytes / keys.max(1)).max(1);
             return Ok(Size {
                 keys: keys.max(storage_bytes / per_key),

@@ -7,6 +7,7 @@
 //! The session has no socket: the connection feeds it bytes, mailbox messages and ReadIndex
 //! results, and sends its output.
 
+mod audit;
 mod client;
 mod cluster_mode;
 mod deletion;
@@ -23,6 +24,7 @@ mod pause;
 mod reads;
 mod replies;
 mod reply_clock;
+mod rights;
 mod scan;
 mod server;
 mod subscribe;
@@ -49,7 +51,7 @@ use super::execute::Call;
 use super::listener::PortMode;
 use super::read::Read;
 use super::slots::Slots;
-use crate::access::{Gate, Peer};
+use crate::access::Gate;
 use crate::observe::ReadAhead;
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::caller::Caller;
@@ -79,6 +81,10 @@ const STATE_BYTES_MAX: usize = 96 << 20;
 
 /// State that a connection may hold even when the node's budget is exhausted.
 const STATE_BYTES_FREE: usize = 64 << 10;
+
+/// The longest command and the most unsent replies of a connection without a user: ample for a
+/// login with the commands that clients send along.
+const UNAUTHENTICATED_BYTES_MAX: usize = 64 << 10;
 
 /// The result that a command waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,8 +146,10 @@ pub(super) struct Session {
     observed: BTreeMap<u64, Vec<Bytes>>,
     /// Set when input ends: whether that is because the node stops.
     ending: Option<bool>,
-
-    _slot: ClientSlot,
+    /// Whether the next command is a login, which waits for all earlier ones.
+    is_login_next: bool,
+    /// Taken when the connection has its first user.
+    slot: Option<ClientSlot>,
 }
 
 impl ProtocolSession for Session {
@@ -157,6 +165,10 @@ impl ProtocolSession for Session {
         &mut self.gate
     }
 
+    fn user_changed(&mut self) {
+        self.follow_user();
+    }
+
     fn output(&self) -> &Output {
         &self.memory_use.output
     }
@@ -166,7 +178,7 @@ impl ProtocolSession for Session {
     }
 
     fn is_greeted(&self) -> bool {
-        true
+        self.slot.is_some() && self.gate.user().is_some()
     }
 
     /// Applies backpressure instead of refusing, because Redis clients do not retry. One command
@@ -185,7 +197,8 @@ impl ProtocolSession for Session {
             && !self.client.is_quitting()
             && !self.holds_invalidations()
             && memory_use.accepts_input(self.slots.len())
-            && (self.slots.len() == 0 || may_take())
+            && (memory_use.output.len() < UNAUTHENTICATED_BYTES_MAX || self.is_greeted())
+            && (self.slots.len() == 0 || (!self.is_login_next && may_take()))
     }
 
     fn read_ahead(&self) -> Option<ReadAhead> {
@@ -241,12 +254,17 @@ impl ProtocolSession for Session {
             }) => {
                 let flow = match arguments.get(0) {
                     Some(name) => self.command(name, arguments, consumed),
-                    None => Flow::Continue,
+                    None => Some(Flow::Continue),
                 };
-                Frame::Taken {
+                flow.map_or(Frame::Later, |flow| Frame::Taken {
                     bytes: consumed,
                     flow,
-                }
+                })
+            }
+            Ok(RespStep::Incomplete { needed })
+                if needed > UNAUTHENTICATED_BYTES_MAX && !self.is_greeted() =>
+            {
+                self.refuse_long_command(needed)
             }
             Ok(RespStep::Incomplete { needed }) => Frame::Incomplete { needed },
             Err(error) => {
@@ -267,9 +285,16 @@ impl ProtocolSession for Session {
 
     fn too_slow(&mut self, _input: &[u8]) {
         let seconds = FRAME_TIME_MAX.as_secs();
-        self.closing_message(&format!(
-            "ERR Protocol error: the command was not complete within {seconds} s"
-        ));
+        let problem = if self.is_greeted() {
+            "ERR Protocol error: the command was not complete"
+        } else {
+            "NOAUTH Authentication required"
+        };
+        if !self.is_greeted() && !self.output().is_empty() {
+            // Reading slowly must not extend the time for a login.
+            self.client.kill();
+        }
+        self.closing_message(&format!("{problem} within {seconds} s"));
     }
 
     fn take_completions(&mut self) {
@@ -304,6 +329,7 @@ impl ProtocolSession for Session {
     }
 
     fn end_round(&mut self, result: Result<StateView, ReadError>) {
+        self.follow_table();
         self.lane.end_round(result);
         self.reply_finished();
     }
@@ -320,14 +346,14 @@ impl ProtocolSession for Session {
 impl Session {
     pub(super) fn new(
         context: Arc<RedisContext>,
-        (caller, peer): (Caller, Peer),
-        slot: ClientSlot,
+        (caller, gate): (Caller, Gate),
+        slot: Option<ClientSlot>,
         mode: PortMode,
     ) -> Self {
         let port = &context.port;
         let lane = Lane::waiting_for_proposer(port);
         let (addresses, mailbox) = ((caller.address(), mode.address), Arc::clone(lane.mailbox()));
-        Self {
+        let session = Self {
             client: context.registry().clients.add(
                 context.next_client(),
                 addresses,
@@ -335,7 +361,7 @@ impl Session {
                 mailbox,
             ),
             caller,
-            gate: Gate::new(&port.access, peer),
+            gate,
             is_cluster: mode.is_cluster,
             parser: RespParser::new(RespLimits::NODE),
             version: RespVersion::default(),
@@ -357,9 +383,12 @@ impl Session {
             repeatable: None,
             observed: BTreeMap::new(),
             ending: None,
-            _slot: slot,
+            is_login_next: false,
+            slot,
             context,
-        }
+        };
+        session.show_user();
+        session
     }
 
     /// The memory of its queued commands, watched keys and subscriptions.

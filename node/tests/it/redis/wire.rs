@@ -1,11 +1,14 @@
 //! A minimal RESP client.
 
+use kelp_client::BoxStream;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
+use crate::cluster::TestCluster;
+
 /// One connection.
 pub(super) struct Wire {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<BoxStream>,
 }
 
 /// The command as clients send it.
@@ -19,21 +22,35 @@ pub(super) fn encode(words: &[&[u8]]) -> Vec<u8> {
     out
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a raw socket, as any client in any language opens it"
+)]
+async fn connect(address: &str) -> TcpStream {
+    let stream = TcpStream::connect(address).await.expect("the port is open");
+    stream.set_nodelay(true).expect("a socket of our own");
+    stream
+}
+
 impl Wire {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a raw socket, as any client in any language opens it"
-    )]
     pub(super) async fn open(address: &str) -> Self {
-        let stream = TcpStream::connect(address).await.expect("the port is open");
-        stream.set_nodelay(true).expect("a socket of our own");
         Self {
-            stream: BufReader::new(stream),
+            stream: BufReader::new(Box::new(connect(address).await)),
+        }
+    }
+
+    /// Connects to a node with the client certificate `name`.
+    pub(super) async fn with_certificate(cluster: &TestCluster, at: usize, name: &str) -> Self {
+        let stream = connect(&cluster.nodes[at].resp).await;
+        let stream = cluster.tls_of(at, name).connect(stream).await;
+        Self {
+            stream: BufReader::new(Box::new(stream.expect("the certificate is valid"))),
         }
     }
 
     pub(super) async fn send(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).await.expect("the node reads");
+        self.stream.flush().await.expect("the node reads");
     }
 
     /// Sends a command in words and returns its reply as text, see [`Wire::next`].

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_raft::access::Credential;
 use kelp_redis::arguments::{integer, is, keyword};
 use kelp_redis::{Error, Reply, Request};
 
@@ -22,7 +23,9 @@ pub(in crate::ports::redis_port) struct PutBack {
 
 impl Drop for PutBack {
     fn drop(&mut self) {
-        let Call { database, request } = &*self.call;
+        let Call {
+            database, request, ..
+        } = &*self.call;
         let command = self
             .reply
             .take()
@@ -36,6 +39,8 @@ impl Drop for PutBack {
                 [vec!["kelp.put-back".into()], command].concat(),
                 request.version,
             ),
+            // The user may be gone, or may only pop.
+            credential: Credential::Node,
         };
         let context = Arc::clone(&self.context);
         // Detached: it ends after a bounded number of tries.

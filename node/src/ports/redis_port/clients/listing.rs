@@ -34,6 +34,7 @@ impl Clients {
     /// Returns the ids that match. The sender closes itself, after its reply.
     pub(crate) fn kill(&self, sender: u64, options: &[Bytes], now: Monotonic) -> Result<Reply> {
         let (mut id, mut listener, mut age_min, mut is_of_type) = (None, None, 0, None);
+        let mut user = None;
         let (mut address, mut skips_sender, filters) = match options {
             [address] => (Some(address), false, &[][..]),
             _ => (None, true, options),
@@ -52,8 +53,7 @@ impl Clients {
                 b"type" => is_of_type = Some(client_type(value)?),
                 b"addr" => address = Some(value),
                 b"laddr" => listener = Some(value),
-                b"user" if value == "default" => {}
-                b"user" => return Err(Error::new(format!("ERR No such user '{}'", shown(value)))),
+                b"user" => user = Some(value),
                 b"skipme" if is(value, "yes") || is(value, "no") => skips_sender = is(value, "yes"),
                 _ => return Err(Error::syntax()),
             }
@@ -62,6 +62,7 @@ impl Clients {
             id.is_none_or(|id| id == client.id)
                 && address.is_none_or(|address| *address == client.address.to_string())
                 && listener.is_none_or(|listener| *listener == client.listener.to_string())
+                && user.is_none_or(|user| *user == details.user)
                 && is_of_type.is_none_or(|is_of_type| is_of_type(details))
                 && now.saturating_duration_since(client.since).as_secs() >= age_min
                 && !(skips_sender && client.id == sender)
@@ -116,6 +117,7 @@ impl Client {
         let details = self.details();
         let Details {
             name,
+            user,
             library,
             library_version,
             database,
@@ -149,7 +151,7 @@ impl Client {
             "id={id} addr={address} laddr={listener} fd=-1 name={name} age={age} idle={idle} \
              flags={flags} db={database} sub={channels} psub={patterns} ssub={shards} \
              multi={queued} watch={watched} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 \
-             omem={unsent} tot-mem={unsent} events=r cmd={command} user=default redir={redirect} \
+             omem={unsent} tot-mem={unsent} events=r cmd={command} user={user} redir={redirect} \
              resp={protocol} lib-name={library} lib-ver={library_version}\n"
         )
     }

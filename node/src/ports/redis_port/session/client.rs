@@ -40,7 +40,7 @@ impl Session {
             ("tracking", _) => return self.set_tracking(arguments),
             ("trackinginfo", _) => return Ok(self.tracking_info()),
             ("caching", choice) => return self.set_caching(choice),
-            ("setname", _) => self.set_name(&arguments[0])?,
+            ("setname", _) => self.client.details().name = client_name(&arguments[0])?,
             ("setinfo", b"lib-name") => {
                 self.client.details().library = plain(&shown(&arguments[0]), &arguments[1])?;
             }
@@ -68,11 +68,10 @@ impl Session {
         }
         Ok(Reply::ok())
     }
+}
 
-    pub(super) fn set_name(&mut self, name: &[u8]) -> Result<()> {
-        self.client.details().name = plain("Client names", name)?;
-        Ok(())
-    }
+pub(super) fn client_name(name: &[u8]) -> Result<String> {
+    plain("Client names", name)
 }
 
 /// A text that is safe to print in CLIENT LIST.

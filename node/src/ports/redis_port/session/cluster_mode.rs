@@ -48,9 +48,10 @@ impl Session {
     ) -> BoxFuture<'static, BytesMut> {
         let (context, is_cluster, version) =
             (Arc::clone(&self.context), self.is_cluster, self.version);
+        let credential = self.gate.actor().credential;
         async move {
             let result = if is_cluster {
-                context.cluster_command(spec.name, arguments).await
+                context.cluster_command(credential, spec, arguments).await
             } else {
                 Err(Error::of("ERR This instance has cluster support disabled"))
             };
@@ -72,11 +73,13 @@ impl Session {
         });
     }
 
-    /// Whether a message is a keyspace notification that another node delivers.
-    pub(super) fn is_for_other_slots(&self, message: &Reply) -> bool {
-        self.is_cluster
-            && notified_key(message)
-                .is_some_and(|key| !self.context.own_slots().contains(&slot_of(key)))
+    /// Whether a message is a keyspace notification that another node delivers, or that names a key
+    /// which the user may not read.
+    pub(super) fn is_for_others(&self, message: &Reply) -> bool {
+        notified_key(message).is_some_and(|key| {
+            !self.may_read(key)
+                || (self.is_cluster && !self.context.own_slots().contains(&slot_of(key)))
+        })
     }
 }
 

@@ -1,4 +1,5 @@
-//! Decides where a command runs, from its row in the table and the state of the connection.
+//! Decides where a command runs, from its row in the table and the state of the connection. Before
+//! that, it must pass the check of rights.
 //!
 //! ```text
 //! GET, SET, INCR ... on a plain connection   parsed in place, with opcodes of their own (keys)
@@ -16,45 +17,58 @@ use kelp_redis::table::{self, Flag, Handler, Keys, Spec};
 use kelp_redis::{Error, Reply, Request, arguments};
 use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
 
+use super::audit::deletes_much;
 use super::client::ReplyMode;
 use super::{Call, Flow, KeyStart, Mark, Read, Session, Wait, guard};
-use crate::observe::logs::AUDIT_TARGET;
-use crate::ports::client_port::KEYS_MANY;
 
 impl Session {
-    /// Handles one command of length `bytes`.
+    /// Handles one command of length `bytes`. `None`: nothing has happened, and it must be presented
+    /// again.
     pub(super) fn command(
         &mut self,
         name: &[u8],
         arguments: RespArguments<'_>,
         bytes: usize,
-    ) -> Flow {
+    ) -> Option<Flow> {
         if guard::is_http(name) {
-            return self.reject_http();
+            return Some(self.reject_http());
         }
-        let found = table::find(name).filter(|spec| !spec.has(Flag::Internal));
+        let mut found = table::find(name).filter(|spec| !spec.has(Flag::Internal));
         let plain = found.filter(|spec| spec.takes(arguments.len()) && self.is_plain());
-        if let Some(spec) = plain {
-            self.touch_in_place(spec, arguments);
-        }
-        if plain
-            .is_some_and(|spec| spec.name == "get" && self.get_directly(spec, arguments).is_some())
-        {
-            return Flow::Continue;
-        }
-        let mut mark = self.open(found, arguments, bytes);
-        if plain.is_some_and(|spec| self.with_own_opcode(mark, spec, arguments).is_some()) {
-            return Flow::Continue;
-        }
-        let arguments = copied(arguments);
-        match table::resolve(&arguments) {
-            Ok(spec) => {
-                mark.spec = Some(spec);
-                self.admit(mark, spec, arguments);
+        let first = arguments.get(1).unwrap_or_default();
+        let mut checked = None;
+        if !plain.is_some_and(|spec| self.is_surely_allowed(spec, first)) {
+            let copy = copied(arguments);
+            let allowed = match table::resolve(&copy) {
+                Ok(spec) => {
+                    found = Some(spec);
+                    self.check(spec, &copy)?
+                }
+                Err(error) => Err(error),
+            };
+            if let Err(error) = allowed {
+                let mut mark = self.open(found, arguments, bytes);
+                mark.is_major = false;
+                self.reject(mark, error);
+                return Some(Flow::Continue);
             }
-            Err(error) => self.reject(mark, error),
+            checked = Some(copy);
         }
-        Flow::Continue
+        let spec = found.expect("an unknown command is refused");
+        if plain.is_some() {
+            self.touch_in_place(spec, arguments);
+            if spec.name == "get" && self.get_directly(spec, arguments).is_some() {
+                return Some(Flow::Continue);
+            }
+        }
+        let mark = self.open(found, arguments, bytes);
+        if mark.is_major && !self.transaction.is_open() {
+            self.audit_deletion(spec, arguments.len() - 1, self.database);
+        }
+        if plain.is_none() || self.with_own_opcode(mark, spec, arguments).is_none() {
+            self.admit(mark, spec, checked.unwrap_or_else(|| copied(arguments)));
+        }
+        Some(Flow::Continue)
     }
 
     pub(super) fn call_of(&self, mut request: Request) -> Arc<Call> {
@@ -62,6 +76,7 @@ impl Session {
         Arc::new(Call {
             database: self.database,
             request,
+            credential: self.gate.actor().credential,
         })
     }
 
@@ -91,7 +106,7 @@ impl Session {
             started: self.now(),
             bytes,
             key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
-            is_major: spec.is_some_and(|spec| self.audit(spec, arguments.len() - 1)),
+            is_major: spec.is_some_and(|spec| deletes_much(spec, arguments.len() - 1)),
         };
         (self.last_slot, self.repeatable) = (mark.slot, None);
         self.pass.last_command = spec;
@@ -106,22 +121,6 @@ impl Session {
             }
         }
         mark
-    }
-
-    /// Logs a bulk delete, and returns whether the command is one.
-    fn audit(&self, spec: &Spec, keys: usize) -> bool {
-        let by = &self.caller;
-        let (database, database_last) = match spec.name {
-            "flushall" => (0, kelp_redis::DATABASE_COUNT - 1),
-            "flushdb" => (self.database, self.database),
-            "del" | "unlink" if keys >= KEYS_MANY => {
-                tracing::info!(target: AUDIT_TARGET, %by, keys, "a client deletes many keys");
-                return true;
-            }
-            _ => return false,
-        };
-        tracing::info!(target: AUDIT_TARGET, %by, database, database_last, "a client clears databases");
-        true
     }
 
     /// Refuses, delays, queues or runs a command.
@@ -195,8 +194,8 @@ impl Session {
                     move |session, result| session.answer(mark, result),
                 );
             }
-            "watch" => self.watch(mark, &arguments[1..]),
-            "publish" | "spublish" => self.publish(mark, &arguments),
+            "watch" => self.watch(mark, spec, &arguments),
+            "publish" | "spublish" => self.publish(mark, spec, &arguments),
             "scan" => self.scan(mark, &arguments),
             "dbsize" => self.read(mark, Read::Size(self.database)),
             "select" => {

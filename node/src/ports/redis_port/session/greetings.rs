@@ -1,56 +1,67 @@
 //! HELLO, AUTH and RESET.
+//!
+//! A login is part of the check of its command: it has succeeded when the command runs.
 
 use bytes::Bytes;
 use kelp_redis::arguments::{integer, is, shown};
 use kelp_redis::{Error, Reply, Result};
 use kelp_wire::RespVersion;
 
-use super::Session;
-use super::client::ReplyMode;
+use super::client::{ReplyMode, client_name};
 use super::transaction::Transaction;
+use super::{Frame, Session};
+use crate::access::{Checked, Refusal, Verdict};
+use crate::ports::redis_port::FULL;
 use crate::ports::redis_port::info::REDIS_VERSION;
-
-/// The only user.
-const USER: &[u8] = b"default";
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
                            default user. Are you sure your configuration is correct?";
 
-const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+const HELLO_WITHOUT_LOGIN: &str = "NOAUTH HELLO must be called with the client already \
+    authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
+    authenticate the client and select the RESP protocol version at the same time";
+
+/// The arguments of HELLO [version [AUTH user password] [SETNAME name]].
+#[derive(Default)]
+struct Hello<'a> {
+    version: Option<RespVersion>,
+    login: Option<(&'a [u8], &'a [u8])>,
+    name: Option<String>,
+}
 
 impl Session {
-    /// HELLO [version [AUTH user password] [SETNAME name]]. Applies all options or none.
-    pub(super) fn hello(&mut self, arguments: &[Bytes]) -> Result<Reply> {
-        let version = match arguments.first().map(|version| integer(version)) {
-            None => self.version,
-            Some(Err(_)) => {
-                return Err(Error::of(
-                    "ERR Protocol version is not an integer or out of range",
-                ));
+    /// AUTH [user] password. `None`: it must be presented again.
+    pub(super) fn check_auth(&mut self, arguments: &[Bytes]) -> Option<Result<()>> {
+        match arguments {
+            [_] if self.context.is_default_open() => {
+                // Another node may just have set the password.
+                self.gate.wait_for_table()?;
+                Some(Err(Error::of(NO_PASSWORD)))
             }
-            Some(Ok(number)) => RespVersion::from_number(number)
-                .ok_or(Error::of("NOPROTO unsupported protocol version"))?,
-        };
-        let (mut name, mut rest) = (None, arguments.get(1..).unwrap_or_default());
-        while let [option, values @ ..] = rest {
-            rest = match values {
-                [wanted, rest @ ..] if is(option, "setname") => {
-                    name = Some(wanted);
-                    rest
-                }
-                [_, _, rest @ ..] if is(option, "auth") => auth(&values[..2]).map(|_| rest)?,
-                _ => {
-                    return Err(Error::new(format!(
-                        "ERR Syntax error in HELLO option '{}'",
-                        shown(option)
-                    )));
-                }
-            };
+            [password] => self.log_in(b"default", password),
+            [user, password] => self.log_in(user, password),
+            _ => Some(Err(Error::syntax())),
         }
-        if let Some(name) = name {
-            self.set_name(name)?;
+    }
+
+    /// Checks all options of HELLO before its login, so that all apply or none.
+    pub(super) fn check_hello(&mut self, arguments: &[Bytes]) -> Option<Result<()>> {
+        match Hello::parse(arguments).map(|hello| hello.login) {
+            Err(error) => Some(Err(error)),
+            Ok(Some((user, password))) => self.log_in(user, password),
+            Ok(None) => match self.gate.decide(|_| Ok(Checked::Again)) {
+                Verdict::Refused(Refusal::NoLogin) => Some(Err(Error::of(HELLO_WITHOUT_LOGIN))),
+                verdict => self.outcome_of(verdict),
+            },
         }
-        self.version = version;
+    }
+
+    pub(super) fn hello(&mut self, arguments: &[Bytes]) -> Result<Reply> {
+        let hello = Hello::parse(arguments)?;
+        if let Some(name) = hello.name {
+            self.client.details().name = name;
+        }
+        self.version = hello.version.unwrap_or(self.version);
         let mode = if self.is_cluster {
             "cluster"
         } else {
@@ -59,7 +70,7 @@ impl Session {
         Ok(Reply::fields([
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk(REDIS_VERSION)),
-            ("proto", Reply::Integer(version.number())),
+            ("proto", Reply::Integer(self.version.number())),
             ("id", Reply::count(self.client.id)),
             // Every node accepts every command, so each appears as a master.
             ("mode", Reply::bulk(mode)),
@@ -68,26 +79,90 @@ impl Session {
         ]))
     }
 
-    /// Returns to the state of a new connection.
+    /// Returns to the state of a new connection, except for its user.
     pub(super) fn reset(&mut self) {
         self.transaction = Transaction::default();
-        self.unsubscribe_all();
-        self.stop_tracking();
-        self.set_monitor(false);
-        while self.client.next_delivery().is_some() {}
+        self.stop_receiving();
         (self.version, self.database, self.reply_mode) = (RespVersion::default(), 0, ReplyMode::On);
         let mut details = self.client.details();
         details.name.clear();
         (details.no_evict, details.no_touch) = (false, false);
     }
+
+    /// Ends subscriptions, tracking and MONITOR, and drops their unsent messages.
+    pub(super) fn stop_receiving(&mut self) {
+        self.unsubscribe_all();
+        self.stop_tracking();
+        self.set_monitor(false);
+        while self.client.next_delivery().is_some() {}
+    }
+
+    /// Closes a connection without a user whose command is too long for that. It has one after all
+    /// if this node's table was outdated.
+    pub(super) fn refuse_long_command(&mut self, needed: usize) -> Frame {
+        match self.gate.decide(|_| Ok(Checked::Again)) {
+            Verdict::Allowed => Frame::Incomplete { needed },
+            Verdict::Later => Frame::Later,
+            Verdict::Refused(_) => {
+                self.closing_message("ERR Protocol error: unauthenticated bulk length");
+                Frame::Broken
+            }
+        }
+    }
+
+    /// Waits for the replies to all earlier commands, which belong to the former user.
+    fn log_in(&mut self, user: &[u8], password: &[u8]) -> Option<Result<()>> {
+        if self.only_receives() {
+            // The command is refused in this state, like most others.
+            return Some(Ok(()));
+        }
+        if self.transaction.is_open() {
+            let text = "ERR Command not allowed inside a transaction";
+            return Some(Err(Error::of(text)));
+        }
+        self.is_login_next = self.slots.len() > 0;
+        if self.is_login_next {
+            return None;
+        }
+        let verdict = self.gate.log_in(user, password);
+        if verdict == Verdict::Allowed {
+            if !self.take_slot() {
+                return Some(Err(Error::of(FULL)));
+            }
+            self.follow_user();
+        }
+        self.outcome_of(verdict)
+    }
 }
 
-/// There are no passwords: the user `default` succeeds with any.
-pub(super) fn auth(credentials: &[Bytes]) -> Result<Reply> {
-    match credentials {
-        [_] => Err(Error::of(NO_PASSWORD)),
-        [user, _] if user == USER => Ok(Reply::ok()),
-        [_, _] => Err(Error::of(WRONG_PASSWORD)),
-        _ => Err(Error::syntax()),
+impl<'a> Hello<'a> {
+    fn parse(arguments: &'a [Bytes]) -> Result<Self> {
+        let mut hello = Self::default();
+        let Some((version, mut rest)) = arguments.split_first() else {
+            return Ok(hello);
+        };
+        let number = integer(version)
+            .map_err(|_| Error::of("ERR Protocol version is not an integer or out of range"))?;
+        let version = RespVersion::from_number(number);
+        hello.version = Some(version.ok_or(Error::of("NOPROTO unsupported protocol version"))?);
+        while let [option, values @ ..] = rest {
+            rest = match values {
+                [name, rest @ ..] if is(option, "setname") => {
+                    hello.name = Some(client_name(name)?);
+                    rest
+                }
+                [user, password, rest @ ..] if is(option, "auth") => {
+                    hello.login = Some((user, password));
+                    rest
+                }
+                _ => {
+                    return Err(Error::new(format!(
+                        "ERR Syntax error in HELLO option '{}'",
+                        shown(option)
+                    )));
+                }
+            };
+        }
+        Ok(hello)
     }
 }

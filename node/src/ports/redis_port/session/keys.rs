@@ -5,11 +5,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_raft::access::CREDENTIAL_BYTES;
 use kelp_raft::{
     Batch, BatchBuilder, COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, ConditionRef, Expiry,
     KEY_BYTES_MAX, OperationRef, VALUE_BYTES_MAX,
 };
 use kelp_redis::Settings;
+use kelp_redis::acl::Action;
 use kelp_redis::arguments::integer;
 use kelp_redis::table::Spec;
 use kelp_wire::RespArguments;
@@ -23,7 +25,8 @@ use crate::ports::redis_port::execute::request_too_large;
 
 impl Session {
     /// Starts a command of the right arity. Returns `None`, and does nothing, if it needs a Redis
-    /// request: for its options, its errors, or for notifications and eviction.
+    /// request: for its options, its errors, notifications and eviction, or because the user lacks
+    /// the right of the opcode.
     pub(super) fn with_own_opcode(
         &mut self,
         mark: Mark,
@@ -40,12 +43,15 @@ impl Session {
             "del" | "unlink" if settings.is_some() && !arguments.from(1).all(is_valid_key) => {
                 return None;
             }
+            "unlink" if !self.may_log_batch(Action::Delete) => return None,
+            "mset" if !self.may_log_batch(Action::Set) => return None,
             "del" | "unlink" => self.delete(mark, arguments),
             _ if settings.is_some_and(|settings| settings != Settings::default()) => return None,
             "mset" if !arguments.len().is_multiple_of(2) => self.set_all(mark, arguments),
             "flushdb" | "flushall" if settings.is_none() => self.flush(mark, spec.name, arguments),
             name if spec.group == "string" || settings.is_none() => {
                 let (answer, operation) = single_operation(name, arguments)?;
+                self.may_log(&operation).then_some(())?;
                 self.write(mark, answer, &operation);
             }
             _ => return None,
@@ -144,7 +150,7 @@ impl Session {
         };
         let bytes = batches
             .iter()
-            .map(|batch| COMMAND_HEAD_BYTES_MAX + batch.body_bytes());
+            .map(|batch| COMMAND_HEAD_BYTES_MAX + batch.body_bytes() + CREDENTIAL_BYTES);
         if bytes.sum::<usize>() > COMMAND_BYTES_MAX {
             return self.refuse(mark, request_too_large());
         }

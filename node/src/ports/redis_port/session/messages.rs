@@ -68,9 +68,11 @@ impl Session {
 
     /// Returns false if there is none.
     fn send_next(&mut self, goes_first: bool) -> bool {
-        let made = match self.client.next_delivery() {
+        let delivery = self.client.next_delivery();
+        self.follow_table();
+        let made = match delivery {
             None => return false,
-            Some(Delivery::Message(message)) if self.is_for_other_slots(&message) => None,
+            Some(Delivery::Message(message)) if self.is_for_others(&message) => None,
             Some(Delivery::Message(message)) => {
                 self.push(&message, goes_first);
                 None

@@ -110,6 +110,8 @@ impl Session {
 fn redacted(spec: &Spec, arguments: &[Bytes]) -> Vec<Bytes> {
     let is_secret = |at: usize| match spec.name {
         "auth" => at > 0,
+        "acl|setuser" => at > 1,
+        "acl|dryrun" => at > 3,
         "hello" => arguments[at.saturating_sub(2)..at]
             .iter()
             .any(|before| is(before, "auth")),

@@ -76,6 +76,9 @@ impl Session {
         let started = self.now();
         if self.pass.view.is_none() {
             self.pass.view = self.lane.replica().raft.view_alone();
+            if self.follow_table() {
+                return None;
+            }
         }
         let reply = cached_value(self.pass.view.as_ref()?, self.database, key)?;
         self.slots.skip();

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use kelp_raft::{StateError, StateView};
 use kelp_redis::Request;
+use kelp_redis::acl::{Action, KeyAccess, Rights};
 use kelp_wire::{RespEncoder, Status};
 
 use super::{Call, DEADLINE, Mark, Read, Session, Wait};
@@ -63,63 +64,71 @@ impl Session {
     }
 
     fn serve(&mut self, mark: Mark, read: Read, view: StateView) {
+        // A request checks itself when it is executed.
+        let allowed = self.check_again(|rights| match (&read, mark.spec) {
+            (Read::Get(_, key), _) => rights.check_key(Action::Get, key, KeyAccess::Read),
+            (Read::Request(_), _) | (_, None) => Ok(()),
+            (_, Some(spec)) => rights.check_command(spec, &[]),
+        });
+        if let Err(error) = allowed {
+            return self.refuse(mark, error);
+        }
+        if let Read::Get(database, key) = &read
+            && let Some(reply) = cached_value(&view, *database, key)
+        {
+            return self.answer(mark, Ok(reply));
+        }
+        let user = self.gate.user().expect("the check has found a user");
+        let rights = Arc::clone(&user.rights);
         match read {
             Read::Get(database, key) => {
-                if let Some(reply) = cached_value(&view, database, &key) {
-                    return self.answer(mark, Ok(reply));
-                }
-                let request = Request::command(vec!["get".into(), key], mark.version);
-                self.serve_request(mark, Arc::new(Call { database, request }), view);
+                let call = Call {
+                    database,
+                    request: Request::command(vec!["get".into(), key], mark.version),
+                    credential: self.gate.actor().credential,
+                };
+                self.serve_request(mark, Arc::new(call), view, rights);
             }
-            Read::Request(call) => self.serve_request(mark, call, view),
+            Read::Request(call) => self.serve_request(mark, call, view, rights),
             Read::Keys(database, pattern) => self.lane.read_from_disk(mark, move |out| {
-                *out = keys(&view, database, &pattern)?.encode(mark.version);
+                *out = keys(&view, &rights, database, &pattern)?.encode(mark.version);
                 Ok(Status::Ok)
             }),
             Read::Size(database) => {
                 let storage_bytes = self.context.storage_bytes();
                 self.lane.read_from_disk(mark, move |out| {
                     RespEncoder::new(out, mark.version)
-                        .count(size(&view, database, SIZE_EXACT_MAX, storage_bytes)?.keys);
+                        .count(size(&view, &rights, database, SIZE_EXACT_MAX, storage_bytes)?.keys);
                     Ok(Status::Ok)
                 });
             }
             Read::Scan(database, job) => {
+                let serve = move |access, out: &mut bytes::BytesMut| {
+                    let mut encoder = RespEncoder::new(out, mark.version);
+                    job.serve(database, (&view, &rights), access, &mut encoder)
+                };
                 let mut reply = bytes::BytesMut::new();
-                match job
-                    .serve(
-                        database,
-                        &view,
-                        Access::Memory,
-                        &mut RespEncoder::new(&mut reply, mark.version),
-                    )
-                    .transpose()
-                {
+                match serve(Access::Memory, &mut reply).transpose() {
                     Some(result) => {
                         self.served(mark, result.map(|status| ServedRead { status, reply }));
                     }
                     None => self.lane.read_from_disk(mark, move |out| {
-                        job.serve(
-                            database,
-                            &view,
-                            Access::Disk,
-                            &mut RespEncoder::new(out, mark.version),
-                        )
-                        .map(|_| Status::Ok)
+                        serve(Access::Disk, out).map(|_| Status::Ok)
                     }),
                 }
             }
         }
     }
 
-    fn serve_request(&mut self, mark: Mark, call: Arc<Call>, view: StateView) {
+    fn serve_request(&mut self, mark: Mark, call: Arc<Call>, view: StateView, rights: Arc<Rights>) {
         let seed = self.context.next_seed();
         // A script may compute for a second without reading anything.
         let may_be_short = mark
             .spec
             .is_some_and(|spec| !matches!(spec.group, "scripting" | "transactions"));
+        let limited = (!rights.are_all()).then_some(&*rights);
         if may_be_short
-            && let Some(outcome) = view.redis_cached(seed, call.database, &call.request)
+            && let Some(outcome) = view.redis_cached_as(seed, call.database, &call.request, limited)
             && !outcome.saw_overdue
         {
             return self.answer(mark, Ok(outcome.reply));
@@ -128,7 +137,8 @@ impl Session {
             self.repeatable = Some(Arc::clone(&call));
         }
         self.lane.read_from_disk(mark, move |out| {
-            let outcome = view.redis(seed)?.execute(call.database, &call.request)?;
+            let mut view = view.redis(seed)?.with_rights(&rights);
+            let outcome = view.execute(call.database, &call.request)?;
             *out = outcome.reply.encode(mark.version);
             Ok(if outcome.saw_overdue {
                 OVERDUE

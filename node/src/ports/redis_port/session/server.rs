@@ -9,11 +9,11 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::SyncMode;
 use kelp_redis::arguments::{integer, shown};
-use kelp_redis::table::Spec;
+use kelp_redis::table::{Flag, Spec};
 use kelp_redis::{Error, Reply, Result};
 
-use super::greetings::auth;
 use super::{Client, Mark, RedisContext, Session};
+use crate::access::Actor;
 use crate::observe::logs::AUDIT_TARGET;
 use crate::ports::redis_port::info::{REDIS_VERSION, human};
 use crate::ports::redis_port::peers::{bytes_of, sum};
@@ -29,13 +29,19 @@ impl Session {
     ) -> BoxFuture<'static, BytesMut> {
         self.update_metrics();
         self.update_details();
+        if !spec.has(Flag::NoAuth)
+            && let Err(error) = self.check_again(|rights| rights.check_command(spec, &arguments))
+        {
+            return std::future::ready(Reply::from(error).encode(self.version)).boxed();
+        }
+        self.audit_node_command(spec, &arguments);
         if spec.group == "cluster" || (self.is_cluster && spec.name == "info") {
             return self.cluster_command(spec, arguments);
         }
         let result = match spec.name.split_once('|').unwrap_or((spec.name, "")) {
             ("hello", _) => self.hello(&arguments[1..]),
-            ("auth", _) => auth(&arguments[1..]),
-            ("unwatch", _) => Ok(Reply::ok()),
+            ("auth" | "unwatch", _) => Ok(Reply::ok()),
+            ("acl", "whoami") => Ok(Reply::bulk(self.gate.user_name().to_owned())),
             ("quit", _) => {
                 self.client.quit();
                 Ok(Reply::ok())
@@ -45,6 +51,8 @@ impl Session {
                     self.send_messages_first();
                 }
                 self.reset();
+                self.gate.log_out();
+                self.show_user();
                 self.slots.set_silent(mark.slot, false);
                 Ok(Reply::simple("RESET"))
             }
@@ -69,38 +77,40 @@ impl Session {
                     Err(error) => Err(error),
                 }
             }
-            _ => {
-                let (context, client, by, version) = (
-                    Arc::clone(&self.context),
-                    Arc::clone(&self.client),
-                    self.caller.to_string(),
-                    self.version,
-                );
-                return async move {
-                    about_server(&context, (&client, &by), spec.name, &arguments)
-                        .await
-                        .unwrap_or_else(Reply::from)
-                        .encode(version)
-                }
-                .boxed();
-            }
+            _ => return self.server_command(spec, arguments),
         };
         std::future::ready(result.unwrap_or_else(Reply::from).encode(self.version)).boxed()
+    }
+
+    fn server_command(
+        &self,
+        spec: &'static Spec,
+        arguments: Vec<Bytes>,
+    ) -> BoxFuture<'static, BytesMut> {
+        let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
+        let (by, actor, version) = (self.caller.to_string(), self.gate.actor(), self.version);
+        async move {
+            about_server(&context, (&client, &by, actor), spec, &arguments)
+                .await
+                .unwrap_or_else(Reply::from)
+                .encode(version)
+        }
+        .boxed()
     }
 }
 
 async fn about_server(
     context: &RedisContext,
-    (client, by): (&Client, &str),
-    command: &str,
+    (client, by, actor): (&Client, &str, Actor),
+    spec: &Spec,
     arguments: &[Bytes],
 ) -> Result<Reply> {
-    let rest = arguments.get(2..).unwrap_or_default();
+    let (command, rest) = (spec.name, arguments.get(2..).unwrap_or_default());
     check_count(command, arguments)?;
     Ok(match command {
-        "info" => context.info(&arguments[1..]).await?,
+        "info" => context.info(actor.credential, &arguments[1..]).await?,
         "config|get" => context.config_get(rest).await?,
-        "config|set" => context.config_set(by, rest).await?,
+        "config|set" => context.config_set((by, actor), rest).await?,
         "config|resetstat" => {
             context.statistics.reset();
             context
@@ -137,7 +147,11 @@ async fn about_server(
         _ if command.starts_with("slowlog|") || command.starts_with("latency|") => {
             context.slow_commands.answer(command, rest)?
         }
+        _ if command.starts_with("acl|") => context.acl(actor, spec, arguments).await?,
         _ => {
+            if command == "client|kill" {
+                context.check_killed_user(rest)?;
+            }
             let answers = context.ask_all(client.id, arguments).await?;
             if matches!(command, "client|kill" | "client|pause") {
                 tracing::info!(target: AUDIT_TARGET, %by, command, "a client stops other clients");
@@ -151,7 +165,12 @@ async fn about_server(
 fn check_count(command: &str, arguments: &[Bytes]) -> Result<()> {
     let count_max = match command {
         "client|pause" | "client|unblock" => 4,
-        "pubsub|channels" | "pubsub|shardchannels" | "slowlog|get" => 3,
+        "acl|cat"
+        | "acl|genpass"
+        | "acl|log"
+        | "pubsub|channels"
+        | "pubsub|shardchannels"
+        | "slowlog|get" => 3,
         _ => usize::MAX,
     };
     if arguments.len() <= count_max {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use kelp_redis::arguments::is;
+use kelp_redis::table::Spec;
 use kelp_redis::{Reply, Result};
 
 use super::{Mark, Session};
@@ -22,10 +23,21 @@ pub(super) struct Subscribed {
     pub(super) bytes: usize,
 }
 
+impl Subscribed {
+    /// The commands by which the connection has subscribed.
+    pub(super) fn commands(&self) -> impl Iterator<Item = &'static str> {
+        let commands = ["subscribe", "psubscribe", "ssubscribe"].into_iter();
+        let used = commands
+            .zip(&self.names)
+            .filter(|(_, names)| !names.is_empty());
+        used.map(|(command, _)| command)
+    }
+}
+
 impl Session {
     /// A subscriber that reads after the message sees the publisher's earlier writes. Later commands
     /// do not wait.
-    pub(super) fn publish(&mut self, mark: Mark, arguments: &[Bytes]) {
+    pub(super) fn publish(&mut self, mark: Mark, spec: &'static Spec, arguments: &[Bytes]) {
         if mark.bytes > BODY_BYTES_MAX {
             return self.refuse(mark, too_large());
         }
@@ -35,6 +47,9 @@ impl Session {
             is(&arguments[0], "spublish"),
         );
         let send = move |session: &mut Self| {
+            if let Err(error) = session.check_again(|rights| rights.check_command(spec, &[])) {
+                return session.refuse(mark, error);
+            }
             let sent = session.context.port.clock.monotonic();
             let count = session.context.publish(&Message {
                 channel,

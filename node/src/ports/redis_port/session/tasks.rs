@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Mark, Session};
+use super::{Call, Mark, Session};
 
 type Step = Box<dyn FnOnce(&mut Session) + Send>;
 
@@ -19,6 +19,8 @@ pub(super) struct Tasks {
     is_running: bool,
     /// The memory of that task if it is a blocking command, otherwise 0.
     pub(super) blocking_bytes: usize,
+    /// That blocking command.
+    pub(super) blocked: Option<Arc<Call>>,
     /// Dropping it cancels the command that waits for the end of CLIENT PAUSE.
     pub(super) paused: Option<oneshot::Sender<()>>,
     /// At most one step for each command in flight.
@@ -31,6 +33,7 @@ impl Tasks {
             deferred: None,
             is_running: false,
             blocking_bytes: 0,
+            blocked: None,
             paused: None,
             finished: mpsc::unbounded_channel(),
         }

@@ -197,6 +197,14 @@ impl Session {
         }
     }
 
+    /// Makes a tracking client drop all that it has cached.
+    pub(super) fn invalidate_all(&self) {
+        if self.tracking.is_some() {
+            self.client
+                .deliver(Delivery::Invalidation(None, Revision::ABSENT));
+        }
+    }
+
     pub(super) fn note_own_write(&mut self, revision: Revision) {
         if let Some(tracking) = self
             .tracking
@@ -230,6 +238,7 @@ impl Session {
 
     /// Drops or redirects an invalidation, or returns the message for this connection.
     pub(super) fn route_invalidation(&mut self, keys: Reply, revision: Revision) -> Option<Reply> {
+        let keys = self.only_readable(keys)?;
         let tracking = self
             .tracking
             .as_mut()
@@ -250,6 +259,7 @@ impl Session {
 
     /// In RESP2, only a subscriber can receive one.
     pub(super) fn invalidation(&self, keys: Reply) -> Option<Reply> {
+        let keys = self.only_readable(keys)?;
         match self.version {
             RespVersion::V3 => Some(Reply::Push(vec![Reply::bulk("invalidate"), keys])),
             RespVersion::V2 => self.only_receives().then(|| {
@@ -260,6 +270,15 @@ impl Session {
                 ])
             }),
         }
+    }
+
+    /// The keys of an invalidation that the user may read; `None` if there are none.
+    fn only_readable(&self, keys: Reply) -> Option<Reply> {
+        let Reply::Array(mut keys) = keys else {
+            return Some(keys);
+        };
+        keys.retain(|key| matches!(key, Reply::Bulk(key) if self.may_read(key)));
+        (!keys.is_empty()).then_some(Reply::Array(keys))
     }
 }
 

@@ -8,12 +8,13 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
-use kelp_raft::Revision;
+use kelp_raft::{Revision, StateView};
 use kelp_redis::table::{Flag, Handler, Spec};
 use kelp_redis::{Error, Reply, Request, Result, Watch, arguments};
 use kelp_seams::mutant;
 use kelp_wire::RespEncoder;
 
+use super::audit::deletes_much;
 use super::dispatch::may_write;
 use super::{Call, Mark, Read, RedisContext, Session};
 use crate::base::lock::lock;
@@ -65,6 +66,10 @@ impl Transaction {
         self.writes().next().is_some()
     }
 
+    pub(super) fn queued(&self) -> &[(&'static Spec, Vec<Bytes>)] {
+        self.queue.as_deref().unwrap_or_default()
+    }
+
     /// The queued commands that may write.
     pub(super) fn writes(&self) -> impl Iterator<Item = &Vec<Bytes>> {
         self.queue
@@ -107,6 +112,8 @@ impl Session {
         if mark.spec.is_some_and(|spec| spec.name == "exec") {
             self.transaction = Transaction::default();
             error = error.discarding();
+        } else if mark.spec.is_some_and(|spec| spec.name == "watch") && self.gate.user().is_some() {
+            self.fail_watch();
         }
         self.refuse(mark, error);
     }
@@ -132,31 +139,31 @@ impl Session {
         self.answer(mark, Ok(Reply::simple("QUEUED")));
     }
 
-    pub(super) fn watch(&mut self, mark: Mark, keys: &[Bytes]) {
+    pub(super) fn watch(&mut self, mark: Mark, spec: &'static Spec, arguments: &[Bytes]) {
         if self.transaction.is_open() {
             return self.answer(
                 mark,
                 Err(Error::of("ERR WATCH inside MULTI is not allowed")),
             );
         }
-        let allowed = self.may_hold(keys.iter().map(|key| ITEM_BYTES + key.len()).sum());
-        let (context, database) = (Arc::clone(&self.context), self.database);
-        let watched = self
-            .transaction
-            .watched
-            .get_or_insert_with(|| Watched::new(&context));
-        if let Err(error) = allowed {
-            // A pipelined EXEC must not succeed unwatched.
-            watched.add((database, Bytes::new()));
+        let keys = &arguments[1..];
+        if let Err(error) = self.may_hold(keys.iter().map(|key| ITEM_BYTES + key.len()).sum()) {
+            self.fail_watch();
             return self.refuse(mark, error);
         }
+        let (context, database) = (Arc::clone(&self.context), self.database);
+        let (credential, arguments) = (self.gate.actor().credential, arguments.to_vec());
+        let watched = self.watched();
         let keys: Vec<_> = keys
             .iter()
             .filter_map(|key| watched.add((database, Bytes::copy_from_slice(key))))
             .collect();
         self.alone(
             mark,
-            read_revisions(context, keys),
+            async move {
+                let (view, _) = context.view_for(credential, spec, &arguments).await?;
+                read_revisions(&context, view, keys).await
+            },
             move |session, found| {
                 let result = found.map(|found| {
                     session
@@ -188,6 +195,7 @@ impl Session {
                 )),
             );
         }
+        self.audit_queue(&queue);
         let call = self.transaction_call(&queue, watched.as_ref());
         let absent = watched.filter(|watched| watched.absent().next().is_some());
         let is_simple = !queue
@@ -221,6 +229,28 @@ impl Session {
             }
             result => session.executed(mark, result),
         });
+    }
+
+    fn watched(&mut self) -> &mut Watched {
+        let watched = &mut self.transaction.watched;
+        watched.get_or_insert_with(|| Watched::new(&self.context))
+    }
+
+    /// After a refused WATCH, a pipelined EXEC must not succeed unwatched.
+    fn fail_watch(&mut self) {
+        let database = self.database;
+        self.watched().add((database, Bytes::new()));
+    }
+
+    fn audit_queue(&self, queue: &Queue) {
+        let mut database = self.database;
+        for (spec, arguments) in queue {
+            if spec.name == "select" {
+                database = arguments::database(&arguments[1]).unwrap_or(database);
+            } else if deletes_much(spec, arguments.len() - 1) {
+                self.audit_deletion(spec, arguments.len() - 1, database);
+            }
+        }
     }
 
     fn transaction_call(&self, queue: &Queue, watched: Option<&Watched>) -> Arc<Call> {
@@ -352,10 +382,10 @@ impl Drop for Watched {
 }
 
 async fn read_revisions(
-    context: Arc<RedisContext>,
+    context: &RedisContext,
+    view: StateView,
     keys: Vec<Key>,
 ) -> Result<Vec<(Key, (u64, Revision))>> {
-    let view = context.view().await?;
     let read = move || {
         let (since, mut view) = (view.revision()?, view.redis(0)?);
         keys.into_iter()

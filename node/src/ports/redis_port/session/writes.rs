@@ -103,7 +103,7 @@ impl Session {
         }
         let (interrupt, interrupted) = oneshot::channel();
         self.client.details().interrupt = Some(interrupt);
-        self.tasks.blocking_bytes = bytes;
+        (self.tasks.blocking_bytes, self.tasks.blocked) = (bytes, Some(Arc::clone(&call)));
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
         let arguments = self
             .tracking
@@ -121,7 +121,7 @@ impl Session {
             })
         };
         self.alone(mark, work, move |session, result: Result<PutBack>| {
-            session.tasks.blocking_bytes = 0;
+            (session.tasks.blocking_bytes, session.tasks.blocked) = (0, None);
             let mut details = session.client.details();
             (details.is_blocked, details.interrupt) = (false, None);
             drop(details);

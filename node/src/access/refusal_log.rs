@@ -1,0 +1,149 @@
+//! The newest refused logins and requests of all ports of this node, for ACL LOG.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+
+use kelp_redis::acl::Denial;
+use kelp_redis::arguments::shown;
+
+use super::{Access, Peer, PortKind, Refusal};
+use crate::base::lock::lock;
+
+/// The entries that are kept, as in Redis: about 64 KiB.
+const ENTRIES_MAX: usize = 128;
+
+/// Equal refusals within this time share an entry, so that one client does not displace the others.
+const GROUP_MILLIS: u64 = 60_000;
+
+/// Stands for a name that no user has, which may be a password.
+const UNKNOWN_USER: &str = "(unknown)";
+
+#[derive(Default)]
+pub(crate) struct RefusalLog {
+    /// The number of the next entry, and the entries, newest first.
+    state: Mutex<(u64, VecDeque<RefusalEntry>)>,
+}
+
+/// One or more equal refusals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RefusalEntry {
+    pub(crate) number: u64,
+    pub(crate) count: u64,
+    /// `auth`, `command` or `key`.
+    pub(crate) reason: &'static str,
+    /// The command, or the start of the key.
+    pub(crate) object: String,
+    pub(crate) user: String,
+    pub(crate) port: &'static str,
+    /// The client of the last one.
+    pub(crate) address: SocketAddr,
+    /// The Unix times of the first and the last one.
+    pub(crate) first_millis: u64,
+    pub(crate) last_millis: u64,
+}
+
+impl Access {
+    pub(crate) fn refusals(&self) -> &RefusalLog {
+        &self.refusals
+    }
+
+    /// Keeps a refusal of a user, or of a login with the name `user`.
+    #[cold]
+    pub(super) fn log_refusal(&self, peer: &Peer, user: &[u8], refusal: &Refusal) {
+        let (reason, object) = match refusal {
+            Refusal::WrongLogin => ("auth", "AUTH".to_owned()),
+            Refusal::Denied(Denial::Command(name)) => ("command", (*name).to_owned()),
+            Refusal::Denied(Denial::Key(key)) => ("key", shown(key).into_owned()),
+            Refusal::Denied(Denial::Range) => ("key", "*".to_owned()),
+            _ => return,
+        };
+        let user = str::from_utf8(user).ok();
+        let user = user.filter(|name| self.table().user(name).is_some());
+        let now = self.parts.replica.clock.wall().get();
+        self.refusals.add(RefusalEntry {
+            number: 0,
+            count: 1,
+            reason,
+            object,
+            user: user.unwrap_or(UNKNOWN_USER).to_owned(),
+            port: match peer.port {
+                PortKind::Client => "client",
+                PortKind::Redis => "redis",
+                PortKind::Http => "http",
+            },
+            address: peer.address,
+            first_millis: now,
+            last_millis: now,
+        });
+    }
+}
+
+impl RefusalLog {
+    /// Up to `count` entries, newest first.
+    pub(crate) fn newest(&self, count: usize) -> Vec<RefusalEntry> {
+        lock(&self.state).1.iter().take(count).cloned().collect()
+    }
+
+    pub(crate) fn clear(&self) {
+        lock(&self.state).1.clear();
+    }
+
+    fn add(&self, mut entry: RefusalEntry) {
+        let (next_number, entries) = &mut *lock(&self.state);
+        let equal = entries.iter().position(|old| {
+            (old.reason, &old.object, &old.user, old.port)
+                == (entry.reason, &entry.object, &entry.user, entry.port)
+                && old.last_millis.abs_diff(entry.last_millis) < GROUP_MILLIS
+        });
+        if let Some(old) = equal.and_then(|at| entries.remove(at)) {
+            (entry.number, entry.first_millis) = (old.number, old.first_millis);
+            entry.count += old.count;
+        } else {
+            entry.number = *next_number;
+            *next_number += 1;
+        }
+        entries.truncate(ENTRIES_MAX - 1);
+        entries.push_front(entry);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(log: &RefusalLog, key: usize, millis: u64) {
+        log.add(RefusalEntry {
+            number: 0,
+            count: 1,
+            reason: "key",
+            object: key.to_string(),
+            user: "app".into(),
+            port: "redis",
+            address: ([127, 0, 0, 1], 1).into(),
+            first_millis: millis,
+            last_millis: millis,
+        });
+    }
+
+    #[test]
+    fn equal_refusals_within_a_minute_share_an_entry() {
+        let log = RefusalLog::default();
+        for (key, millis) in [(7, 0), (8, 1), (7, 2), (8, 1 + GROUP_MILLIS)] {
+            add(&log, key, millis);
+        }
+        let entries = log.newest(9).into_iter();
+        let entries = entries.map(|entry| (entry.number, entry.count, entry.first_millis));
+        let expected = [(2, 1, 1 + GROUP_MILLIS), (0, 2, 0), (1, 1, 1)];
+        assert_eq!(entries.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn only_the_newest_entries_are_kept() {
+        let log = RefusalLog::default();
+        (0..=ENTRIES_MAX).for_each(|key| add(&log, key, 0));
+        let entries = log.newest(usize::MAX);
+        assert_eq!(entries.len(), ENTRIES_MAX);
+        assert_eq!(entries[ENTRIES_MAX - 1].object, "1");
+    }
+}

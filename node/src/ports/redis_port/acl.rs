@@ -1,0 +1,253 @@
+//! The ACL commands. Users are replicated; the log of refusals belongs to this node.
+
+use std::fmt::Write;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_raft::access::{AccessTable, Credential, User};
+use kelp_redis::acl::{Action, CATEGORIES, Denial, Rights, in_category};
+use kelp_redis::arguments::{integer, is, shown};
+use kelp_redis::table::{self, Flag, Spec};
+use kelp_redis::{Error, Reply, Result};
+
+use super::RedisContext;
+use super::answer::{NO_LOGIN, refusal_error};
+use crate::access::{AccessError, Actor, RefusalEntry, UserEdit};
+
+/// The default and the most bits of ACL GENPASS, as in Redis.
+const PASSWORD_BITS: usize = 256;
+const PASSWORD_BITS_MAX: usize = 4_096;
+
+/// The entries that ACL LOG returns by default, as in Redis.
+const LOG_COUNT: usize = 10;
+
+/// Client libraries parse these numbers of a client. The log does not keep them.
+const CLIENT_NUMBERS: &str = "age=0 idle=0 db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 \
+                              argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0";
+
+impl RedisContext {
+    /// Whether a connection without a credential has a user, by this node's table.
+    pub(super) fn is_default_open(&self) -> bool {
+        self.rights_of(Credential::Anonymous).is_ok()
+    }
+
+    /// The rights of a credential, by a table that is at least as new as any view taken before.
+    pub(super) fn rights_of(&self, credential: Credential) -> Result<Arc<Rights>> {
+        let table = self.port.access.table();
+        let user = self.port.access.user_of(&table, &credential);
+        user.map(|user| Arc::clone(&user.rights))
+            .ok_or(Error::of(NO_LOGIN))
+    }
+
+    /// Runs an ACL command other than WHOAMI and HELP.
+    pub(super) async fn acl(
+        &self,
+        actor: Actor,
+        spec: &Spec,
+        arguments: &[Bytes],
+    ) -> Result<Reply> {
+        let rest = &arguments[2..];
+        let check = |rights: &Rights| rights.check_command(spec, arguments);
+        let table = async || {
+            let table = self.port.access.authorize(actor, check).await;
+            table.map_err(|error| self.access_error(actor, error))
+        };
+        Ok(match spec.name {
+            "acl|cat" => categories(rest.first())?,
+            "acl|genpass" => self.generate_password(rest.first())?,
+            "acl|log" => self.refusals(rest.first())?,
+            "acl|setuser" => self.set_user(actor, &rest[0], &rest[1..]).await?,
+            "acl|deluser" => {
+                let names = rest.iter().filter_map(|name| str::from_utf8(name).ok());
+                let names: Vec<_> = names.map(str::to_owned).collect();
+                let count = self.port.access.delete_users(actor, &names).await;
+                Reply::count(count.map_err(|error| self.access_error(actor, error))?)
+            }
+            "acl|users" => Reply::bulks(table().await?.users().map(|user| bytes(user.name()))),
+            "acl|list" => Reply::bulks(table().await?.users().map(|user| rules(user).into())),
+            "acl|getuser" => user(&*table().await?, &rest[0]).map_or(Reply::Null, describe),
+            "acl|dryrun" => dry_run(&*table().await?, &rest[0], &rest[1..])?,
+            _ => {
+                return Err(Error::of(
+                    "ERR Kelp has no ACL file: each change of a user is replicated and durable",
+                ));
+            }
+        })
+    }
+
+    /// Creates or changes a user.
+    pub(super) async fn set_user(
+        &self,
+        actor: Actor,
+        name: &[u8],
+        rules: &[Bytes],
+    ) -> Result<Reply> {
+        let edit =
+            UserEdit::parse(name, rules).map_err(|text| Error::new(format!("ERR {text}")))?;
+        let check = |rights: &Rights| rights.check(Action::SetUser);
+        let edited = self.port.access.edit_user(actor, check, &edit, None).await;
+        edited.map_err(|error| self.access_error(actor, error))?;
+        Ok(Reply::ok())
+    }
+
+    /// Checks a right of `actor` on the newest table, and returns that table.
+    pub(super) async fn authorize(&self, actor: Actor, action: Action) -> Result<Arc<AccessTable>> {
+        let check = |rights: &Rights| rights.check(action);
+        let table = self.port.access.authorize(actor, check).await;
+        table.map_err(|error| self.access_error(actor, error))
+    }
+
+    /// Refuses a CLIENT KILL that names an unknown user.
+    pub(super) fn check_killed_user(&self, filters: &[Bytes]) -> Result<()> {
+        let table = self.port.access.table();
+        let mut filters = filters.chunks_exact(2);
+        match filters.find(|pair| is(&pair[0], "user") && user(&table, &pair[1]).is_none()) {
+            Some(pair) => Err(Error::new(format!(
+                "ERR No such user '{}'",
+                shown(&pair[1])
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn access_error(&self, actor: Actor, error: AccessError) -> Error {
+        match error {
+            AccessError::Refused(refusal) => match self.rights_of(actor.credential) {
+                Ok(rights) => refusal_error(&refusal, rights.user()),
+                Err(no_login) => no_login,
+            },
+            AccessError::Invalid(text) => Error::new(format!("ERR {text}")),
+            AccessError::Unavailable(text) => Error::new(format!("TRYAGAIN {text}; not executed")),
+            AccessError::Unknown => Error::of(
+                "INDOUBT no leader has confirmed the change of the users; it may or may not be executed",
+            ),
+        }
+    }
+
+    fn generate_password(&self, bits: Option<&Bytes>) -> Result<Reply> {
+        let bits = match bits
+            .map(|bits| integer(bits))
+            .transpose()?
+            .map(usize::try_from)
+        {
+            None => PASSWORD_BITS,
+            Some(Ok(bits @ 1..=PASSWORD_BITS_MAX)) => bits,
+            Some(_) => {
+                return Err(Error::new(format!(
+                    "ERR ACL GENPASS argument must be the number of bits for the output password, \
+                     a positive number up to {PASSWORD_BITS_MAX}"
+                )));
+            }
+        };
+        let random = self.port.access.random::<{ PASSWORD_BITS_MAX / 4 }>();
+        let digits = random[..bits.div_ceil(4)].iter();
+        let digits = digits.map(|byte| b"0123456789abcdef"[usize::from(byte & 0xF)]);
+        Ok(Reply::bulk(digits.collect::<Vec<_>>()))
+    }
+
+    fn refusals(&self, option: Option<&Bytes>) -> Result<Reply> {
+        let log = self.port.access.refusals();
+        let count = match option {
+            None => LOG_COUNT,
+            Some(word) if is(word, "reset") => {
+                log.clear();
+                return Ok(Reply::ok());
+            }
+            Some(count) => usize::try_from(integer(count)?).unwrap_or(0),
+        };
+        let (entries, now) = (log.newest(count), self.port.clock.wall().get());
+        let entries = entries
+            .into_iter()
+            .map(|entry| describe_refusal(entry, now));
+        Ok(Reply::Array(entries.collect()))
+    }
+}
+
+fn categories(name: Option<&Bytes>) -> Result<Reply> {
+    let names = match name.map(|name| shown(name)) {
+        None => CATEGORIES.to_vec(),
+        Some(name) => in_category(&name.to_lowercase())
+            .ok_or_else(|| Error::new(format!("ERR Unknown category '{name}'")))?,
+    };
+    Ok(Reply::bulks(names.into_iter().map(Bytes::from)))
+}
+
+fn dry_run(table: &AccessTable, name: &[u8], command: &[Bytes]) -> Result<Reply> {
+    let not_found = |what, name| Error::new(format!("ERR {what} '{}' not found", shown(name)));
+    let user = user(table, name).ok_or_else(|| not_found("User", name))?;
+    table::find(&command[0])
+        .filter(|spec| !spec.has(Flag::Internal))
+        .ok_or_else(|| not_found("Command", &command[0]))?;
+    let checked = user.rights.check_command(table::resolve(command)?, command);
+    let refused = |denial: Denial| Reply::bulk(denial.detailed_text(user.name()));
+    Ok(checked.map_or_else(refused, |()| Reply::ok()))
+}
+
+fn user<'a>(table: &'a AccessTable, name: &[u8]) -> Option<&'a User> {
+    Some(table.user(str::from_utf8(name).ok()?)?)
+}
+
+/// The line of ACL LIST. A password appears as its number.
+fn rules(user: &User) -> String {
+    let mut line = format!("user {} {}", user.name(), flags(user).join(" "));
+    for password in &user.passwords {
+        write!(line, " #{}", password.number).expect("a string takes all writes");
+    }
+    for name in &user.certificates {
+        write!(line, " cert={name}").expect("a string takes all writes");
+    }
+    for rule in user.rights.key_rules() {
+        write!(line, " {rule}").expect("a string takes all writes");
+    }
+    format!("{line} &* {}", user.rights.describe_commands())
+}
+
+/// The reply of ACL GETUSER.
+fn describe(user: &User) -> Reply {
+    let numbers = user.passwords.iter();
+    let numbers = numbers.map(|password| password.number.to_string().into());
+    let keys = user.rights.key_rules().iter().map(ToString::to_string);
+    let certificates = user.certificates.iter().map(|name| bytes(name));
+    Reply::fields([
+        (
+            "flags",
+            Reply::Set(flags(user).into_iter().map(Reply::bulk).collect()),
+        ),
+        ("passwords", Reply::bulks(numbers)),
+        ("commands", Reply::bulk(user.rights.describe_commands())),
+        ("keys", Reply::bulk(keys.collect::<Vec<_>>().join(" "))),
+        ("channels", Reply::bulk("&*")),
+        ("selectors", Reply::Array(Vec::new())),
+        ("certificates", Reply::bulks(certificates)),
+    ])
+}
+
+fn flags(user: &User) -> Vec<&'static str> {
+    let state = if user.is_on { "on" } else { "off" };
+    let flags = [Some(state), user.needs_no_password.then_some("nopass")];
+    flags.into_iter().flatten().collect()
+}
+
+fn describe_refusal(entry: RefusalEntry, now_millis: u64) -> Reply {
+    let age = std::time::Duration::from_millis(now_millis.saturating_sub(entry.last_millis));
+    let client = format!(
+        "id=0 addr={} port={} user={} {CLIENT_NUMBERS}",
+        entry.address, entry.port, entry.user
+    );
+    Reply::fields([
+        ("count", Reply::count(entry.count)),
+        ("reason", Reply::bulk(entry.reason)),
+        ("context", Reply::bulk("toplevel")),
+        ("object", Reply::bulk(entry.object)),
+        ("username", Reply::bulk(entry.user)),
+        ("age-seconds", Reply::Double(age.as_secs_f64())),
+        ("client-info", Reply::bulk(client)),
+        ("entry-id", Reply::count(entry.number)),
+        ("timestamp-created", Reply::count(entry.first_millis)),
+        ("timestamp-last-updated", Reply::count(entry.last_millis)),
+    ])
+}
+
+fn bytes(text: &str) -> Bytes {
+    Bytes::copy_from_slice(text.as_bytes())
+}

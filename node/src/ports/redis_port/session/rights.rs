@@ -1,0 +1,186 @@
+//! The check of each command against the rights of the connection's user, and what follows when
+//! those change.
+//!
+//! The gate's table may lag. Reads and writes are checked again on their view or in apply, so only
+//! what the node executes itself, and each refusal, waits for the newest table.
+
+use bytes::Bytes;
+use kelp_raft::OperationRef;
+use kelp_raft::access::check_operation;
+use kelp_redis::acl::{Action, Denial, KeyAccess, Rights, is_free};
+use kelp_redis::table::{self, Flag, Handler, Spec};
+use kelp_redis::{Error, Result};
+
+use super::Session;
+use crate::access::{Checked, Verdict};
+use crate::ports::redis_port::FULL;
+use crate::ports::redis_port::answer::{NO_LOGIN, refusal_error};
+use crate::ports::redis_port::clients::Interrupt;
+
+impl Session {
+    /// Whether the command is allowed, judging by its first argument. If not, `check` decides.
+    #[inline]
+    pub(super) fn is_surely_allowed(&self, spec: &Spec, first_argument: &[u8]) -> bool {
+        !runs_on_node(spec)
+            && self
+                .gate
+                .user()
+                .is_some_and(|user| user.rights.surely_allow(spec, first_argument))
+    }
+
+    /// Decides on a command of the right arity, and logs in if it says so. `None`: it must be
+    /// presented again.
+    pub(super) fn check(&mut self, spec: &Spec, arguments: &[Bytes]) -> Option<Result<()>> {
+        match spec.name {
+            "auth" => return self.check_auth(&arguments[1..]),
+            "hello" => return self.check_hello(&arguments[1..]),
+            _ if spec.has(Flag::NoAuth) => return Some(Ok(())),
+            _ => {}
+        }
+        let transaction = &self.transaction;
+        let verdict = self.gate.decide(|rights| {
+            rights.check_command(spec, arguments)?;
+            let mut is_final = is_checked_only_here(spec) && !transaction.is_open();
+            if spec.name == "exec" {
+                for (spec, arguments) in transaction.queued() {
+                    rights.check_command(spec, arguments)?;
+                    is_final |= is_checked_only_here(spec);
+                }
+            }
+            Ok(if is_final {
+                Checked::Finally
+            } else {
+                Checked::Again
+            })
+        });
+        self.outcome_of(verdict)
+    }
+
+    pub(super) fn outcome_of(&self, verdict: Verdict) -> Option<Result<()>> {
+        match verdict {
+            Verdict::Allowed => Some(Ok(())),
+            Verdict::Later => None,
+            Verdict::Refused(refusal) => Some(Err(refusal_error(&refusal, self.gate.user_name()))),
+        }
+    }
+
+    /// Checks a command that has waited since `check`.
+    pub(super) fn check_again(
+        &self,
+        check: impl FnOnce(&Rights) -> std::result::Result<(), Denial>,
+    ) -> Result<()> {
+        let checked = self.gate.check_again(check);
+        checked.map_err(|refusal| refusal_error(&refusal, self.gate.user_name()))
+    }
+
+    /// Whether apply, which sees only the opcode, would allow the operation.
+    #[inline]
+    pub(super) fn may_log(&self, operation: &OperationRef<'_>) -> bool {
+        let user = self.gate.user();
+        user.is_some_and(|user| check_operation(&user.rights, operation).is_ok())
+    }
+
+    /// Like `may_log`, for a batch whose keys are checked.
+    pub(super) fn may_log_batch(&self, action: Action) -> bool {
+        let user = self.gate.user();
+        user.is_some_and(|user| user.rights.allow(action))
+    }
+
+    /// Whether a message may name this key.
+    pub(super) fn may_read(&self, key: &[u8]) -> bool {
+        let user = self.gate.user();
+        user.is_some_and(|user| user.rights.allow_key(key, KeyAccess::Read))
+    }
+
+    pub(super) fn may_read_all(&self) -> bool {
+        let user = self.gate.user();
+        user.is_some_and(|user| user.rights.allow_all_keys(KeyAccess::Read))
+    }
+
+    /// Takes a table that has changed within this pass. Call it between taking a view or a message
+    /// and using it. Returns whether the user has changed.
+    pub(super) fn follow_table(&mut self) -> bool {
+        let has_changed = self.gate.refresh();
+        if has_changed {
+            self.follow_user();
+            // The connection has already had its turn to see that the user is gone.
+            self.client.wake();
+        }
+        has_changed
+    }
+
+    /// Ends what the connection's user, which is new or has changed, may no longer do.
+    pub(super) fn follow_user(&mut self) {
+        self.show_user();
+        if !self.take_slot() {
+            self.closing_message(FULL);
+        }
+        if self.gate.user().is_none() {
+            self.tasks.paused = None;
+            self.stop_receiving();
+            return self.interrupt(Some(Error::of(NO_LOGIN)));
+        }
+        if !self.may_still_receive() {
+            self.stop_receiving();
+            self.client.quit();
+            return self.interrupt(None);
+        }
+        if !self.may_read_all() {
+            // The client may cache keys whose changes it no longer receives.
+            self.invalidate_all();
+        }
+        if let Some(call) = &self.tasks.blocked
+            && let Err(error) = self.check_again(|rights| rights.check_request(&call.request))
+        {
+            self.interrupt(Some(error));
+        }
+    }
+
+    /// Updates the user that CLIENT LIST shows.
+    pub(super) fn show_user(&self) {
+        self.gate
+            .user_name()
+            .clone_into(&mut self.client.details().user);
+    }
+
+    /// Takes a client slot if the connection has its first user. Without a free one it quits, and
+    /// returns false.
+    pub(super) fn take_slot(&mut self) -> bool {
+        if self.slot.is_some() || self.gate.user().is_none() || self.client.is_quitting() {
+            return true;
+        }
+        self.slot = self.context.port.slots.slot();
+        if self.slot.is_none() {
+            self.client.quit();
+        }
+        self.slot.is_some()
+    }
+
+    /// Whether the user may run the commands by which the connection has subscribed or monitors.
+    fn may_still_receive(&self) -> bool {
+        let monitor = self.client.details().is_monitor.then_some("monitor");
+        let names = self.subscribed.commands().chain(monitor);
+        let mut specs = names.filter_map(|name| table::find(name.as_bytes()));
+        let check = |rights: &Rights| specs.try_for_each(|spec| rights.check_command(spec, &[]));
+        self.gate.check_again(check).is_ok()
+    }
+
+    /// Ends a blocking command with an error, or without a reply.
+    fn interrupt(&self, error: Option<Error>) {
+        let sender = self.client.details().interrupt.take();
+        if let Some((sender, error)) = sender.zip(error) {
+            let _sent_or_served = sender.send(Interrupt::Refused(error));
+        }
+    }
+}
+
+/// Whether it needs neither a view nor the log, at least outside a transaction.
+#[inline]
+fn runs_on_node(spec: &Spec) -> bool {
+    !matches!(spec.handler, Handler::Data(_)) || spec.group == "pubsub"
+}
+
+/// The commands of transactions only lead to a request, which is checked again.
+fn is_checked_only_here(spec: &Spec) -> bool {
+    runs_on_node(spec) && !is_free(spec) && spec.group != "transactions"
+}

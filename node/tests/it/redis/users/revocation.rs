@@ -1,0 +1,68 @@
+//! Open connections whose user changes.
+
+use super::*;
+
+#[test]
+fn a_connection_is_closed_when_it_loses_its_user() {
+    closed(with_logins(), async |mut admin, cluster| {
+        for change in ["SETUSER u off", "SETUSER u resetpass", "DELUSER u"] {
+            let mut idle = user(&mut admin, cluster, "u", "+@all ~*").await;
+            let mut blocked = user(&mut admin, cluster, "u", "+@all").await;
+            blocked.start("BLPOP q 0").await;
+            admin.until("INFO clients", "blocked_clients:1").await;
+            assert!(!admin.ask(&format!("ACL {change}")).await.starts_with('-'));
+            assert_eq!(idle.next().await, None, "{change}");
+            assert_eq!(blocked.rest().await, [NO_LOGIN], "{change}");
+        }
+    });
+}
+
+#[test]
+fn a_connection_does_not_keep_what_its_user_may_no_longer_do() {
+    closed(with_logins(), async |mut admin, cluster| {
+        let mut blocked = user(&mut admin, cluster, "u", "+@all +monitor ~*").await;
+        let mut subscriber = user(&mut admin, cluster, "u", "on").await;
+        let mut monitor = user(&mut admin, cluster, "u", "on").await;
+        subscriber.check("SUBSCRIBE c", "[subscribe c :1]").await;
+        blocked.start("BLPOP q 0").await;
+        admin.until("INFO clients", "blocked_clients:1").await;
+        monitor.check("MONITOR", "OK").await;
+
+        admin.check("ACL SETUSER u resetkeys ~a:*", "OK").await;
+        admin.check("RPUSH q v; PUBLISH c m", ":1; :1").await;
+        assert_eq!(monitor.next().await, None);
+        blocked.expect(NO_KEY).await;
+        blocked.check("PING", "PONG").await;
+        subscriber.expect("[message c m]").await;
+
+        admin.check("ACL SETUSER u -subscribe", "OK").await;
+        assert_eq!(subscriber.next().await, None);
+        admin.check("LLEN q", ":1").await;
+    });
+}
+
+#[test]
+fn a_follower_that_has_not_applied_a_revocation_serves_neither_reads_nor_writes() {
+    let cluster = TestCluster::start_with(3, with_logins());
+    let at = cluster.wait_for_leader();
+    let (leader, follower) = (&cluster.nodes[at], &cluster.nodes[(at + 1) % 3]);
+    runtime().block_on(async {
+        let mut admin = close(&cluster, at).await;
+        let mut writer = user_at(&mut admin, &follower.resp, "u", "+@all ~*").await;
+        let mut reader = user_at(&mut admin, &follower.resp, "u", "on").await;
+        writer.check("SET k old; GET k", "OK; old").await;
+
+        leader.transport.hold_dials(&follower.member.peer);
+        leader.transport.break_connections(&follower.member.peer);
+        admin.check("ACL SETUSER u resetkeys", "OK").await;
+        reader.start("GET k").await;
+        let written = writer.ask("SET k new").await;
+        assert!(written.starts_with('-'), "{written}");
+        leader.transport.allow_dials(&follower.member.peer);
+
+        let read = reader.next().await.expect("a reply");
+        assert!(read.starts_with('-'), "{read}");
+        reader.until("GET k", NO_KEY).await;
+        admin.check("GET k", "old").await;
+    });
+}
