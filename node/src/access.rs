@@ -18,6 +18,7 @@ mod openness;
 mod passwords;
 mod refusal_log;
 mod refusals;
+mod when_woken;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -4,7 +4,6 @@
 //! leaves the request in its input, polls the gate, and presents the same request again.
 
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -16,6 +15,7 @@ use kelp_raft::access::{AccessTable, CertificateId, Credential, SerialId, User};
 use kelp_redis::acl::{Denial, Rights};
 use tokio::sync::watch;
 
+use super::when_woken::WhenWoken;
 use super::{Access, Actor, CONFIRM_FULLY, PortKind, Refusal};
 use crate::security::certs::Identity;
 use crate::security::tls::{ClientCertificate, PortStream, PortTls};
@@ -91,7 +91,7 @@ pub(crate) struct Gate {
     peer: Peer,
     tables: watch::Receiver<Arc<AccessTable>>,
     /// Holds the task's waker until the table changes.
-    change: Option<BoxFuture<'static, ()>>,
+    change: Option<WhenWoken>,
     /// The credential of a password login, which replaces the certificate.
     login: Option<Credential>,
     credential: Credential,
@@ -275,14 +275,19 @@ impl Gate {
         if self.has_table_changed() {
             return Poll::Ready(());
         }
-        // Polling takes a lock that all connections share, so it is done once for each change.
-        if self.change.is_none() {
+        let change = self.change.get_or_insert_with(|| {
             let mut tables = self.tables.clone();
-            let changed = tokio::task::unconstrained(async move { drop(tables.changed().await) });
-            let change: Pin<&mut _> = self.change.insert(changed.boxed()).as_mut();
-            return change.poll(context);
-        }
-        Poll::Pending
+            let changed = async move {
+                if tables.changed().await.is_err() {
+                    // The node stops, and its table stays as it is.
+                    std::future::pending::<()>().await;
+                }
+            };
+            WhenWoken::new(changed, context)
+        });
+        let changed = change.poll();
+        self.change.take_if(|_| changed.is_ready());
+        changed
     }
 
     /// Runs `decide` or `log_in` to its end, for a port that serves one request at a time.
