@@ -19,7 +19,7 @@ async fn check(wire: &mut Wire, bytes: &[u8], expected: &[&str]) {
 fn redis_cli_connects() {
     alone(async |mut wire| {
         let documents = b"*2\r\n$7\r\nCOMMAND\r\n$4\r\nDOCS\r\n";
-        check(&mut wire, documents, &["[\"append\" [\"summary\""]).await;
+        check(&mut wire, documents, &["[\"acl\" [\"summary\""]).await;
         let info = b"*2\r\n$4\r\nINFO\r\n$6\r\nSERVER\r\n";
         check(&mut wire, info, &["\"# Server\r\nredis_version:7."]).await;
         let hello = b"*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\n";
@@ -29,13 +29,8 @@ fn redis_cli_connects() {
             &["{\"server\": \"redis\", \"version\": \"7."],
         )
         .await;
-        check(&mut wire, documents, &["{\"append\": {\"summary\""]).await;
-        check(
-            &mut wire,
-            b"*1\r\n$7\r\nCOMMAND\r\n",
-            &["[[\"append\" :3 (write"],
-        )
-        .await;
+        check(&mut wire, documents, &["{\"acl\": {\"summary\""]).await;
+        check(&mut wire, b"*1\r\n$7\r\nCOMMAND\r\n", &["[[\"acl\" :-2 ("]).await;
     });
 }
 
