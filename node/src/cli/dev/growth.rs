@@ -30,8 +30,10 @@ const DESCRIPTION_BYTES_MAX: u64 = 64 << 10;
 /// # Errors
 /// `Unavailable` without a supervisor or a leader; `Refused` if the cluster rejects the change.
 pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
-    let layout = Layout::new(directory);
     let cluster = control::running_cluster(directory)?;
+    // The supervisor may have another working directory.
+    let layout =
+        Layout::new(&files::absolute(directory).map_err(|error| broken(directory, &error))?);
     if cluster.nodes.len() >= usize::from(NODES_MAX) {
         let message = format!("the cluster has {NODES_MAX} nodes, the most on one machine");
         return Err(Failure::new(Exit::Refused, message));
