@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::output::printable;
 use crate::cli::base::connection::Target;
+use crate::cli::base::refusal::is_of_older_node;
 use crate::cli::base::{Exit, Failure, client_runtime};
 use crate::ports::administration::AccessRequest;
 
@@ -132,8 +133,7 @@ fn is_change(request: &AccessRequest) -> bool {
 fn refusal(endpoint: &str, status: Status, message: String) -> Failure {
     let starts = |starts: &[&str]| starts.iter().any(|start| message.starts_with(start));
     let exit = match status {
-        // An older node reads the request as a change of members.
-        Status::BadRequest if starts(&["not a change of members", "a change of over"]) => {
+        Status::BadRequest if is_of_older_node(&message) => {
             let text = format!("{endpoint} runs a release without users");
             return Failure::new(Exit::Refused, text).hint("upgrade all nodes first");
         }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use kelp_client::{
-    Client, ClientBuilder, ClientError, Connection, ConnectionOptions, Consistency, Executed,
-    Login, RequestOptions, Status, Tls, TokioTransport,
+    Client, ClientBuilder, ClientError, ConnectError, Connection, ConnectionOptions, Consistency,
+    Executed, Login, RequestOptions, Status, Tls, TokioTransport,
 };
 use kelp_raft::ClusterId;
 use kelp_seams::SystemClock;
@@ -266,9 +266,13 @@ impl Target {
         let address = address.trim_end_matches('/');
         let (options, deadline) = (self.connection_options(), Instant::now() + self.timeout);
         let opened = Connection::open(&TokioTransport, address, &options, deadline).await;
-        opened.map_err(|error| match error.refusal() {
-            Some(status) => with_hint(Failure::caused(Exit::Refused, &error), status),
-            None => Failure::caused(Exit::Unavailable, &error),
+        opened.map_err(|error| match (error.refusal(), &error) {
+            (Some(status), ConnectError::Refused { message, .. }) => {
+                let message = message.clone();
+                Failure::from(&ClientError::Refused { status, message })
+            }
+            (Some(status), _) => with_hint(Failure::caused(Exit::Refused, &error), status),
+            (None, _) => Failure::caused(Exit::Unavailable, &error),
         })
     }
 
@@ -460,12 +464,11 @@ fn unusable(path: &Path, reason: &dyn std::fmt::Display) -> Failure {
 
 /// Adds advice to a refusal, unless the node's message already contains it.
 fn with_hint(failure: Failure, status: Status) -> Failure {
-    match (status, refusal::hint(&failure.message)) {
-        (Status::Refused, Some(hint)) => failure.hint(hint),
-        (Status::Refused, None) if !failure.message.contains("--ca") => {
+    match status {
+        Status::Refused if !failure.message.contains("--ca") => {
             failure.hint("see --ca, --cert and --key")
         }
-        (Status::WrongCluster, _) => failure
+        Status::WrongCluster => failure
             .hint("the saved login is for another cluster: run `kelp logout` or `kelp login`"),
         _ => failure,
     }
@@ -488,7 +491,10 @@ impl From<&ClientError> for Failure {
                 Exit::Unknown,
                 format!("{error}; read before you write again: it may have been executed"),
             ),
-            ClientError::Refused { status, .. } => {
+            ClientError::Refused { status, message } => {
+                if let Some(hint) = refusal::hint(message).filter(|_| *status == Status::Refused) {
+                    return Self::new(Exit::Refused, message).hint(hint);
+                }
                 let exit = match status {
                     Status::BadRequest | Status::Unsupported => Exit::Usage,
                     _ => Exit::Refused,

@@ -22,6 +22,11 @@ pub(crate) fn is_denial(message: &str) -> bool {
     DENIALS.iter().any(|denial| message.contains(denial))
 }
 
+/// Whether a node has read a request about users or certificates as a change of members.
+pub(crate) fn is_of_older_node(message: &str) -> bool {
+    message.starts_with("not a change of members") || message.starts_with("a change of over")
+}
+
 /// The advice if the message is about a login or a right.
 pub(crate) fn hint(message: &str) -> Option<&'static str> {
     if message.contains("login refused") {

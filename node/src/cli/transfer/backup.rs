@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
+use kelp_client::ClientError;
 use kelp_raft::ClusterId;
 use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
 use serde::Serialize;
 
 use crate::cli::base::connection::Target;
 use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
+    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
 };
 use crate::ports::backup::{TakeError, Taken, take};
 
@@ -23,6 +24,7 @@ use crate::ports::backup::{TakeError, Taken, take};
 Copies the data of one running node, including every write acknowledged before the command
 started. A later backup to the same directory is incremental and replaces the previous one
 atomically. It copies the least if it uses the same node: select that node with --endpoints.
+The user needs the roles operate and read, on all keys.
 
 Examples:
   kelp backup backup               create or update a backup
@@ -98,6 +100,13 @@ async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, 
     for endpoint in &target.endpoints {
         match take(&target.client_of(endpoint)?, folder).await {
             Ok(taken) => return Ok(taken),
+            // The other nodes have the same users.
+            Err(TakeError::Client(ClientError::Refused { message, .. }))
+                if refusal::hint(&message).is_some() =>
+            {
+                let needs = "a backup needs a user with the roles operate and read, on all keys";
+                return Err(Failure::new(Exit::Refused, message).hint(needs));
+            }
             Err(TakeError::Client(error)) => last = Failure::from(&error),
             Err(TakeError::Folder(error)) => return Err(backup_failure(&error)),
             Err(error) => return Err(Failure::caused(Exit::Refused, &error)),

@@ -9,6 +9,7 @@ use rustls::pki_types::CertificateDer;
 
 use super::listing;
 use crate::cli::base::connection::Target;
+use crate::cli::base::refusal::is_of_older_node;
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
 use crate::ports::administration::{AccessRequest, CertsInfo, CertsRequest};
 use crate::security::certs::{CertificateSummary, pem, read_public, summarize_der};
@@ -174,6 +175,10 @@ fn ask(target: &Target, request: &CertsRequest) -> Result<CertsInfo, Failure> {
     let reply = client_runtime()?.block_on(async {
         let reply = target.client()?.change_members(&request, &options).await;
         reply.map_err(|error| match error {
+            ClientError::Refused { message, .. } if is_of_older_node(&message) => {
+                let text = "the node runs a release without this command; upgrade all nodes first";
+                Failure::new(Exit::Refused, text)
+            }
             // The command is well formed, but the state of the cluster forbids it.
             ClientError::Refused {
                 status: Status::BadRequest,
