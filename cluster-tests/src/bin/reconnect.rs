@@ -141,6 +141,8 @@ async fn add_users(arguments: &Arguments, admin: &Client) -> Result<Vec<String>>
     for number in 0..arguments.users {
         let (name, chosen) = (format!("user{number}"), format!("password{number}"));
         let mut rules = ["on", "~*", "+@all"].map(str::to_owned).to_vec();
+        // Authentication cannot be turned on without an administrator.
+        rules.extend((number == 0).then(|| "+@admin".to_owned()));
         rules.extend((!arguments.generated).then(|| format!(">{chosen}")));
         let request = AccessRequest::SetUser {
             name: name.clone(),

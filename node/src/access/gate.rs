@@ -136,6 +136,12 @@ impl Gate {
         self.user.as_ref()
     }
 
+    /// The user for a check without [`Gate::decide`]; `None` until that has counted the login.
+    #[inline]
+    pub(crate) fn counted_user(&self) -> Option<&Arc<User>> {
+        self.user().filter(|_| self.is_noted)
+    }
+
     /// The name of the user, for messages.
     pub(crate) fn user_name(&self) -> &str {
         self.user().map_or("", |user| user.name())

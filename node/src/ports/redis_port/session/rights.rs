@@ -24,7 +24,7 @@ impl Session {
         !runs_on_node(spec)
             && self
                 .gate
-                .user()
+                .counted_user()
                 .is_some_and(|user| user.rights.surely_allow(spec, first_argument))
     }
 
