@@ -69,6 +69,15 @@ impl ConnectionSlots {
         self.client_count_max
     }
 
+    /// The open connections, with those before their login.
+    pub(crate) fn connection_count(&self) -> usize {
+        let gauges = [self.metrics.greeted(), self.metrics.unauthenticated()];
+        gauges
+            .iter()
+            .map(|gauge| gauge.load(Ordering::Relaxed))
+            .sum()
+    }
+
     pub(crate) fn metrics(&self) -> &ConnectionMetrics {
         &self.metrics
     }

@@ -26,6 +26,13 @@ use crate::replica::Replica;
 /// Poll interval for timeouts and the memory budget, while either is relevant.
 const TICK: Duration = Duration::from_millis(50);
 
+/// With more than a thousand connections the interval grows by this for each. While there is no leader
+/// they all wait, and their ticks would delay the tasks that elect one.
+const TICK_PER_CONNECTION: Duration = Duration::from_micros(50);
+
+/// The longest interval, and so the most that a timeout is late.
+const TICK_MAX: Duration = Duration::from_millis(500);
+
 /// Timeout of a ReadIndex round, which is then retried. Spans several elections.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(2);
 
@@ -135,6 +142,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
             return Poll::Ready(Ok(Event::Access));
         }
         if self.connection.is_timed() && self.tick.poll_tick(context).is_ready() {
+            let count = self.connection.port.slots.connection_count();
+            let interval = TICK_PER_CONNECTION.saturating_mul(count.try_into().unwrap_or(u32::MAX));
+            if interval > TICK {
+                self.tick.reset_after(interval.min(TICK_MAX));
+            }
             return Poll::Ready(Ok(Event::Tick));
         }
         self.poll_receive(context)
