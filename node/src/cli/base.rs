@@ -11,6 +11,7 @@ pub(crate) mod login;
 pub(crate) mod refusal;
 pub(crate) mod saved_logins;
 pub(crate) mod text;
+pub(crate) mod tls_files;
 
 pub use connection::{ClientArgs, OutputFormat};
 pub use failure::{Exit, Failure};

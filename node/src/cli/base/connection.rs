@@ -1,8 +1,7 @@
 //! Connection options (endpoints, TLS, login, timeouts) and the exit codes of failed calls.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -11,20 +10,16 @@ use kelp_client::{
     Executed, Login, RequestOptions, Status, Tls, TokioTransport,
 };
 use kelp_raft::ClusterId;
-use kelp_seams::SystemClock;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
 use tokio::time::Instant;
 
 use super::Environment;
 use super::Exit;
 use super::Failure;
 use super::login::LoginOptions;
+use super::refusal;
 use super::saved_logins::SavedLogins;
-use super::{files, refusal};
+use super::tls_files::TlsFiles;
 use crate::config::quantity::parse_duration;
-use crate::security::tls::bundle_tls;
 
 /// The client address of a node with default settings.
 const ENDPOINT_DEFAULT: &str = "127.0.0.1:4800";
@@ -34,8 +29,6 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// How old a stale read may be when no age is given.
 const STALE_DEFAULT: Duration = Duration::from_secs(1);
-/// Far above any certificate or key.
-const PEM_BYTES_MAX: u64 = 1 << 20;
 
 /// Options of all commands that connect to a cluster; valid before or after the command name.
 #[derive(Clone, Debug, Default, Args)]
@@ -300,12 +293,6 @@ impl Target {
     }
 }
 
-/// TLS with the certificate in a bundle.
-pub(crate) fn tls_of_bundle(directory: &Path) -> Result<Tls, Failure> {
-    let tls = TlsFiles::of_bundle(directory)?.load()?;
-    Ok(tls.expect("a bundle names its CA"))
-}
-
 fn build(builder: ClientBuilder) -> Result<Client, Failure> {
     builder.build().map_err(|error| Failure::from(&error))
 }
@@ -354,112 +341,6 @@ fn parse_consistency(text: &str) -> Result<Consistency, Failure> {
                 "--consistency: '{text}' is neither linearizable nor stale nor stale:MS"
             ))
         })
-}
-
-#[derive(Default)]
-struct TlsFiles {
-    ca: Option<PathBuf>,
-    cert: Option<PathBuf>,
-    key: Option<PathBuf>,
-    /// Their directory, if all three are those of one bundle.
-    bundle: Option<PathBuf>,
-}
-
-impl TlsFiles {
-    /// The files of a client's bundle, a node's, or one that cert-manager wrote.
-    fn of_bundle(directory: &Path) -> Result<Self, Failure> {
-        let names = files::list(directory);
-        let names = names.map_err(|error| Failure::file(Exit::Usage, directory, &error))?;
-        let mut stems = ["client", "node", "tls"].into_iter();
-        let Some(stem) = stems.find(|stem| names.contains(&format!("{stem}.crt"))) else {
-            return Err(
-                unusable(directory, &"no client.crt, node.crt or tls.crt in it")
-                    .hint("`kelp certs issue` writes a bundle"),
-            );
-        };
-        Ok(Self {
-            ca: Some(directory.join("ca.crt")),
-            cert: Some(directory.join(format!("{stem}.crt"))),
-            key: Some(directory.join(format!("{stem}.key"))),
-            bundle: Some(directory.to_owned()),
-        })
-    }
-
-    fn or(self, other: Self) -> Self {
-        let has_own = self.ca.is_some() || self.cert.is_some() || self.key.is_some();
-        Self {
-            bundle: if has_own { self.bundle } else { other.bundle },
-            ca: self.ca.or(other.ca),
-            cert: self.cert.or(other.cert),
-            key: self.key.or(other.key),
-        }
-    }
-
-    fn load(self) -> Result<Option<Tls>, Failure> {
-        if let Some(directory) = self.bundle {
-            let tls = bundle_tls(&directory, Arc::new(SystemClock::new()));
-            return tls
-                .map(Some)
-                .map_err(|error| Failure::caused(Exit::Usage, &error));
-        }
-        let identity = match (self.cert, self.key) {
-            (None, None) => None,
-            (Some(cert), Some(key)) => Some((cert, key)),
-            _ => return Err(Failure::usage("give --cert and --key together or neither")),
-        };
-        let Some(ca) = self.ca else {
-            return match identity {
-                None => Ok(None),
-                Some(_) => Err(Failure::usage(
-                    "--cert needs --ca: the certificate of the cluster's authority, \
-                     ca.crt in every bundle",
-                )),
-            };
-        };
-        let mut roots = RootCertStore::empty();
-        for certificate in read_certificates(&ca)? {
-            roots
-                .add(certificate)
-                .map_err(|error| unusable(&ca, &error))?;
-        }
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| unusable(&ca, &error))?
-            .with_root_certificates(roots);
-        let config = match identity {
-            None => builder.with_no_client_auth(),
-            Some((cert, key)) => builder
-                .with_client_auth_cert(read_certificates(&cert)?, read_key(&key)?)
-                .map_err(|error| unusable(&cert, &error))?,
-        };
-        Ok(Some(Tls {
-            config: Arc::new(config),
-            server_name: None,
-        }))
-    }
-}
-
-fn read_pem(path: &Path) -> Result<Vec<u8>, Failure> {
-    files::read(path, PEM_BYTES_MAX).map_err(|error| Failure::file(Exit::Usage, path, &error))
-}
-
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
-    let certificates: Vec<_> = CertificateDer::pem_slice_iter(&read_pem(path)?)
-        .collect::<Result<_, _>>()
-        .map_err(|error| unusable(path, &error))?;
-    if certificates.is_empty() {
-        return Err(unusable(path, &"no certificate in it"));
-    }
-    Ok(certificates)
-}
-
-fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, Failure> {
-    PrivateKeyDer::from_pem_slice(&read_pem(path)?).map_err(|error| unusable(path, &error))
-}
-
-fn unusable(path: &Path, reason: &dyn std::fmt::Display) -> Failure {
-    Failure::usage(format!("{}: {reason}", path.display()))
 }
 
 /// Adds advice to a refusal, unless the node's message already contains it.

@@ -16,9 +16,9 @@ use super::control;
 use super::control::Action;
 use super::layout::Layout;
 use super::ports;
-use crate::cli::base::connection::tls_of_bundle;
 use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::base::files;
+use crate::cli::base::tls_files::tls_of_bundle;
 use crate::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 use crate::security::certs::{Authority, NodeRequest};
 

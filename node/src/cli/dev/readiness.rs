@@ -8,7 +8,7 @@ use kelp_client::Client;
 use tokio::time::sleep;
 
 use crate::cli::base::Failure;
-use crate::cli::base::connection::tls_of_bundle;
+use crate::cli::base::tls_files::tls_of_bundle;
 use crate::observe::status_report::{ReportedRole, StatusReport};
 
 const POLL: Duration = Duration::from_millis(50);
