@@ -15,6 +15,8 @@ use crate::{Error, Request};
 /// The most command rules of a user: enough to name each command.
 pub const COMMAND_RULES_MAX: usize = 512;
 
+const ALL_COMMANDS: [&str; 3] = ["+@all", "+@admin", "+@operate"];
+
 /// What a user may do. It is displayed as rules that give the same rights.
 ///
 /// Invariant: `commands` is the result of `command_rules` in order, plus the free commands.
@@ -105,7 +107,7 @@ impl Rights {
     /// All commands on all keys.
     pub fn all(user: &str) -> Self {
         let mut rights = Self::none(user);
-        for rule in ["~*", "+@all", "+@admin", "+@operate"] {
+        for rule in ALL_COMMANDS.into_iter().chain(["~*"]) {
             let applied = rights.apply(rule.as_bytes());
             applied.expect("these rules are valid");
         }
@@ -187,9 +189,15 @@ impl Rights {
         }
     }
 
-    /// Whether nothing is refused.
+    /// Whether nothing is refused. Apply asks this, so it depends on the rules and not on the
+    /// commands that this version knows.
     pub fn are_all(&self) -> bool {
-        self.commands == CommandSet::everything() && self.keys.allow_all(KeyAccess::ReadWrite)
+        let last = self.command_rules.iter().rev();
+        let grants = last.take_while(|rule| rule.starts_with('+'));
+        self.keys.allow_all(KeyAccess::ReadWrite)
+            && ALL_COMMANDS
+                .iter()
+                .all(|all| grants.clone().any(|rule| rule == all))
     }
 
     /// Whether the user may do this, on no particular key.
@@ -333,9 +341,9 @@ impl Rights {
         };
         let mut rules = self.command_rules.clone();
         rules.retain(|earlier| !is_overridden(earlier));
-        if is_granted || !rules.is_empty() {
-            rules.push(rule);
-        }
+        rules.push(rule);
+        let denials = rules.iter().take_while(|rule| rule.starts_with('-'));
+        rules.drain(..denials.count());
         if rules.len() > COMMAND_RULES_MAX {
             return Err(RuleError::TooMany(COMMAND_RULES_MAX));
         }

@@ -70,11 +70,6 @@ impl CommandSet {
         })
     }
 
-    pub(super) fn everything() -> Self {
-        static EVERYTHING: LazyLock<CommandSet> = LazyLock::new(|| CommandSet::of(|_| true));
-        *EVERYTHING
-    }
-
     #[inline]
     pub(super) fn has_row(&self, spec: &Spec) -> bool {
         self.has(ROW_FIRST + spec.index)

@@ -1,1 +1,279 @@
-//! Tests of rights.
+//! Rules, their descriptions, and the checks that follow from them.
+
+use std::fmt::Write;
+
+use bytes::Bytes;
+use kelp_wire::RespVersion;
+use proptest::prelude::*;
+
+use super::key_use::KeyUse;
+use super::*;
+use crate::table::{self, Flag, Handler};
+use crate::{Context, Environment, MemoryStore, Overlay, Request};
+
+fn rights(rules: &str) -> Rights {
+    let mut rights = Rights::none("u");
+    for rule in rules.split_whitespace() {
+        rights.apply(rule.as_bytes()).unwrap();
+    }
+    rights
+}
+
+fn words(command: &str) -> Vec<Bytes> {
+    command
+        .split(' ')
+        .map(|word| word.to_owned().into())
+        .collect()
+}
+
+fn allows(rules: &str, command: &str) -> bool {
+    let command = words(command);
+    let spec = table::resolve(&command).unwrap();
+    rights(rules).check_command(spec, &command).is_ok()
+}
+
+/// Runs the commands one after the other, the last one with `rules`, and returns its reply.
+fn reply(rules: &str, commands: &[Vec<Bytes>]) -> String {
+    let (store, mut overlay, rights) = (MemoryStore::default(), Overlay::default(), rights(rules));
+    let mut reply = String::new();
+    for (revision, command) in (1..).zip(commands) {
+        let rights = (revision == commands.len()).then_some(&rights);
+        let context = Context::new(
+            &store,
+            &mut overlay,
+            Environment::new(revision as u64, 1),
+            0,
+        );
+        let request = Request::command(command.clone(), RespVersion::V2);
+        let encoded = context.execute_as(&request, rights).unwrap().reply;
+        reply = String::from_utf8_lossy(&encoded.encode(RespVersion::V2)).replace("\r\n", " ");
+    }
+    reply
+}
+
+#[test]
+fn commands_need_their_right_and_access_to_their_keys() {
+    for (rules, command, expected) in [
+        ("", "ping", true),
+        ("-@all -ping", "client setname a", true),
+        ("", "client list", false),
+        ("~*", "get a", false),
+        ("+get", "get a", false),
+        ("+get ~a", "get a", true),
+        ("+get ~a", "get ab", false),
+        ("+get ~ab*", "get a", false),
+        ("+@all -@string ~*", "get a", false),
+        ("+@all -@string +get ~*", "get a", true),
+        ("+@all %W~a*", "set a 1", true),
+        ("+@all %W~a*", "set a 1 GET", false),
+        ("+@all %W~a*", "set a 1 ifeq 0", false),
+        ("+@all %W~a*", "incr a", false),
+        ("+@all %W~a* %R~*", "incr a", true),
+        ("+@all %W~a*", "zadd a incr 0 m", false),
+        ("+@all ~a*", "mset a1 1 b 2", false),
+        ("+@all ~a* %R~b", "copy b a", true),
+        ("+@all ~a* %R~b", "copy a b", false),
+        ("+@all ~a* %R~b", "rename b a", false),
+        ("+@all ~a* %W~b", "zunionstore b 2 a1 a2", true),
+        ("+@all ~a* %W~b", "zunionstore a 2 a1 b", false),
+        ("+@all ~a*", "bitop and a1 a2 b", false),
+        ("+@all ~a*", "sort a store b", false),
+        ("+@all ~a*", "sort_ro a by nosort get b*", false),
+        ("+@all ~a*", "sort a by nosort get #", true),
+        ("+@all ~a*", "georadius a 0 0 1 m storedist b", false),
+        ("+@all ~a*", "xread count 1 streams a b 0 0", false),
+        ("+@all ~a*", "eval x 1 b", false),
+        ("+@all ~a*", "spublish b 1", true),
+        ("+@all ~a* %R~*", "flushall", false),
+        ("+@all ~a*", "function flush", false),
+        ("+@all +@admin ~a*", "monitor", false),
+        ("+config", "config get a", true),
+        ("+config -config|set", "config set a 1", false),
+    ] {
+        assert_eq!(allows(rules, command), expected, "{rules}: {command}");
+    }
+}
+
+#[test]
+fn only_their_own_category_or_name_grants_privileged_commands() {
+    let ordinary = CATEGORIES
+        .iter()
+        .filter(|name| !["admin", "operate"].contains(name));
+    let rules = ordinary.fold("~* +@all".to_owned(), |rules, name| rules + " +@" + name);
+    let ordinary = rights(&rules);
+    for spec in table::all().iter().filter(|spec| spec.has(Flag::Admin)) {
+        assert!(ordinary.check_command(spec, &[]).is_err(), "{}", spec.name);
+    }
+    for action in [
+        Action::Members,
+        Action::Backup,
+        Action::SetUser,
+        Action::Certs,
+    ] {
+        assert!(!ordinary.allow(action), "{action:?}");
+    }
+    assert!(ordinary.allow(Action::Metrics) && ordinary.allow(Action::Status));
+    assert!(!rights("+@admin -@dangerous +@dangerous").allow(Action::SetUser));
+    assert!(rights(&format!("{rules} +@admin +@operate")).are_all());
+}
+
+#[test]
+fn rules_that_cannot_be_checked_are_refused() {
+    for (rule, expected) in [
+        ("~a*b", RuleError::Pattern),
+        ("~a?", RuleError::Pattern),
+        ("~[ab]*", RuleError::Pattern),
+        ("~a\\", RuleError::Pattern),
+        ("%X~a", RuleError::Syntax),
+        ("+@unknown", RuleError::Unknown),
+        ("+get|a", RuleError::Unknown),
+        ("+kelp.stage", RuleError::Unknown),
+        ("+", RuleError::Unknown),
+        ("(+get ~a)", RuleError::Selector),
+        ("", RuleError::Syntax),
+    ] {
+        let applied = Rights::none("u").apply(rule.as_bytes());
+        assert_eq!(applied, Err(expected), "{rule}");
+    }
+    let mut many = Rights::none("u");
+    let mut added = (0..=KEY_RULES_MAX).map(|key| many.apply(format!("~{key}").as_bytes()));
+    assert_eq!(added.position(|added| added.is_err()), Some(KEY_RULES_MAX));
+}
+
+#[test]
+fn scripts_and_listings_have_the_rights_of_their_caller() {
+    let eval = |script: &str| vec!["eval".into(), script.to_owned().into(), "0".into()];
+    for (command, expected) in [
+        (eval("return redis.call('get', 'a')"), "$1 1 "),
+        (
+            eval("return redis.call('get', 'b')"),
+            "-ERR ACL failure in script: No perm",
+        ),
+        (
+            eval("return redis.call('del', 'a')"),
+            "-ERR ACL failure in script: User u",
+        ),
+        (eval("return redis.acl_check_cmd('get', 'a')"), ":1 "),
+        (eval("return redis.acl_check_cmd('get', 'b')"), "$-1 "),
+        (eval("return redis.call('keys', '*')"), "*1 $1 a "),
+        (words("scan 0"), "*2 $1 0 *1 $1 a "),
+        (words("dbsize"), ":1 "),
+        (words("randomkey"), "$1 a "),
+        (words("get b"), "-NOPERM No permissions to access a key"),
+        (words("kelp.configure maxmemory 1"), "-NOPERM"),
+        (words("kelp.stage x copy b a"), "-NOPERM"),
+    ] {
+        let reply = reply(
+            "+@all -del ~a",
+            &[words("mset a 1 b 2 c 3"), command.clone()],
+        );
+        assert!(reply.starts_with(expected), "{command:?}: {reply}");
+    }
+}
+
+/// A line may be added for a new command. Changing one needs a new feature version.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the golden file is a file")]
+fn the_rights_of_data_commands_are_as_recorded() {
+    let mut text = String::new();
+    let rows = table::all().iter().filter(|spec| {
+        matches!(spec.handler, Handler::Data(_)) && !spec.describes_table() || spec.name == "wait"
+    });
+    for spec in rows {
+        let (categories, keys) = (spec.categories().join(" "), KeyUse::of(spec, &[]));
+        let free = if is_free(spec) { " free" } else { "" };
+        writeln!(text, "{}: {categories}; {keys:?}{free}", spec.name).unwrap();
+    }
+    for action in Action::ALL {
+        writeln!(
+            text,
+            "{}: {}",
+            action.name(),
+            action.own_categories().join(" ")
+        )
+        .unwrap();
+    }
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rights.txt");
+    if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
+        std::fs::write(path, &text).unwrap();
+    }
+    assert_eq!(std::fs::read_to_string(path).unwrap(), text);
+}
+
+fn key() -> impl Strategy<Value = Vec<u8>> {
+    prop::collection::vec(prop::sample::select(&b"\0a*\\ \xff"[..]), 0..3)
+}
+
+fn rule() -> impl Strategy<Value = String> {
+    let names = "@all @read @write @admin @dangerous @operate get config config|set kelp.scan";
+    let names: Vec<_> = names.split(' ').collect();
+    let command = ("[+-]", prop::sample::select(names)).prop_map(|(sign, name)| sign + name);
+    let keys = (1..4_u8, key(), any::<bool>()).prop_map(|(access, key, is_prefix)| KeyRule {
+        access: KeyAccess::from_number(access).unwrap(),
+        key: key.into(),
+        is_prefix,
+    });
+    prop_oneof![command, keys.prop_map(|rule| rule.to_string())]
+}
+
+proptest! {
+    #[test]
+    fn any_bytes_are_a_rule_or_an_error(sign in "[~%+(&-]?", rest in any::<Vec<u8>>()) {
+        let mut rights = Rights::none("u");
+        if rights.apply(&[sign.as_bytes(), &rest].concat()).is_err() {
+            prop_assert_eq!(rights, Rights::none("u"));
+        }
+    }
+
+    #[test]
+    fn the_description_and_the_stored_form_give_the_same_rights(
+        rules in prop::collection::vec(rule(), 0..8),
+    ) {
+        let own = rights(&rules.join(" "));
+        prop_assert_eq!(&rights(&own.to_string()), &own);
+        let stored = Rights::from_rules("u", own.command_rules().to_vec(), own.key_rules().to_vec());
+        prop_assert_eq!(stored, Ok(own));
+    }
+
+    #[test]
+    fn a_range_is_allowed_only_if_each_of_its_keys_is(
+        rules in prop::collection::vec(rule(), 0..8),
+        (start, end, inner) in (key(), prop::option::of(key()), key()),
+    ) {
+        let own = rights(&format!("{} +@all", rules.join(" ")));
+        let range = (&start[..], end.as_deref());
+        let is_inside = start <= inner && end.as_ref().is_none_or(|end| inner < *end);
+        if is_inside && own.check_range(Action::Scan, range, KeyAccess::Read).is_ok() {
+            prop_assert!(own.allow_key(&inner, KeyAccess::Read));
+        }
+        let is_listed = own.readable_ranges().iter().any(|(first, after)| {
+            first[..] <= inner[..] && after.as_ref().is_none_or(|after| inner[..] < after[..])
+        });
+        prop_assert_eq!(is_listed, own.allow_key(&inner, KeyAccess::Read));
+    }
+}
+
+#[test]
+fn the_quick_check_allows_nothing_that_the_full_check_refuses() {
+    for rules in [
+        "+@all ~a",
+        "+@all %R~a",
+        "+@all %W~a",
+        "+@read ~*",
+        "+@all +@admin %R~*",
+    ] {
+        let own = rights(rules);
+        for spec in table::all()
+            .iter()
+            .filter(|spec| own.surely_allow(spec, b"a"))
+        {
+            let command = words(&format!("{} a by b* get b* store b", spec.name));
+            assert_eq!(
+                own.check_command(spec, &command),
+                Ok(()),
+                "{rules}: {}",
+                spec.name
+            );
+        }
+    }
+}
