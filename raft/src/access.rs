@@ -15,8 +15,6 @@ mod credential;
 mod needs;
 mod stored;
 mod table;
-#[cfg(test)]
-mod tests;
 mod trust;
 mod user;
 

@@ -1,5 +1,6 @@
 //! Entries applied to a real keyspace, compared with a plain model and with each other.
 
+mod access;
 mod against_model;
 mod commands;
 mod deduplication;
@@ -15,9 +16,11 @@ mod sessions;
 mod transactions;
 
 use bytes::Bytes;
+use kelp_storage::Direction;
 
 use super::*;
 use crate::model::*;
+use crate::state::StateKey;
 use crate::type_config::{LogPayload, MemberNode, Membership};
 use replica::{Replica, position};
 
