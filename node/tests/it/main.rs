@@ -1,5 +1,6 @@
 //! Whole nodes in one process, on loopback sockets, with links that can be held and broken.
 
+mod access;
 mod admission;
 mod backup;
 mod certificates;
