@@ -48,6 +48,7 @@ const SCRIPTED: &[(&str, &str)] = &[
 
 /// Mutants in code that only one workload reaches.
 const BY_WORKLOAD: &[(&str, &str)] = &[
+    ("apply_without_rights", "users"),
     ("deliver_resent_messages", "redis-pubsub"),
     ("drop_unsent_messages", "redis-pubsub"),
     ("exec_by_last_command", "redis-lists"),
@@ -102,6 +103,13 @@ pub const MUTANTS: &[Mutant] = &[
         shows_under: &[],
         finder: "equal chain hash at equal applied index; log order of conditions, sums and \
               lengths",
+    },
+    Mutant {
+        name: "apply_without_rights",
+        place: "raft/src/apply/execute/access.rs",
+        bug: "Only the port checks the rights of a write, on a table that may lag.",
+        shows_under: &[],
+        finder: "a write with a right that was taken",
     },
     Mutant {
         name: "ask_no_seeds",

@@ -20,6 +20,9 @@ const NODES: [u16; 16] = [1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7];
 /// Tick lengths. At 1 ms the checks take much of the run time. This mix finds all planted bugs.
 const TICKS_MILLIS: [u64; 4] = [1, 2, 2, 4];
 
+/// The share of runs in which users change. In the others, apply skips the check of rights.
+const USERS_PERMILLE: u64 = 500;
+
 /// The share of runs with a workload of the Redis port: each of the five is in every tenth run.
 const REDIS_PERMILLE: u64 = 500;
 
@@ -189,6 +192,9 @@ impl Plan {
             .chance(REDIS_PERMILLE)
         {
             plan.add_redis_workload();
+        }
+        if SimRng::new(seed).fork("has users").chance(USERS_PERMILLE) {
+            plan.workloads.push(super::workload::USERS.to_owned());
         }
         plan
     }

@@ -40,6 +40,7 @@ mod set;
 mod tally;
 mod tls_transport;
 mod uploads;
+mod users;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +56,7 @@ pub use raw::RawClient;
 pub use redis::{RedisClient, RedisError, RespValue};
 pub(super) use redis_port::all as of_redis_port;
 pub use tally::{Counts, Tally};
+pub(super) use users::NAME as USERS;
 
 /// Minimum acknowledged operations per virtual minute for a conclusive run.
 pub const ACKNOWLEDGED_PER_MINUTE_MIN: u64 = 500;
@@ -97,7 +99,7 @@ pub struct Violation {
 
 /// All workloads, in an order that does not change with their number.
 pub fn all() -> Vec<Arc<dyn Workload>> {
-    [general(), of_redis_port()].concat()
+    [general(), of_redis_port(), vec![Arc::new(users::Users)]].concat()
 }
 
 /// The workloads whose calls are in the history.
