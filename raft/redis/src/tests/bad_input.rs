@@ -8,6 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use kelp_wire::{KEY_BYTES_MAX, RespVersion};
 
+use crate::acl::Rights;
 use crate::context::ROW_WORK;
 use crate::table::{self, Flag, Handler};
 use crate::testing::{Random, Server, split};
@@ -268,5 +269,42 @@ fn damaged_rows_cause_no_panic() {
         )
         .execute(&request);
         assert!(matches!(result, Ok(_) | Err(crate::Error::Corrupt(_))));
+    });
+}
+
+/// The table names the keys of a command separately from its handler, which may parse differently.
+#[test]
+fn no_command_reveals_or_changes_a_key_that_its_user_may_not_use() {
+    let mut commands = Rights::none("u");
+    commands.apply(b"+@all").unwrap();
+    for_each_example(3, |server, generator, index, history| {
+        let command = generator.mutated(generator.examples[index].clone(), index);
+        history.push(command.clone());
+        // Which keys these two visit depends on all keys; `acl::tests` covers what they show.
+        if command[0] == "randomkey" || command[0] == "scan" {
+            return;
+        }
+        let keys = &generator.words[0];
+        let named = keys
+            .iter()
+            .filter(|key| !key.is_empty() && command.contains(key));
+        for secret in named {
+            let mut rights = commands.clone();
+            for key in keys.iter().filter(|key| *key != secret) {
+                rights.apply(&[b"~", &key[..]].concat()).unwrap();
+            }
+            let request = Request::command(command.clone(), server.version);
+            let [mut with, mut without] = [(); 2].map(|()| Server {
+                store: server.store.clone(),
+                ..*server
+            });
+            let dump = |server: &mut Server| server.call(vec!["dump".into(), secret.clone()]).reply;
+            let before = dump(&mut with);
+            without.call(vec!["del".into(), secret.clone()]);
+            let [first, second] = [&mut with, &mut without]
+                .map(|server| server.with(|context| context.execute_as(&request, Some(&rights))));
+            assert_eq!(first.reply, second.reply);
+            assert_eq!((dump(&mut with), dump(&mut without)), (before, Reply::Null));
+        }
     });
 }
