@@ -7,8 +7,10 @@ use bytes::Bytes;
 use kelp_raft::{Boot, NodeId};
 use kelp_seams::ManualClock;
 
+use crate::access::UserEdit;
+use crate::ports::administration::AccessRequest;
 use crate::ports::redis_port::Registry;
-use crate::replica::rollback;
+use crate::replica::{certificates, rollback};
 
 /// Decodes a slot of the PEERS file, both unchanged and with a corrected checksum.
 pub fn peers_slot(bytes: &[u8]) {
@@ -18,6 +20,18 @@ pub fn peers_slot(bytes: &[u8]) {
 /// Decodes the disk positions that two nodes exchange.
 pub fn positions(bytes: &Bytes) {
     rollback::read_any_positions(bytes);
+}
+
+/// Decodes the messages about a member's certificate.
+pub fn certificates(bytes: &Bytes) {
+    certificates::read_any(bytes);
+}
+
+/// Parses the words of `bytes` as the rules of a user, and as a request about users.
+pub fn user_rules(bytes: &[u8]) {
+    let rules: Vec<_> = bytes.split(|byte| *byte == b' ').collect();
+    drop(UserEdit::parse(b"user", &rules));
+    drop(AccessRequest::decode(bytes));
 }
 
 /// Handles the body of a Redis peer message on a node without clients. Returns whether it is valid.

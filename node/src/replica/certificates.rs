@@ -23,7 +23,7 @@ use super::Replica;
 use crate::security::certs::pem;
 use crate::security::tls::TlsMaterial;
 
-pub(crate) use message::{CERTIFICATES, Request};
+pub(crate) use message::{CERTIFICATES, Request, read_any};
 
 /// Time for a member to answer. A renewal asks another member in turn, and syncs files.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! The disk positions of peers, as stored and as sent between nodes.
+//! The disk positions of peers, as stored and as sent between nodes, and their certificate messages.
 
 #![no_main]
 
@@ -15,4 +15,5 @@ fuzz_target!(|bytes: &[u8]| {
     kelp_fuzz::bounded(&slot, || fuzzing::peers_slot(&slot));
     let input = Bytes::copy_from_slice(bytes);
     kelp_fuzz::bounded(bytes, || fuzzing::positions(&input));
+    kelp_fuzz::bounded(bytes, || fuzzing::certificates(&input));
 });

@@ -67,6 +67,14 @@ pub(super) fn decode_reply(reply: Bytes) -> Result<Result<String, String>, Messa
     }
 }
 
+/// Decodes any bytes as a request and as a reply, for fuzzing.
+pub(crate) fn read_any(bytes: &Bytes) {
+    if let Ok(request) = decode_request(bytes) {
+        assert!(encode_request(GroupId::new(0), &request).ends_with(bytes));
+    }
+    drop(decode_reply(bytes.clone()));
+}
+
 fn join(code: u8, text: &str) -> Bytes {
     [&[code], text.as_bytes()].concat().into()
 }
