@@ -32,7 +32,7 @@ impl Spec {
             other => other,
         };
         let all = [
-            ("read", self.has(Flag::ReadOnly)),
+            ("read", self.has(Flag::ReadOnly) && group != "scripting"),
             ("write", self.has(Flag::Write)),
             (group, group != "server"),
             ("admin", self.has(Flag::Admin)),

@@ -104,7 +104,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ),
     ("all", "r r", "watch"),
     ("all", "0 2 x x", "eval evalsha fcall"),
-    ("read", "0 2 r r", "eval_ro evalsha_ro fcall_ro"),
+    ("all", "0 2 r r", "eval_ro evalsha_ro fcall_ro"),
     ("all", "*r", "cluster|countkeysinslot cluster|getkeysinslot"),
     ("all", "*w", "script|flush"),
     (
