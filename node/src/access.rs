@@ -85,8 +85,7 @@ impl Refusal {
             }
             Self::Denied(denial) => denial.detailed_text(user),
             Self::Unconfirmed => {
-                "this node's copy of the users refuses that, and no leader confirms the copy; check \
-                 the credentials or try again"
+                "no leader confirms this node's copy of the users; check the credentials or try again"
                     .into()
             }
             Self::Busy => "too many logins wait on this node; try again".into(),

@@ -56,12 +56,14 @@ impl Peer {
 }
 
 /// Where an allowed request is checked for the last time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Checked {
     /// Again on its view or in apply, or it needs no right.
     Again,
-    /// Only here, so the table must be the newest.
+    /// Only here, so the table should be the newest. It only reports, and is allowed without a leader.
     Finally,
+    /// Only here, and it affects or observes other clients. It is refused without a leader.
+    Strictly,
 }
 
 /// The decision about a request or a login.
@@ -195,6 +197,7 @@ impl Gate {
             Some(Ok(Checked::Again)) if self.is_noted => return Verdict::Allowed,
             Some(Ok(Checked::Again)) => Verdict::Allowed,
             Some(Ok(Checked::Finally)) => self.allow_if_newest(),
+            Some(Ok(Checked::Strictly)) => self.allow_only_if_newest(),
             Some(Err(denial)) => {
                 let verdict = self.refuse_if_newest(Refusal::Denied(denial));
                 self.logged(self.user_name().as_bytes(), verdict)
@@ -399,6 +402,23 @@ impl Gate {
         self.wait(async move { Waited::round(access.confirm_briefly().await, false) })
     }
 
+    /// A cluster that has never changed a user keeps working without a leader.
+    fn allow_only_if_newest(&mut self) -> Verdict {
+        if self.tables.borrow().revision() == 0 {
+            return self.allow_if_newest();
+        }
+        match self.waited {
+            Some(Waited::Confirmed) => Verdict::Allowed,
+            Some(Waited::Unconfirmed { is_final: true }) => Verdict::Refused(Refusal::Unconfirmed),
+            _ => self.confirm_fully(),
+        }
+    }
+
+    fn confirm_fully(&mut self) -> Verdict {
+        let access = Arc::clone(&self.access);
+        self.wait(async move { Waited::round(access.confirm(CONFIRM_FULLY).await, true) })
+    }
+
     fn refuse_if_newest(&mut self, refusal: Refusal) -> Verdict {
         let has_nothing = self.peer.certificate.is_none() && self.user.is_none();
         if self.is_ended || (has_nothing && !self.peer.allows_anonymous) {
@@ -410,10 +430,7 @@ impl Gate {
                 Verdict::Refused(refusal)
             }
             Some(Waited::Unconfirmed { is_final: true }) => Verdict::Refused(Refusal::Unconfirmed),
-            _ => {
-                let access = Arc::clone(&self.access);
-                self.wait(async move { Waited::round(access.confirm(CONFIRM_FULLY).await, true) })
-            }
+            _ => self.confirm_fully(),
         }
     }
 

@@ -44,10 +44,7 @@ impl Session {
             "acl|log" if arguments.get(2).is_some_and(|word| is(word, "reset")) => {
                 "acl log reset".to_owned()
             }
-            "client|kill" | "client|pause" | "client|unblock" | "client|unpause"
-            | "config|resetstat" | "latency|reset" | "monitor" | "slowlog|reset" => {
-                spec.name.replace('|', " ")
-            }
+            name if affects_node(spec) => name.replace('|', " "),
             _ => return,
         };
         let access = &self.context.port.access;
@@ -63,4 +60,19 @@ pub(super) fn deletes_much(spec: &Spec, argument_count: usize) -> bool {
         "del" | "unlink" => argument_count >= KEYS_MANY,
         _ => false,
     }
+}
+
+/// Whether the command always affects or observes other clients, or erases what the node has recorded.
+pub(super) fn affects_node(spec: &Spec) -> bool {
+    matches!(
+        spec.name,
+        "client|kill"
+            | "client|pause"
+            | "client|unblock"
+            | "client|unpause"
+            | "config|resetstat"
+            | "latency|reset"
+            | "monitor"
+            | "slowlog|reset"
+    )
 }

@@ -12,6 +12,7 @@ use kelp_redis::table::{self, Flag, Handler, Spec};
 use kelp_redis::{Error, Result};
 
 use super::Session;
+use super::audit::affects_node;
 use crate::access::{Checked, Verdict};
 use crate::ports::redis_port::FULL;
 use crate::ports::redis_port::answer::{NO_LOGIN, refusal_error};
@@ -40,18 +41,18 @@ impl Session {
         let transaction = &self.transaction;
         let verdict = self.gate.decide(|rights| {
             rights.check_command(spec, arguments)?;
-            let mut is_final = is_checked_only_here(spec) && !transaction.is_open();
+            let mut checked = if transaction.is_open() {
+                Checked::Again
+            } else {
+                last_check(spec)
+            };
             if spec.name == "exec" {
                 for (spec, arguments) in transaction.queued() {
                     rights.check_command(spec, arguments)?;
-                    is_final |= is_checked_only_here(spec);
+                    checked = checked.max(last_check(spec));
                 }
             }
-            Ok(if is_final {
-                Checked::Finally
-            } else {
-                Checked::Again
-            })
+            Ok(checked)
         });
         self.outcome_of(verdict)
     }
@@ -181,6 +182,13 @@ fn runs_on_node(spec: &Spec) -> bool {
 }
 
 /// The commands of transactions only lead to a request, which is checked again.
-fn is_checked_only_here(spec: &Spec) -> bool {
-    runs_on_node(spec) && !is_free(spec) && spec.group != "transactions"
+fn last_check(spec: &Spec) -> Checked {
+    match spec.name {
+        _ if !runs_on_node(spec) || is_free(spec) || spec.group == "transactions" => Checked::Again,
+        "publish" | "spublish" | "subscribe" | "psubscribe" | "ssubscribe" | "config|set" => {
+            Checked::Strictly
+        }
+        _ if affects_node(spec) => Checked::Strictly,
+        _ => Checked::Finally,
+    }
 }

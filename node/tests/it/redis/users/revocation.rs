@@ -66,3 +66,23 @@ fn a_follower_that_has_not_applied_a_revocation_serves_neither_reads_nor_writes(
         admin.check("GET k", "old").await;
     });
 }
+
+#[test]
+fn a_node_without_a_leader_reports_but_lets_no_client_affect_others() {
+    let (mut cluster, runtime) = (TestCluster::start_with(3, with_logins()), runtime());
+    let at = cluster.wait_for_leader();
+    let mut admin = runtime.block_on(close(&cluster, at));
+    cluster.kill((at + 1) % 3);
+    cluster.kill((at + 2) % 3);
+    runtime.block_on(async {
+        for command in ["PUBLISH c m", "SUBSCRIBE c", "MONITOR", "CLIENT KILL ID 9"] {
+            let reply = admin.ask(command).await;
+            assert!(
+                reply.starts_with("-TRYAGAIN no leader"),
+                "{command}: {reply}"
+            );
+        }
+        let report = admin.ask("MEMORY DOCTOR").await;
+        assert!(report.contains("This node stores"), "{report}");
+    });
+}
