@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::ACCESS_FEATURES;
-use kelp_raft::access::{AccessTable, CertificateId, Credential, SerialId, User};
+use kelp_raft::access::{AccessTable, CertificateId, Credential, SerialId, User, UserId};
 use kelp_redis::acl::{Denial, Rights};
 use tokio::sync::watch;
 
@@ -147,6 +147,16 @@ impl Gate {
     /// The name of the user, for messages.
     pub(crate) fn user_name(&self) -> &str {
         self.user().map_or("", |user| user.name())
+    }
+
+    /// Whether the connection is `default` or `legacy`, and no user has this name.
+    pub(crate) fn is_open_without(&self, name: &[u8]) -> bool {
+        let is_named =
+            str::from_utf8(name).is_ok_and(|name| self.tables.borrow().user(name).is_some());
+        !is_named
+            && self
+                .user()
+                .is_some_and(|user| matches!(user.id, UserId::DEFAULT | UserId::LEGACY))
     }
 
     /// Whether the connection has lost its user, and must be closed.

@@ -297,6 +297,9 @@ fn an_open_cluster_serves_and_lists_clients_without_a_user_until_it_is_closed() 
         let mut connections = [site.plaintext().await, site.certified("old").await];
         for http in &mut connections {
             http.check(None, 200).await;
+            http.check(Some(("scraper", "of another service")), 200)
+                .await;
+            http.check(Some(("m", "wrong")), 401).await;
         }
         let open = access().await;
         assert_eq!(open["open_users"], json!(["default", "legacy"]));

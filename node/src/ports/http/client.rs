@@ -79,10 +79,12 @@ impl Client {
     }
 }
 
-/// Logs in with the request's Basic credentials, if it has any.
+/// Logs in with the request's Basic credentials, if it has any. An open cluster ignores those that
+/// name no user, as release 0.1.0 did: a scrape job may send the same ones to all its targets.
 async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal> {
     let header = headers.get(AUTHORIZATION);
     match header.and_then(|header| basic_login(header.as_bytes())) {
+        Some(login) if gate.is_open_without(login.as_ref().map_or(&[], |(name, _)| name)) => Ok(()),
         Some(login) => {
             let (name, password) = login?;
             gate.settle(|gate| gate.log_in(&name, &password)).await
