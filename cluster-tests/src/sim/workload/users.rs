@@ -202,6 +202,7 @@ impl Rounds {
         let writes_first = self.env.rng().chance(500);
         let checks = links.iter_mut().map(|(node, link)| async move {
             for is_write in [writes_first, !writes_first] {
+                self.env.tally().lock().invoked += 1;
                 let Some(decision) = link.call(key, is_write).await else {
                     return *link = Link::Broken;
                 };
