@@ -29,9 +29,9 @@ pub(crate) fn users_range() -> (Bytes, Bytes) {
     (key(HEADER, &[]), key(AUTHORITY, &[]))
 }
 
-/// The rows of the CAs and revocations.
+/// The rows of the CAs.
 pub(crate) fn trust_range() -> (Bytes, Bytes) {
-    (key(AUTHORITY, &[]), key(AUDIT, &[]))
+    (key(AUTHORITY, &[]), key(REVOCATION, &[]))
 }
 
 pub(crate) fn audit_key(number: u64) -> Bytes {
