@@ -145,10 +145,14 @@ impl Access {
         check: impl Fn(&Rights) -> Result<(), Denial>,
         description: &str,
     ) -> Result<(), AccessError> {
+        // The table and the version of a member that has not caught up say nothing about the cluster.
+        if self.parts.replica.raft.features() < ACCESS_FEATURES {
+            self.authorize(actor, &check).await?;
+        }
         if self.parts.replica.raft.features() < ACCESS_FEATURES {
             let source = source_text(actor.address);
             tracing::info!(target: AUDIT_TARGET, source, command = description, "audit record");
-            return Ok(self.check(&self.table(), actor, check)?);
+            return Ok(());
         }
         let nothing = |_: &AccessTable| Ok(AccessChange::Nothing);
         match self.change_as(actor, check, description, nothing).await {

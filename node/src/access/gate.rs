@@ -236,6 +236,10 @@ impl Gate {
         if self.is_ended {
             return Verdict::Refused(Refusal::NoLogin);
         }
+        // Release 0.1.0 accepted any password of `default`, also from a client with a certificate.
+        if name == b"default" && !self.peer.allows_anonymous && self.is_open_legacy() {
+            return Verdict::Allowed;
+        }
         let waited = self
             .waited
             .take_if(|waited| matches!(waited, Waited::Login(_)));
@@ -349,10 +353,32 @@ impl Gate {
         }
     }
 
+    fn is_open_legacy(&self) -> bool {
+        self.user().is_some_and(|user| user.id == UserId::LEGACY)
+            && self
+                .tables
+                .borrow()
+                .user_of(&Credential::Anonymous)
+                .is_some()
+    }
+
     fn take_table(&mut self) -> bool {
         let before = self.user.take();
         self.resolve();
-        self.is_ended |= before.is_some() && self.user.is_none();
+        // A certificate whose user is removed must not rise to `legacy` on an open connection.
+        let is_legacy = |user: &Arc<User>| user.id == UserId::LEGACY;
+        if self.user.as_ref().is_some_and(is_legacy)
+            && before.as_ref().is_some_and(|user| !is_legacy(user))
+        {
+            self.user = None;
+        }
+        // A client that is about to log in has not used `default`, and loses nothing with it.
+        let is_logging_in = !self.is_noted
+            && (self.peer.port == PortKind::Client
+                || self.waiting.is_some()
+                || self.waited.is_some())
+            && self.credential == Credential::Anonymous;
+        self.is_ended |= before.is_some() && self.user.is_none() && !is_logging_in;
         before.as_ref().map(Arc::as_ptr) != self.user.as_ref().map(Arc::as_ptr)
     }
 

@@ -19,8 +19,9 @@ pub use key_rules::{KEY_RULES_MAX, KeyAccess, KeyRule};
 pub use rights::{COMMAND_RULES_MAX, Denial, Rights, RuleError};
 pub use targets::{CATEGORIES, in_category, is_free};
 
-use crate::table::{commands, help};
+use crate::table::commands;
 
+// No row is a data command: one would reach the log, where version 7 does not know it.
 commands! {
     "server":
     "acl" -2 [] NoKey, Container, "6.0.0"
@@ -35,7 +36,7 @@ commands! {
         "Returns a random password.";
     "acl|getuser" 3 [Admin NoScript] NoKey, Node, "6.0.0"
         "Describes a user.";
-    "acl|help" 2 [Loading] NoKey, Data(help), "6.0.0"
+    "acl|help" 2 [Loading] NoKey, Node, "6.0.0"
         "Lists the subcommands.";
     "acl|list" 2 [Admin NoScript] NoKey, Node, "6.0.0"
         "Returns the rules of all users.";

@@ -266,6 +266,11 @@ pub(crate) fn resolve_any(arguments: &[Bytes]) -> Result<&'static Spec> {
 /// The handler of every HELP subcommand.
 pub(crate) fn help(_: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let parent = find(&arguments[0]).ok_or_else(|| unknown(arguments))?;
+    Ok(help_of(parent))
+}
+
+/// The reply to the HELP subcommand of `parent`.
+pub fn help_of(parent: &Spec) -> Reply {
     let title = format!(
         "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         parent.name.to_uppercase()
@@ -276,13 +281,13 @@ pub(crate) fn help(_: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
             format!("    {}", spec.summary),
         ]
     });
-    Ok(Reply::Array(
+    Reply::Array(
         [title]
             .into_iter()
             .chain(lines)
             .map(|line| Reply::Simple(line.into()))
             .collect(),
-    ))
+    )
 }
 
 fn unknown(arguments: &[Bytes]) -> Error {

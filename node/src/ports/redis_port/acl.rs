@@ -39,7 +39,7 @@ impl RedisContext {
             .ok_or(Error::of(NO_LOGIN))
     }
 
-    /// Runs an ACL command other than WHOAMI and HELP.
+    /// Runs an ACL command other than WHOAMI.
     pub(super) async fn acl(
         &self,
         actor: Actor,
@@ -53,6 +53,7 @@ impl RedisContext {
             table.map_err(|error| self.access_error(actor, error))
         };
         Ok(match spec.name {
+            "acl|help" => table::find(b"acl").map_or(Reply::Null, table::help_of),
             "acl|cat" => categories(rest.first())?,
             "acl|genpass" => self.generate_password(rest.first())?,
             "acl|log" => self.refusals(rest.first())?,

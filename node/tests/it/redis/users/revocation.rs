@@ -86,3 +86,26 @@ fn a_node_without_a_leader_reports_but_lets_no_client_affect_others() {
         assert!(report.contains("This node stores"), "{report}");
     });
 }
+
+#[test]
+fn a_certificate_is_legacy_as_before_but_not_by_losing_its_user() {
+    let options = ClusterOptions {
+        tls_only: true,
+        ..ClusterOptions::default()
+    };
+    let cluster = TestCluster::start_with(1, options);
+    runtime().block_on(async {
+        let mut old = Wire::with_certificate(&cluster, 0, "old").await;
+        old.check("AUTH default any; ACL WHOAMI", "OK; legacy")
+            .await;
+        old.until("ACL SETUSER app on cert=app", "OK").await;
+        let mut app = Wire::with_certificate(&cluster, 0, "app").await;
+        app.check("ACL WHOAMI", "app").await;
+        old.check("ACL DELUSER app", ":1").await;
+        assert_eq!(app.next().await, None);
+        // It is not part of the logged request, where it would be refused.
+        old.check("MULTI; SET k v; ACL HELP", "OK; QUEUED; QUEUED")
+            .await;
+        assert!(old.ask("EXEC").await.contains("SETUSER"));
+    });
+}
