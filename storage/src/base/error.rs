@@ -1,6 +1,7 @@
 //! The engine's errors, with one variant for each way the caller should react.
 
-use std::error::Error;
+mod text;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,8 +13,7 @@ use crate::base::ids::LogIndex;
 pub(crate) const MISSING: &str = "the file is missing";
 
 /// Corrupt data or a missing file. The engine never repairs it by guessing.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", fault_text(path, "corrupt", *offset, fault))]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Corruption {
     /// The file.
     pub path: PathBuf,
@@ -43,8 +43,7 @@ pub(crate) fn fault_text(path: &Path, what: &str, offset: u64, fault: &str) -> S
 }
 
 /// An I/O error with its file.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot {action} {}", path.display())]
+#[derive(Debug)]
 struct FileError {
     action: &'static str,
     path: PathBuf,
@@ -63,47 +62,11 @@ pub(crate) fn os_cause(error: &io::Error) -> &io::Error {
     shared.map_or(error, |shared| os_cause(shared))
 }
 
-/// Formats an error with its chain of causes, without duplicates.
-fn causes(error: &io::Error) -> String {
-    let mut text = lower_first(error.to_string());
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let more = lower_first(error.to_string());
-        if !text.contains(&more) {
-            text.push_str(": ");
-            text.push_str(&more);
-        }
-        cause = error.source();
-    }
-    text
-}
-
-/// Lowercases the first letter, unless the first word is in capitals.
-fn lower_first(mut text: String) -> String {
-    let is_word = text.chars().nth(1).is_some_and(char::is_lowercase);
-    if let Some(first) = text.get_mut(..1).filter(|_| is_word) {
-        first.make_ascii_lowercase();
-    }
-    text
-}
-
-/// Like `causes`, with a generic prefix if the error names no file.
-fn access_text(error: &io::Error) -> String {
-    let names_file = error.get_ref().is_some();
-    let what = if names_file {
-        ""
-    } else {
-        "cannot access the disk: "
-    };
-    format!("{what}{}", causes(error))
-}
-
 /// A failed operation of the engine.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum StorageError {
     /// A key exceeds the length limit; nothing was written.
-    #[error("key of {bytes} bytes, at most {bytes_max} are allowed")]
     KeyTooLong {
         /// The length of the key.
         bytes: usize,
@@ -111,7 +74,6 @@ pub enum StorageError {
         bytes_max: usize,
     },
     /// A batch exceeds the size limit; nothing was written.
-    #[error("batch of {bytes} bytes, at most {bytes_max} are allowed")]
     BatchTooLarge {
         /// Keys and values of the batch together.
         bytes: usize,
@@ -119,7 +81,6 @@ pub enum StorageError {
         bytes_max: usize,
     },
     /// A log entry, vote, owner record or count of logs is over its limit; nothing was written.
-    #[error("{what} of {size}, at most {size_max} are allowed")]
     TooLarge {
         /// The name of the item.
         what: &'static str,
@@ -129,7 +90,6 @@ pub enum StorageError {
         size_max: usize,
     },
     /// Entries that do not continue the log; nothing was written.
-    #[error("entry {got} does not continue the log, {expected} would")]
     NotContiguous {
         /// The index that would continue the log.
         expected: LogIndex,
@@ -137,66 +97,50 @@ pub enum StorageError {
         got: LogIndex,
     },
     /// The disk or a quota is full. Writes resume automatically once space is free.
-    #[error("the disk is full{}", if *is_visible { ", and a write is pending" } else { "" })]
     DiskFull {
         /// Whether the write took effect and becomes durable later; otherwise nothing was written.
         is_visible: bool,
     },
     /// A scan has skipped its limit of deleted keys; the next call continues after them.
-    #[error("the scan skipped many deleted keys and is not finished")]
     ManyDeleted {
         /// The last key skipped.
         through: bytes::Bytes,
     },
     /// The transaction conflicts with a concurrent write. Nothing was written; retry it.
-    #[error("transaction conflict")]
     Conflict,
     /// A transaction was begun without this keyspace.
-    #[error("the keyspace does not belong to the transaction")]
     NotInTransaction,
     /// The keyspace belongs to another database.
-    #[error("the keyspace belongs to another database")]
     ForeignKeyspace,
     /// Ingested keys are not strictly ascending.
-    #[error("a key does not come after the one before it")]
     NotAscending,
     /// A write with `no_stall` hit a write stall; nothing was written.
-    #[error("flushes and compactions have to catch up first")]
     Stalled,
     /// A logged keyspace was opened as unlogged or vice versa, or the call needs a logged one.
-    #[error("the keyspace is {}in the write-ahead log", if *is_logged { "" } else { "not " })]
     WrongKind {
         /// Whether the keyspace is in the write-ahead log.
         is_logged: bool,
     },
     /// The operating system failed an operation that changes nothing; it may be tried again.
-    #[error("{}", access_text(.0))]
-    Io(#[source] Arc<io::Error>),
+    Io(Arc<io::Error>),
     /// A failed write or sync has stopped all writes permanently. The state on disk is unknown
     /// until the next open. The process must exit.
-    #[error("writing stopped after a failed write or sync: {}", causes(.0))]
-    Poisoned(#[source] Arc<io::Error>),
+    Poisoned(Arc<io::Error>),
     /// The database was closed.
-    #[error("the database is closed")]
     Closed,
     /// The database was opened before a fork and cannot be used in the child.
-    #[error("the database was opened before a fork, and belongs to the other process")]
     Forked,
     /// Data on disk is corrupt; the replica must stop.
-    #[error(transparent)]
-    Corruption(#[from] Corruption),
+    Corruption(Corruption),
     /// The database found damage in one of its files and has stopped permanently. A quarantine
     /// marker blocks the next open. The replica must be replaced.
-    #[error("the database stopped: {0}")]
     Damaged(Arc<Damage>),
     /// The description of a transferred snapshot is invalid; nothing was changed.
-    #[error("invalid snapshot description: {fault}")]
     BadDescription {
         /// The reason.
         fault: &'static str,
     },
     /// A chunk of a transferred snapshot is out of order and was rejected.
-    #[error("a chunk at byte {got} of file {index}, expected byte {next}")]
     WrongPiece {
         /// The file.
         index: usize,
@@ -206,11 +150,16 @@ pub enum StorageError {
         got: u64,
     },
     /// The directory is bound to another owner.
-    #[error("the directory belongs to another owner")]
     OwnedByAnother {
         /// The owner record that it holds.
         found: bytes::Bytes,
     },
+}
+
+impl From<Corruption> for StorageError {
+    fn from(corruption: Corruption) -> Self {
+        Self::Corruption(corruption)
+    }
 }
 
 impl From<io::Error> for StorageError {
@@ -268,17 +217,15 @@ pub(crate) fn is_no_space(error: &io::Error) -> bool {
 }
 
 /// Why a directory was not opened. Nothing was changed except as the variant says.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum OpenError {
     /// Another database, in this process or another one, has the directory open.
-    #[error("{} is open already", directory.display())]
     Locked {
         /// The directory.
         directory: PathBuf,
     },
     /// The directory holds files but no identity: it is not a database, or lost its identity.
-    #[error("{} is no database: it holds {file} but no IDENTITY", directory.display())]
     NotADatabase {
         /// The directory.
         directory: PathBuf,
@@ -286,13 +233,11 @@ pub enum OpenError {
         file: String,
     },
     /// A file belongs to another database.
-    #[error("{} belongs to another database", path.display())]
     ForeignFile {
         /// The file.
         path: PathBuf,
     },
     /// A file was written by a newer version of Kelp.
-    #[error("{} has format version {found}, at most {supported} is known", path.display())]
     NewerFormat {
         /// The file.
         path: PathBuf,
@@ -303,12 +248,10 @@ pub enum OpenError {
     },
     /// Two reads found corrupt data or lost durable data. The replica must be replaced or repaired
     /// from others; opening again fails with [`Quarantined`](Self::Quarantined).
-    #[error(transparent)]
-    Corruption(#[from] Corruption),
+    Corruption(Corruption),
     /// Corrupt or unreadable data was found earlier, at open or in use; see
     /// [`StorageError::Damaged`]. The replica must be replaced. If a file was only unreadable, the
     /// operator may repair the disk, remove QUARANTINE and retry.
-    #[error("{} is quarantined: {}", directory.display(), reason(quarantine.as_deref()))]
     Quarantined {
         /// The directory.
         directory: PathBuf,
@@ -316,27 +259,25 @@ pub enum OpenError {
         quarantine: Option<Box<Quarantine>>,
     },
     /// The directory was to be emptied, but it is not quarantined.
-    #[error("{} is not quarantined: nothing is known to be wrong with its data", directory.display())]
     NotQuarantined {
         /// The directory.
         directory: PathBuf,
     },
     /// The operating system failed; opening may be tried again.
-    #[error("cannot {action} {}: {}", path.display(), causes(source))]
     Io {
         /// The operation that failed.
         action: &'static str,
         /// On which file or directory.
         path: PathBuf,
         /// The OS error.
-        #[source]
         source: Arc<io::Error>,
     },
 }
 
-fn reason(quarantine: Option<&Quarantine>) -> String {
-    let unknown = || "its file QUARANTINE does not say why".to_owned();
-    quarantine.map_or_else(unknown, |quarantine| quarantine.damage.to_string())
+impl From<Corruption> for OpenError {
+    fn from(corruption: Corruption) -> Self {
+        Self::Corruption(corruption)
+    }
 }
 
 impl OpenError {

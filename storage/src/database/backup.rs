@@ -12,6 +12,8 @@
 
 mod folder;
 
+use std::error::Error;
+use std::fmt;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
@@ -37,11 +39,10 @@ const FRAME_BYTES: usize = 4 + 2 + 16 + 8 + 8 + 4 + 4;
 const PIECE_BYTES: usize = 1 << 20;
 
 /// Why a backup cannot be made, read or restored.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 #[non_exhaustive]
 pub enum BackupError {
     /// An I/O operation failed.
-    #[error("{path}")]
     Io {
         /// The file.
         path: PathBuf,
@@ -49,16 +50,12 @@ pub enum BackupError {
         source: io::Error,
     },
     /// The directory contains files that do not belong to a backup.
-    #[error("{0} is no backup, and it is not empty")]
     Foreign(PathBuf),
     /// Another backup is being written to the directory.
-    #[error("another backup is being written to {0}")]
     Busy(PathBuf),
     /// There is no backup, or none that was finished.
-    #[error("{0} holds no finished backup")]
     Missing(PathBuf),
     /// A file has changed since the backup was made.
-    #[error("{path} is damaged: {fault}")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -66,8 +63,40 @@ pub enum BackupError {
         fault: &'static str,
     },
     /// The database being restored into failed.
-    #[error("the new database failed")]
-    Storage(#[from] StorageError),
+    Storage(StorageError),
+}
+
+impl fmt::Display for BackupError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io { path, .. } => write!(out, "{}", path.display()),
+            Self::Foreign(path) => {
+                write!(out, "{} is no backup, and it is not empty", path.display())
+            }
+            Self::Busy(path) => {
+                write!(out, "another backup is being written to {}", path.display())
+            }
+            Self::Missing(path) => write!(out, "{} holds no finished backup", path.display()),
+            Self::Damaged { path, fault } => write!(out, "{} is damaged: {fault}", path.display()),
+            Self::Storage(_) => out.write_str("the new database failed"),
+        }
+    }
+}
+
+impl Error for BackupError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Io { source, .. } => Some(source),
+            Self::Storage(source) => Some(source),
+            _ => None,
+        }
+    }
+}
+
+impl From<StorageError> for BackupError {
+    fn from(error: StorageError) -> Self {
+        Self::Storage(error)
+    }
 }
 
 /// The contents of the BACKUP file.

@@ -6,6 +6,8 @@
 //! progress.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -44,21 +46,57 @@ const REPORT: &str = "REPORT";
 const QUICK: WriteOptions = WriteOptions::new(Durability::Buffered);
 
 /// Why a repair failed.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum RepairError {
     /// The directory is a replica. Dropping its entries or votes would be unsafe for the cluster.
-    #[error("{} is a replica: it is replaced from the others, and not repaired", .0.display())]
     Replica(PathBuf),
     /// Files set aside by an earlier repair would be overwritten.
-    #[error("{} is of an earlier repair: move it away first", .0.display())]
     Earlier(PathBuf),
     /// The directory is open, is not a database, or has a damaged IDENTITY or manifest.
-    #[error(transparent)]
-    Open(#[from] OpenError),
+    Open(OpenError),
     /// The new database could not be written. The old one is as it was.
-    #[error(transparent)]
-    Storage(#[from] StorageError),
+    Storage(StorageError),
+}
+
+impl fmt::Display for RepairError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Replica(path) => write!(
+                out,
+                "{} is a replica: it is replaced from the others, and not repaired",
+                path.display()
+            ),
+            Self::Earlier(path) => {
+                let path = path.display();
+                write!(out, "{path} is of an earlier repair: move it away first")
+            }
+            Self::Open(error) => error.fmt(out),
+            Self::Storage(error) => error.fmt(out),
+        }
+    }
+}
+
+impl Error for RepairError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Replica(_) | Self::Earlier(_) => None,
+            Self::Open(error) => error.source(),
+            Self::Storage(error) => error.source(),
+        }
+    }
+}
+
+impl From<OpenError> for RepairError {
+    fn from(error: OpenError) -> Self {
+        Self::Open(error)
+    }
+}
+
+impl From<StorageError> for RepairError {
+    fn from(error: StorageError) -> Self {
+        Self::Storage(error)
+    }
 }
 
 impl From<io::Error> for RepairError {

@@ -1,18 +1,19 @@
 //! A consistency check of a keyspace's in-memory state.
 
+use std::error::Error;
+use std::fmt;
+
 use super::{Keyspace, Sources};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::version::{LevelsFault, check_levels};
 
 /// A violated invariant of a keyspace.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyspaceFault {
     /// The tables do not form valid levels.
-    #[error("{0}")]
     Levels(&'static str),
     /// A table has a sequence number beyond the last one of its table set.
-    #[error("table {table} holds number {found}, but its set ends at {last}")]
     Beyond {
         /// The number of the file.
         table: u64,
@@ -22,7 +23,6 @@ pub enum KeyspaceFault {
         last: SequenceNumber,
     },
     /// A memtable begins before the source below it ends.
-    #[error("a memtable begins after number {start}, the source below it ends with {below}")]
     Overlap {
         /// Where it begins.
         start: SequenceNumber,
@@ -30,6 +30,24 @@ pub enum KeyspaceFault {
         below: SequenceNumber,
     },
 }
+
+impl fmt::Display for KeyspaceFault {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Levels(fault) => out.write_str(fault),
+            Self::Beyond { table, found, last } => write!(
+                out,
+                "table {table} holds number {found}, but its set ends at {last}"
+            ),
+            Self::Overlap { start, below } => write!(
+                out,
+                "a memtable begins after number {start}, the source below it ends with {below}"
+            ),
+        }
+    }
+}
+
+impl Error for KeyspaceFault {}
 
 impl Keyspace {
     /// Checks the invariants that reads rely on: tables within a deeper level do not overlap, level

@@ -3,8 +3,6 @@
 //! The encoding is versioned bincode: this rarely read metadata grows field by field, and the
 //! decoder's memory use is bounded.
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::codec::index;
 use crate::base::error::StorageError;
 use crate::tables::sstable::{Compression, FilterKind, SstableFormat, SstableOptions};
@@ -39,26 +37,16 @@ pub struct KeyspaceOptions {
     pub filter_bits_per_key: u8,
 }
 
-/// The stored form. The variant index is the format version.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-enum Encoded {
-    /// A leveled, unlogged keyspace.
-    V1(Tables),
-    V2(Tables, Kind),
-}
+/// The stored form is a version, then [`Tables`]. This one is a leveled, unlogged keyspace.
+const V1: u32 = 0;
+/// In this version [`Kind`] follows.
+const V2: u32 = 1;
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
-struct Tables {
-    block_bytes: u32,
-    compressed: bool,
-    filter_bits_per_key: u8,
-}
+/// `block_bytes`, `compressed` and `filter_bits_per_key`.
+type Tables = (u32, bool, u8);
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
-struct Kind {
-    is_logged: bool,
-    is_size_tiered: bool,
-}
+/// Whether the keyspace is logged, and whether it is size-tiered.
+type Kind = (bool, bool);
 
 /// Larger blocks would not be kept in the cache.
 const BLOCK_BYTES_MAX: u32 = 256 * 1024;
@@ -119,48 +107,39 @@ impl KeyspaceOptions {
     }
 
     pub(crate) fn encode(self) -> Vec<u8> {
-        let tables = Tables {
-            block_bytes: self.block_bytes,
-            compressed: self.compressed,
-            filter_bits_per_key: self.filter_bits_per_key,
+        let tables: Tables = (self.block_bytes, self.compressed, self.filter_bits_per_key);
+        let kind: Kind = (
+            self.is_logged,
+            self.compaction == CompactionStyle::SizeTiered,
+        );
+        let encoded = match kind {
+            (false, false) => bincode::encode_to_vec((V1, tables), CONFIG),
+            _ => bincode::encode_to_vec((V2, tables, kind), CONFIG),
         };
-        let kind = Kind {
-            is_logged: self.is_logged,
-            is_size_tiered: self.compaction == CompactionStyle::SizeTiered,
-        };
-        let encoded = if kind.is_logged || kind.is_size_tiered {
-            Encoded::V2(tables, kind)
-        } else {
-            Encoded::V1(tables)
-        };
-        bincode::serde::encode_to_vec(encoded, CONFIG)
-            .expect("a few numbers have no form that cannot be written")
+        encoded.expect("a few numbers have no form that cannot be written")
     }
 
     /// Returns `None` for damaged bytes, a newer version or an option out of range.
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (encoded, read) =
-            bincode::serde::decode_from_slice::<Encoded, _>(bytes, CONFIG).ok()?;
-        let unlogged = Kind {
-            is_logged: false,
-            is_size_tiered: false,
-        };
-        let (tables, kind) = match encoded {
-            Encoded::V1(tables) => (tables, unlogged),
-            Encoded::V2(tables, kind) => (tables, kind),
+    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let (version, tables): (u32, Tables) = take(&mut bytes)?;
+        let (block_bytes, compressed, filter_bits_per_key) = tables;
+        let (is_logged, is_size_tiered): Kind = match version {
+            V1 => (false, false),
+            V2 => take(&mut bytes)?,
+            _ => return None,
         };
         let options = Self {
-            is_logged: kind.is_logged,
-            compaction: if kind.is_size_tiered {
+            is_logged,
+            compaction: if is_size_tiered {
                 CompactionStyle::SizeTiered
             } else {
                 CompactionStyle::Leveled
             },
-            block_bytes: tables.block_bytes,
-            compressed: tables.compressed,
-            filter_bits_per_key: tables.filter_bits_per_key,
+            block_bytes,
+            compressed,
+            filter_bits_per_key,
         };
-        (read == bytes.len() && options.check().is_ok()).then_some(options)
+        (bytes.is_empty() && options.check().is_ok()).then_some(options)
     }
 
     /// The writer options for a table of `format` in `level`.
@@ -183,6 +162,13 @@ impl KeyspaceOptions {
             ..defaults
         }
     }
+}
+
+/// Decodes a value from the front of `bytes` and moves past it.
+fn take<T: bincode::Decode<()>>(bytes: &mut &[u8]) -> Option<T> {
+    let (value, read) = bincode::decode_from_slice(bytes, CONFIG).ok()?;
+    *bytes = bytes.get(read..)?;
+    Some(value)
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Sstable errors. Each names the file and, where there is one, the offset.
 
+use std::error::Error;
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,13 +10,11 @@ use crate::base::damage::{Damage, Suspect};
 use crate::base::error::{Corruption, OpenError, StorageError};
 
 /// A failed operation on one sstable.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug)]
 pub(crate) enum SstableError {
     /// The file is missing, shorter or longer than it was written, or holds wrong bytes.
-    #[error(transparent)]
-    Corruption(#[from] Corruption),
+    Corruption(Corruption),
     /// The file was written by a newer version of the program.
-    #[error("{} has format version {found}, at most {supported} is known", path.display())]
     Newer {
         /// The file.
         path: PathBuf,
@@ -24,7 +24,6 @@ pub(crate) enum SstableError {
         supported: u16,
     },
     /// An I/O error. A read may be retried; a partly written table is unusable.
-    #[error("cannot {action} {} at byte {offset}", path.display())]
     Io {
         /// The operation that failed.
         action: &'static str,
@@ -33,9 +32,48 @@ pub(crate) enum SstableError {
         /// Where in the file.
         offset: u64,
         /// The operating system's error.
-        #[source]
         source: Arc<io::Error>,
     },
+}
+
+impl fmt::Display for SstableError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Corruption(corruption) => corruption.fmt(out),
+            Self::Newer {
+                path,
+                found,
+                supported,
+            } => {
+                let path = path.display();
+                write!(
+                    out,
+                    "{path} has format version {found}, at most {supported} is known"
+                )
+            }
+            Self::Io {
+                action,
+                path,
+                offset,
+                ..
+            } => write!(out, "cannot {action} {} at byte {offset}", path.display()),
+        }
+    }
+}
+
+impl Error for SstableError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Io { source, .. } => Some(source),
+            Self::Corruption(_) | Self::Newer { .. } => None,
+        }
+    }
+}
+
+impl From<Corruption> for SstableError {
+    fn from(corruption: Corruption) -> Self {
+        Self::Corruption(corruption)
+    }
 }
 
 impl SstableError {

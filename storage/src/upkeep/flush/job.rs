@@ -1,7 +1,6 @@
 //! The flush job's state machine.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -283,8 +282,7 @@ impl FlushJob {
     /// Tries again later.
     fn pause(&mut self, error: &StorageError) -> Next {
         self.control.set_full(error.is_no_space());
-        let error: &(dyn Error + 'static) = error;
-        tracing::warn!(error, pause = ?self.back_off, "a flush failed and is tried again");
+        tracing::warn!(%error, pause = ?self.back_off, "a flush failed and is tried again");
         self.control.counters().count_failure();
         let until = self.parts.clock.monotonic() + self.back_off;
         self.back_off = (self.back_off * 2).min(BACK_OFF_MAX);
