@@ -5,6 +5,10 @@ use std::error::Error;
 
 use redis::{Client, Commands, RedisResult};
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a password must not be in the process list"
+)]
 fn main() -> Result<(), Box<dyn Error>> {
     let password = env::var("PASSWORD")?;
     for port in env::args().skip(1) {
