@@ -4,6 +4,7 @@ pub(crate) mod backup;
 mod boots;
 mod checkpoint;
 pub(crate) mod inspect;
+mod keyspaces;
 mod listeners;
 mod metrics;
 pub(crate) mod open;
@@ -39,9 +40,7 @@ use crate::disk::vfs::VfsLock;
 use crate::keyspace::flush_control::FlushControl;
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::transaction::{Isolation, Transaction};
-use crate::keyspace::{
-    AtomicBatch, Keyspace, KeyspaceParts, Keyspaces, Limits, Logged, Sources, write,
-};
+use crate::keyspace::{AtomicBatch, Keyspace, Keyspaces, Logged, write};
 use crate::log::hard_state::{HardState, VOTES_MAX};
 use crate::log::wal::Wal;
 use crate::log::wal::flusher::Writer;
@@ -169,23 +168,8 @@ impl Database {
         options.check()?;
         let shared = &self.shared;
         shared.damage.check_process()?;
-        let keyspace = shared.keyspaces.get_or_open(name, || {
-            let version = shared.catalog.keyspace(name, options)?;
-            // Its tables may have waited for compaction since the last run.
-            if !version.is_empty() {
-                shared.compaction.job.notify();
-            }
-            let is_logged = version.options().is_logged;
-            let (start, control) = (version.last_sequence(), Arc::clone(&shared.flush));
-            let sources = Sources::new(version, start, control.reclaimer());
-            let parts = KeyspaceParts {
-                rows: Arc::clone(shared.catalog.cache().rows()),
-                limits: Limits::from(&shared.options),
-                control,
-                log: is_logged.then(|| Arc::clone(&shared.commits)),
-            };
-            Ok(Keyspace::new(name, sources, parts))
-        })?;
+        let open = || shared.open_keyspace(name, options);
+        let keyspace = shared.keyspaces.get_or_open(name, open)?;
         if keyspace.is_logged() == options.is_logged {
             return Ok(keyspace);
         }
@@ -270,11 +254,13 @@ impl Database {
     /// Begins to load sorted entries into `keyspace`.
     ///
     /// # Errors
-    /// [`StorageError::ForeignKeyspace`].
+    /// [`StorageError::ForeignKeyspace`], [`StorageError::KeyspaceDropped`].
     pub fn ingest(&self, keyspace: &Keyspace) -> Result<Ingest, StorageError> {
         let shared = &self.shared;
         shared.damage.check_process()?;
-        if !shared.keyspaces.all().iter().any(|own| own.is(keyspace)) {
+        keyspace.sources().check_exists()?;
+        let own = shared.keyspaces.get(keyspace.name());
+        if !own.is_some_and(|own| own.is(keyspace)) {
             return Err(StorageError::ForeignKeyspace);
         }
         let parts = IngestParts {
@@ -366,7 +352,7 @@ impl Database {
     /// submissions and writes are still accepted.
     pub fn admission_open(&self) -> bool {
         let shared = &self.shared;
-        shared.wal.counters.queued_bytes() < WAL_ADMISSION_BYTES && shared.keyspaces.accept_writes()
+        shared.wal.counters.queued_bytes() < WAL_ADMISSION_BYTES && shared.flush.accept_writes()
     }
 }
 

@@ -14,12 +14,17 @@
 //! compaction and install under the catalog's edit lock.
 
 mod check;
+mod clear;
 pub(crate) mod flush_control;
 pub(crate) mod install_request;
+pub(crate) mod maintenance;
+pub(crate) mod memory_budget;
+pub(crate) mod notices;
 pub(crate) mod pace;
 pub(crate) mod read_view;
 mod registry;
 pub(crate) mod replay;
+mod sizes;
 mod sources;
 mod stalls;
 pub(crate) mod subject;
@@ -33,6 +38,8 @@ use std::sync::Arc;
 
 use kelp_seams::{Completion, WallMillis};
 
+use self::maintenance::CompactionRequest;
+use self::notices::HandleId;
 use self::stalls::StallWaiters;
 use self::transaction::recent_writes::RecentWrites;
 use crate::base::durability::WriteOptions;
@@ -98,6 +105,7 @@ pub struct Keyspace {
 
 struct Shared {
     name: String,
+    id: HandleId,
     limits: Limits,
     /// Held from assigning sequence numbers until publishing them, and while replacing the active
     /// memtable.
@@ -110,6 +118,8 @@ struct Shared {
     listener: Mutex<Option<FlushListener>>,
     /// Called once, after the next flush.
     flush_waiters: Mutex<Vec<Completion>>,
+    /// Requests that the compactor has not taken yet.
+    compaction_requests: Mutex<Vec<CompactionRequest>>,
     control: Arc<FlushControl>,
     /// `None` for an unlogged keyspace.
     log: Option<Arc<GroupCommit>>,
@@ -138,9 +148,11 @@ impl Keyspace {
             log,
             rows,
         } = parts;
+        control.count_stalled(false, !sources.accept_writes(&limits));
         Self {
             shared: Arc::new(Shared {
                 name: name.to_owned(),
+                id: HandleId(sources.version().id()),
                 limits,
                 writer: Mutex::new(()),
                 sources: RwLock::new(Arc::new(sources.cached_in(&rows))),
@@ -149,6 +161,7 @@ impl Keyspace {
                 flush_wanted: AtomicBool::new(false),
                 listener: Mutex::new(None),
                 flush_waiters: Mutex::default(),
+                compaction_requests: Mutex::default(),
                 control,
                 log,
                 recent: Arc::default(),
@@ -223,22 +236,33 @@ impl Keyspace {
     /// [`write`](Self::write) would fail anyway.
     pub fn has_room(&self) -> bool {
         self.shared.control.is_closed()
-            || self.sources().accept_writes(&self.shared.limits)
-            || self.shared.control.check().is_err()
+            || self.is_within_limits(&self.sources())
+            || self.check().is_err()
     }
 
     /// Runs `wake` as soon as there is no write stall, or the database is closed.
     pub fn on_room(&self, wake: Box<dyn FnOnce() + Send>) {
         let wake: Completion = Box::new(|| event::call("on_room", wake));
-        if let Some(wake) = self.shared.stalls.wait(wake, false, || self.has_room()) {
-            wake();
-        }
+        self.on_stall_end(wake, false);
     }
 
     /// Like `on_room`, but also runs `wake` if a full disk prevents flushing.
     pub(crate) fn on_resume_or_full(&self, wake: Completion) {
-        let ends = || self.has_room() || self.shared.control.is_full();
-        if let Some(wake) = self.shared.stalls.wait(wake, true, ends) {
+        self.on_stall_end(wake, true);
+    }
+
+    fn on_stall_end(&self, wake: Completion, until_full: bool) {
+        let control = &self.shared.control;
+        let has_ended = || self.has_room() || (until_full && control.is_full());
+        let has_ended = || {
+            if has_ended() {
+                return true;
+            }
+            // The flush job sees only the changes after this notice, so check once more.
+            control.notices().waiters.add(self);
+            has_ended()
+        };
+        if let Some(wake) = self.shared.stalls.wait(wake, until_full, has_ended) {
             wake();
         }
     }
@@ -287,6 +311,7 @@ impl Keyspace {
         let mut wakes = self.shared.stalls.take(|| self.has_room(), is_full);
         if self.check().is_err() {
             wakes.extend(self.take_flush_waiters());
+            drop(self.take_compaction_requests());
         }
         wakes
     }
@@ -296,16 +321,8 @@ impl Keyspace {
         if self.shared.control.is_closed() {
             return Err(StorageError::Closed);
         }
-        self.shared.control.check()
-    }
-
-    /// Runs `wake` after the next flush, or when flushing stops permanently.
-    pub(crate) fn on_next_flush(&self, wake: Completion) {
-        lock(&self.shared.flush_waiters).push(wake);
-    }
-
-    pub(crate) fn take_flush_waiters(&self) -> Vec<Completion> {
-        std::mem::take(&mut *lock(&self.shared.flush_waiters))
+        self.shared.control.check()?;
+        self.sources().check_exists()
     }
 
     pub(crate) fn listener(&self) -> Option<FlushListener> {
@@ -314,6 +331,7 @@ impl Keyspace {
 
     pub(crate) fn want_flush(&self) {
         self.shared.flush_wanted.store(true, Ordering::Release);
+        self.shared.control.notices().memtables.add(self);
     }
 
     /// Returns and clears the flush request.
@@ -369,7 +387,10 @@ impl Keyspace {
             .unwrap_or_else(PoisonError::into_inner);
         let changed = Arc::new(change(&sources));
         let has_room = changed.accept_writes(&shared.limits);
+        let has_new_tables = !Arc::ptr_eq(sources.version(), changed.version());
         let before = std::mem::replace(&mut *sources, changed);
+        let was_stalled = !before.accept_writes(&shared.limits);
+        shared.control.count_stalled(was_stalled, !has_room);
         let stalled = shared.stalls.note(has_room);
         drop(sources);
         // Free the old sources outside the lock.
@@ -377,7 +398,10 @@ impl Keyspace {
         if stalled {
             shared.control.counters().count_stall();
         }
-        shared.control.notify();
+        if has_new_tables {
+            shared.control.notices().tables.add(self);
+        }
+        self.memtables_changed();
     }
 }
 

@@ -100,6 +100,7 @@ pub use base::error::{Corruption, OpenError, StorageError};
 pub use base::event::{Event, EventListener};
 pub use base::limits::BATCH_BYTES_MAX;
 pub use base::limits::KEY_BYTES_MAX;
+pub use base::limits::KEYSPACES_MAX;
 pub use base::metrics::{SYNC_BUCKETS, StorageMetrics};
 pub use database::backup::{Backup, BackupError, BackupFile, BackupFolder, CopyingFile};
 pub use database::inspect::{Inspection, Verified};

@@ -3,5 +3,6 @@
 pub(crate) mod compaction;
 pub(crate) mod flush;
 pub(crate) mod ingest;
+mod rotation;
 pub(crate) mod scrub;
 pub(crate) mod staging;

@@ -112,6 +112,8 @@ pub enum StorageError {
     NotInTransaction,
     /// The keyspace belongs to another database.
     ForeignKeyspace,
+    /// The keyspace of this handle was dropped. Nothing was read or written.
+    KeyspaceDropped,
     /// Ingested keys are not strictly ascending.
     NotAscending,
     /// A write with `no_stall` hit a write stall; nothing was written.
@@ -180,6 +182,14 @@ impl StorageError {
         let number = error.raw_os_error();
         let source = number.map_or_else(|| error.kind().into(), io::Error::from_raw_os_error);
         Self::Io(Arc::new(file_error(action, path, source)))
+    }
+
+    /// Reports a full disk as [`Self::DiskFull`], for a call that has no pending write.
+    pub(crate) fn typed_if_no_space(self) -> Self {
+        if self.is_no_space() {
+            return Self::DiskFull { is_visible: false };
+        }
+        self
     }
 
     /// Whether the error is due to a full disk.

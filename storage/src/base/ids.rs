@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// One incarnation of a keyspace. A name is bound to one at a time; an install binds it to a new
-/// one.
+/// One incarnation of a keyspace. A name is bound to one at a time; a clear or an install binds it
+/// to a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct KeyspaceId(u32);
 
@@ -12,6 +12,9 @@ impl KeyspaceId {
     pub(crate) const NONE: Self = Self(0);
 
     pub(crate) const FIRST: Self = Self(1);
+
+    /// The highest ID that can be given: the manifest also stores its successor.
+    pub(crate) const LAST: Self = Self(u32::MAX - 2);
 
     pub(crate) const fn get(self) -> u32 {
         self.0

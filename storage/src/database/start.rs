@@ -11,8 +11,8 @@ use crate::base::metrics::Counters;
 use crate::base::sync::Mutex;
 use crate::disk::identity::Identity;
 use crate::disk::quarantine::{DamageWatch, Fence, QuarantineJob, QuarantineParts};
-use crate::entries::memtable::Reclaimer;
 use crate::keyspace::flush_control::FlushControl;
+use crate::keyspace::notices::Notices;
 use crate::keyspace::pace::L0Forecast;
 use crate::keyspace::replay::{ReplayKeyspaces, ReplayedKeyspace};
 use crate::keyspace::subject::Subject;
@@ -95,9 +95,9 @@ pub(super) fn start(
     let logs = share(states, &wal, &options);
     let keyspaces = Arc::<Keyspaces>::default();
     let tables = Arc::<L0Forecast>::default();
-    let compaction = start_compaction(&options, &seams, &keyspaces, &catalog, &tables);
+    let notices = Arc::<Notices>::default();
+    let compaction = start_compaction(&options, &seams, &notices, &catalog, &tables);
     let flush_parts = FlushParts {
-        keyspaces: Arc::clone(&keyspaces),
         catalog: Arc::clone(&catalog),
         wal: Arc::clone(&wal),
         clock: Arc::clone(&seams.clock),
@@ -106,17 +106,18 @@ pub(super) fn start(
         wal_bytes_max: options.wal_bytes_max,
         table_bytes: options.table_bytes,
     };
-    let flush = start_flush(flush_parts, &seams, &damage, replayed.reclaimer(), tables);
+    let (limits, reclaimer) = (Limits::from(&options), Arc::clone(replayed.reclaimer()));
+    let flush = FlushControl::new(&catalog, &commits, notices, &limits, reclaimer, tables);
+    let flush = start_flush(flush_parts, &seams, flush);
     for ReplayedKeyspace { name, sources } in replayed.into_keyspaces() {
         let parts = KeyspaceParts {
             rows: Arc::clone(catalog.cache().rows()),
-            limits: Limits::from(&options),
+            limits,
             control: Arc::clone(&flush),
             log: Some(Arc::clone(&commits)),
         };
         keyspaces.add(Keyspace::new(&name, sources, parts));
     }
-    resume(&keyspaces, &flush, &compaction);
     start_quarantine(directory, &seams, &wal, &flush);
     let files = ScrubFilesParts {
         vfs: Arc::clone(&seams.vfs),
@@ -147,19 +148,6 @@ pub(super) fn start(
     }
 }
 
-/// Resumes pending flushes and compactions. An empty database starts no threads for them.
-fn resume(keyspaces: &Keyspaces, flush: &FlushControl, compaction: &Compaction) {
-    let keyspaces = keyspaces.all();
-    let sources: Vec<_> = keyspaces.iter().map(Keyspace::sources).collect();
-    let mut usages = sources.iter().map(|sources| sources.memtable_usage());
-    if usages.any(|usage| usage.entries > 0) {
-        flush.notify();
-    }
-    if sources.iter().any(|sources| !sources.version().is_empty()) {
-        compaction.job.notify();
-    }
-}
-
 /// Starts the job that creates and removes log files, and attaches it and the flusher.
 fn start_keeper(seams: &Seams, wal: &Wal, flusher: JobHandle) {
     let notify = flusher.clone();
@@ -174,15 +162,15 @@ fn start_keeper(seams: &Seams, wal: &Wal, flusher: JobHandle) {
 fn start_compaction(
     options: &DatabaseOptions,
     seams: &Seams,
-    keyspaces: &Arc<Keyspaces>,
+    notices: &Arc<Notices>,
     catalog: &Arc<Catalog>,
     tables: &Arc<L0Forecast>,
 ) -> Compaction {
     let counters = Arc::<CompactionCounters>::default();
-    let keyspaces = Arc::clone(keyspaces);
+    let changes = Arc::clone(notices);
     let subjects = move || {
         let subject = |keyspace| Arc::new(keyspace) as Arc<dyn Subject>;
-        keyspaces.all().into_iter().map(subject).collect()
+        changes.tables.take().into_iter().map(subject).collect()
     };
     let job = Compactor::new(
         Arc::clone(catalog),
@@ -193,24 +181,12 @@ fn start_compaction(
         Arc::clone(tables),
     );
     let job = seams.executor.spawn_idle("compaction", Box::new(job));
+    notices.attach_compactor(job.clone());
     Compaction { job, counters }
 }
 
-fn start_flush(
-    parts: FlushParts,
-    seams: &Seams,
-    damage: &Arc<DamageWatch>,
-    reclaimer: &Arc<Reclaimer>,
-    tables: Arc<L0Forecast>,
-) -> Arc<FlushControl> {
-    let poison = Arc::clone(&parts.wal.poison);
-    let control = Arc::new(FlushControl::new(
-        Arc::clone(damage),
-        Arc::clone(&poison),
-        Arc::clone(reclaimer),
-        tables,
-        Arc::clone(parts.catalog.events()),
-    ));
+fn start_flush(parts: FlushParts, seams: &Seams, control: FlushControl) -> Arc<FlushControl> {
+    let (control, poison) = (Arc::new(control), Arc::clone(&parts.wal.poison));
     let job = FlushJob::new(parts, Arc::clone(&control));
     control.attach(seams.executor.spawn_idle("flush", Box::new(job)));
     let flush = Arc::downgrade(&control);

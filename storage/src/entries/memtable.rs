@@ -209,6 +209,11 @@ impl Memtable {
         self.bytes.load(Ordering::Relaxed)
     }
 
+    /// The count of distinct keys that were put or deleted.
+    pub(crate) fn key_count(&self) -> usize {
+        self.versions.key_count()
+    }
+
     /// The count of versions, tombstones and deleted ranges included.
     pub(crate) fn entries(&self) -> usize {
         self.entries.load(Ordering::Relaxed)

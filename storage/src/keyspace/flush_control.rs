@@ -1,7 +1,7 @@
 //! State shared between the flush job and the rest of the engine.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kelp_seams::JobHandle;
@@ -9,18 +9,30 @@ use kelp_seams::JobHandle;
 use super::install_request::{InstallCallback, InstallRequest};
 use crate::base::error::StorageError;
 use crate::base::event::Events;
-use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use crate::base::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::disk::quarantine::DamageWatch;
 use crate::entries::memtable::Reclaimer;
-use crate::keyspace::Keyspace;
+use crate::keyspace::memory_budget::MemoryBudget;
+use crate::keyspace::notices::Notices;
 use crate::keyspace::pace::{L0Forecast, Throughput};
+use crate::keyspace::{Keyspace, Limits, lock};
+use crate::log::wal::group_commit::GroupCommit;
 use crate::log::wal::poison::PoisonWatch;
+use crate::tables::catalog::Catalog;
 use crate::tables::staged::StagedVersion;
 
 /// Wakes the flush job, and holds its state that belongs to no single keyspace.
-#[derive(Default)]
 pub(crate) struct FlushControl {
+    /// Weak, so that a handle of a keyspace does not keep all others in memory.
+    catalog: Weak<Catalog>,
+    commits: Weak<GroupCommit>,
+    notices: Arc<Notices>,
+    budget: MemoryBudget,
+    /// How many keyspaces have a backlog above their own limits.
+    stalled_count: AtomicUsize,
+    /// The count of the failures that waiters for a flush must report, and the last one.
+    failure: Mutex<(u64, Option<StorageError>)>,
     damage: Arc<DamageWatch>,
     poison: Arc<PoisonWatch>,
     job: OnceLock<JobHandle>,
@@ -71,20 +83,72 @@ pub(crate) struct Counters {
 
 impl FlushControl {
     pub(crate) fn new(
-        damage: Arc<DamageWatch>,
-        poison: Arc<PoisonWatch>,
+        catalog: &Arc<Catalog>,
+        commits: &Arc<GroupCommit>,
+        notices: Arc<Notices>,
+        limits: &Limits,
         reclaimer: Arc<Reclaimer>,
         tables: Arc<L0Forecast>,
-        events: Arc<Events>,
     ) -> Self {
         Self {
-            damage,
-            poison,
+            catalog: Arc::downgrade(catalog),
+            commits: Arc::downgrade(commits),
+            notices,
+            budget: MemoryBudget::new(limits),
+            stalled_count: AtomicUsize::new(0),
+            failure: Mutex::default(),
+            damage: Arc::clone(&commits.wal().damage),
+            poison: Arc::clone(&commits.wal().poison),
+            job: OnceLock::new(),
             reclaimer,
-            events,
+            counters: Counters::default(),
+            events: Arc::clone(catalog.events()),
+            memtables: Throughput::default(),
             tables,
-            ..Self::default()
+            installs: Mutex::default(),
+            full: AtomicBool::new(false),
+            closed: AtomicBool::new(false),
         }
+    }
+
+    /// The catalog and the write-ahead log, unless the database is gone.
+    pub(super) fn database(&self) -> Result<(Arc<Catalog>, Arc<GroupCommit>), StorageError> {
+        let parts = self.catalog.upgrade().zip(self.commits.upgrade());
+        parts.ok_or(StorageError::Closed)
+    }
+
+    pub(crate) fn notices(&self) -> &Notices {
+        &self.notices
+    }
+
+    pub(crate) fn budget(&self) -> &MemoryBudget {
+        &self.budget
+    }
+
+    /// Records a change of one keyspace's backlog.
+    pub(super) fn count_stalled(&self, was_stalled: bool, is_stalled: bool) {
+        if is_stalled && !was_stalled {
+            self.stalled_count.fetch_add(1, Ordering::AcqRel);
+        } else if was_stalled && !is_stalled {
+            self.stalled_count.fetch_sub(1, Ordering::AcqRel);
+        }
+    }
+
+    /// Whether no keyspace is in a write stall.
+    pub(crate) fn accept_writes(&self) -> bool {
+        let is_stalled = self.stalled_count.load(Ordering::Acquire) > 0;
+        !(is_stalled || self.budget.is_exhausted()) || self.is_closed() || self.check().is_err()
+    }
+
+    /// Records why a flush cannot end now.
+    pub(crate) fn note_failure(&self, error: StorageError) {
+        let mut failure = lock(&self.failure);
+        *failure = (failure.0 + 1, Some(error.typed_if_no_space()));
+    }
+
+    /// The count of failures so far, and the last one.
+    pub(super) fn last_failure(&self) -> (u64, Option<StorageError>) {
+        lock(&self.failure).clone()
     }
 
     /// Refuses writes that could never be flushed: after damage, and once the log has failed.

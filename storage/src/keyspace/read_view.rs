@@ -96,11 +96,13 @@ impl ReadView {
     ///
     /// # Errors
     /// [`StorageError::Corruption`], [`StorageError::Io`]: a table could not be read.
+    /// [`StorageError::KeyspaceDropped`]: the view was made after the drop.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         let hashed = HashedKey::new(key);
         if let Some(change) = self.newest_above_tables(hashed) {
             return Ok(change.into_value(self.time));
         }
+        self.sources.check_exists()?;
         let found = self.sources.version().get(key, self.sequence)?;
         Ok(found.and_then(|found| self.value_from_table(hashed, found)))
     }
@@ -113,8 +115,9 @@ impl ReadView {
         }
         match self.sources.version().get_cached(key, self.sequence) {
             CachedLookup::Hit(found) => Cached::Hit(self.value_from_table(hashed, found)),
-            CachedLookup::Absent => Cached::Hit(None),
-            CachedLookup::NeedsDisk => Cached::NeedsDisk,
+            CachedLookup::Absent if !self.sources.is_dropped() => Cached::Hit(None),
+            // `get` reports a dropped keyspace.
+            CachedLookup::Absent | CachedLookup::NeedsDisk => Cached::NeedsDisk,
         }
     }
 

@@ -4,16 +4,15 @@ use std::collections::BTreeMap;
 
 use kelp_seams::Completion;
 
-use super::Keyspace;
+use super::{Keyspace, lock};
 use crate::base::error::StorageError;
-use crate::base::sync::{Mutex, MutexGuard, PoisonError};
-
-/// The limit on keyspaces per database. It is low because each has its own memtables.
-const KEYSPACES_MAX: usize = 256;
+use crate::base::sync::Mutex;
 
 /// Keyspaces by name.
 #[derive(Default)]
 pub(crate) struct Keyspaces {
+    /// Held while a keyspace is opened, created or dropped, which may wait for the disk.
+    changing: Mutex<()>,
     known: Mutex<BTreeMap<String, Keyspace>>,
 }
 
@@ -24,44 +23,55 @@ impl Keyspaces {
         name: &str,
         open: impl FnOnce() -> Result<Keyspace, StorageError>,
     ) -> Result<Keyspace, StorageError> {
-        let mut known = self.lock();
-        if let Some(keyspace) = known.get(name) {
-            return Ok(keyspace.clone());
+        if let Some(keyspace) = self.get(name).filter(|known| !known.is_dropped()) {
+            return Ok(keyspace);
         }
-        if known.len() == KEYSPACES_MAX {
-            return Err(StorageError::TooLarge {
-                what: "keyspaces",
-                size: known.len() + 1,
-                size_max: KEYSPACES_MAX,
-            });
+        let _changing = lock(&self.changing);
+        if let Some(keyspace) = self.get(name) {
+            return Ok(keyspace);
         }
         let keyspace = open()?;
-        known.insert(name.to_owned(), keyspace.clone());
+        self.add(keyspace.clone());
         Ok(keyspace)
     }
 
-    /// Registers a keyspace that was recovered at open.
+    /// Drops keyspace `name` and returns whether it existed. If it is not open, `open` looks for it
+    /// on disk. The caller must run `completions`, also after an error.
+    pub(crate) fn remove(
+        &self,
+        name: &str,
+        open: impl FnOnce() -> Option<Result<Keyspace, StorageError>>,
+        completions: &mut Vec<Completion>,
+    ) -> Result<bool, StorageError> {
+        let _changing = lock(&self.changing);
+        let Some(keyspace) = self.get(name).map(Ok).or_else(open).transpose()? else {
+            return Ok(false);
+        };
+        // It stays open if the drop fails.
+        self.add(keyspace.clone());
+        keyspace.drop_durably(completions)?;
+        lock(&self.known).remove(name);
+        Ok(true)
+    }
+
+    /// Registers a keyspace, and lets the background jobs know about its data.
     pub(crate) fn add(&self, keyspace: Keyspace) {
-        self.lock().insert(keyspace.name().to_owned(), keyspace);
+        keyspace.announce();
+        lock(&self.known).insert(keyspace.name().to_owned(), keyspace);
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<Keyspace> {
+        lock(&self.known).get(name).cloned()
     }
 
     /// All handles, sorted by name.
     pub(crate) fn all(&self) -> Vec<Keyspace> {
-        self.lock().values().cloned().collect()
+        lock(&self.known).values().cloned().collect()
     }
 
-    /// Whether no keyspace is in a write stall.
-    pub(crate) fn accept_writes(&self) -> bool {
-        self.lock().values().all(Keyspace::has_room)
-    }
-
-    /// Takes the callbacks of waiters that can now proceed.
+    /// Takes the callbacks of all waiters, once the database is closed.
     pub(crate) fn take_wakes(&self) -> Vec<Completion> {
         let known = self.all();
         known.iter().flat_map(Keyspace::take_wakes).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Keyspace>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

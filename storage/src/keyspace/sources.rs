@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::{DeletedRuns, Limits, MemtableUsage};
 use crate::base::codec::long;
+use crate::base::error::StorageError;
 use crate::base::ids::Lsn;
 use crate::entries::memtable::{Memtable, Reclaimer};
 use crate::entries::sequence_number::SequenceNumber;
@@ -15,7 +16,7 @@ use crate::keyspace::flush_control::Stall;
 use crate::keyspace::pace::{Level0, Pressure, STOPPED_FROM};
 use crate::tables::hidden::Hidden;
 use crate::tables::row_cache::{RowCache, Rows};
-use crate::tables::version::Version;
+use crate::tables::version::{Levels, Version};
 
 /// An immutable list of sources.
 ///
@@ -30,6 +31,8 @@ pub(crate) struct Sources {
     deleted_runs: Arc<DeletedRuns>,
     /// `None` for a pinned or staged version, which no flush updates.
     rows: Option<Arc<Rows>>,
+    /// The keyspace was dropped, so there is no data, and reads and writes fail.
+    is_dropped: bool,
 }
 
 impl Sources {
@@ -45,6 +48,7 @@ impl Sources {
             version,
             deleted_runs: Arc::default(),
             rows: None,
+            is_dropped: false,
         }
     }
 
@@ -57,6 +61,7 @@ impl Sources {
             version,
             deleted_runs: Arc::default(),
             rows: None,
+            is_dropped: false,
         }
     }
 
@@ -64,6 +69,28 @@ impl Sources {
     pub(super) fn cached_in(self, cache: &Arc<RowCache>) -> Self {
         let rows = Some(Arc::new(Rows::new(cache)));
         Self { rows, ..self }
+    }
+
+    /// What is left of these sources after a drop.
+    pub(super) fn dropped(&self, reclaimer: &Arc<Reclaimer>) -> Self {
+        let (old, last) = (&self.version, self.active.published());
+        let empty = Version::new(old.id(), old.options(), last, Levels::default());
+        Self {
+            is_dropped: true,
+            ..Self::new(Arc::new(empty), last, reclaimer)
+        }
+    }
+
+    pub(crate) fn is_dropped(&self) -> bool {
+        self.is_dropped
+    }
+
+    /// Fails if the keyspace was dropped.
+    pub(crate) fn check_exists(&self) -> Result<(), StorageError> {
+        if self.is_dropped {
+            return Err(StorageError::KeyspaceDropped);
+        }
+        Ok(())
     }
 
     pub(crate) fn rows(&self) -> Option<&Arc<Rows>> {
@@ -139,7 +166,8 @@ impl Sources {
 
     /// The cause of the current write stall.
     pub(super) fn stall(&self, limits: &Limits) -> Stall {
-        if self.frozen.len() < limits.memtables_max {
+        // If both are within their limits, the memtables of other keyspaces are the cause.
+        if self.frozen.len() < limits.memtables_max && !self.accept_writes(limits) {
             Stall::Tables
         } else {
             Stall::Memtables
@@ -177,6 +205,7 @@ impl Sources {
             version: Arc::clone(version),
             deleted_runs: Arc::clone(&self.deleted_runs),
             rows: self.rows.clone(),
+            is_dropped: self.is_dropped,
         }
     }
 }

@@ -54,7 +54,6 @@ impl StallWaiters {
     }
 
     /// Whether a writer is waiting.
-    #[cfg(test)]
     pub(super) fn is_awaited(&self) -> bool {
         !self.lock().is_empty()
     }

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use kelp_seams::{Completion, WallMillis};
 
 use super::Keyspace;
+use super::maintenance::CompactionRequest;
+use super::notices::HandleId;
+use crate::base::error::StorageError;
 use crate::base::sync::atomic::Ordering;
 use crate::tables::version::Version;
 
@@ -12,6 +15,8 @@ use crate::tables::version::Version;
 pub(crate) trait Subject: Send + Sync {
     /// For log messages.
     fn name(&self) -> &str;
+
+    fn handle_id(&self) -> HandleId;
 
     /// Its newest version.
     fn version(&self) -> Arc<Version>;
@@ -26,11 +31,25 @@ pub(crate) trait Subject: Send + Sync {
     fn take_refused(&self) -> Vec<Completion> {
         Vec::new()
     }
+
+    /// Takes the new requests for a full compaction.
+    fn take_requests(&self) -> Vec<CompactionRequest> {
+        Vec::new()
+    }
+
+    /// Fails if no request can succeed any more.
+    fn check(&self) -> Result<(), StorageError> {
+        Ok(())
+    }
 }
 
 impl Subject for Keyspace {
     fn name(&self) -> &str {
         &self.shared.name
+    }
+
+    fn handle_id(&self) -> HandleId {
+        Self::handle_id(self)
     }
 
     fn version(&self) -> Arc<Version> {
@@ -53,5 +72,13 @@ impl Subject for Keyspace {
 
     fn take_refused(&self) -> Vec<Completion> {
         self.shared.stalls.take(|| self.has_room(), true)
+    }
+
+    fn take_requests(&self) -> Vec<CompactionRequest> {
+        self.take_compaction_requests()
+    }
+
+    fn check(&self) -> Result<(), StorageError> {
+        Self::check(self)
     }
 }

@@ -21,6 +21,7 @@ use crate::entries::batch::WriteBatch;
 use crate::entries::memtable::Memtable;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::flush_control::Stall;
+use crate::keyspace::memory_budget::rounded;
 use crate::keyspace::read_view::ReadView;
 use crate::log::wal::batch_record::{BatchPlace, EncodedBatch};
 use crate::log::wal::group_commit::GroupCommit;
@@ -36,9 +37,10 @@ struct WriteGuard<'a> {
 
 impl<'a> WriteGuard<'a> {
     /// Takes the writer lock, and freezes the memtable if the non-empty `batch` does not fit.
-    fn take(keyspace: &'a Keyspace, batch: &WriteBatch) -> Self {
+    fn take(keyspace: &'a Keyspace, batch: &WriteBatch) -> Result<Self, StorageError> {
         let writer = keyspace.shared.lock_writer();
         let mut sources = keyspace.sources();
+        sources.check_exists()?;
         let bytes = Memtable::bytes_of(batch);
         if sources.active().bytes().saturating_add(bytes) > keyspace.shared.limits.memtable_bytes {
             keyspace.freeze(&writer);
@@ -46,13 +48,13 @@ impl<'a> WriteGuard<'a> {
         }
         let published = sources.active().published();
         let operation_count = u64::try_from(batch.len()).expect("a length fits 64 bits");
-        Self {
+        Ok(Self {
             keyspace,
             writer,
             sources,
             first: published.advanced_by(1),
             last: published.advanced_by(operation_count),
-        }
+        })
     }
 
     fn place(&self) -> BatchPlace {
@@ -65,7 +67,7 @@ impl<'a> WriteGuard<'a> {
     /// Inserts and publishes `batch`. `logged_at` is the start of its log record, if any.
     fn insert(&self, batch: WriteBatch, logged_at: Option<Lsn>) {
         let active = self.sources.active();
-        let was_empty = active.is_empty();
+        let (was_empty, counted_bytes) = (active.is_empty(), rounded(active.bytes()));
         if let Some(start) = logged_at {
             active.note_logged(start);
         }
@@ -79,6 +81,8 @@ impl<'a> WriteGuard<'a> {
             self.keyspace.freeze(&self.writer);
         } else if was_empty {
             // Start the flush interval.
+            self.keyspace.memtables_changed();
+        } else if active.bytes() > counted_bytes && self.keyspace.record_memory() {
             self.keyspace.shared.control.notify();
         }
     }
@@ -103,8 +107,8 @@ impl Keyspace {
     /// and is not durable on return.
     ///
     /// # Errors
-    /// - [`StorageError::KeyTooLong`], [`StorageError::BatchTooLarge`], [`StorageError::Stalled`]:
-    ///   nothing was written.
+    /// - [`StorageError::KeyTooLong`], [`StorageError::BatchTooLarge`], [`StorageError::Stalled`],
+    ///   [`StorageError::KeyspaceDropped`]: nothing was written.
     /// - [`StorageError::DiskFull`]: its field says whether the write is visible.
     /// - [`StorageError::Damaged`]: corruption was found, so all writes are refused.
     /// - [`StorageError::Poisoned`]: the write-ahead log has failed permanently.
@@ -116,18 +120,18 @@ impl Keyspace {
         check_limits(&batch)?;
         self.shared.control.check()?;
         let Some(log) = &self.shared.log else {
-            return Ok(self.write_unlogged(batch));
+            return self.write_unlogged(batch);
         };
         if batch.is_empty() {
             let end = Lsn::default();
             let log = Arc::clone(log);
-            return Ok(self.nothing_written(Some(Logged { log, end })));
+            return self.nothing_written(Some(Logged { log, end }));
         }
         self.throttle_write(options, &batch)?;
         let encoded = EncodedBatch::new(std::iter::once(&batch));
         log.check()?;
         check_space(log, std::iter::once(&batch))?;
-        let guard = WriteGuard::take(self, &batch);
+        let guard = WriteGuard::take(self, &batch)?;
         let parts = std::iter::once((guard.place(), guard.last));
         let (start, end) = log.submit(encoded, parts)?;
         guard.insert(batch, Some(start));
@@ -151,31 +155,32 @@ impl Keyspace {
         flushes.max(control.tables().delay(bytes, sources.level_0(limits)))
     }
 
-    fn write_unlogged(&self, batch: WriteBatch) -> Written {
+    fn write_unlogged(&self, batch: WriteBatch) -> Result<Written, StorageError> {
         if batch.is_empty() {
             return self.nothing_written(None);
         }
-        let guard = WriteGuard::take(self, &batch);
+        let guard = WriteGuard::take(self, &batch)?;
         guard.insert(batch, None);
-        guard.end(None)
+        Ok(guard.end(None))
     }
 
-    fn nothing_written(&self, logged: Option<Logged>) -> Written {
+    fn nothing_written(&self, logged: Option<Logged>) -> Result<Written, StorageError> {
         let sources = self.sources();
+        sources.check_exists()?;
         let published = sources.active().published();
-        Written {
+        Ok(Written {
             first: published,
             last: published,
             sources,
             logged,
-        }
+        })
     }
 
-    /// Refuses a keyspace that is not in this log.
+    /// Refuses a keyspace that is not in this log, or not any more.
     fn check_log(&self, log: &Arc<GroupCommit>) -> Result<(), StorageError> {
         let own = self.shared.log.as_ref();
         if own.is_some_and(|own| Arc::ptr_eq(own, log)) {
-            return Ok(());
+            return self.sources().check_exists();
         }
         Err(StorageError::WrongKind { is_logged: false })
     }
@@ -191,7 +196,7 @@ impl Keyspace {
             return Ok(());
         };
         let (sources, limits) = (self.sources(), &shared.limits);
-        let is_stopped = !sources.accept_writes(limits) && !self.has_room();
+        let is_stopped = !self.is_within_limits(&sources) && !self.has_room();
         let only_deletes = batch.only_deletes();
         if is_stopped && log.is_short_of_space() {
             match sources.stall(limits) {
@@ -290,7 +295,7 @@ pub(crate) fn write_atomically(
         if part.is_empty() {
             held.push(keyspace.shared.lock_writer());
         } else {
-            guards.push(WriteGuard::take(keyspace, part));
+            guards.push(WriteGuard::take(keyspace, part)?);
         }
     }
     check()?;
@@ -340,7 +345,8 @@ pub(crate) fn views(keyspaces: &[&Keyspace]) -> Vec<ReadView> {
 /// Each keyspace once, in the order in which writers are locked.
 fn in_order<'a>(keyspaces: &[&'a Keyspace]) -> Vec<&'a Keyspace> {
     let mut in_order = keyspaces.to_vec();
-    in_order.sort_by_key(|keyspace| keyspace.name());
+    // A dropped keyspace shares its name with its successor.
+    in_order.sort_by_key(|keyspace| (keyspace.name(), keyspace.handle_id()));
     in_order.dedup_by(|left, right| left.is(right));
     in_order
 }

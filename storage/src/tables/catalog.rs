@@ -6,6 +6,7 @@
 
 mod commit;
 mod dead_files;
+mod keyspaces;
 mod open;
 mod options;
 mod replay;
@@ -14,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use kelp_seams::WallMillis;
+use kelp_seams::{Completion, WallMillis};
 
 use crate::base::codec::index;
 use crate::base::error::{Corruption, OpenError, StorageError};
@@ -26,12 +27,12 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::Vfs;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::manifest::{
-    AppendError, CURRENT_NAME, Edit, ManifestCounters, ManifestPart, ManifestWriter,
-    NAME_BYTES_MAX, Record, load_current,
+    AppendError, CURRENT_NAME, Edit, ManifestCounters, ManifestPart, ManifestWriter, Record,
+    load_current,
 };
 use crate::tables::sstable::{Birth, BlockCache, SstableFormat, SstableOptions};
 use crate::tables::table::{Table, TableMeta};
-use crate::tables::version::{Levels, Version};
+use crate::tables::version::Version;
 
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
@@ -112,6 +113,8 @@ pub(crate) struct Catalog {
 struct Inner {
     writer: ManifestWriter,
     keyspaces: BTreeMap<KeyspaceId, Entry>,
+    /// An index of `keyspaces` by name.
+    ids: BTreeMap<Arc<str>, KeyspaceId>,
     next_keyspace: KeyspaceId,
     /// The last time that expired anything, or might have.
     time: Option<WallMillis>,
@@ -174,46 +177,6 @@ impl Catalog {
         &self.setup.cache
     }
 
-    /// The current version of keyspace `name`, created durably with `options` if it is missing.
-    ///
-    /// # Errors
-    /// [`StorageError::TooLarge`]: the name is too long. [`StorageError::Io`]: it may be tried
-    /// again.
-    pub(crate) fn keyspace(
-        &self,
-        name: &str,
-        options: KeyspaceOptions,
-    ) -> Result<Arc<Version>, StorageError> {
-        let mut inner = self.lock();
-        let mut entries = inner.keyspaces.values();
-        if let Some(known) = entries.find(|entry| &*entry.name == name) {
-            return Ok(Arc::clone(&known.version));
-        }
-        if name.len() > NAME_BYTES_MAX {
-            return Err(StorageError::TooLarge {
-                what: "name of a keyspace",
-                size: name.len(),
-                size_max: NAME_BYTES_MAX,
-            });
-        }
-        let (id, name) = (inner.next_keyspace, Arc::<str>::from(name));
-        let added = Record::AddKeyspace {
-            id,
-            name: Arc::clone(&name),
-            options,
-        };
-        self.append(&mut inner, vec![Record::NextKeyspace(id.next()), added])?;
-        let last = SequenceNumber::ZERO;
-        let version = Arc::new(Version::new(id, options, last, Levels::default()));
-        inner.next_keyspace = id.next();
-        let entry = Entry {
-            name,
-            version: Arc::clone(&version),
-        };
-        inner.keyspaces.insert(id, entry);
-        Ok(version)
-    }
-
     /// Writes the current state as the first manifest of `directory`. Returns its versions, which
     /// pin their tables, and the result of `inspect`, which runs under the same lock.
     pub(crate) fn write_state<T>(
@@ -242,6 +205,11 @@ impl Catalog {
     pub(crate) fn discard(&self, numbers: &[FileNumber]) {
         let names = numbers.iter().map(|number| number.sstable_name());
         self.dead_files.remove(names);
+    }
+
+    /// Runs `callback` once no file waits for its removal. A close drops the callback.
+    pub(crate) fn after_removals(&self, callback: Completion) {
+        self.dead_files.when_idle(callback);
     }
 
     /// A snapshot of the counters; waits for nothing.
@@ -298,14 +266,28 @@ impl Catalog {
         self.try_inspect(|inner| inner.writer.part())
     }
 
-    /// The table with the lowest number above `number`, of all versions.
-    pub(crate) fn table_after(&self, number: FileNumber) -> Locked<Option<Arc<Table>>> {
+    /// The numbers of all tables with their keyspaces, highest first.
+    pub(crate) fn table_numbers(&self) -> Locked<Vec<(FileNumber, KeyspaceId)>> {
         self.try_inspect(|inner| {
-            let versions = inner.keyspaces.values().map(|entry| &entry.version);
-            let tables = versions.flat_map(|version| version.tables());
-            let later = tables.filter(|(_, table)| table.meta().number > number);
-            let next = later.min_by_key(|(_, table)| table.meta().number);
-            next.map(|(_, table)| Arc::clone(table))
+            let mut numbers = Vec::new();
+            for (id, Entry { version, .. }) in &inner.keyspaces {
+                numbers.extend(
+                    version
+                        .tables()
+                        .map(|(_, table)| (table.meta().number, *id)),
+                );
+            }
+            numbers.sort_unstable_by(|left, right| right.cmp(left));
+            numbers
+        })
+    }
+
+    /// Table `number` of keyspace `id`, if it is still in use.
+    pub(crate) fn table(&self, id: KeyspaceId, number: FileNumber) -> Locked<Option<Arc<Table>>> {
+        self.try_inspect(|inner| {
+            let mut tables = inner.keyspaces.get(&id)?.version.tables();
+            let (_, table) = tables.find(|(_, table)| table.meta().number == number)?;
+            Some(Arc::clone(table))
         })
     }
 

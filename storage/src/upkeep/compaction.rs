@@ -14,8 +14,10 @@
 //!   '--------+----------------------------------------------------+
 //! ```
 
+mod agenda;
 mod counters;
 mod debt;
+mod full;
 mod job;
 mod merge;
 mod output;

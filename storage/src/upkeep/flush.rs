@@ -19,6 +19,7 @@ mod job;
 mod log_wait;
 mod output;
 mod run;
+mod schedule;
 #[cfg(test)]
 mod tests;
 

@@ -11,7 +11,6 @@ use kelp_seams::JobHandle;
 use crate::base::error::StorageError;
 use crate::base::event::Event;
 use crate::base::limits::{BATCH_BYTES_MAX, KEY_BYTES_MAX};
-use crate::base::sync::mpsc;
 use crate::disk::file_number::FileNumber;
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
@@ -159,7 +158,7 @@ impl Ingest {
             return Ok(());
         }
         for _ in 0..ROUNDS_MAX {
-            self.flush()?;
+            self.keyspace.flush_and_wait()?;
             let replacement = self.keyspace.replace();
             let sources = self.keyspace.sources();
             if sources.version().last_sequence() < replacement.newest()
@@ -197,28 +196,9 @@ impl Ingest {
                 }
                 return Ok(());
             }
-            return Err(StorageError::Closed);
+            return Err(StorageError::KeyspaceDropped);
         }
         Err(StorageError::Conflict)
-    }
-
-    /// Returns once everything that was written so far is in tables.
-    fn flush(&self) -> Result<(), StorageError> {
-        let wanted = self.keyspace.view().sequence();
-        loop {
-            let (flushed, wait) = mpsc::channel();
-            self.keyspace.on_next_flush(Box::new(move || {
-                // The receiver is gone if the data was already flushed.
-                let _ = flushed.send(());
-            }));
-            self.keyspace.flush();
-            self.keyspace.check()?;
-            if self.keyspace.sources().version().last_sequence() >= wanted {
-                return Ok(());
-            }
-            // A dropped callback also ends the wait.
-            let _ = wait.recv();
-        }
     }
 }
 

@@ -37,6 +37,7 @@ impl fmt::Display for StorageError {
                 out.write_str("the keyspace does not belong to the transaction")
             }
             Self::ForeignKeyspace => out.write_str("the keyspace belongs to another database"),
+            Self::KeyspaceDropped => out.write_str("the keyspace was dropped"),
             Self::NotAscending => out.write_str("a key does not come after the one before it"),
             Self::Stalled => out.write_str("flushes and compactions have to catch up first"),
             Self::WrongKind { is_logged } => {

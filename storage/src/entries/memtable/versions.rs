@@ -100,6 +100,10 @@ impl Versions {
         Some(version)
     }
 
+    pub(super) fn key_count(&self) -> usize {
+        self.key_count.load(Ordering::Relaxed)
+    }
+
     /// The version at `position`; `None` past the end.
     pub(super) fn get(&self, position: u32) -> Option<&Version> {
         self.all.get(position as usize)

@@ -41,6 +41,8 @@ pub struct RangeIterator {
     deleted_max: usize,
     deleted: usize,
     passed: PassedKeys,
+    /// Whether the scan has yet to report that its keyspace was dropped.
+    is_dropped: bool,
 }
 
 /// A scan of one source. Memory cannot fail, so errors are those of a table.
@@ -105,6 +107,7 @@ impl RangeIterator {
             deleted_max: usize::MAX,
             deleted: 0,
             passed: PassedKeys::new(sources.deleted_runs(), sequence, view.time, direction),
+            is_dropped: sources.is_dropped(),
         }
     }
 
@@ -179,7 +182,8 @@ impl Iterator for RangeIterator {
                 Ok(None) => {
                     self.passed.end();
                     self.merge = None;
-                    return None;
+                    let is_dropped = std::mem::take(&mut self.is_dropped);
+                    return is_dropped.then_some(Err(StorageError::KeyspaceDropped));
                 }
                 Err(error) => {
                     self.merge = None;

@@ -25,7 +25,7 @@ const PUT_UNTIL: u8 = Kind::PutUntil as u8;
 const DELETE_RANGE: u8 = 5;
 
 /// A [`BatchPlace`], and an entry of a record of kind 8: a keyspace and a number.
-const PLACE_BYTES: usize = 12;
+pub(super) const PLACE_BYTES: usize = 12;
 
 /// The bytes before the first operation: kind, three zeros, and the count of keyspaces.
 const PREFIX_BYTES: usize = 8;

@@ -68,6 +68,11 @@ impl GroupCommit {
         &self.wal
     }
 
+    /// Deletes the files that nothing needs any more.
+    pub(crate) fn release_files(&self) {
+        self.wal.release_files();
+    }
+
     pub(crate) fn now(&self) -> Monotonic {
         self.clock.monotonic()
     }

@@ -303,7 +303,8 @@ impl Queue {
             .frames
             .last()
             .is_some_and(|frame| frame.kind == FrameKind::Seal);
-        let is_full = end >= self.file_length && !self.bytes.is_empty();
+        let length = self.file_length.max(self.keyspaces.file_bytes_min());
+        let is_full = end >= length && !self.bytes.is_empty();
         let ends_early = std::mem::take(&mut self.file_end) == FileEnd::Early && self.offset > 0;
         let full = (is_full || ends_early) && !sealed;
         let waiting_bytes = self.waiting_bytes();

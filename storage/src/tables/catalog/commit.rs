@@ -92,7 +92,7 @@ impl Catalog {
             return Ok(Committed::Declined);
         };
         let (name, replaced) = (Arc::clone(name), Arc::clone(version));
-        let id = inner.next_keyspace;
+        let id = inner.unused_id()?;
         let last = [sequence_min, replaced.last_sequence()]
             .into_iter()
             .fold(shipped.last_sequence(), SequenceNumber::max);
@@ -100,16 +100,9 @@ impl Catalog {
             is_logged: replaced.options().is_logged,
             ..shipped.options()
         };
-        let mut edit = vec![
-            Record::DropKeyspace(old),
-            Record::NextKeyspace(id.next()),
-            Record::AddKeyspace {
-                id,
-                name: Arc::clone(&name),
-                options,
-            },
-            Record::LastSequence(id, last),
-        ];
+        let mut edit = vec![Record::DropKeyspace(old)];
+        edit.extend(super::keyspaces::added(id, &name, options));
+        edit.push(Record::LastSequence(id, last));
         let tables = shipped.tables();
         edit.extend(tables.map(|(level, table)| add_table(id, level, table)));
         self.append(&mut inner, edit)?;
@@ -119,15 +112,9 @@ impl Catalog {
         let levels = shipped.levels().clone();
         let version = Arc::new(Version::new(id, options, last, levels));
         staged.joined();
-        inner.next_keyspace = id.next();
-        inner.keyspaces.remove(&old);
-        let entry = Entry {
-            name,
-            version: Arc::clone(&version),
-        };
-        inner.keyspaces.insert(id, entry);
+        inner.retire(old);
+        inner.bind(name, &version);
         publish(&version);
-        mark_dead(&replaced, |_| true);
         Ok(Committed::Published(version))
     }
 

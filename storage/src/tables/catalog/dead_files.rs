@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use kelp_seams::{Job, JobHandle, Next, Step};
+use kelp_seams::{Completion, Job, JobHandle, Next, Step};
 
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
@@ -29,6 +29,9 @@ struct Queue {
     in_doubt: BTreeSet<String>,
     /// Files in doubt whose removal is deferred.
     held: Vec<String>,
+    /// Callbacks to run when `ready` is empty.
+    waiters: Vec<Completion>,
+    is_stopped: bool,
 }
 
 impl DeadFiles {
@@ -90,8 +93,24 @@ impl DeadFiles {
         }
     }
 
-    fn next(&self) -> Option<String> {
-        lock(&self.queue).ready.pop()
+    /// Has the job run `callback` once it has nothing to remove.
+    pub(super) fn when_idle(&self, callback: Completion) {
+        let mut queue = lock(&self.queue);
+        if queue.is_stopped {
+            return;
+        }
+        queue.waiters.push(callback);
+        drop(queue);
+        if let Some(job) = self.job.get() {
+            job.notify();
+        }
+    }
+
+    /// The next file to remove, or else the callbacks to run.
+    fn next(&self) -> Result<String, Vec<Completion>> {
+        let mut queue = lock(&self.queue);
+        let name = queue.ready.pop();
+        name.ok_or_else(|| std::mem::take(&mut queue.waiters))
     }
 
     /// Tables that are dead and still held, and their bytes.
@@ -105,6 +124,9 @@ impl DeadFiles {
         if let Some(job) = self.job.get() {
             job.stop();
         }
+        let mut queue = lock(&self.queue);
+        queue.is_stopped = true;
+        queue.waiters.clear();
     }
 }
 
@@ -117,8 +139,12 @@ pub(super) struct Remover {
 
 impl Job for Remover {
     fn step(&mut self) -> Step {
-        let Some(name) = self.files.next() else {
-            return Step::then(Next::Idle);
+        let name = match self.files.next() {
+            Ok(name) => name,
+            Err(completions) => {
+                let next = Next::Idle;
+                return Step { next, completions };
+            }
         };
         let path = self.directory.join(name);
         // A file that stays is harmless: the next open finds it unneeded and tries again.

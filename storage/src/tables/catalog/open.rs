@@ -104,7 +104,10 @@ impl CatalogRecovery {
     pub(crate) fn start(self, executor: &dyn Executor) -> Result<Arc<Catalog>, OpenError> {
         let setup = self.setup;
         let (vfs, directory) = (&setup.vfs, &setup.directory);
+        let entries = self.keyspaces.iter();
+        let ids = entries.map(|(id, entry)| (Arc::clone(&entry.name), *id));
         let mut inner = Inner {
+            ids: ids.collect(),
             writer: ManifestWriter::new(
                 Arc::clone(vfs),
                 directory.clone(),

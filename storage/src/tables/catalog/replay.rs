@@ -24,6 +24,7 @@ pub(super) struct State {
     pub(super) time: Option<WallMillis>,
     pub(super) keyspaces: BTreeMap<KeyspaceId, KeyspaceState>,
     numbers: BTreeSet<FileNumber>,
+    names: BTreeSet<Arc<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +50,7 @@ impl State {
             time: None,
             keyspaces: BTreeMap::new(),
             numbers: BTreeSet::new(),
+            names: BTreeSet::new(),
         }
     }
 
@@ -67,6 +69,7 @@ impl State {
             }
             Record::DropKeyspace(id) => {
                 let dropped = self.keyspaces.remove(&id).ok_or(NO_KEYSPACE)?;
+                self.names.remove(&dropped.name);
                 for number in dropped.tables.keys() {
                     self.numbers.remove(number);
                 }
@@ -96,11 +99,10 @@ impl State {
         name: Arc<str>,
         options: KeyspaceOptions,
     ) -> Result<(), ReplayFault> {
-        let bound = |keyspace: &KeyspaceState| keyspace.name == name;
         if id >= self.next_keyspace {
             return Err(ReplayFault("a keyspace has an id that was not given"));
         }
-        if self.keyspaces.contains_key(&id) || self.keyspaces.values().any(bound) {
+        if self.keyspaces.contains_key(&id) || !self.names.insert(Arc::clone(&name)) {
             return Err(ReplayFault("a keyspace is there already"));
         }
         let added = KeyspaceState {

@@ -3,18 +3,17 @@
 //! A deep merge takes many seconds. If L0 fills up meanwhile, the merge is suspended for one L0
 //! compaction, provided that the two share no level.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_seams::{Clock, Completion, Job, Monotonic, Next, Step, WallMillis};
+use kelp_seams::{Clock, Completion, Job, Monotonic, Next, Step};
 
-use super::debt::debt;
-use super::pick::{Compaction, RoundRobin, pick, pick_from_l0};
+use super::agenda::{Agenda, Picked};
+use super::full::FullCompactions;
+use super::pick::{Compaction, pick_from_l0};
 use super::retry::Retry;
 use super::run::{Failure, Progress, Run};
-use super::shape::{Score, shape};
-use super::tiered::pick_tiered;
+use super::shape::shape;
 use super::{CompactionCounters, CompactionOptions};
 use crate::base::codec::long;
 use crate::base::error::StorageError;
@@ -37,7 +36,7 @@ const URGENT_DIVISOR: usize = 3;
 /// How often tables are checked for expired values. Reclaiming space lags by up to this.
 const EXPIRY_POLL: Duration = Duration::from_mins(1);
 
-/// Lists the keyspaces.
+/// Takes the keyspaces that have new tables or requests since the last call.
 type Subjects = Box<dyn Fn() -> Vec<Arc<dyn Subject>> + Send>;
 
 /// Compacts the keyspaces of a database.
@@ -59,9 +58,12 @@ pub(crate) struct Compactor {
     l0_forecast: Arc<L0Forecast>,
     /// When tables last left L0, or L0 became due. `None` while it is not due.
     last_drained: Option<Monotonic>,
-    rotation: BTreeMap<KeyspaceId, RoundRobin>,
-    /// Keyspaces with corrupt inputs, which stay halted until the database closes.
-    halted: BTreeSet<KeyspaceId>,
+    agenda: Agenda,
+    /// When all keyspaces with expiring values are rated again.
+    expiry_poll: Monotonic,
+    requested: FullCompactions,
+    /// Whether the last pick was part of a requested compaction. They take turns with the others.
+    is_requested: bool,
     work: Option<Work>,
     /// The compaction that was suspended for `work`.
     suspended: Option<Suspended>,
@@ -83,9 +85,6 @@ struct Work {
     suspend_after: u64,
 }
 
-/// An urgent L0 compaction, with its keyspace and version.
-type Urgent = (Arc<dyn Subject>, Arc<Version>, Compaction<Table>);
-
 /// A deep compaction that is suspended for an L0 compaction.
 struct Suspended {
     work: Work,
@@ -99,6 +98,12 @@ impl Work {
     fn is_apart_from(&self, version: &Version, base: usize) -> bool {
         let levels = [self.compaction.upper_level, self.compaction.output_level];
         version.id() != self.id || !levels.contains(&base)
+    }
+
+    /// Whether the keyspace was cleared, dropped or replaced since the start.
+    fn is_obsolete(&self) -> bool {
+        let version = self.subject.version();
+        version.id() != self.id || version.is_empty()
     }
 }
 
@@ -115,13 +120,15 @@ impl Compactor {
             catalog,
             subjects,
             options,
+            expiry_poll: clock.monotonic() + EXPIRY_POLL,
             clock,
             counters,
             speed: Throughput::default(),
             l0_forecast,
             last_drained: None,
-            rotation: BTreeMap::new(),
-            halted: BTreeSet::new(),
+            agenda: Agenda::new(options),
+            requested: FullCompactions::default(),
+            is_requested: false,
             work: None,
             suspended: None,
             resume: None,
@@ -135,32 +142,41 @@ impl Compactor {
         let space = self.catalog.space();
         space.note_merged(0);
         let options = self.options.within(space, 0);
-        let subjects = (self.subjects)();
-        let states: Vec<_> = subjects.iter().map(|subject| subject.version()).collect();
-        let ids: BTreeSet<_> = states.iter().map(|version| version.id()).collect();
-        self.rotation.retain(|id, _| ids.contains(id));
-        self.halted.retain(|id| ids.contains(id));
-        let known = states.iter().zip(&subjects);
-        let debt =
-            known.map(|(version, subject)| debt(version, &self.options, subject.expired_by()));
-        self.counters.set_debt(debt.sum());
-        let active = subjects.iter().zip(&states);
-        let active = active.filter(|(_, version)| !self.halted.contains(&version.id()));
-        let picked = active.filter_map(|(subject, version)| {
-            let none = RoundRobin::default();
-            let rotation = self.rotation.get(&version.id()).unwrap_or(&none);
-            let now = subject.expired_by();
-            let (score, compaction) = pick_in(version, &options, rotation, now)?;
-            Some((score, subject, version, compaction))
-        });
-        let picked = picked.max_by_key(|picked| picked.0);
-        self.l0_forecast.expect_in(Duration::ZERO);
-        let Some((_, subject, version, compaction)) = picked else {
-            self.last_drained = None;
-            return self.wait_for_expiry(&states);
+        let now = self.clock.monotonic();
+        if now >= self.expiry_poll {
+            self.agenda.poll_expiry();
+            self.expiry_poll = now + EXPIRY_POLL;
+        }
+        let due = self.agenda.pick(&options);
+        self.counters.set_debt(self.agenda.debt());
+        let has_turn = due.is_none() || !self.is_requested;
+        let (agenda, completions) = (&self.agenda, &mut self.completions);
+        let pick = || {
+            self.requested
+                .pick(&self.catalog, agenda, &options, completions)
         };
-        self.last_drained.get_or_insert(self.clock.monotonic());
-        self.start(subject, version, compaction)
+        let requested = has_turn.then(pick).flatten();
+        self.is_requested = requested.is_some();
+        self.l0_forecast.expect_in(Duration::ZERO);
+        let Some((subject, version, compaction)) = requested.or(due) else {
+            self.last_drained = None;
+            return self.wait_for_expiry();
+        };
+        self.last_drained.get_or_insert(now);
+        self.start(&subject, &version, compaction)
+    }
+
+    /// Takes the notices, and ends the work on tables that are gone, which keeps them on disk.
+    fn take_notices(&mut self) {
+        for subject in (self.subjects)() {
+            self.requested.accept(&subject);
+            self.agenda.note(subject);
+        }
+        let suspended = self.suspended.take_if(|held| held.work.is_obsolete());
+        let running = self.work.take_if(|work| work.is_obsolete());
+        for work in running.into_iter().chain(suspended.map(|held| held.work)) {
+            self.catalog.discard(work.run.numbers());
+        }
     }
 
     /// Starts a compaction. A trivial move is committed immediately.
@@ -196,31 +212,31 @@ impl Compactor {
     }
 
     /// Goes idle, or schedules the next expiry check if any value can expire.
-    fn wait_for_expiry(&self, states: &[Arc<Version>]) -> Next {
-        if !states.iter().any(|version| version.expires()) {
+    fn wait_for_expiry(&self) -> Next {
+        if !self.agenda.has_expiring_values() {
             return Next::Idle;
         }
         self.catalog.remember_time();
-        Next::At(self.clock.monotonic() + EXPIRY_POLL)
+        Next::At(self.expiry_poll)
     }
 
     /// The L0 compaction that should preempt `work`, if any.
-    fn urgent(&self, work: &Work) -> Option<Urgent> {
+    fn urgent(&self, work: &Work) -> Option<Picked> {
         if work.compaction.upper_level == 0 || work.run.bytes_read() < work.suspend_after {
             return None;
         }
-        (self.subjects)().into_iter().find_map(|subject| {
+        self.agenda.fullest_in_level_0().find_map(|subject| {
             let version = subject.version();
             let is_urgent = version.level(0).len() * URGENT_DIVISOR >= self.options.l0_stop;
             let is_leveled = version.options().compaction == CompactionStyle::Leveled;
-            if !is_urgent || !is_leveled || self.halted.contains(&version.id()) {
+            if !is_urgent || !is_leveled {
                 return None;
             }
             let (space, written) = (self.catalog.space(), work.run.bytes_written());
             let options = self.options.within(space, written);
             let compaction = pick_from_l0(&shape(&version), &options)?;
             let is_apart = work.is_apart_from(&version, compaction.output_level);
-            is_apart.then_some((subject, version, compaction))
+            is_apart.then(|| (Arc::clone(subject), version, compaction))
         })
     }
 
@@ -293,8 +309,7 @@ impl Compactor {
     fn forecast(&mut self, work: &Work) {
         let mut left = work.run.left_of(work.compaction.input_bytes());
         if work.compaction.upper_level > 0 {
-            let subjects = (self.subjects)();
-            let due = subjects.iter().filter_map(|subject| {
+            let due = self.agenda.fullest_in_level_0().filter_map(|subject| {
                 let version = subject.version();
                 let shape = shape(&version);
                 let then = shape.due_in_l0(&self.options)?;
@@ -349,7 +364,10 @@ impl Compactor {
                 if !moved {
                     self.counters.done(read, written);
                 }
-                self.rotation.entry(id).or_default().done(compaction);
+                self.agenda.done(subject.handle_id(), compaction);
+                if self.is_requested {
+                    self.requested.done(compaction);
+                }
                 self.retry = Retry::default();
                 let (read_bytes, written_bytes) = if moved { (0, 0) } else { (read, written) };
                 let notification = self.catalog.events().notifier(|| Event::Compacted {
@@ -391,7 +409,8 @@ impl Compactor {
         match failure {
             Failure::Input(error @ (SstableError::Corruption(_) | SstableError::Newer { .. })) => {
                 self.catalog.discard(files);
-                self.halted.insert(id);
+                self.agenda
+                    .halt(subject.handle_id(), id, error.clone().into());
                 self.counters.failed();
                 let keyspace = subject.name();
                 tracing::error!(keyspace, %error, "compaction stopped: an input is corrupt");
@@ -411,9 +430,12 @@ impl Compactor {
         space.note_merged(0);
         if error.is_no_space() {
             space.note_short();
-            let subjects = (self.subjects)();
-            let refused = subjects.iter().flat_map(|subject| subject.take_refused());
+            let subjects = self.agenda.subjects();
+            let refused = subjects.flat_map(|subject| subject.take_refused());
             self.completions.extend(refused);
+        }
+        if self.is_requested {
+            self.requested.failed(error);
         }
         let delay = self.retry.next_delay();
         let until = self.clock.monotonic() + delay;
@@ -425,6 +447,7 @@ impl Compactor {
 
 impl Job for Compactor {
     fn step(&mut self) -> Step {
+        self.take_notices();
         let now = self.clock.monotonic();
         let waits = [self.retry.until, self.resume].into_iter().flatten();
         if let Some(until) = waits.max().filter(|until| now < *until) {
@@ -464,19 +487,6 @@ impl Drop for Compactor {
         for work in self.work.iter().chain(suspended) {
             self.catalog.discard(work.run.numbers());
         }
-    }
-}
-
-/// Picks the next compaction for `version`.
-fn pick_in(
-    version: &Version,
-    options: &CompactionOptions,
-    rotation: &RoundRobin,
-    now: WallMillis,
-) -> Option<(Score, Compaction<Table>)> {
-    match version.options().compaction {
-        CompactionStyle::Leveled => pick(&shape(version), options, rotation, now),
-        CompactionStyle::SizeTiered => pick_tiered(&shape(version), options, now),
     }
 }
 

@@ -278,15 +278,22 @@ fn group<T: TableInfo>(newest_first: &[Arc<T>], options: &CompactionOptions) -> 
     });
     let oldest = |pile: &Vec<Arc<T>>| Reverse(pile.last().map(|table| table.meta().epoch));
     let deepest = piles.max_by_key(|pile| (run_count(pile), oldest(pile)));
-    let mut pile = deepest.unwrap_or_default();
+    oldest_within(&deepest.unwrap_or_default(), options).to_vec()
+}
+
+/// The oldest of some L0 tables up to the size limit, and at least one.
+pub(super) fn oldest_within<'a, T: TableInfo>(
+    newest_first: &'a [Arc<T>],
+    options: &CompactionOptions,
+) -> &'a [Arc<T>] {
     let mut taken = 0_u64;
     let fits = |table: &&Arc<T>| {
         let first = taken == 0;
         taken = taken.saturating_add(table.meta().bytes);
         first || taken <= options.upper_bytes_max
     };
-    let count = pile.iter().rev().take_while(fits).count();
-    pile.split_off(pile.len() - count)
+    let count = newest_first.iter().rev().take_while(fits).count();
+    &newest_first[newest_first.len() - count..]
 }
 
 /// The `wanted` table of `level`, if any, with the least overlap below per byte. Ties rotate.

@@ -56,8 +56,8 @@ impl Install {
         let publish = |version: &Arc<_>| replacement.publish(version);
         let result = match parts.catalog.replace(old, staged, newest, publish) {
             Ok(Committed::Published(_)) => Ok(()),
-            // Only this job replaces keyspaces, so the keyspace must be closed.
-            Ok(Committed::Declined) => Err(StorageError::Closed),
+            // The ID was read under the writer lock, so no clear came in between.
+            Ok(Committed::Declined) => Err(StorageError::KeyspaceDropped),
             Err(error) => {
                 // Later writes build on the old state, so no crash may bring back the new one.
                 if let Err(doubt) = parts.catalog.settle()

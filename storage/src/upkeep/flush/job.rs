@@ -1,19 +1,18 @@
 //! The flush job's state machine.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::{Clock, Completion, Job, JobHandle, Monotonic, Next, Step, mutant};
 
 use super::install::Install;
-use super::run::{FLUSH_MEMTABLES_MAX, Flush};
+use super::run::Flush;
+use super::schedule::Schedule;
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::event::Event;
-use crate::entries::sequence_number::SequenceNumber;
+use crate::keyspace::Keyspace;
 use crate::keyspace::flush_control::FlushControl;
-use crate::keyspace::{Keyspace, Keyspaces, Sources};
 use crate::log::wal::Wal;
 use crate::tables::catalog::Catalog;
 
@@ -23,18 +22,11 @@ const BACK_OFF_MIN: Duration = Duration::from_millis(100);
 /// The longest pause: a disk that was full is used again within seconds of having space.
 const BACK_OFF_MAX: Duration = Duration::from_secs(5);
 
-/// A memtable that deletes much table data is flushed after 1/N of the interval, to free space.
-const EARLY_DIVISOR: u32 = 10;
-
-/// The divisor for all memtables while disk space is too short for puts.
-const SHORT_DIVISOR: u32 = 60;
-
-/// The minimum of hidden bytes for an early flush.
-const EARLY_BYTES_MIN: u64 = 4 << 20;
+/// How often the log is checked for a full disk while a caller waits for a flush that waits for it.
+const LOG_POLL: Duration = Duration::from_millis(100);
 
 /// The dependencies of the job.
 pub(crate) struct FlushParts {
-    pub(crate) keyspaces: Arc<Keyspaces>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) wal: Arc<Wal>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -57,20 +49,9 @@ pub(crate) struct FlushJob {
     back_off: Duration,
     /// The log has failed, so no flush can commit any more.
     log_failed: bool,
-    /// The keyspace flushed last, for round-robin.
-    last: String,
-    /// By keyspace, how long the active memtable has waited.
-    waiting: BTreeMap<String, Waiting>,
-}
-
-/// An active memtable that is not empty.
-#[derive(Clone, Copy)]
-struct Waiting {
-    /// Identifies the memtable.
-    start: SequenceNumber,
-    since: Monotonic,
-    /// When to check it again or freeze it.
-    due: Monotonic,
+    /// A flush has failed in this step.
+    has_failed: bool,
+    schedule: Schedule,
 }
 
 enum Work {
@@ -90,7 +71,11 @@ impl Job for FlushJob {
         if self.control.reclaimer().free_one() {
             next = Next::Again;
         }
-        completions.extend(self.parts.keyspaces.take_wakes());
+        let waiting = self.control.notices().waiters.take();
+        if next == Next::Idle && waiting.iter().any(Keyspace::has_flush_waiters) {
+            next = self.poll_log();
+        }
+        self.wake(&waiting, &mut completions);
         Step { next, completions }
     }
 }
@@ -103,9 +88,40 @@ impl FlushJob {
             work: Work::None,
             back_off: BACK_OFF_MIN,
             log_failed: false,
-            last: String::new(),
-            waiting: BTreeMap::new(),
+            has_failed: false,
+            schedule: Schedule::default(),
         }
+    }
+
+    /// Takes the callbacks of the waiters that can proceed, and keeps notice of the others.
+    fn wake(&mut self, waiting: &[Keyspace], completions: &mut Vec<Completion>) {
+        let has_failed = std::mem::take(&mut self.has_failed);
+        for keyspace in waiting {
+            completions.extend(keyspace.take_wakes());
+            if has_failed {
+                completions.extend(keyspace.take_flush_waiters());
+            }
+            if keyspace.has_waiters() {
+                self.control.notices().waiters.add(keyspace);
+            }
+        }
+    }
+
+    /// The log retries a write to a full disk forever and reports nothing, so a job that waits for it
+    /// has to ask.
+    fn poll_log(&mut self) -> Next {
+        if matches!(self.work, Work::None) {
+            return Next::Idle;
+        }
+        if self.parts.wal.is_disk_full() {
+            self.note_failure(StorageError::DiskFull { is_visible: false });
+        }
+        Next::At(self.parts.clock.monotonic() + LOG_POLL)
+    }
+
+    fn note_failure(&mut self, error: StorageError) {
+        self.control.note_failure(error);
+        self.has_failed = true;
     }
 
     fn advance(&mut self, completions: &mut Vec<Completion>) -> Next {
@@ -131,21 +147,15 @@ impl FlushJob {
         if self.log_failed {
             return Next::Idle;
         }
-        let keyspaces = self.parts.keyspaces.all();
-        for keyspace in &keyspaces {
-            self.freeze_if_due(keyspace);
+        self.schedule.update(&self.parts, &self.control);
+        let Some(keyspace) = self.schedule.next_ready() else {
+            return self.schedule.next_due().map_or(Next::Idle, Next::At);
+        };
+        // There is nothing to flush if the keyspace was just cleared, of which a notice follows.
+        if let Some(flush) = Flush::begin(&keyspace, &self.parts, &self.control) {
+            self.work = Work::Flush(Box::new(flush));
         }
-        let turn = keyspaces.partition_point(|keyspace| keyspace.name() <= self.last.as_str());
-        let (before, after) = keyspaces.split_at(turn);
-        for keyspace in after.iter().chain(before) {
-            if let Some(flush) = Flush::begin(keyspace, &self.parts, &self.control) {
-                keyspace.name().clone_into(&mut self.last);
-                self.work = Work::Flush(Box::new(flush));
-                return Next::Again;
-            }
-        }
-        let earliest = self.waiting.values().map(|waiting| waiting.due).min();
-        earliest.map_or(Next::Idle, Next::At)
+        Next::Again
     }
 
     fn begin_install(&mut self) -> bool {
@@ -157,65 +167,9 @@ impl FlushJob {
         true
     }
 
-    /// Freezes the active memtable if requested or due, unless a full flush is already queued.
-    fn freeze_if_due(&mut self, keyspace: &Keyspace) {
-        // Read the flag before the sources, so that they include all writes it refers to.
-        let wanted = keyspace.take_flush_wanted();
-        let sources = keyspace.sources();
-        let active = sources.active();
-        if active.is_empty() {
-            self.waiting.remove(keyspace.name());
-            return;
-        }
-        let now = self.parts.clock.monotonic();
-        let due = self.due(keyspace.name(), &sources, now);
-        let logged = active.logged_from();
-        let holds_up_log = logged.is_some_and(|from| {
-            self.parts.wal.files.written().0.saturating_sub(from.0) > self.parts.wal_bytes_max
-        });
-        if !wanted && !holds_up_log && now < due {
-            return;
-        }
-        if sources.frozen_count() < FLUSH_MEMTABLES_MAX {
-            keyspace.freeze_active();
-            self.waiting.remove(keyspace.name());
-        } else if wanted {
-            keyspace.want_flush();
-        }
-    }
-
-    /// When to freeze the active memtable of `sources`, or check it again.
-    fn due(&mut self, keyspace: &str, sources: &Sources, now: Monotonic) -> Monotonic {
-        let active = sources.active();
-        let known = self.waiting.get(keyspace);
-        let known = known.filter(|waiting| waiting.start == active.start());
-        let since = known.map_or(now, |waiting| waiting.since);
-        let is_short = self.parts.catalog.space().is_short();
-        let divisor = if is_short {
-            SHORT_DIVISOR
-        } else {
-            EARLY_DIVISOR
-        };
-        let early = since + self.parts.interval / divisor;
-        let deletes = active.tombstones() > 0 || !active.ranges().is_empty();
-        let hides_much = || {
-            let hidden = sources.hidden_by_active();
-            is_short || (hidden.bytes >= EARLY_BYTES_MIN && hidden.is_worth_merging(0))
-        };
-        let due = if (deletes || is_short) && (now < early || hides_much()) {
-            early
-        } else {
-            since + self.parts.interval
-        };
-        let start = active.start();
-        let waiting = Waiting { start, since, due };
-        self.waiting.insert(keyspace.to_owned(), waiting);
-        due
-    }
-
     fn flush(&mut self, mut flush: Box<Flush>, completions: &mut Vec<Completion>) -> Next {
-        if self.control.is_install_waiting(flush.keyspace()) {
-            // Abandon the flush, as the install will replace its output.
+        if flush.is_obsolete() || self.control.is_install_waiting(flush.keyspace()) {
+            // Abandon the flush, as its output would be discarded.
             return Next::Again;
         }
         if !flush.is_written() {
@@ -284,6 +238,7 @@ impl FlushJob {
         self.control.set_full(error.is_no_space());
         tracing::warn!(%error, pause = ?self.back_off, "a flush failed and is tried again");
         self.control.counters().count_failure();
+        self.note_failure(error.clone());
         let until = self.parts.clock.monotonic() + self.back_off;
         self.back_off = (self.back_off * 2).min(BACK_OFF_MAX);
         self.work = Work::BackOff(until);

@@ -94,6 +94,12 @@ impl Flush {
         &self.keyspace
     }
 
+    /// Whether the keyspace was cleared or dropped since the start.
+    pub(super) fn is_obsolete(&self) -> bool {
+        let sources = self.keyspace.sources();
+        sources.is_dropped() || sources.version().id() != self.id
+    }
+
     /// The memory that the flush will free, and its start time.
     pub(super) fn progress(&self) -> (usize, Monotonic) {
         let bytes = self.memtables.iter().map(|memtable| memtable.bytes());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::small::{CurrentCheck, HardStateCheck, IdentityCheck};
 use super::table::TableCheck;
+use crate::base::ids::KeyspaceId;
 use crate::disk::check::Check;
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
@@ -24,6 +25,8 @@ pub(crate) struct ScrubFiles {
     /// Files from these numbers on wait for the next pass, so that every pass ends.
     log_end: FileNumber,
     tables_end: FileNumber,
+    /// The tables that this pass has not reached, highest number first.
+    tables: Vec<(FileNumber, KeyspaceId)>,
 }
 
 /// The parts of a database that the scrub reads.
@@ -46,8 +49,9 @@ enum Position {
     Manifest,
     /// The log files after this one.
     Log(FileNumber),
-    /// The tables after this one.
-    Tables(FileNumber),
+    /// The list of tables is to be made.
+    TableList,
+    Tables,
     End,
 }
 
@@ -66,6 +70,7 @@ impl ScrubFiles {
             position: Position::default(),
             log_end: FileNumber::new(0),
             tables_end: FileNumber::new(0),
+            tables: Vec::new(),
         }
     }
 
@@ -106,13 +111,21 @@ impl ScrubFiles {
                 let closed = self.parts.wal.closed_after(after);
                 let Some((file, length)) = closed.filter(|(file, _)| file.number < self.log_end)
                 else {
-                    self.position = Position::Tables(first);
+                    self.position = Position::TableList;
                     return self.next();
                 };
                 self.position = Position::Log(file.number);
                 NextFile::File(Box::new(WalCheck::new(file, length)))
             }
-            Position::Tables(after) => self.table(after),
+            Position::TableList => {
+                let Locked::Got(mut tables) = self.parts.catalog.table_numbers() else {
+                    return NextFile::Busy;
+                };
+                tables.retain(|(number, _)| *number < self.tables_end);
+                (self.tables, self.position) = (tables, Position::Tables);
+                self.table()
+            }
+            Position::Tables => self.table(),
             Position::End => NextFile::End,
         }
     }
@@ -129,18 +142,18 @@ impl ScrubFiles {
         NextFile::File(Box::new(HardStateCheck::new(hard_state, path)))
     }
 
-    fn table(&mut self, after: FileNumber) -> NextFile {
-        let table = match self.parts.catalog.table_after(after) {
-            Locked::Busy => return NextFile::Busy,
-            Locked::Got(table) => table,
-        };
-        let Some(table) = table.filter(|table| table.meta().number < self.tables_end) else {
-            self.position = Position::End;
-            return NextFile::End;
-        };
-        let number = table.meta().number;
-        self.position = Position::Tables(number);
-        let path = self.parts.directory.join(number.sstable_name());
-        NextFile::File(Box::new(TableCheck::new(table, path)))
+    fn table(&mut self) -> NextFile {
+        while let Some(&(number, id)) = self.tables.last() {
+            let Locked::Got(table) = self.parts.catalog.table(id, number) else {
+                return NextFile::Busy;
+            };
+            self.tables.pop();
+            if let Some(table) = table {
+                let path = self.parts.directory.join(number.sstable_name());
+                return NextFile::File(Box::new(TableCheck::new(table, path)));
+            }
+        }
+        self.position = Position::End;
+        NextFile::End
     }
 }

@@ -10,11 +10,13 @@ use kelp_seams::{Clock, JobHandle, ManualClock, SteppedExecutor, WallMillis};
 
 use super::super::job::Compactor;
 use super::*;
+use crate::base::ids::KeyspaceId;
 use crate::base::metrics::StorageMetrics;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::{FaultFs, MemFs, Vfs};
 use crate::entries::internal_key::{Kind, Trailer};
 use crate::entries::range_tombstone::RangeSet;
+use crate::keyspace::notices::HandleId;
 use crate::keyspace::subject::Subject;
 use crate::tables::catalog::{
     Catalog, CatalogRecovery, CatalogSetup, Committed, KeyspaceOptions, TableChange,
@@ -47,6 +49,10 @@ pub(super) struct Shown(Mutex<Arc<Version>>);
 impl Subject for Shown {
     fn name(&self) -> &'static str {
         "test"
+    }
+
+    fn handle_id(&self) -> HandleId {
+        HandleId(KeyspaceId::FIRST)
     }
 
     fn version(&self) -> Arc<Version> {
