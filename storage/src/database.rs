@@ -2,6 +2,8 @@
 
 pub(crate) mod backup;
 mod boots;
+mod builder;
+mod calls;
 mod checkpoint;
 pub(crate) mod inspect;
 mod keyspaces;
@@ -24,13 +26,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_seams::{JobHandle, WallMillis};
 
+pub use self::builder::DatabaseBuilder;
 pub use self::options::DatabaseOptions;
 pub use self::read_only::ReadOnlyDatabase;
 pub use self::renewal::Renewal;
 pub use self::repair::RepairError;
 pub use self::seams::Seams;
 use crate::base::damage::{Damage, Quarantine};
-use crate::base::durability::WriteOptions;
+use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::{OpenError, StorageError};
 use crate::base::metrics::StorageMetrics;
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
@@ -58,10 +61,15 @@ use crate::upkeep::staging::Staging;
 const WAL_ADMISSION_BYTES: usize = 8 << 20;
 
 /// An open database; clones share it. It is closed by [`close`](Self::close), or when the last
-/// handle, those of its logs included, is dropped.
+/// handle is dropped. Handles of its logs count too, and so do those of its keyspaces if
+/// [`builder`](Self::builder) opened it.
 #[derive(Clone)]
 pub struct Database {
     shared: Arc<Shared>,
+    /// The durability that its keyspace handles start with.
+    durability: Durability,
+    /// Whether those handles keep it open.
+    is_held_by_keyspaces: bool,
 }
 
 struct Shared {
@@ -136,7 +144,7 @@ impl Database {
     }
 
     /// Returns keyspace `name`, creating it durably if needed. Its writes go to the write-ahead log
-    /// and survive a restart as far as [`Durability`](crate::Durability) guarantees.
+    /// and survive a restart as far as [`Durability`] guarantees.
     ///
     /// # Errors
     /// - [`StorageError::TooLarge`]: the name is too long, or there are too many keyspaces.
@@ -171,7 +179,7 @@ impl Database {
         let open = || shared.open_keyspace(name, options);
         let keyspace = shared.keyspaces.get_or_open(name, open)?;
         if keyspace.is_logged() == options.is_logged {
-            return Ok(keyspace);
+            return Ok(self.for_caller(keyspace));
         }
         Err(StorageError::WrongKind {
             is_logged: keyspace.is_logged(),
@@ -185,8 +193,8 @@ impl Database {
     /// As for [`Keyspace::write_with`]. [`StorageError::WrongKind`]: a keyspace is not in the write-ahead log of
     /// this database; nothing was written.
     pub fn write(&self, batch: AtomicBatch, options: WriteOptions) -> Result<Logged, StorageError> {
-        let parts = batch.into_parts();
-        write::write_atomically(&self.shared.commits, &parts, options, || Ok(()))
+        let mut parts = batch.into_parts();
+        write::write_atomically(&self.shared.commits, &mut parts, options, || Ok(()))
     }
 
     /// Begins a transaction on a consistent snapshot of `keyspaces`.

@@ -5,6 +5,7 @@ pub(crate) mod expiring;
 pub(crate) mod internal_key;
 pub(crate) mod key_hash;
 pub(crate) mod key_merge;
+pub(crate) mod key_range;
 pub(crate) mod loser_tree;
 pub(crate) mod memtable;
 pub(crate) mod range_tombstone;

@@ -13,10 +13,13 @@
 //! The source list is replaced atomically: by a freeze under the `writer` lock, and by flush,
 //! compaction and install under the catalog's edit lock.
 
+mod calls;
 mod check;
 mod clear;
 pub(crate) mod flush_control;
+mod handle;
 pub(crate) mod install_request;
+pub(crate) mod iter;
 pub(crate) mod maintenance;
 pub(crate) mod memory_budget;
 pub(crate) mod notices;
@@ -25,6 +28,7 @@ pub(crate) mod read_view;
 mod registry;
 pub(crate) mod replay;
 mod sizes;
+mod snapshot;
 mod sources;
 mod stalls;
 pub(crate) mod subject;
@@ -42,7 +46,6 @@ use self::maintenance::CompactionRequest;
 use self::notices::HandleId;
 use self::stalls::StallWaiters;
 use self::transaction::recent_writes::RecentWrites;
-use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::base::event;
 use crate::entries::batch::WriteBatch;
@@ -61,8 +64,10 @@ use crate::tables::version::Version;
 use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 pub use check::KeyspaceFault;
+pub(crate) use handle::Handle;
 pub(crate) use read_view::deleted_runs::DeletedRuns;
 pub(crate) use registry::Keyspaces;
+pub use snapshot::Snapshot;
 pub(crate) use sources::Sources;
 pub(crate) use transaction::recent_writes::WriteTracking;
 pub use write::atomic_batch::AtomicBatch;
@@ -97,10 +102,11 @@ fn time_of_reads(log: Option<&GroupCommit>, sources: &Sources) -> WallMillis {
     }
 }
 
-/// A handle of one keyspace; clones share it.
+/// A handle of one keyspace, an ordered map of byte strings; clones share it.
 #[derive(Clone)]
 pub struct Keyspace {
     shared: Arc<Shared>,
+    handle: Handle,
 }
 
 struct Shared {
@@ -168,6 +174,7 @@ impl Keyspace {
                 throttle: Throttle::default(),
                 expired_by: AtomicU64::new(0),
             }),
+            handle: Handle::default(),
         }
     }
 
@@ -176,13 +183,13 @@ impl Keyspace {
         &self.shared.name
     }
 
-    /// Calls [`write_with`](Self::write_with) with default options: on return, the write has
-    /// reached the operating system.
+    /// Calls [`write_with`](Self::write_with) with the handle's [`durability`](Self::durability).
+    /// By default, the write has reached the operating system on return.
     ///
     /// # Errors
     /// See [`write_with`](Self::write_with).
     pub fn write(&self, batch: WriteBatch) -> Result<Written, StorageError> {
-        self.write_with(batch, WriteOptions::default())
+        self.write_with(batch, self.write_options())
     }
 
     /// Whether its writes are in the write-ahead log.
@@ -276,7 +283,7 @@ impl Keyspace {
         staged: StagedVersion,
         done: Box<dyn FnOnce(Result<(), StorageError>) + Send>,
     ) {
-        self.shared.control.install(self.clone(), staged, done);
+        self.shared.control.install(self.detached(), staged, done);
     }
 
     /// How many memtables wait to be flushed, or are being flushed.

@@ -88,7 +88,10 @@ pub mod fuzzing;
 mod golden;
 mod keyspace;
 mod log;
+pub mod raft;
+pub mod seams;
 mod tables;
+pub mod testing;
 mod upkeep;
 
 pub use base::damage::Damage;
@@ -102,29 +105,42 @@ pub use base::limits::BATCH_BYTES_MAX;
 pub use base::limits::KEY_BYTES_MAX;
 pub use base::limits::KEYSPACES_MAX;
 pub use base::metrics::{SYNC_BUCKETS, StorageMetrics};
+pub use bytes::Bytes;
+pub use database::DatabaseBuilder;
 pub use database::backup::{Backup, BackupError, BackupFile, BackupFolder, CopyingFile};
 pub use database::inspect::{Inspection, Verified};
-pub use database::{Database, DatabaseOptions, ReadOnlyDatabase, Renewal, RepairError, Seams};
-pub use disk::identity::{DatabaseId, OWNER_BYTES_MAX};
-pub use disk::reserve::Reserve;
-pub use disk::vfs::{
-    Crash, CrashPart, EveryCrash, Fault, FaultFs, FaultOperation, FaultRule, MemFs, RealFs,
-    SyncHook, Vfs, VfsFile, VfsLock,
-};
+pub use database::{Database, DatabaseOptions, ReadOnlyDatabase, RepairError, Seams};
+pub use disk::identity::DatabaseId;
 pub use entries::batch::{IndexedBatch, WriteBatch};
+pub use entries::key_range::KeyRange;
 pub use entries::sequence_number::SequenceNumber;
 pub use kelp_seams::WallMillis;
+pub use keyspace::Snapshot;
+pub use keyspace::iter::Iter;
 pub use keyspace::read_view::{Cached, RangeIterator, ReadView};
+pub use keyspace::transaction::{Attempt, TransactionOptions};
 pub use keyspace::transaction::{Isolation, Swap, Transaction, TransactionRange};
 pub use keyspace::{AtomicBatch, Keyspace, KeyspaceFault, Logged, MemtableUsage, Written};
-
-pub use log::hard_state::Boot;
-pub use log::{
-    Durable, ENTRY_BYTES_MAX, EntryTerm, Log, LogEntry, LogIndex, LogMarks, LogNumber, LogPosition,
-};
+pub use log::Durable;
 pub use tables::catalog::{CompactionStyle, KeyspaceOptions};
-pub use tables::pinned::PinnedVersion;
 pub use tables::sstable::SstableFormat;
-pub use tables::staged::StagedVersion;
 pub use upkeep::ingest::Ingest;
-pub use upkeep::staging::Staging;
+
+// The paths of the first release.
+#[doc(hidden)]
+pub use self::{
+    raft::{
+        Boot, ENTRY_BYTES_MAX, EntryTerm, Log, LogEntry, LogIndex, LogMarks, LogNumber,
+        LogPosition, OWNER_BYTES_MAX, PinnedVersion, Renewal, Reserve, StagedVersion, Staging,
+    },
+    seams::{RealFs, Vfs, VfsFile, VfsLock},
+    testing::{
+        Crash, CrashPart, EveryCrash, Fault, FaultFs, FaultOperation, FaultRule, MemFs, SyncHook,
+    },
+};
+
+/// The error of any call. `?` converts an [`OpenError`] and an [`io::Error`](std::io::Error) to it.
+pub type Error = StorageError;
+
+/// A result whose error defaults to [`Error`].
+pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -25,6 +25,17 @@ pub enum Durability {
     Always,
 }
 
+impl Durability {
+    /// The level that loses less.
+    pub(crate) fn strongest(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Interval(left), Self::Interval(right)) => Self::Interval(left.min(right)),
+            (Self::Always, _) | (_, Self::Buffered) | (Self::Interval(_), Self::Os) => self,
+            _ => other,
+        }
+    }
+}
+
 /// Options for a write to a logged keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteOptions {

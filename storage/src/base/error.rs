@@ -156,6 +156,14 @@ pub enum StorageError {
         /// The owner record that it holds.
         found: bytes::Bytes,
     },
+    /// A database was not opened. No call returns this: `?` makes it from an [`OpenError`].
+    Open(Box<OpenError>),
+}
+
+impl From<OpenError> for StorageError {
+    fn from(error: OpenError) -> Self {
+        Self::Open(Box::new(error))
+    }
 }
 
 impl From<Corruption> for StorageError {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use super::start::{Opened, start};
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::damage::{Quarantine, Suspect};
+use crate::base::durability::Durability;
 use crate::base::error::{Corruption, OpenError};
 use crate::disk::identity::{self, DatabaseId, Identity};
 use crate::disk::quarantine::DamageWatch;
@@ -126,6 +127,8 @@ pub(super) fn open_locked(
     *shared.lock.lock().expect("nobody else has it yet") = Some(lock);
     Ok(Database {
         shared: Arc::new(shared),
+        durability: Durability::default(),
+        is_held_by_keyspaces: false,
     })
 }
 

@@ -5,14 +5,17 @@
 //! must read its own pending writes. Neither knows the keyspace that will take it; limits are
 //! checked there.
 
+mod calls;
 mod indexed;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use kelp_seams::WallMillis;
 
-use crate::entries::expiring::Expiring;
+use crate::entries::expiring::{Expiring, expires_at};
 use crate::entries::internal_key::Kind;
 
 pub use indexed::IndexedBatch;
@@ -34,6 +37,15 @@ impl Change {
             Self::PutUntil(value) => value.at(now),
             Self::Delete => None,
         }
+    }
+
+    /// The time from `now` until the value expires, if it has an expiry time.
+    pub(crate) fn ttl(&self, now: WallMillis) -> Option<Duration> {
+        let Self::PutUntil(value) = self else {
+            return None;
+        };
+        let millis = expires_at(value.encoded())?.saturating_sub(now.get());
+        Some(Duration::from_millis(millis))
     }
 
     /// The stored form: the kind and the value, which is empty for a delete.
@@ -93,12 +105,15 @@ impl Operation {
 
 /// An ordered list of writes that a keyspace makes visible at once.
 ///
-/// Keys and values are not copied. After the write, a slice keeps its whole buffer alive.
+/// [`insert`](Self::insert) and [`remove`](Self::remove) copy their arguments. [`put`](Self::put)
+/// and [`delete`](Self::delete) do not: after the write, a slice keeps its whole buffer alive.
 #[derive(Clone, Debug, Default)]
 pub struct WriteBatch {
     operations: Vec<Operation>,
     bytes: usize,
     key_bytes_longest: usize,
+    /// The positions of the puts that get an expiry time when the batch is written, ascending.
+    ttls: Vec<(usize, Duration)>,
 }
 
 impl WriteBatch {
@@ -166,6 +181,7 @@ impl WriteBatch {
 
     fn truncate(&mut self, length: usize) {
         self.operations.truncate(length);
+        self.ttls.retain(|(position, _)| *position < length);
         let operations = &self.operations;
         self.bytes = operations.iter().map(Operation::bytes).sum();
         let keys = operations.iter().map(Operation::key_bytes_longest);

@@ -1,5 +1,7 @@
 //! Values with an expiry time.
 
+use std::time::Duration;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_seams::WallMillis;
 
@@ -40,6 +42,12 @@ impl Expiring {
     pub(crate) fn at(self, now: WallMillis) -> Option<Bytes> {
         (!has_expired(&self.0, now)).then(|| self.0.slice(TIME_BYTES..))
     }
+}
+
+/// The time `ttl` after `now`. It is rounded up, so that only a TTL of zero expires at once.
+pub(crate) fn expiry_after(now: WallMillis, ttl: Duration) -> WallMillis {
+    let millis = u64::try_from(ttl.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+    WallMillis::new(now.get().saturating_add(millis))
 }
 
 /// The expiry time of an encoded value in milliseconds; `None` if it is too short.

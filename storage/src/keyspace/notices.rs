@@ -79,6 +79,6 @@ impl KeyspaceSet {
     pub(crate) fn take(&self) -> Vec<Keyspace> {
         let taken = std::mem::take(&mut *lock(&self.0));
         let alive = taken.values().filter_map(Weak::upgrade);
-        alive.map(|shared| Keyspace { shared }).collect()
+        alive.map(Keyspace::of).collect()
     }
 }

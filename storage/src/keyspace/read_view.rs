@@ -3,6 +3,7 @@
 //! A view keeps its sources alive, so later writes do not change its results. The memory and disk
 //! space of those sources cannot be freed meanwhile.
 
+mod calls;
 pub(super) mod deleted_runs;
 mod passed_keys;
 mod range_iterator;
@@ -19,6 +20,7 @@ use crate::base::error::StorageError;
 use crate::entries::batch::Change;
 use crate::entries::internal_key::Kind;
 use crate::entries::key_hash::HashedKey;
+use crate::entries::key_range::prefix_bounds;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::Sources;
 use crate::tables::pinned::PinnedVersion;
@@ -98,13 +100,8 @@ impl ReadView {
     /// [`StorageError::Corruption`], [`StorageError::Io`]: a table could not be read.
     /// [`StorageError::KeyspaceDropped`]: the view was made after the drop.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
-        let hashed = HashedKey::new(key);
-        if let Some(change) = self.newest_above_tables(hashed) {
-            return Ok(change.into_value(self.time));
-        }
-        self.sources.check_exists()?;
-        let found = self.sources.version().get(key, self.sequence)?;
-        Ok(found.and_then(|found| self.value_from_table(hashed, found)))
+        let newest = self.newest(key)?;
+        Ok(newest.and_then(|change| change.into_value(self.time)))
     }
 
     /// Looks `key` up in memory only.
@@ -114,7 +111,9 @@ impl ReadView {
             return Cached::Hit(change.into_value(self.time));
         }
         match self.sources.version().get_cached(key, self.sequence) {
-            CachedLookup::Hit(found) => Cached::Hit(self.value_from_table(hashed, found)),
+            CachedLookup::Hit(found) => {
+                Cached::Hit(self.change_from_table(hashed, found).into_value(self.time))
+            }
             CachedLookup::Absent if !self.sources.is_dropped() => Cached::Hit(None),
             // `get` reports a dropped keyspace.
             CachedLookup::Absent | CachedLookup::NeedsDisk => Cached::NeedsDisk,
@@ -138,15 +137,19 @@ impl ReadView {
 
     /// The entries whose keys begin with `prefix`, as [`range`](Self::range) gives them.
     pub fn prefix(&self, prefix: &[u8], direction: Direction) -> RangeIterator {
-        // The exclusive end: increment the last byte that is below 0xFF.
-        let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
-        let end = last.map_or(Bound::Unbounded, |last| {
-            let mut end = prefix[..=last].to_vec();
-            end[last] += 1;
-            Bound::Excluded(Bytes::from(end))
-        });
-        let start = Bound::Included(Bytes::copy_from_slice(prefix));
-        self.range((start, end), direction)
+        self.range(prefix_bounds(prefix), direction)
+    }
+
+    /// The newest change of `key`, which may have expired.
+    #[inline]
+    fn newest(&self, key: &[u8]) -> Result<Option<Change>, StorageError> {
+        let hashed = HashedKey::new(key);
+        if let Some(change) = self.newest_above_tables(hashed) {
+            return Ok(Some(change));
+        }
+        self.sources.check_exists()?;
+        let found = self.sources.version().get(key, self.sequence)?;
+        Ok(found.map(|found| self.change_from_table(hashed, found)))
     }
 
     /// The change of `key` in the newest memtable that has one, or else in the row cache.
@@ -162,11 +165,11 @@ impl ReadView {
     }
 
     /// Offers a plain value to the row cache. Compaction may remove one that expires.
-    fn value_from_table(&self, key: HashedKey<'_>, found: Found) -> Option<Bytes> {
+    fn change_from_table(&self, key: HashedKey<'_>, found: Found) -> Change {
         if let (Kind::Put, Some(rows)) = (found.kind, self.sources.rows()) {
             rows.fill(key, self.sequence, &found.value);
         }
-        found.into_change().into_value(self.time)
+        found.into_change()
     }
 }
 

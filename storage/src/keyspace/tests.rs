@@ -17,6 +17,7 @@ use kelp_seams::SeededRng;
 
 use super::*;
 use crate::base::direction::Direction;
+use crate::base::durability::WriteOptions;
 use crate::base::limits::KEY_BYTES_MAX;
 use crate::database::tests::stage::Stage;
 use crate::database::{Database, DatabaseOptions};

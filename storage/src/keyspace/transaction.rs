@@ -3,21 +3,27 @@
 //! A transaction reads a snapshot from its start, plus its own writes, and blocks no other writer.
 //! Its commit fails if one of its keys was written in the meantime; the caller then retries.
 
+mod attempt;
+mod calls;
+mod pending_writes;
+mod range;
 pub(super) mod recent_writes;
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::iter::Peekable;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use self::attempt::ATTEMPTS_MAX;
+pub use self::attempt::{Attempt, TransactionOptions};
+pub(crate) use self::pending_writes::PendingWrites;
+pub use self::range::TransactionRange;
 use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
-use crate::entries::batch::WriteBatch;
-use crate::keyspace::read_view::{RangeIterator, ReadView};
+use crate::entries::key_range::Bounds;
+use crate::keyspace::read_view::ReadView;
 use crate::keyspace::{Keyspace, Logged, WriteTracking, write};
 use crate::log::wal::group_commit::GroupCommit;
 
@@ -32,8 +38,6 @@ pub enum Isolation {
     Serializable,
 }
 
-type Bounds = (Bound<Bytes>, Bound<Bytes>);
-
 /// A transaction from [`Database::begin`](crate::Database::begin). Dropping it rolls it back.
 pub struct Transaction {
     log: Arc<GroupCommit>,
@@ -46,9 +50,18 @@ struct Part {
     keyspace: Keyspace,
     view: ReadView,
     tracking: WriteTracking,
-    writes: BTreeMap<Bytes, Option<Bytes>>,
+    /// Shared with open scans, and copied by a write while there are some.
+    writes: Arc<PendingWrites>,
     /// The read set, kept only for serializable transactions.
-    reads: Vec<Bounds>,
+    reads: Option<Vec<Bounds>>,
+}
+
+impl Part {
+    fn note_read(&mut self, bounds: impl FnOnce() -> Bounds) {
+        if let Some(reads) = &mut self.reads {
+            reads.push(bounds());
+        }
+    }
 }
 
 impl Transaction {
@@ -62,8 +75,8 @@ impl Transaction {
             keyspace,
             view,
             tracking,
-            writes: BTreeMap::new(),
-            reads: Vec::new(),
+            writes: Arc::default(),
+            reads: (isolation == Isolation::Serializable).then(Vec::new),
         };
         Ok(Self {
             log,
@@ -77,17 +90,7 @@ impl Transaction {
     /// # Errors
     /// As for [`ReadView::get`]. [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
     pub fn get(&mut self, keyspace: &Keyspace, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
-        let isolation = self.isolation;
-        let part = self.part(keyspace)?;
-        if let Some(written) = part.writes.get(key) {
-            return Ok(written.clone());
-        }
-        if isolation == Isolation::Serializable {
-            let key = Bytes::copy_from_slice(key);
-            part.reads
-                .push((Bound::Included(key.clone()), Bound::Included(key)));
-        }
-        part.view.get(key)
+        Ok(self.get_with_ttl(keyspace, key)?.map(|(value, _)| value))
     }
 
     /// The entries between two bounds, as [`get`](Self::get) sees them.
@@ -97,27 +100,17 @@ impl Transaction {
     pub fn range(
         &mut self,
         keyspace: &Keyspace,
-        bounds: Bounds,
+        bounds: (Bound<Bytes>, Bound<Bytes>),
         direction: Direction,
     ) -> Result<TransactionRange, StorageError> {
-        let isolation = self.isolation;
         let part = self.part(keyspace)?;
-        if isolation == Isolation::Serializable {
-            part.reads.push(bounds.clone());
-        }
-        let inside = |key: &Bytes| std::ops::RangeBounds::<Bytes>::contains(&bounds, key);
-        let written = part.writes.iter().filter(|(key, _)| inside(key));
-        let mut written: Vec<_> = written
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect();
-        if direction == Direction::Reverse {
-            written.reverse();
-        }
-        Ok(TransactionRange {
-            stored: part.view.range(bounds, direction).peekable(),
-            written: written.into_iter().peekable(),
+        part.note_read(|| bounds.clone());
+        Ok(TransactionRange::new(
+            &part.view,
+            &part.writes,
+            bounds,
             direction,
-        })
+        ))
     }
 
     /// Sets `key` to `value` on commit.
@@ -130,8 +123,8 @@ impl Transaction {
         key: impl Into<Bytes>,
         value: impl Into<Bytes>,
     ) -> Result<(), StorageError> {
-        let part = self.part(keyspace)?;
-        part.writes.insert(key.into(), Some(value.into()));
+        let pending = Some((value.into(), None));
+        self.writes(keyspace)?.set(key.into(), pending);
         Ok(())
     }
 
@@ -144,7 +137,7 @@ impl Transaction {
         keyspace: &Keyspace,
         key: impl Into<Bytes>,
     ) -> Result<(), StorageError> {
-        self.part(keyspace)?.writes.insert(key.into(), None);
+        self.writes(keyspace)?.set(key.into(), None);
         Ok(())
     }
 
@@ -157,22 +150,15 @@ impl Transaction {
         let (mut parts, mut checks) = (Vec::new(), Vec::new());
         let writes = self.parts.iter().any(|part| !part.writes.is_empty());
         for part in self.parts {
-            let mut batch = WriteBatch::new();
-            let mut reads = part.reads;
-            for (key, value) in part.writes {
-                reads.push((Bound::Included(key.clone()), Bound::Included(key.clone())));
-                match value {
-                    Some(value) => batch.put(key, value),
-                    None => batch.delete(key),
-                }
-            }
+            let mut reads = part.reads.unwrap_or_default();
+            let batch = Arc::unwrap_or_clone(part.writes).into_batch(&mut reads);
             // A read-only transaction saw a consistent snapshot and needs no check.
             if writes && !reads.is_empty() {
                 parts.push((part.keyspace, batch));
                 checks.push((part.tracking, reads));
             }
         }
-        write::write_atomically(&self.log, &parts, options, || {
+        write::write_atomically(&self.log, &mut parts, options, || {
             let mut all = checks.iter();
             let is_late = all
                 .any(|(tracking, reads)| reads.iter().any(|bounds| tracking.was_written(bounds)));
@@ -181,6 +167,10 @@ impl Transaction {
             }
             Ok(())
         })
+    }
+
+    fn writes(&mut self, keyspace: &Keyspace) -> Result<&mut PendingWrites, StorageError> {
+        Ok(Arc::make_mut(&mut self.part(keyspace)?.writes))
     }
 
     fn part(&mut self, keyspace: &Keyspace) -> Result<&mut Part, StorageError> {
@@ -201,49 +191,6 @@ impl fmt::Debug for Transaction {
     }
 }
 
-/// A scan over what a transaction sees. It does not see what is written after it was made.
-pub struct TransactionRange {
-    stored: Peekable<RangeIterator>,
-    written: Peekable<std::vec::IntoIter<(Bytes, Option<Bytes>)>>,
-    direction: Direction,
-}
-
-impl Iterator for TransactionRange {
-    type Item = Result<(Bytes, Bytes), StorageError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            let (written, stored) = match (self.written.peek(), self.stored.peek()) {
-                (None, _) | (_, Some(Err(_))) => return self.stored.next(),
-                (Some((written, _)), None) => (written, None),
-                (Some((written, _)), Some(Ok((stored, _)))) => (written, Some(stored)),
-            };
-            let order = stored.map(|stored| match self.direction {
-                Direction::Forward => stored.cmp(written),
-                Direction::Reverse => written.cmp(stored),
-            });
-            match order {
-                Some(std::cmp::Ordering::Less) => return self.stored.next(),
-                // The transaction's own write wins.
-                Some(std::cmp::Ordering::Equal) => drop(self.stored.next()),
-                _ => {}
-            }
-            if let Some((key, Some(value))) = self.written.next() {
-                return Some(Ok((key, value)));
-            }
-        }
-    }
-}
-
-impl fmt::Debug for TransactionRange {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("TransactionRange")
-            .field("direction", &self.direction)
-            .finish_non_exhaustive()
-    }
-}
-
 /// The outcome of [`Keyspace::compare_and_set`].
 #[derive(Clone, Debug)]
 pub enum Swap {
@@ -252,9 +199,6 @@ pub enum Swap {
     /// The key is unchanged, because it has this value instead of the expected one.
     Differs(Option<Bytes>),
 }
-
-/// The limit on attempts under contention. Each conflict means that another write succeeded.
-const SWAPS_MAX: usize = 1_000;
 
 impl Keyspace {
     /// Sets `key` to `new` if its value is `expected`. `None` means absent.
@@ -269,11 +213,9 @@ impl Keyspace {
         new: Option<&[u8]>,
         options: WriteOptions,
     ) -> Result<Swap, StorageError> {
-        let log = self
-            .log()
-            .ok_or(StorageError::WrongKind { is_logged: false })?;
+        let log = self.required_log()?;
         let mut result = Err(StorageError::Conflict);
-        for _ in 0..SWAPS_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             let mut transaction = Transaction::new(Arc::clone(log), Isolation::Snapshot, &[self])?;
             let found = transaction.get(self, key)?;
             if found.as_deref() != expected {

@@ -114,9 +114,10 @@ impl Keyspace {
     /// - [`StorageError::Poisoned`]: the write-ahead log has failed permanently.
     pub fn write_with(
         &self,
-        batch: WriteBatch,
+        mut batch: WriteBatch,
         options: WriteOptions,
     ) -> Result<Written, StorageError> {
+        self.start_ttls(&mut batch)?;
         check_limits(&batch)?;
         self.shared.control.check()?;
         let Some(log) = &self.shared.log else {
@@ -136,9 +137,10 @@ impl Keyspace {
         let (start, end) = log.submit(encoded, parts)?;
         guard.insert(batch, Some(start));
         let log = Arc::clone(log);
-        let logged = Logged { log, end };
-        let written = guard.end(Some(logged.clone()));
-        logged.wait(options.durability)?;
+        let written = guard.end(Some(Logged { log, end }));
+        if let Some(logged) = &written.logged {
+            logged.wait(options.durability)?;
+        }
         Ok(written)
     }
 
@@ -266,11 +268,12 @@ fn check_space<'a>(
 /// `check` runs under all writer locks and may refuse. Empty parts are locked only for `check`.
 pub(crate) fn write_atomically(
     log: &Arc<GroupCommit>,
-    parts: &[(Keyspace, WriteBatch)],
+    parts: &mut [(Keyspace, WriteBatch)],
     options: WriteOptions,
     check: impl FnOnce() -> Result<(), StorageError>,
 ) -> Result<Logged, StorageError> {
-    for (keyspace, part) in parts {
+    for (keyspace, part) in &mut *parts {
+        keyspace.start_ttls(part)?;
         check_limits(part)?;
         keyspace.shared.control.check()?;
         keyspace.check_log(log)?;
@@ -291,7 +294,7 @@ pub(crate) fn write_atomically(
     log.check()?;
     check_space(log, batches.iter().copied())?;
     let (mut guards, mut held) = (Vec::with_capacity(count), Vec::new());
-    for (keyspace, part) in parts {
+    for (keyspace, part) in &*parts {
         if part.is_empty() {
             held.push(keyspace.shared.lock_writer());
         } else {

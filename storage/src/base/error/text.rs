@@ -64,6 +64,7 @@ impl fmt::Display for StorageError {
                 "a chunk at byte {got} of file {index}, expected byte {next}"
             ),
             Self::OwnedByAnother { .. } => out.write_str("the directory belongs to another owner"),
+            Self::Open(error) => error.fmt(out),
         }
     }
 }
@@ -72,6 +73,7 @@ impl Error for StorageError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         match self {
             Self::Io(source) | Self::Poisoned(source) => Some(source),
+            Self::Open(error) => error.source(),
             _ => None,
         }
     }

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::{Bound, Range};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::{Change, Operation, WriteBatch};
 use crate::entries::key_hash::KeyHashing;
+use crate::entries::key_range::{KeyRange, Removal, copied, prefix_bounds};
 
 /// A [`WriteBatch`] with a lookup by key, in which the latest operation on a key wins.
 ///
@@ -53,6 +55,44 @@ impl IndexedBatch {
             self.note_range(self.len(), range.clone());
             self.batch.delete_range(range.start, range.end);
         }
+    }
+
+    /// Like [`WriteBatch::insert`].
+    pub fn insert(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
+        self.put(copied(key), copied(value));
+    }
+
+    /// Like [`WriteBatch::insert_with_ttl`]. Until the write, the value reads like any other.
+    pub fn insert_with_ttl(
+        &mut self,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        ttl: Duration,
+    ) {
+        let key = copied(key);
+        self.note(&key);
+        self.batch.put_with_ttl(key, copied(value), ttl);
+    }
+
+    /// Like [`WriteBatch::remove`].
+    pub fn remove(&mut self, key: impl AsRef<[u8]>) {
+        self.delete(copied(key));
+    }
+
+    /// Like [`WriteBatch::remove_range`].
+    pub fn remove_range(&mut self, range: impl KeyRange) {
+        let removal = Removal::of(&range);
+        if let Some(Range { start, end }) = removal.range {
+            self.delete_range(start, end);
+        }
+        if let Some(last) = removal.last_key {
+            self.delete(last);
+        }
+    }
+
+    /// Like [`WriteBatch::remove_prefix`].
+    pub fn remove_prefix(&mut self, prefix: impl AsRef<[u8]>) {
+        self.remove_range(prefix_bounds(prefix.as_ref()));
     }
 
     /// The range deletes in order, each with its position among the operations.
@@ -156,7 +196,7 @@ fn point(operation: &Operation) -> (&Bytes, Option<&Bytes>) {
         Operation::Point { key, change } => match change {
             Change::Put(value) => (key, Some(value)),
             Change::Delete => (key, None),
-            Change::PutUntil(_) => unreachable!("nothing expires in an indexed batch"),
+            Change::PutUntil(_) => unreachable!("expiry times are set by the write"),
         },
         Operation::DeleteRange { start, .. } => (start, None),
     }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use crate::base::sync::atomic::{AtomicUsize, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::entries::batch::Operation;
+use crate::entries::key_range::is_crossed;
 use crate::entries::sequence_number::SequenceNumber;
 
 /// The limit on tracked keys. Beyond it all are dropped, and open transactions must retry.
@@ -138,17 +139,5 @@ impl Drop for WriteTracking {
                 drop(gone);
             }
         }
-    }
-}
-
-/// Whether the bounds are crossed or empty, which can make `BTreeMap::range` panic.
-fn is_crossed(bounds: &(Bound<Bytes>, Bound<Bytes>)) -> bool {
-    match bounds {
-        (Bound::Included(first), Bound::Included(last)) => first > last,
-        (
-            Bound::Included(first) | Bound::Excluded(first),
-            Bound::Included(last) | Bound::Excluded(last),
-        ) => first >= last,
-        _ => false,
     }
 }

@@ -7,6 +7,7 @@ use super::*;
 use crate::database::Database;
 use crate::database::tests::stage::Stage;
 use crate::disk::vfs::MemFs;
+use crate::entries::batch::WriteBatch;
 
 fn database() -> (Stage, Database) {
     let stage = Stage::new(Arc::new(MemFs::new()));

@@ -1,0 +1,181 @@
+//! The calls of a transaction that are named like those of a keyspace.
+
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::Transaction;
+use crate::base::direction::Direction;
+use crate::base::error::StorageError;
+use crate::entries::key_range::{
+    KeyRange, Removal, copied, key_bounds, owned_bounds, prefix_bounds,
+};
+use crate::keyspace::Keyspace;
+use crate::keyspace::iter::Iter;
+
+/// Each of these works like the [`Keyspace`] method of the same name, on the transaction's state.
+/// Each fails with [`StorageError::NotInTransaction`] if it was begun without `keyspace`.
+impl Transaction {
+    /// Sets `key` to `value` on commit.
+    pub fn insert(
+        &mut self,
+        keyspace: &Keyspace,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+    ) -> Result<(), StorageError> {
+        self.put(keyspace, copied(key), copied(value))
+    }
+
+    /// Sets `key` to a value that expires `ttl` after the commit.
+    pub fn insert_with_ttl(
+        &mut self,
+        keyspace: &Keyspace,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        ttl: Duration,
+    ) -> Result<(), StorageError> {
+        let pending = Some((copied(value), Some(ttl)));
+        self.writes(keyspace)?.set(copied(key), pending);
+        Ok(())
+    }
+
+    /// Removes `key` on commit.
+    pub fn remove(
+        &mut self,
+        keyspace: &Keyspace,
+        key: impl AsRef<[u8]>,
+    ) -> Result<(), StorageError> {
+        self.delete(keyspace, copied(key))
+    }
+
+    /// Removes the keys in `range` on commit. It conflicts with any other write in the range.
+    pub fn remove_range(
+        &mut self,
+        keyspace: &Keyspace,
+        range: impl KeyRange,
+    ) -> Result<(), StorageError> {
+        let writes = self.writes(keyspace)?;
+        let removal = Removal::of(&range);
+        if let Some(range) = removal.range {
+            writes.remove_range(range);
+        }
+        if let Some(key) = removal.last_key {
+            writes.set(key, None);
+        }
+        Ok(())
+    }
+
+    /// Removes the keys that begin with `prefix` on commit.
+    pub fn remove_prefix(
+        &mut self,
+        keyspace: &Keyspace,
+        prefix: impl AsRef<[u8]>,
+    ) -> Result<(), StorageError> {
+        self.remove_range(keyspace, prefix_bounds(prefix.as_ref()))
+    }
+
+    /// Whether `key` has a value.
+    pub fn contains_key(
+        &mut self,
+        keyspace: &Keyspace,
+        key: impl AsRef<[u8]>,
+    ) -> Result<bool, StorageError> {
+        Ok(self.get_with_ttl(keyspace, key)?.is_some())
+    }
+
+    /// The time until `key` expires; `None` if it is absent or has no TTL.
+    pub fn ttl(
+        &mut self,
+        keyspace: &Keyspace,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Option<Duration>, StorageError> {
+        Ok(self.get_with_ttl(keyspace, key)?.and_then(|(_, ttl)| ttl))
+    }
+
+    /// The value of `key` and its [`ttl`](Self::ttl).
+    pub fn get_with_ttl(
+        &mut self,
+        keyspace: &Keyspace,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Option<(Bytes, Option<Duration>)>, StorageError> {
+        let (part, key) = (self.part(keyspace)?, key.as_ref());
+        if let Some(pending) = part.writes.get(key) {
+            return Ok(pending);
+        }
+        part.note_read(|| key_bounds(copied(key)));
+        part.view.get_with_ttl(key)
+    }
+
+    /// All entries; see [`scan`](Self::scan).
+    #[expect(
+        clippy::iter_not_returning_iterator,
+        reason = "the keyspace is checked"
+    )]
+    pub fn iter(&mut self, keyspace: &Keyspace) -> Result<Iter, StorageError> {
+        self.scan(keyspace, ..)
+    }
+
+    /// The entries whose keys are in `range`. The iterator does not see later writes of the
+    /// transaction. For a serializable one the whole range counts as read.
+    pub fn scan(
+        &mut self,
+        keyspace: &Keyspace,
+        range: impl KeyRange,
+    ) -> Result<Iter, StorageError> {
+        let (part, bounds) = (self.part(keyspace)?, owned_bounds(&range));
+        part.note_read(|| bounds.clone());
+        let writes = Some(Arc::clone(&part.writes));
+        Ok(Iter::new(part.view.clone(), writes, bounds))
+    }
+
+    /// The entries whose keys begin with `prefix`; see [`scan`](Self::scan).
+    pub fn prefix(
+        &mut self,
+        keyspace: &Keyspace,
+        prefix: impl AsRef<[u8]>,
+    ) -> Result<Iter, StorageError> {
+        self.scan(keyspace, prefix_bounds(prefix.as_ref()))
+    }
+
+    /// The entry with the smallest key. Only the keys up to it count as read.
+    pub fn first_key_value(
+        &mut self,
+        keyspace: &Keyspace,
+    ) -> Result<Option<(Bytes, Bytes)>, StorageError> {
+        self.part(keyspace)?.first(Direction::Forward)
+    }
+
+    /// The entry with the largest key. Only the keys from it on count as read.
+    pub fn last_key_value(
+        &mut self,
+        keyspace: &Keyspace,
+    ) -> Result<Option<(Bytes, Bytes)>, StorageError> {
+        self.part(keyspace)?.first(Direction::Reverse)
+    }
+
+    /// Whether there is no entry.
+    pub fn is_empty(&mut self, keyspace: &Keyspace) -> Result<bool, StorageError> {
+        Ok(self.first_key_value(keyspace)?.is_none())
+    }
+}
+
+impl super::Part {
+    /// The first entry in `direction`.
+    pub(super) fn first(
+        &mut self,
+        direction: Direction,
+    ) -> Result<Option<(Bytes, Bytes)>, StorageError> {
+        let all = (Bound::Unbounded, Bound::Unbounded);
+        let mut scan = super::TransactionRange::new(&self.view, &self.writes, all, direction);
+        let entry = scan.next().transpose()?;
+        let key = entry.as_ref().map(|(key, _)| key.clone());
+        let reached = key.map_or(Bound::Unbounded, Bound::Included);
+        self.note_read(|| match direction {
+            Direction::Forward => (Bound::Unbounded, reached),
+            Direction::Reverse => (reached, Bound::Unbounded),
+        });
+        Ok(entry)
+    }
+}
