@@ -11,6 +11,11 @@ use super::prometheus::Prometheus;
 use crate::alerts::{self, Alerts};
 use crate::{Page, expressions};
 
+/// Series that the live cluster lacks, because it has no `client_certs`. The check `faults` makes
+/// their alerts fire on nodes that do.
+const OPTIONAL: [&str; 1] =
+    [r#"kelp_node_tls_expiry_timestamp_seconds{certificate="client_ports"}"#];
+
 /// Queries without values, and those that stay 0 although their panel is not quiet.
 pub(super) fn panels(
     prometheus: &Prometheus,
@@ -50,7 +55,8 @@ pub(super) fn alerts(
     let mut faults = Vec::new();
     for alert in alerts.iter() {
         for selector in expressions::selectors(&alert.expr)? {
-            if prometheus.series_count(&selector, window)? == 0 {
+            let is_optional = OPTIONAL.contains(&selector.as_str());
+            if !is_optional && prometheus.series_count(&selector, window)? == 0 {
                 faults.push(format!("{}: no series {selector}", alert.name));
             }
         }
