@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::{readme, repository, tidy};
+use crate::{package, readme, repository, tidy};
 
 pub(crate) const HELP: &str = "every check of a change, or only the stages named";
 
@@ -37,6 +37,10 @@ const STAGES: &[Stage] = &[
     Stage {
         name: "tidy",
         run: |root| tidy::check(root),
+    },
+    Stage {
+        name: "package",
+        run: package::check,
     },
     Stage {
         name: "deny",
@@ -121,11 +125,11 @@ fn deny(root: &Path) -> Result<()> {
     succeed(Command::new("cargo-deny").args(arguments).current_dir(root))
 }
 
-fn cargo(root: &Path, arguments: &[&str]) -> Result<()> {
+pub(crate) fn cargo(root: &Path, arguments: &[&str]) -> Result<()> {
     succeed(&mut cargo_command(root, arguments))
 }
 
-fn cargo_command(root: &Path, arguments: &[&str]) -> Command {
+pub(crate) fn cargo_command(root: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("cargo");
     command.args(arguments).current_dir(root);
     command

@@ -16,6 +16,7 @@
 mod bench_redis;
 mod check;
 mod debian_index;
+mod package;
 mod readme;
 mod repository;
 mod tidy;
