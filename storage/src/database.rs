@@ -28,7 +28,7 @@ use kelp_seams::{JobHandle, WallMillis};
 
 pub use self::builder::DatabaseBuilder;
 pub use self::options::DatabaseOptions;
-pub use self::read_only::ReadOnlyDatabase;
+pub use self::read_only::{ReadOnlyDatabase, Refresher};
 pub use self::renewal::Renewal;
 pub use self::repair::RepairError;
 pub use self::seams::Seams;

@@ -17,6 +17,7 @@ mod calls;
 mod check;
 mod clear;
 pub(crate) mod flush_control;
+pub(crate) mod followed;
 mod handle;
 pub(crate) mod install_request;
 pub(crate) mod iter;

@@ -47,6 +47,7 @@
 //! | back up the state of one keyspace anywhere | [`BackupFolder`] |
 //! | monitor flushes, compactions and stalls | [`Database::on_event`], [`Database::metrics`] |
 //! | salvage a damaged directory | [`Database::repair`] |
+//! | read beside the writing process | [`ReadOnlyDatabase::follow`] |
 //! | inspect a directory without changing it | [`ReadOnlyDatabase`], [`Inspection`] |
 //!
 //! # Guarantees
@@ -109,7 +110,7 @@ pub use bytes::Bytes;
 pub use database::DatabaseBuilder;
 pub use database::backup::{Backup, BackupError, BackupFile, BackupFolder, CopyingFile};
 pub use database::inspect::{Inspection, Verified};
-pub use database::{Database, DatabaseOptions, ReadOnlyDatabase, RepairError, Seams};
+pub use database::{Database, DatabaseOptions, ReadOnlyDatabase, Refresher, RepairError, Seams};
 pub use disk::identity::DatabaseId;
 pub use entries::batch::{IndexedBatch, WriteBatch};
 pub use entries::key_range::KeyRange;

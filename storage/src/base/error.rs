@@ -130,6 +130,9 @@ pub enum StorageError {
     Poisoned(Arc<io::Error>),
     /// The database was closed.
     Closed,
+    /// The writing process has removed or overwritten data that this view of a
+    /// [`ReadOnlyDatabase`](crate::ReadOnlyDatabase) needs. Refresh, and read from a new view.
+    Outdated,
     /// The database was opened before a fork and cannot be used in the child.
     Forked,
     /// Data on disk is corrupt; the replica must stop.
@@ -278,6 +281,17 @@ pub enum OpenError {
     },
     /// The directory was to be emptied, but it is not quarantined.
     NotQuarantined {
+        /// The directory.
+        directory: PathBuf,
+    },
+    /// The writing process changed its set of files during every attempt to read it; try again.
+    KeepsChanging {
+        /// The directory.
+        directory: PathBuf,
+    },
+    /// The directory no longer continues what a [`ReadOnlyDatabase`](crate::ReadOnlyDatabase) has
+    /// read: it was repaired or replaced, or a failed sync lost writes. Open it again.
+    Replaced {
         /// The directory.
         directory: PathBuf,
     },

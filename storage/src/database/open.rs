@@ -234,7 +234,8 @@ pub(super) fn check(
     })?;
     let hard_state = HardState::load(vfs, directory, identity.database)?;
     let damage = Arc::<DamageWatch>::default();
-    let catalog = read_catalog(directory, options, seams, identity.database, &damage)?;
+    let setup = catalog_setup(directory, options, seams, identity.database, &damage);
+    let catalog = CatalogRecovery::read(setup)?;
     // The log supplies the writes that are not in tables yet.
     let mut replayed = Replayed {
         logs: ReplayLogs::default(),
@@ -267,7 +268,7 @@ pub(super) fn check(
 }
 
 /// Refuses a directory with files but no IDENTITY: it is foreign, or has lost that file.
-fn refuse_foreign(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
+pub(super) fn refuse_foreign(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let names = match vfs.list(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other.map_err(OpenError::io("list", directory))?,
@@ -301,16 +302,16 @@ fn create(seams: &Seams, directory: &Path) -> Result<(), OpenError> {
         .map_err(OpenError::io("make IDENTITY in", directory))
 }
 
-/// Checks the table sets of all keyspaces; changes nothing.
-fn read_catalog(
+/// The parameters of the catalog, with new caches.
+pub(super) fn catalog_setup(
     directory: &Path,
     options: &DatabaseOptions,
     seams: &Seams,
     database: DatabaseId,
     damage: &Arc<DamageWatch>,
-) -> Result<CatalogRecovery, OpenError> {
+) -> CatalogSetup {
     let files = OpenFiles::new(Arc::clone(&seams.vfs), options.open_tables_max);
-    CatalogRecovery::read(CatalogSetup {
+    CatalogSetup {
         vfs: Arc::clone(&seams.vfs),
         directory: directory.to_owned(),
         database,
@@ -319,7 +320,7 @@ fn read_catalog(
         manifest_bytes_min: options.manifest_bytes,
         damage: Arc::clone(damage),
         clock: Arc::clone(&seams.clock),
-    })
+    }
 }
 
 /// A vote of HARDSTATE that the write-ahead log does not hold proves that the log lost bytes.

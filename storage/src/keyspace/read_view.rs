@@ -5,6 +5,7 @@
 
 mod calls;
 pub(super) mod deleted_runs;
+pub(crate) mod outdated;
 mod passed_keys;
 mod range_iterator;
 
@@ -46,6 +47,8 @@ pub struct ReadView {
     sequence: SequenceNumber,
     /// Values that have expired by this time are hidden.
     time: WallMillis,
+    /// Set if another process writes the database.
+    origin: Option<Arc<outdated::ViewOrigin>>,
 }
 
 impl PinnedVersion {
@@ -70,6 +73,7 @@ impl ReadView {
             sources,
             sequence,
             time,
+            origin: None,
         }
     }
 
@@ -148,7 +152,8 @@ impl ReadView {
             return Ok(Some(change));
         }
         self.sources.check_exists()?;
-        let found = self.sources.version().get(key, self.sequence)?;
+        let found = self.sources.version().get(key, self.sequence);
+        let found = found.map_err(|error| outdated::explain(self.origin.as_deref(), error))?;
         Ok(found.map(|found| self.change_from_table(hashed, found)))
     }
 

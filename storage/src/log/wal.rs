@@ -23,6 +23,7 @@ mod progress;
 pub(crate) mod queue;
 pub(crate) mod record;
 pub(crate) mod recover;
+pub(crate) mod tail;
 
 use std::io;
 use std::sync::{Arc, OnceLock};

@@ -10,6 +10,7 @@ mod keyspaces;
 mod open;
 mod options;
 mod replay;
+mod tail;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -39,6 +40,7 @@ use crate::base::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 pub(crate) use dead_files::DeadFiles;
 pub(crate) use open::{CatalogRecovery, CatalogSetup};
 pub use options::{CompactionStyle, KeyspaceOptions};
+pub(crate) use tail::{CatalogTail, Continuity, NamedVersion};
 
 /// Tables per edit when the full state is written: a few hundred kilobytes with typical keys.
 const STATE_TABLES_PER_EDIT: usize = 1024;

@@ -11,6 +11,7 @@ mod edit;
 pub(crate) mod frame;
 mod read;
 mod table_record;
+mod tail;
 mod writer;
 
 #[cfg(test)]
@@ -25,4 +26,5 @@ pub(crate) use edit::decode as decode_edit;
 pub(crate) use edit::{Edit, NAME_BYTES_MAX, Record};
 pub(crate) use read::{Loaded, load, load_number};
 pub(crate) use table_record::{decode_table, encode_table};
+pub(crate) use tail::ManifestPosition;
 pub(crate) use writer::{AppendError, ManifestCounters, ManifestWriter};

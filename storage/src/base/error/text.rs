@@ -52,6 +52,7 @@ impl fmt::Display for StorageError {
                     "writing stopped after a failed write or sync: {causes}"
                 )
             }
+            Self::Outdated => out.write_str("the view is outdated: refresh and take a new view"),
             Self::Closed => out.write_str("the database is closed"),
             Self::Forked => out.write_str(
                 "the database was opened before a fork, and belongs to the other process",
@@ -111,6 +112,17 @@ impl fmt::Display for OpenError {
             } => {
                 let reason = reason(quarantine.as_deref());
                 write!(out, "{} is quarantined: {reason}", directory.display())
+            }
+            Self::KeepsChanging { directory } => {
+                let directory = directory.display();
+                write!(out, "{directory} changed during every attempt to read it")
+            }
+            Self::Replaced { directory } => {
+                let directory = directory.display();
+                write!(
+                    out,
+                    "{directory} no longer holds what was read: open it again"
+                )
             }
             Self::NotQuarantined { directory } => write!(
                 out,

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use kelp_seams::WallMillis;
 
 use super::ReadView;
+use super::outdated::{ViewOrigin, explain};
 use super::passed_keys::PassedKeys;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
@@ -43,6 +44,7 @@ pub struct RangeIterator {
     passed: PassedKeys,
     /// Whether the scan has yet to report that its keyspace was dropped.
     is_dropped: bool,
+    origin: Option<Arc<ViewOrigin>>,
 }
 
 /// A scan of one source. Memory cannot fail, so errors are those of a table.
@@ -108,6 +110,7 @@ impl RangeIterator {
             deleted: 0,
             passed: PassedKeys::new(sources.deleted_runs(), sequence, view.time, direction),
             is_dropped: sources.is_dropped(),
+            origin: view.origin.clone(),
         }
     }
 
@@ -148,6 +151,12 @@ impl RangeIterator {
         Ok(Some((key, Change::Delete)))
     }
 
+    /// Ends the scan after a failed read.
+    fn fail(&mut self, error: StorageError) -> StorageError {
+        self.merge = None;
+        explain(self.origin.as_deref(), error)
+    }
+
     /// Skips a deleted key, and the rest of its run if that is cached.
     fn pass(&mut self, key: Bytes) -> Result<(), StorageError> {
         match (self.passed.pass(key), &mut self.merge) {
@@ -171,8 +180,7 @@ impl Iterator for RangeIterator {
                     }
                     self.deleted += 1;
                     if let Err(error) = self.pass(key.clone()) {
-                        self.merge = None;
-                        return Some(Err(error));
+                        return Some(Err(self.fail(error)));
                     }
                     if self.deleted >= self.deleted_max {
                         self.deleted = 0;
@@ -185,10 +193,7 @@ impl Iterator for RangeIterator {
                     let is_dropped = std::mem::take(&mut self.is_dropped);
                     return is_dropped.then_some(Err(StorageError::KeyspaceDropped));
                 }
-                Err(error) => {
-                    self.merge = None;
-                    return Some(Err(error));
-                }
+                Err(error) => return Some(Err(self.fail(error))),
             }
         }
     }

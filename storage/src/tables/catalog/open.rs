@@ -19,9 +19,11 @@ use crate::disk::file_number::FileNumber;
 use crate::disk::identity::DatabaseId;
 use crate::disk::quarantine::DamageWatch;
 use crate::disk::vfs::Vfs;
-use crate::tables::manifest::{self, AppendError, CURRENT_TEMPORARY_NAME, Loaded, ManifestWriter};
+use crate::tables::manifest::{
+    self, AppendError, CURRENT_TEMPORARY_NAME, Edit, Loaded, ManifestWriter,
+};
 use crate::tables::sstable::BlockCache;
-use crate::tables::table::Table;
+use crate::tables::table::{Table, TableMeta};
 use crate::tables::version::{Levels, Version};
 
 /// The parameters for opening a catalog.
@@ -71,7 +73,9 @@ impl CatalogRecovery {
         let mut keyspaces = BTreeMap::new();
         let source = loaded.as_ref().map_or(directory, |loaded| &loaded.path);
         for (id, keyspace) in &state.keyspaces {
-            let version = open_keyspace(&setup, source, *id, keyspace, &dead_files)?;
+            let version = open_keyspace(source, *id, keyspace, &mut |meta| {
+                open_table(&setup, meta, &dead_files).inspect(|table| table.watch(&setup.damage))
+            })?;
             let name = Arc::clone(&keyspace.name);
             keyspaces.insert(*id, Entry { name, version });
         }
@@ -157,34 +161,46 @@ impl CatalogRecovery {
 
 fn replay(loaded: &mut Loaded) -> Result<State, OpenError> {
     let mut state = State::new();
-    for (offset, edit) in loaded.edits.drain(..) {
-        for record in edit {
-            let corrupt =
-                |fault: super::replay::ReplayFault| Corruption::new(&loaded.path, offset, fault.0);
-            state.apply(record).map_err(corrupt)?;
-        }
-    }
+    replay_edits(&mut state, &loaded.path, std::mem::take(&mut loaded.edits))?;
     Ok(state)
 }
 
-fn open_keyspace(
+/// Applies `edits`, each with its offset in the manifest at `path`.
+pub(super) fn replay_edits(
+    state: &mut State,
+    path: &Path,
+    edits: Vec<(u64, Edit)>,
+) -> Result<(), OpenError> {
+    for (offset, edit) in edits {
+        for record in edit {
+            let corrupt =
+                |fault: super::replay::ReplayFault| Corruption::new(path, offset, fault.0);
+            state.apply(record).map_err(corrupt)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn open_table(
     setup: &CatalogSetup,
+    meta: &TableMeta,
+    dead_files: &Arc<DeadFiles>,
+) -> Result<Arc<Table>, OpenError> {
+    let (vfs, directory) = (&*setup.vfs, &setup.directory);
+    let table = Table::open(vfs, directory, meta.clone(), &setup.cache, dead_files)?;
+    Ok(Arc::new(table))
+}
+
+/// Builds the version of a keyspace from the tables that `table` provides.
+pub(super) fn open_keyspace(
     manifest: &Path,
     id: KeyspaceId,
     keyspace: &KeyspaceState,
-    dead_files: &Arc<DeadFiles>,
+    table: &mut dyn FnMut(&TableMeta) -> Result<Arc<Table>, OpenError>,
 ) -> Result<Arc<Version>, OpenError> {
     let mut tables = Vec::with_capacity(keyspace.tables.len());
     for (level, meta) in keyspace.tables.values() {
-        let table = Table::open(
-            &*setup.vfs,
-            &setup.directory,
-            meta.clone(),
-            &setup.cache,
-            dead_files,
-        )?;
-        table.watch(&setup.damage);
-        tables.push((*level, Arc::new(table)));
+        tables.push((*level, table(meta)?));
     }
     let levels = Levels::new(tables);
     let levels = levels.map_err(|fault| Corruption::new(manifest, 0, fault.0))?;

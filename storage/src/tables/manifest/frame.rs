@@ -201,6 +201,12 @@ pub(super) fn check_frame(bytes: &[u8], offset: u64, salt: Salt) -> FrameStatus 
     }
 }
 
+/// The payload of the intact frame at the start of `bytes`.
+pub(super) fn payload_of(bytes: &[u8]) -> Option<&[u8]> {
+    let length = index(u64::from(Reader::new(bytes).u32()?));
+    bytes.get(FRAME_HEADER_BYTES..)?.get(..length)
+}
+
 /// The contents of a position where a frame may start.
 enum Place<'a> {
     Frame {

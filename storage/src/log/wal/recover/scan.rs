@@ -18,6 +18,9 @@ use crate::log::wal::format::{
 /// How much is searched for frames at a time.
 const SEARCH_BYTES: usize = 1 << 20;
 
+/// So many zeros count as the unused space of a file. A witness is at most 4 KiB after its frames.
+const NEAR_SEARCH_BYTES: usize = 16 << 10;
+
 /// Reads the header of a file. A file too short to have one is damaged.
 pub(crate) fn read_header(file: &dyn VfsFile) -> io::Result<Result<FileHeader, HeaderFault>> {
     let mut bytes = [0; FILE_HEADER_BYTES];
@@ -50,6 +53,9 @@ pub(crate) struct Boundary {
 /// Read size, so that a log of small frames needs few system calls.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
 
+/// The first read size where few frames are expected. It doubles with each read.
+const FIRST_READ_AHEAD_BYTES: u64 = 4 << 10;
+
 /// Walks over the frames of a file.
 pub(crate) struct Scanner<'a> {
     file: &'a dyn VfsFile,
@@ -64,6 +70,7 @@ pub(crate) struct Scanner<'a> {
     /// A piece of the file and where it starts.
     window: Vec<u8>,
     window_offset: u64,
+    read_ahead_bytes: u64,
     /// The last frame in the window, its body, and its records in the body.
     frame: Range<usize>,
     body: Range<usize>,
@@ -81,9 +88,23 @@ impl<'a> Scanner<'a> {
             synced_upto: 0,
             window: Vec::new(),
             window_offset: 0,
+            read_ahead_bytes: READ_AHEAD_BYTES,
             frame: 0..0,
             body: 0..0,
             records: Vec::new(),
+        })
+    }
+
+    /// A scanner for what was appended after `boundary`, which may be little or nothing.
+    pub(crate) fn resumed(
+        file: &'a dyn VfsFile,
+        salt: Salt,
+        boundary: Boundary,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            offset: boundary.offset,
+            read_ahead_bytes: FIRST_READ_AHEAD_BYTES,
+            ..Self::new(file, salt, boundary.next_sequence)?
         })
     }
 
@@ -180,7 +201,8 @@ impl<'a> Scanner<'a> {
         }
         let held = self.window_offset + long(self.window.len());
         if offset < self.window_offset || held < offset + long(count) {
-            let wanted = READ_AHEAD_BYTES.max(long(count)).min(left);
+            let wanted = self.read_ahead_bytes.max(long(count)).min(left);
+            self.read_ahead_bytes = READ_AHEAD_BYTES.min(self.read_ahead_bytes * 2);
             self.window.resize(index(wanted), 0);
             let read = read_full(self.file, &mut self.window, offset)?;
             self.window.truncate(read);
@@ -202,13 +224,30 @@ pub(crate) struct Witness {
 
 /// Searches for valid frame headers from offset `from` on and collects their evidence.
 pub(crate) fn find_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Result<Witness> {
+    search(file, salt, from, SEARCH_BYTES, |_| false)
+}
+
+/// Like `find_witness`, but stops at a long run of zeros.
+pub(crate) fn find_near_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Result<Witness> {
+    let is_unused = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+    search(file, salt, from, NEAR_SEARCH_BYTES, is_unused)
+}
+
+/// Searches `step_bytes` at a time, up to the end of the file or the first piece that `is_last`.
+fn search(
+    file: &dyn VfsFile,
+    salt: Salt,
+    from: u64,
+    step_bytes: usize,
+    is_last: impl Fn(&[u8]) -> bool,
+) -> io::Result<Witness> {
     let mut witness = Witness::default();
     let mut start = from.next_multiple_of(long(ALIGNMENT));
-    let mut bytes = vec![0; SEARCH_BYTES + FRAME_HEADER_BYTES];
+    let mut bytes = vec![0; step_bytes + FRAME_HEADER_BYTES];
     loop {
         let count = read_full(file, &mut bytes, start)?;
         let found = &bytes[..count];
-        for position in (0..count.min(SEARCH_BYTES)).step_by(ALIGNMENT) {
+        for position in (0..count.min(step_bytes)).step_by(ALIGNMENT) {
             if !FrameHeader::looks_like(&found[position..]) {
                 continue;
             }
@@ -218,10 +257,10 @@ pub(crate) fn find_witness(file: &dyn VfsFile, salt: Salt, from: u64) -> io::Res
                 witness.predecessor_durable |= header.predecessor_durable;
             }
         }
-        if count < bytes.len() {
+        if count < bytes.len() || is_last(found) {
             return Ok(witness);
         }
-        start += long(SEARCH_BYTES);
+        start += long(step_bytes);
     }
 }
 
