@@ -369,7 +369,7 @@ pub enum ConnectError {
         source: std::io::Error,
     },
     /// The TLS handshake failed.
-    #[error("TLS with {address} failed: {source}")]
+    #[error("TLS with {address} failed: {}{source}", tls_cause(source))]
     Tls {
         /// The "host:port" dialled.
         address: String,
@@ -420,6 +420,19 @@ impl ConnectError {
             | Self::Refused { .. }
             | Self::Lost { .. } => None,
         }
+    }
+}
+
+/// The cause that the TLS error does not name. Two CAs of a cluster have the same name, so the
+/// certificate of the unknown one fails with a bad signature.
+fn tls_cause(error: &std::io::Error) -> &'static str {
+    use rustls::CertificateError::{BadSignature, UnknownIssuer};
+    match tls_fault(error) {
+        Some(rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer)) => {
+            "no CA that this client trusts has signed the node's certificate (if the cluster has a \
+             new CA, add it to the client's ca.crt): "
+        }
+        _ => "",
     }
 }
 

@@ -100,6 +100,21 @@ async fn node_of_another_name_is_refused() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_client_that_lacks_the_ca_of_the_node_gets_the_cause() {
+    let network = Network::new();
+    let mut node = network.node("a:1");
+    // They have one name and different keys, as the old and the new CA of a cluster.
+    let (old, new) = (fixture(Some(NAME)), fixture(Some(NAME)));
+    let opening = Connection::open(network.as_ref(), "a:1", &old.options, soon());
+    let (connection, _peer) = tokio::join!(opening, node.accept_tls(&new.acceptor));
+    let error = connection.unwrap_err();
+    assert_eq!(error.refusal(), Some(Status::Refused));
+    let text = error.to_string();
+    assert!(text.contains("no CA that this client trusts"), "{text}");
+    assert!(text.ends_with("BadSignature"), "{text}");
+}
+
 /// Expects the TLS handshake of every incoming connection to fail.
 async fn refuse_all(mut node: Node, acceptor: TlsAcceptor) {
     loop {
