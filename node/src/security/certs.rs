@@ -25,6 +25,7 @@ pub(crate) mod layout;
 mod names;
 pub(crate) mod pem;
 mod public_key;
+pub(crate) mod revocation_lists;
 mod summary;
 #[cfg(test)]
 mod tests;

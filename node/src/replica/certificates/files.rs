@@ -19,6 +19,9 @@ const UNCHANGED_FOR: Duration = Duration::from_millis(100);
 /// The pause after a failed renewal doubles up to this. A month remains for attempts.
 const RENEWAL_PAUSE_MAX: Duration = Duration::from_hours(1);
 
+/// The pause between warnings about an outdated revocation list, as for an expiring certificate.
+const WARN_EVERY: Duration = Duration::from_hours(24);
+
 type Reading = Result<FileTexts, String>;
 
 impl Certificates {
@@ -34,11 +37,20 @@ impl Certificates {
         let mut changes = self.material.changes();
         let (mut refused, mut is_requested) = (None, false);
         let (mut renew_at, mut pause) = (Instant::now(), COMPARE_EVERY);
+        let mut warn_at = Instant::now();
         loop {
             if is_requested {
                 (refused, renew_at) = (None, Instant::now());
             }
             self.compare(files, &mut refused, is_requested).await;
+            let outdated = self.material.outdated_lists();
+            if !outdated.is_empty() && Instant::now() >= warn_at {
+                warn_at = Instant::now() + WARN_EVERY;
+                tracing::warn!(
+                    issuers = outdated.join("; "),
+                    "a list in crl.pem is past its next update; the node still uses it"
+                );
+            }
             if files.renews && Instant::now() >= renew_at {
                 if self.maintain(files).await {
                     pause = COMPARE_EVERY;
@@ -143,7 +155,10 @@ impl Certificates {
             return Ok(());
         }
         let issuers = snapshot.issuers.iter().map(|issuer| &issuer.certificate);
-        layout::replace_authorities(&files.certs, &pem::encode(issuers)).map_err(explain)?;
+        let issuers = pem::encode(issuers);
+        // A revocation list of a distrusted CA would keep the node from starting.
+        self.material.check_authorities(&issuers).map_err(explain)?;
+        layout::replace_authorities(&files.certs, &issuers).map_err(explain)?;
         self.reload(files.read().map_err(explain)?)
     }
 }

@@ -1,13 +1,10 @@
-//! Certificates and revocation lists in PEM text, and the short forms that commands print.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Certificates in PEM text, and the short forms that commands print.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use sha2::{Digest, Sha256};
-use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::CertificateSummary;
 use super::summary::without_leading_zeros;
@@ -78,37 +75,6 @@ pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
     digits
         .filter_map(|digit| char::from_digit(digit.into(), 16))
         .collect()
-}
-
-/// The serial numbers in revocation lists, by issuer.
-///
-/// The lists come from the operator's files, as the CAs do, so their signatures and dates are not
-/// checked: an outdated list must not stop logins.
-#[derive(Debug, Default)]
-pub(crate) struct RevocationLists(BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>);
-
-impl RevocationLists {
-    /// Adds the lists in `pem`, which must have at least one.
-    pub(crate) fn add(&mut self, pem: &str) -> Result<(), String> {
-        let mut lists = CertificateRevocationListDer::pem_slice_iter(pem.as_bytes()).peekable();
-        if lists.peek().is_none() {
-            return Err("it holds no revocation list".to_owned());
-        }
-        for list in lists {
-            let list = list.map_err(|error| error.to_string())?;
-            let (_, list) =
-                CertificateRevocationList::from_der(&list).map_err(|error| error.to_string())?;
-            let revoked = list.iter_revoked_certificates();
-            let serials = self.0.entry(list.issuer().as_raw().to_vec()).or_default();
-            serials.extend(revoked.map(|entry| without_leading_zeros(entry.raw_serial()).to_vec()));
-        }
-        Ok(())
-    }
-
-    pub(crate) fn contains(&self, certificate: &CertificateSummary) -> bool {
-        let serials = self.0.get(&certificate.issuer_der);
-        serials.is_some_and(|serials| serials.contains(&certificate.serial_bytes))
-    }
 }
 
 #[cfg(test)]

@@ -134,7 +134,7 @@ fn general_name(name: &GeneralName<'_>) -> Option<String> {
     }
 }
 
-fn wall(time: ASN1Time) -> WallMillis {
+pub(super) fn wall(time: ASN1Time) -> WallMillis {
     let seconds = u64::try_from(time.timestamp()).unwrap_or(0);
     WallMillis::new(seconds.saturating_mul(1000))
 }

@@ -11,8 +11,8 @@ use rustls::sign::CertifiedKey;
 
 use super::{FileTexts, Issuer, TlsError};
 use crate::security::certs::layout::REVOCATION_LIST_FILE;
-use crate::security::certs::pem::{self, RevocationLists};
-use crate::security::certs::{AUTHORITY_CERTIFICATE_FILE, CertificateSummary, summarize_der};
+use crate::security::certs::revocation_lists::{RevocationLists, Signers};
+use crate::security::certs::{AUTHORITY_CERTIFICATE_FILE, CertificateSummary, pem, summarize_der};
 
 /// The most CAs in one file. A handshake lists their names, which must fit into 64 KiB.
 const LISTED_MAX: usize = 200;
@@ -46,25 +46,42 @@ impl Contents {
         provider: &Arc<CryptoProvider>,
     ) -> Result<Self, TlsError> {
         let (node, outside) = (&texts.node, &texts.outside);
-        let mut revocation_lists = RevocationLists::default();
-        for (place, files) in [("", node), (OUTSIDE, outside)] {
-            if let Some(lists) = &files.revocation_lists {
-                let added = revocation_lists.add(lists);
-                added.map_err(|error| unusable(place, REVOCATION_LIST_FILE, error))?;
-            }
-        }
         let own = node.pair.as_ref();
         let own = own.ok_or_else(|| unusable("", "certificate", "there is none"))?;
         let outside_pair = outside.pair.as_ref();
-        Ok(Self {
+        let mut contents = Self {
             own: Certified::parse(own, "", provider)?,
             listed: issuers(node.authorities.as_deref(), "", provider)?,
             outside: outside_pair
                 .map(|pair| Certified::parse(pair, OUTSIDE, provider))
                 .transpose()?,
             outside_listed: issuers(outside.authorities.as_deref(), OUTSIDE, provider)?,
-            revocation_lists: Arc::new(revocation_lists),
-        })
+            revocation_lists: Arc::default(),
+        };
+        contents.revocation_lists = Arc::new(contents.parse_lists(texts, provider)?);
+        Ok(contents)
+    }
+
+    fn parse_lists(
+        &self,
+        texts: &FileTexts,
+        provider: &CryptoProvider,
+    ) -> Result<RevocationLists, TlsError> {
+        let listed = self.listed.iter().chain(&self.outside_listed);
+        let presented = self.outside.iter().chain([&self.own]);
+        let signers = Signers {
+            authorities: listed.map(|issuer| &issuer.certificate).collect(),
+            intermediates: presented.flat_map(|own| &own.key.cert).collect(),
+            provider,
+        };
+        let mut lists = RevocationLists::default();
+        for (place, files) in [("", &texts.node), (OUTSIDE, &texts.outside)] {
+            if let Some(text) = &files.revocation_lists {
+                let added = lists.add(text, &signers);
+                added.map_err(|error| unusable(place, REVOCATION_LIST_FILE, error))?;
+            }
+        }
+        Ok(lists)
     }
 }
 

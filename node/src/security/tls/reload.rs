@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use super::contents::{Certified, Contents};
 use super::{Snapshot, TlsError, TlsMaterial, default_provider};
 use crate::base::lock::lock;
-use crate::security::certs::layout::DirectoryFiles;
+use crate::security::certs::layout::{DirectoryFiles, REVOCATION_LIST_FILE};
 use crate::security::certs::{
     Authority, Bundle, BundleKind, CertificateSummary, Identity, node_name,
 };
@@ -155,6 +155,20 @@ impl TlsMaterial {
         Ok(())
     }
 
+    /// Checks that the node could still read its files if its `ca.crt` were `authorities`.
+    pub(crate) fn check_authorities(&self, authorities: &str) -> Result<(), TlsError> {
+        let mut texts = lock(&self.shared.upkeep.in_use).clone();
+        texts.node.authorities = Some(authorities.to_owned());
+        Contents::parse(&texts, &self.provider).map(drop)
+    }
+
+    /// The issuers of the revocation lists whose successor is overdue.
+    pub(crate) fn outdated_lists(&self) -> Vec<String> {
+        let snapshot = self.snapshot();
+        let outdated = snapshot.contents.revocation_lists.outdated(self.now());
+        outdated.into_iter().map(str::to_owned).collect()
+    }
+
     fn replace(&self, contents: impl FnOnce(&Contents) -> Contents) -> Result<(), TlsError> {
         let mut open = lock(&self.shared.open);
         let current = self.snapshot();
@@ -162,6 +176,7 @@ impl TlsMaterial {
         let next = Snapshot::new(contents, current.decisions.clone(), &self.provider);
         self.check_own(&current, &next)?;
         self.check_outside(&current, &next)?;
+        check_lists(&current.contents, &next.contents)?;
         self.publish(next, &mut open);
         Ok(())
     }
@@ -205,5 +220,15 @@ impl TlsMaterial {
         }
         let text = "--client-certs: the certificate has expired or is not valid yet";
         Err(TlsError::Bundle(text.to_owned()))
+    }
+}
+
+/// An old copy of a revocation list would admit the certificates that were revoked since.
+fn check_lists(current: &Contents, next: &Contents) -> Result<(), TlsError> {
+    match next.revocation_lists.older_than(&current.revocation_lists) {
+        Some(issuer) => Err(TlsError::Bundle(format!(
+            "{REVOCATION_LIST_FILE}: the list of '{issuer}' is older than the one in use"
+        ))),
+        None => Ok(()),
     }
 }

@@ -12,6 +12,7 @@ use crate::security::handshake_refusal::HandshakeRefusal;
 
 mod files;
 mod outside;
+mod revocation_lists;
 
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
 

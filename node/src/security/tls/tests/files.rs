@@ -8,6 +8,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::security::certs::layout::replace_pair;
+use crate::security::certs::revocation_lists::{RevocationLists, Signers};
 use crate::security::certs::{BundleKind, pem};
 
 /// A file that `node/testdata/certificates/make.sh` has made with OpenSSL.
@@ -38,7 +39,7 @@ fn mount(directory: &Path, version: &str, files: &[(&str, &str)]) {
     }
 }
 
-fn open(directory: &Path) -> Result<TlsMaterial, TlsError> {
+pub(super) fn open(directory: &Path) -> Result<TlsMaterial, TlsError> {
     TlsMaterial::open(CertificateFiles::new(directory), clock())
 }
 
@@ -201,7 +202,18 @@ proptest! {
             text.replace_range(at..=at, &letter);
             text
         };
-        let _ = pem::RevocationLists::default().add(&damaged("crl.pem"));
+        let root = pem::certificates(&fixture("root.crt")).unwrap();
+        let signers = Signers {
+            authorities: root.iter().collect(),
+            intermediates: Vec::new(),
+            provider: &default_provider(),
+        };
+        for text in [
+            damaged("crl.pem") + &fixture("intermediate.crt"),
+            fixture("crl.pem") + &damaged("intermediate.crt"),
+        ] {
+            let _ = RevocationLists::default().add(&text, &signers);
+        }
         for certificate in pem::certificates(&damaged("root.crt")).unwrap_or_default() {
             let _ = Issuer::new(certificate, &default_provider());
         }
