@@ -4,6 +4,6 @@ pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod login;
 mod output;
-mod request;
+pub(super) mod request;
 mod rules;
 pub(crate) mod user;

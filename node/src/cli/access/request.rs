@@ -3,6 +3,7 @@
 //! `Client` is not used: it would cut its last attempt short, and report an unknown outcome where
 //! the node was about to say why it refuses.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kelp_client::wire::Request;
@@ -15,7 +16,7 @@ use super::output::printable;
 use crate::cli::base::connection::Target;
 use crate::cli::base::refusal::is_of_older_node;
 use crate::cli::base::{Exit, Failure, client_runtime};
-use crate::ports::administration::AccessRequest;
+use crate::ports::administration::{AccessRequest, CertsRequest};
 
 /// Longer than a node takes to make or refuse a change.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
@@ -27,7 +28,7 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends a request and decodes its reply.
-pub(super) fn send<T: DeserializeOwned>(
+pub(in crate::cli) fn send<T: DeserializeOwned>(
     target: &Target,
     request: &AccessRequest,
 ) -> Result<T, Failure> {
@@ -50,31 +51,59 @@ async fn retry(
     request: &AccessRequest,
 ) -> Result<(bytes::Bytes, ClusterId), Failure> {
     let end = Instant::now() + target.timeout;
-    let (mut attempts, mut refusal) = (0, None);
+    let (mut attempts, mut refusal, mut untrusted) = (0, None, None);
+    // The endpoints that run an older release, and those where no retry helps.
+    let (mut older, mut useless) = (BTreeSet::new(), BTreeSet::new());
     loop {
-        let endpoint = &target.endpoints[attempts as usize % target.endpoints.len()];
+        let endpoint = target.endpoints[attempts as usize % target.endpoints.len()].as_str();
         attempts += 1;
-        let (reached, reason) = match attempt(target, endpoint, request).await {
+        let mut unreached = None;
+        match attempt(target, endpoint, request).await {
             Ok(reply) => return Ok(reply),
             Err(Attempt::Final(failure)) => return Err(failure),
-            Err(Attempt::Unreached(reason)) => (refusal.is_some(), reason),
-            Err(Attempt::Unserved(reason)) => (true, refusal.insert(reason).clone()),
-        };
-        if Instant::now() + RETRY_PAUSE >= end {
-            return Err(Failure::from(&ClientError::Unavailable {
-                attempts,
-                reached,
-                reason: refusal.unwrap_or(reason),
-            }));
+            Err(Attempt::Unreached(reason)) => unreached = Some(reason),
+            Err(Attempt::Unserved(reason)) => refusal = Some(reason),
+            Err(Attempt::Older) => {
+                older.insert(endpoint);
+                useless.insert(endpoint);
+            }
+            Err(Attempt::Untrusted(failure)) => {
+                untrusted = Some(failure);
+                useless.insert(endpoint);
+            }
         }
-        sleep(RETRY_PAUSE).await;
+        let is_useless = |endpoint: &String| useless.contains(endpoint.as_str());
+        if Instant::now() + RETRY_PAUSE < end && !target.endpoints.iter().all(is_useless) {
+            sleep(RETRY_PAUSE).await;
+            continue;
+        }
+        // The refusal of an upgraded node names all older members, also those that are no endpoints.
+        return Err(match (refusal, untrusted) {
+            (None, _) if !older.is_empty() => not_upgraded(older),
+            (None, Some(failure)) => failure,
+            (refusal, _) => Failure::from(&ClientError::Unavailable {
+                attempts,
+                reached: refusal.is_some(),
+                reason: refusal.or(unreached).unwrap_or_default(),
+            }),
+        });
     }
+}
+
+fn not_upgraded(endpoints: BTreeSet<&str>) -> Failure {
+    let endpoints = Vec::from_iter(endpoints).join(", ");
+    let text = format!("a release without this command runs at {endpoints}");
+    Failure::new(Exit::Unavailable, text).hint("upgrade all nodes first")
 }
 
 /// A failed attempt. Unless it is final, nothing was executed.
 enum Attempt {
     Unreached(String),
     Unserved(String),
+    /// The node runs a release without users.
+    Older,
+    /// TLS has failed, which may be due to the certificate of this node alone.
+    Untrusted(Failure),
     Final(Failure),
 }
 
@@ -86,6 +115,7 @@ async fn attempt(
     let connection = target.within(CONNECT_TIME_MAX).connect(endpoint).await;
     let connection = connection.map_err(|failure| match failure.exit {
         Exit::Unavailable => Attempt::Unreached(failure.message),
+        Exit::Refused if failure.message.starts_with("TLS with") => Attempt::Untrusted(failure),
         _ => Attempt::Final(failure),
     })?;
     let json = request.encode();
@@ -105,9 +135,10 @@ async fn attempt(
         Ok(reply) if reply.status.is_transient() || reply.status == Status::OutcomeUnknown => {
             (reply.status.executed(), reply.error_text())
         }
+        Ok(reply) if is_of_older_node(&reply.error_text()) => return Err(Attempt::Older),
         Ok(reply) => {
             let message = printable(&reply.error_text());
-            return Err(Attempt::Final(refusal(endpoint, reply.status, message)));
+            return Err(Attempt::Final(refusal(reply.status, message)));
         }
         Err(error) => (error.executed(), error.to_string()),
     };
@@ -127,16 +158,13 @@ fn is_change(request: &AccessRequest) -> bool {
             | AccessRequest::AuthStatus
             | AccessRequest::ListUsers { .. }
             | AccessRequest::Audit { .. }
+            | AccessRequest::Certs(CertsRequest::List)
     )
 }
 
-fn refusal(endpoint: &str, status: Status, message: String) -> Failure {
+fn refusal(status: Status, message: String) -> Failure {
     let starts = |starts: &[&str]| starts.iter().any(|start| message.starts_with(start));
     let exit = match status {
-        Status::BadRequest if is_of_older_node(&message) => {
-            let text = format!("{endpoint} runs a release without users");
-            return Failure::new(Exit::Refused, text).hint("upgrade all nodes first");
-        }
         Status::BadRequest if starts(&["no user is named", "the user '"]) => Exit::Negative,
         Status::BadRequest if starts(&["Error in ACL SETUSER", "Usernames"]) => Exit::Usage,
         Status::BadRequest => Exit::Refused,
@@ -146,17 +174,4 @@ fn refusal(endpoint: &str, status: Status, message: String) -> Failure {
         exit,
         message.replace("Error in ACL SETUSER modifier", "rule"),
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_older_node_is_named() {
-        let answer = "not a change of members: unknown field `access`".to_owned();
-        let failure = refusal("a:1", Status::BadRequest, answer);
-        let expected = "a:1 runs a release without users; upgrade all nodes first";
-        assert_eq!(failure, Failure::new(Exit::Refused, expected));
-    }
 }

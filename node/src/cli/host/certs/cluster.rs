@@ -4,18 +4,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use kelp_client::{ClientError, RequestOptions, Status};
 use rustls::pki_types::CertificateDer;
 
 use super::listing;
+use crate::cli::access::request::send;
 use crate::cli::base::connection::Target;
-use crate::cli::base::refusal::is_of_older_node;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
+use crate::cli::base::{ClientArgs, Environment, Exit, Failure, console, files};
 use crate::ports::administration::{AccessRequest, CertsInfo, CertsRequest};
 use crate::security::certs::{CertificateSummary, pem, read_public, summarize_der};
 
 /// The node waits for members that are down, and for their renewals.
 const TIMEOUT_MIN: Duration = Duration::from_secs(20);
+
+/// The digits from which a word is a serial number without a prefix. Public CAs must use 64 random
+/// bits, and no file name is so long and only hexadecimal by chance.
+const BARE_SERIAL_DIGITS_MIN: usize = 16;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
@@ -45,7 +48,7 @@ pub(super) enum ClusterCommand {
     },
     /// Refuse one certificate for ever, and close its connections
     Revoke {
-        /// The certificate, or its serial number in hexadecimal
+        /// The certificate, or its serial number in hexadecimal; write 0x before a short one
         #[arg(value_name = "FILE|SERIAL")]
         which: String,
         /// Even if a member or this command uses it
@@ -136,14 +139,26 @@ fn revocation(which: &str, force: bool) -> Result<CertsRequest, Failure> {
             )));
         }
         (leaf.serial_bytes, Some(leaf.not_after.get()))
-    } else {
+    } else if looks_like_serial(which) {
         (pem::parse_serial(which).map_err(Failure::usage)?, None)
+    } else {
+        let failure = Failure::usage(format!("there is no file '{which}'"));
+        return Err(failure.hint("write a short serial number with 0x before it, or with colons"));
     };
     Ok(CertsRequest::Revoke {
         serial: pem::hexadecimal(&serial),
         not_after_ms,
         force,
     })
+}
+
+/// A revocation cannot be undone, so a word such as `ca` or `db-1` must not count as a number.
+fn looks_like_serial(text: &str) -> bool {
+    let digit_count = text.chars().filter(char::is_ascii_hexdigit).count();
+    digit_count >= BARE_SERIAL_DIGITS_MIN
+        || text.contains(':')
+        || text.starts_with("0x")
+        || text.starts_with("serial=")
 }
 
 /// A mistyped path is reported as a missing file, not as a bad number.
@@ -167,30 +182,35 @@ fn unusable(path: &Path, reason: &str) -> Failure {
 }
 
 fn ask(target: &Target, request: &CertsRequest) -> Result<CertsInfo, Failure> {
-    let options = RequestOptions {
-        timeout: (!target.is_timeout_given).then_some(TIMEOUT_MIN),
-        ..target.request_options()
-    };
-    let request = AccessRequest::Certs(request.clone()).encode();
-    let reply = client_runtime()?.block_on(async {
-        let reply = target.client()?.change_members(&request, &options).await;
-        reply.map_err(|error| match error {
-            ClientError::Refused { message, .. } if is_of_older_node(&message) => {
-                let text = "the node runs a release without this command; upgrade all nodes first";
-                Failure::new(Exit::Refused, text)
-            }
-            // The command is well formed, but the state of the cluster forbids it.
-            ClientError::Refused {
-                status: Status::BadRequest,
-                message,
-            } => Failure::new(Exit::Refused, message),
-            error => Failure::from(&error),
-        })
-    })?;
-    serde_json::from_str(&reply).map_err(|error| {
-        Failure::new(
-            Exit::Refused,
-            format!("the reply is not understood: {error}"),
-        )
-    })
+    let mut target = target.clone();
+    if !target.is_timeout_given {
+        target.timeout = TIMEOUT_MIN;
+    }
+    send(&target, &AccessRequest::Certs(request.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_that_may_be_a_mistyped_file_name_is_no_serial_number() {
+        for word in ["ca", "db-1", "cafe", "12", "app", "deadbeef", "cafe.crt"] {
+            let failure = revocation(word, false).unwrap_err();
+            assert_eq!(failure.exit, Exit::Usage);
+            assert!(failure.message.contains(word), "{failure}");
+        }
+        for (text, expected) in [
+            ("0xca", "ca"),
+            ("serial=CA", "ca"),
+            ("00:ca", "ca"),
+            ("5c1f09e27a5c1f09", "5c1f09e27a5c1f09"),
+            ("5c-1f-09-e2-7a-5c-1f-09", "5c1f09e27a5c1f09"),
+        ] {
+            let Ok(CertsRequest::Revoke { serial, .. }) = revocation(text, false) else {
+                panic!("{text}");
+            };
+            assert_eq!(serial, expected);
+        }
+    }
 }
