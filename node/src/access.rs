@@ -7,32 +7,36 @@
 //! ```
 //!
 //! The applied table may lag. Reads and writes are therefore checked again on their view or in apply.
-//! Everything else, and each refusal, first waits for a ReadIndex round (docs/adr/0027).
+//! Everything else, and each refusal, first waits for a ReadIndex round (docs/adr/0027). Until a
+//! round has succeeded, the node may be a new member, and also asks the others (`lookup`).
 
 mod audit;
 mod changes;
 mod edit;
 mod gate;
 mod logins;
+mod lookup;
 mod openness;
 mod passwords;
+mod peer;
 mod refusal_log;
 mod refusals;
 mod when_woken;
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User, UserId};
-use kelp_raft::{ClusterId, PeerBus, ReadError};
+use kelp_raft::{ClusterId, ReadError};
 use kelp_redis::acl::Denial;
 use kelp_seams::{Clock, Executor, Rng};
 use tokio::sync::watch;
 
 use crate::observe::AccessMetrics;
+use crate::peer::PeerLinks;
 use crate::replica::Replica;
 use crate::replica::certificates::Certificates;
 
@@ -41,9 +45,11 @@ pub use audit::AuditEntry;
 pub(crate) use audit::log_records;
 pub(crate) use changes::{AccessError, Actor, enable_if_required};
 pub(crate) use edit::UserEdit;
-pub(crate) use gate::{Checked, Gate, Peer, Verdict};
+pub(crate) use gate::{Checked, Gate, Verdict};
 pub(crate) use logins::HASHING_JOB;
+pub(crate) use lookup::{USER_LOOKUP, answer_lookup, confirm_at_start, read_any_lookup};
 pub(crate) use openness::{Reach, report_openness};
+pub(crate) use peer::Peer;
 pub(crate) use refusal_log::RefusalEntry;
 
 use logins::Logins;
@@ -96,7 +102,9 @@ impl Refusal {
 pub(crate) struct AccessParts {
     pub(crate) cluster: ClusterId,
     pub(crate) replica: Arc<Replica>,
-    pub(crate) bus: Arc<dyn PeerBus>,
+    pub(crate) links: PeerLinks,
+    /// The peer addresses of `--join`.
+    pub(crate) seeds: Vec<String>,
     pub(crate) executor: Arc<dyn Executor>,
     pub(crate) rng: Arc<dyn Rng>,
     pub(crate) certificates: Arc<Certificates>,
@@ -119,6 +127,8 @@ pub(crate) struct Access {
     changing: tokio::sync::Mutex<()>,
     /// Whether a round has ever succeeded. Until then an empty table may be that of a new member.
     has_confirmed: AtomicBool,
+    /// The highest revision at which another member has shown a table that is not open.
+    closed_revision: AtomicU64,
 }
 
 impl Access {
@@ -136,6 +146,7 @@ impl Access {
             refusals: RefusalLog::default(),
             changing: tokio::sync::Mutex::default(),
             has_confirmed: AtomicBool::new(false),
+            closed_revision: AtomicU64::new(0),
             parts,
         })
     }
@@ -215,11 +226,19 @@ impl Access {
 
     /// Whether no user was ever changed, so that an allowed request need not wait for a round.
     fn is_unused(&self) -> bool {
-        self.tables.borrow().revision() == 0 && self.has_confirmed.load(Ordering::Relaxed)
+        self.tables.borrow().revision() == 0 && self.has_confirmed()
+    }
+
+    fn has_confirmed(&self) -> bool {
+        self.has_confirmed.load(Ordering::Acquire)
+    }
+
+    fn has_leader(&self) -> bool {
+        self.parts.replica.leadership.route().is_some()
     }
 
     async fn confirm_briefly(&self) -> bool {
-        self.parts.replica.leadership.route().is_some() && self.confirm(CONFIRM_BRIEFLY).await
+        self.has_leader() && self.confirm(CONFIRM_BRIEFLY).await
     }
 
     /// Waits until the table has all changes that were acknowledged before this call.
@@ -240,7 +259,7 @@ impl Access {
                     Err(_) => tokio::time::sleep(ROUND_PAUSE).await,
                 }
             }
-            self.has_confirmed.store(true, Ordering::Relaxed);
+            self.has_confirmed.store(true, Ordering::Release);
             true
         };
         tokio::time::timeout(time_max, rounds).await == Ok(true)

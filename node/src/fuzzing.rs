@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kelp_raft::{Boot, NodeId};
 use kelp_seams::ManualClock;
 
-use crate::access::UserEdit;
+use crate::access::{UserEdit, read_any_lookup};
 use crate::ports::administration::AccessRequest;
 use crate::ports::redis_port::Registry;
 use crate::replica::{certificates, rollback};
@@ -27,11 +27,12 @@ pub fn certificates(bytes: &Bytes) {
     certificates::read_any(bytes);
 }
 
-/// Parses the words of `bytes` as the rules of a user, and as a request about users.
+/// Parses the words of `bytes` as the rules of a user, and as a message about users.
 pub fn user_rules(bytes: &[u8]) {
     let rules: Vec<_> = bytes.split(|byte| *byte == b' ').collect();
     drop(UserEdit::parse(b"user", &rules));
     drop(AccessRequest::decode(bytes));
+    read_any_lookup(bytes);
 }
 
 /// Handles the body of a Redis peer message on a node without clients. Returns whether it is valid.

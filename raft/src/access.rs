@@ -26,5 +26,6 @@ pub use table::{AccessTable, USERS_MAX};
 pub use trust::{AUTHORITIES_MAX, Authority, REVOCATIONS_MAX, Revocation, SerialId, Trust};
 pub use user::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User, UserId};
 
+pub(crate) use audit::{AuditCounts, AuditKind};
 pub(crate) use credential::FLAG_CREDENTIAL;
-pub(crate) use stored::{ACCESS, audit_key, load_audit_end, trust_range, users_range};
+pub(crate) use stored::{ACCESS, trust_range, users_range};

@@ -30,7 +30,7 @@ use bytes::{Bytes, BytesMut};
 use kelp_seams::mutant;
 use kelp_storage::{IndexedBatch, LogPosition, ReadView, Written};
 
-use crate::access::{AccessTable, load_audit_end};
+use crate::access::{AccessTable, AuditCounts};
 use crate::changes::Change;
 use crate::model::{
     ChainHash, DecodeError, ENTRY_VERSION, Entry, EntryOutcome, LogIndex, NodeId, ReplicatedTime,
@@ -158,7 +158,7 @@ pub struct EntryApplier {
     pub(crate) redis_settings: kelp_redis::Settings,
     removals_since: Option<Revision>,
     access: Arc<AccessTable>,
-    audit_end: u64,
+    audit: AuditCounts,
 }
 
 impl EntryApplier {
@@ -183,7 +183,7 @@ impl EntryApplier {
             redis_settings: load_settings(view)?,
             removals_since: execute::removals::load_since(view)?,
             access: Arc::new(AccessTable::load(view)?),
-            audit_end: load_audit_end(view)?,
+            audit: AuditCounts::load(view)?,
         })
     }
 
@@ -220,7 +220,7 @@ impl EntryApplier {
 
     /// The number of the next audit record.
     pub(crate) fn audit_end(&self) -> u64 {
-        self.audit_end
+        self.audit.end()
     }
 
     /// How far the sub-batches of `node` are executed.
@@ -284,7 +284,7 @@ impl EntryApplier {
             let mut execution = Execution {
                 batch_start: batch.len(),
                 redis: RedisExecution::new(self.redis_settings, self.removals_since),
-                access: AccessExecution::new(Arc::clone(&self.access), self.audit_end),
+                access: AccessExecution::new(Arc::clone(&self.access), self.audit),
                 view,
                 batch,
                 arena: BytesMut::with_capacity(arena_bytes(payload, &entry)),
@@ -314,7 +314,7 @@ impl EntryApplier {
             *effects = execution.redis.effects;
             self.redis_settings = execution.redis.settings;
             self.removals_since = execution.redis.removals_since;
-            (self.access, self.audit_end) = (execution.access.table, execution.access.audit_end);
+            (self.access, self.audit) = (execution.access.table, execution.access.audit);
             changes = execution.changes;
             hash_range = execution.hash_range;
             self.applied = Some(execution.applied);

@@ -29,7 +29,7 @@ const FEATURES_TIME_MAX: Duration = Duration::from_secs(2);
 /// The pause before the option `auth` tries again.
 const ENABLE_PAUSE: Duration = Duration::from_millis(100);
 
-/// The longest description in an audit record, which bounds all records to about 20 MB.
+/// The longest description in an audit record, which bounds each kind of record to about 20 MB.
 const DESCRIPTION_BYTES_MAX: usize = 2_048;
 
 /// The client that causes a change.
@@ -165,11 +165,20 @@ impl Access {
 
     /// Queues an audit record without waiting. It precedes the writes that this node takes later.
     pub(crate) fn note(&self, actor: Actor, description: &str) {
+        self.queue_record(actor, description, AccessChange::Nothing);
+    }
+
+    /// Like `note`, for a deletion of many keys. Such records displace no others.
+    pub(crate) fn note_deletion(&self, actor: Actor, description: &str) {
+        self.queue_record(actor, description, AccessChange::NoteDeletion);
+    }
+
+    fn queue_record(&self, actor: Actor, description: &str, kind: AccessChange) {
         let replica = &self.parts.replica;
         if replica.raft.features() < ACCESS_FEATURES {
             return;
         }
-        let command = command(actor, None, description, AccessChange::Nothing);
+        let command = command(actor, None, description, kind);
         let until = replica.clock.monotonic() + CHANGE_TIME_MAX;
         if own_write::queue(&replica.proposer, actor.credential, &command, until).is_none() {
             let source = source_text(actor.address);
@@ -298,7 +307,12 @@ impl Access {
         {
             return Ok(());
         }
-        let members = members_below(replica, &*self.parts.bus, ACCESS_FEATURES).await;
+        let members = members_below(replica, &self.parts.links, ACCESS_FEATURES).await;
+        if members.is_empty() {
+            return Err(AccessError::Unavailable(format!(
+                "this node has not reached feature version {ACCESS_FEATURES} yet; try again"
+            )));
+        }
         Err(AccessError::Unavailable(format!(
             "users and revocations need feature version {ACCESS_FEATURES}, which starts once all \
              members are upgraded and reachable: {}",

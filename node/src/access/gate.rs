@@ -3,7 +3,8 @@
 //! A decision that needs a ReadIndex round or a hash returns [`Verdict::Later`]. The connection then
 //! leaves the request in its input, polls the gate, and presents the same request again.
 
-use std::net::SocketAddr;
+mod starting;
+
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -16,44 +17,10 @@ use kelp_redis::acl::{Denial, Rights};
 use tokio::sync::watch;
 
 use super::when_woken::WhenWoken;
-use super::{Access, Actor, CONFIRM_FULLY, PortKind, Refusal};
+use super::{Access, Actor, CONFIRM_FULLY, Peer, PortKind, Refusal};
 use crate::security::certs::Identity;
-use crate::security::tls::{ClientCertificate, PortStream, PortTls};
-
-/// What is known about a client before its first request.
-#[derive(Clone, Debug)]
-pub(crate) struct Peer {
-    pub(crate) port: PortKind,
-    pub(crate) address: SocketAddr,
-    pub(crate) certificate: Option<Arc<ClientCertificate>>,
-    /// Whether it may be the user `default` without a password.
-    pub(crate) allows_anonymous: bool,
-}
-
-impl Peer {
-    pub(crate) fn of(
-        port: PortKind,
-        tls: &PortTls,
-        address: SocketAddr,
-        stream: &PortStream,
-    ) -> Self {
-        Self {
-            port,
-            address,
-            certificate: stream.client_certificate().map(Arc::new),
-            allows_anonymous: tls.allows_anonymous(),
-        }
-    }
-
-    /// The name of its certificate, for the operator.
-    pub(super) fn certificate_name(&self) -> Option<&str> {
-        let certificate = self.certificate.as_deref()?;
-        match &certificate.identity {
-            Identity::Client(_, name) => Some(name),
-            _ => certificate.names.first().map(String::as_str),
-        }
-    }
-}
+use crate::security::tls::ClientCertificate;
+use starting::Asked;
 
 /// Where an allowed request is checked for the last time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,11 +50,13 @@ enum Waited {
         is_final: bool,
     },
     Login(Result<Credential, Refusal>),
+    Asked(Asked),
 }
 
 /// The access state of one connection.
 ///
 /// Invariant: `user` is the user of `credential` in the table that `tables` has last seen.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Gate {
     access: Arc<Access>,
     peer: Peer,
@@ -104,6 +73,10 @@ pub(crate) struct Gate {
     has_features: bool,
     /// Whether a login, or the lack of one, has been counted.
     is_noted: bool,
+    /// Whether the node had not confirmed its table at the last request.
+    is_starting: bool,
+    /// What the other members said about the credential meanwhile.
+    asked: Option<Asked>,
     waiting: Option<BoxFuture<'static, Waited>>,
     waited: Option<Waited>,
 }
@@ -121,6 +94,8 @@ impl Gate {
             is_ended: false,
             has_features: false,
             is_noted: false,
+            is_starting: !access.has_confirmed(),
+            asked: None,
             waiting: None,
             waited: None,
         };
@@ -138,10 +113,11 @@ impl Gate {
         self.user.as_ref()
     }
 
-    /// The user for a check without [`Gate::decide`]; `None` until that has counted the login.
+    /// The user for a check without [`Gate::decide`]; `None` until that has counted the login,
+    /// and while the node's table may be that of a new member.
     #[inline]
     pub(crate) fn counted_user(&self) -> Option<&Arc<User>> {
-        self.user().filter(|_| self.is_noted)
+        self.user().filter(|_| self.is_noted && !self.is_starting)
     }
 
     /// The name of the user, for messages.
@@ -199,10 +175,12 @@ impl Gate {
 
     /// Decides on a request. `check` is the port's one function that knows its right and keys.
     #[inline]
-    pub(crate) fn decide(
-        &mut self,
-        check: impl FnOnce(&Rights) -> Result<Checked, Denial>,
-    ) -> Verdict {
+    pub(crate) fn decide(&mut self, check: impl Fn(&Rights) -> Result<Checked, Denial>) -> Verdict {
+        if self.is_starting
+            && let Some(verdict) = self.hold_back(&check)
+        {
+            return verdict;
+        }
         let verdict = match self.user.as_ref().map(|user| check(&user.rights)) {
             Some(Ok(Checked::Again)) if self.is_noted => return Verdict::Allowed,
             Some(Ok(Checked::Again)) => Verdict::Allowed,
@@ -292,7 +270,7 @@ impl Gate {
         if let Some(Poll::Ready(waited)) =
             self.waiting.as_mut().map(|wait| wait.poll_unpin(context))
         {
-            (self.waiting, self.waited) = (None, Some(waited));
+            self.end_wait(waited);
             return Poll::Ready(());
         }
         if self.has_table_changed() {
@@ -325,7 +303,8 @@ impl Gate {
                 Verdict::Refused(refusal) => return Err(refusal),
                 Verdict::Later => {
                     if let Some(waiting) = self.waiting.take() {
-                        self.waited = Some(waiting.await);
+                        let waited = waiting.await;
+                        self.end_wait(waited);
                     }
                 }
             }
@@ -443,6 +422,10 @@ impl Gate {
         if self.tables.borrow().revision() == 0 {
             return self.allow_if_newest();
         }
+        self.allow_once_confirmed()
+    }
+
+    fn allow_once_confirmed(&mut self) -> Verdict {
         match self.waited {
             Some(Waited::Confirmed) => Verdict::Allowed,
             Some(Waited::Unconfirmed { is_final: true }) => Verdict::Refused(Refusal::Unconfirmed),
@@ -481,6 +464,14 @@ impl Gate {
     fn wait(&mut self, wait: impl Future<Output = Waited> + Send + 'static) -> Verdict {
         self.waiting = Some(wait.boxed());
         Verdict::Later
+    }
+
+    fn end_wait(&mut self, waited: Waited) {
+        self.waiting = None;
+        match waited {
+            Waited::Asked(asked) => self.asked = Some(asked),
+            waited => self.waited = Some(waited),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use kelp_raft::{
 };
 use kelp_seams::Clock;
 
+use crate::access;
 use crate::ports::members;
 use crate::ports::redis_port::{self, Registry};
 use crate::replica::certificates::{self, Certificates};
@@ -101,6 +102,10 @@ impl PeerHandler for PeerService {
             certificates::CERTIFICATES => {
                 let answer = Arc::clone(&self.certificates).answer_peer(from, decoded.body);
                 Ok(answer.map(Ok).boxed())
+            }
+            access::USER_LOOKUP => {
+                let table = Arc::clone(&group.raft.access().borrow());
+                access::answer_lookup(&table, &decoded.body, self.clock.wall()).map(ready)
             }
             redis_port::CURSOR => self.cursor(&decoded).map(ready),
             redis_port::REDIS => self.redis.answer_peer(from, decoded.body).map(ready),

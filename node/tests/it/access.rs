@@ -1,8 +1,11 @@
 //! Logins and rights on the binary port.
 #![expect(clippy::unwrap_used, reason = "a failure fails the test")]
 
+mod catching_up;
 mod changes;
 mod matrix;
+mod mixed;
+mod recovery;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +21,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::time::Instant;
 
-use crate::cluster::TestCluster;
+use crate::cluster::{ClusterOptions, TestCluster};
 
 /// Long enough that only a hang reaches it.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,6 +32,26 @@ enum As {
     Nobody,
     Password(String, String),
     Certificate(String),
+}
+
+/// A cluster whose client ports take plaintext, passwords and certificates.
+fn start_with_logins(count: u16) -> TestCluster {
+    let options = ClusterOptions {
+        logins: true,
+        ..ClusterOptions::default()
+    };
+    let cluster = TestCluster::start_with(count, options);
+    cluster.wait_for_leader();
+    cluster
+}
+
+fn certificate(name: &str) -> As {
+    As::Certificate(name.to_owned())
+}
+
+async fn execute(connection: &Connection, request: &AccessRequest) {
+    let (status, text) = ask(connection, request).await;
+    assert_eq!(status, Status::Ok, "{text}");
 }
 
 async fn connect(cluster: &TestCluster, at: usize, who: &As) -> Result<Connection, ConnectError> {

@@ -69,7 +69,8 @@ pub(crate) struct TestCluster {
     directory: TempDir,
     pub(crate) authority: Authority,
     members: BTreeMap<NodeId, Member>,
-    options: ClusterOptions,
+    /// A change holds for the nodes that start later.
+    pub(crate) options: ClusterOptions,
     /// The certificates with which the first nodes start, if the test has its own. Their ports are
     /// then those of `kelp start` on loopback.
     pub(crate) materials: Vec<TlsMaterial>,
@@ -99,9 +100,19 @@ pub(crate) struct ClusterOptions {
     pub(crate) cluster_port_count: u16,
     /// Overrides the feature versions that the nodes support.
     pub(crate) features: Option<kelp_raft::KnownFeatures>,
+    /// A snapshot is sent so slowly that its receiver never catches up.
+    pub(crate) stalls_snapshots: bool,
 }
 
 impl ClusterOptions {
+    fn snapshot_bytes_per_second(self) -> u64 {
+        if self.stalls_snapshots {
+            1
+        } else {
+            SNAPSHOT_BYTES_PER_SECOND
+        }
+    }
+
     fn database(self) -> DatabaseOptions {
         let mut options = database_options();
         if self.small_tables {
@@ -512,7 +523,7 @@ impl TestCluster {
             database: self.options.database(),
             disk_free_min: DISK_FREE_MIN,
             retention: LogRetention::default(),
-            snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
+            snapshot_bytes_per_second: self.options.snapshot_bytes_per_second(),
             features: self.options.features.unwrap_or(KNOWN_FEATURES),
             entries: EntryLimits::default(),
             memory: resident_memory,

@@ -16,7 +16,7 @@ use crate::model::{DecodeError, SliceReader};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessCommand {
     /// The revision of the table on which the node has checked the client's rights. On any other,
-    /// nothing is executed. Only [`AccessChange::Nothing`] may go without it.
+    /// nothing is executed. Only a command that leaves the table as it is may go without it.
     pub expected: Option<u64>,
     /// The client's address, for the audit record; below 64 KiB.
     pub source: String,
@@ -44,6 +44,15 @@ pub enum AccessChange {
     SetAuthority(Authority),
     /// Revokes a certificate.
     Revoke(Revocation),
+    /// Only the audit record of a deletion of many keys is written. Such records have their own limit.
+    NoteDeletion,
+}
+
+impl AccessChange {
+    /// Whether it leaves the table as it is.
+    pub(crate) fn is_only_record(&self) -> bool {
+        matches!(self, Self::Nothing | Self::NoteDeletion)
+    }
 }
 
 /// Why a change is not valid on a table.
@@ -107,6 +116,7 @@ impl AccessCommand {
                 out.put_u8(6);
                 put_revocation(revocation, &mut out);
             }
+            AccessChange::NoteDeletion => out.put_u8(7),
         }
         out.freeze()
     }
@@ -126,10 +136,11 @@ impl AccessCommand {
                 4 => AccessChange::Disable,
                 5 => AccessChange::SetAuthority(read_authority(&mut reader)?),
                 6 => AccessChange::Revoke(read_revocation(&mut reader)?),
+                7 => AccessChange::NoteDeletion,
                 _ => return Err(reader.malformed()),
             },
         };
-        if command.expected.is_none() && command.change != AccessChange::Nothing {
+        if command.expected.is_none() && !command.change.is_only_record() {
             return Err(reader.malformed());
         }
         reader.finish().map(|()| command)
@@ -140,7 +151,10 @@ impl AccessTable {
     /// Checks that a change keeps the invariants and limits at the Unix time `now`.
     pub fn check(&self, change: &AccessChange, now: u64) -> Result<(), ChangeError> {
         match change {
-            AccessChange::Nothing | AccessChange::Enable | AccessChange::Disable => Ok(()),
+            AccessChange::Nothing
+            | AccessChange::NoteDeletion
+            | AccessChange::Enable
+            | AccessChange::Disable => Ok(()),
             AccessChange::SetUser(user) => self.check_user(user),
             AccessChange::DeleteUsers(names) => names
                 .iter()
@@ -158,11 +172,11 @@ impl AccessTable {
         }
     }
 
-    /// Makes a checked change other than `Nothing`, and returns the rows to store.
+    /// Makes a checked change that is not only a record, and returns the rows to store.
     pub(crate) fn change(&mut self, change: AccessChange, now: u64) -> Vec<Row> {
         let mut rows = Vec::new();
         match change {
-            AccessChange::Nothing => {}
+            AccessChange::Nothing | AccessChange::NoteDeletion => {}
             AccessChange::SetUser(user) => rows.push(self.set_user(user)),
             AccessChange::DeleteUsers(names) => {
                 for name in names {

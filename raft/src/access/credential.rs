@@ -74,8 +74,9 @@ impl Credential {
         Some((Self::decode(encoded)?, CommandRef { head, body }))
     }
 
+    /// The encoded credential; `None` for an anonymous client.
     #[inline]
-    fn encode(self) -> Option<[u8; CREDENTIAL_BYTES]> {
+    pub fn encode(self) -> Option<[u8; CREDENTIAL_BYTES]> {
         let (kind, first, second) = match self {
             Self::Anonymous => return None,
             Self::Node => (KIND_NODE, 0, 0),
@@ -93,8 +94,9 @@ impl Credential {
         Some(encoded)
     }
 
+    /// Reads an encoded credential; `None` if it is malformed.
     #[inline]
-    fn decode([kind, numbers @ ..]: &[u8; CREDENTIAL_BYTES]) -> Option<Self> {
+    pub fn decode([kind, numbers @ ..]: &[u8; CREDENTIAL_BYTES]) -> Option<Self> {
         let first = u64::from_be_bytes(*numbers.first_chunk()?);
         let second = u64::from_be_bytes(*numbers.last_chunk()?);
         Some(match *kind {

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_storage::{Direction, ReadView};
 
-use super::{AccessTable, AuditRecord, Authority, Revocation, SerialId, User, UserId};
+use super::{AccessTable, Authority, Revocation, SerialId, User, UserId};
 use crate::model::{DecodeError, SliceReader};
 use crate::state::StateError;
 
@@ -19,7 +19,8 @@ const HEADER: u8 = 0;
 const USER: u8 = 1;
 const AUTHORITY: u8 = 2;
 const REVOCATION: u8 = 3;
-const AUDIT: u8 = 4;
+pub(super) const AUDIT: u8 = 4;
+pub(super) const AUDIT_OF_DELETIONS: u8 = 5;
 
 /// A key, and its new value or `None` to delete it.
 pub(crate) type Row = (Bytes, Option<Bytes>);
@@ -32,24 +33,6 @@ pub(crate) fn users_range() -> (Bytes, Bytes) {
 /// The rows of the CAs.
 pub(crate) fn trust_range() -> (Bytes, Bytes) {
     (key(AUTHORITY, &[]), key(REVOCATION, &[]))
-}
-
-pub(crate) fn audit_key(number: u64) -> Bytes {
-    key(AUDIT, &number.to_be_bytes())
-}
-
-/// The number of the next audit record.
-pub(crate) fn load_audit_end(view: &ReadView) -> Result<u64, StateError> {
-    let bounds = (
-        Bound::Included(audit_key(0)),
-        Bound::Included(audit_key(u64::MAX)),
-    );
-    let Some(row) = view.range(bounds, Direction::Reverse).next() else {
-        return Ok(0);
-    };
-    let (key, value) = row?;
-    let record = AuditRecord::decode(&value).map_err(|source| StateError::corrupt(&key, source))?;
-    Ok(record.number.saturating_add(1))
 }
 
 impl AccessTable {
@@ -197,7 +180,7 @@ pub(super) fn read_version(reader: &mut SliceReader<'_>) -> Result<(), DecodeErr
     }
 }
 
-fn key(kind: u8, rest: &[u8]) -> Bytes {
+pub(super) fn key(kind: u8, rest: &[u8]) -> Bytes {
     [&[ACCESS, kind], rest].concat().into()
 }
 

@@ -95,6 +95,20 @@ impl User {
         self.rights.user()
     }
 
+    /// The user as the log and the state hold it.
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::new();
+        self.encode_into(&mut out);
+        out.freeze()
+    }
+
+    /// Reads an encoded user.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = SliceReader::new(bytes, "user");
+        let user = Self::read(&mut reader)?;
+        reader.finish().map(|()| user)
+    }
+
     /// The built-in users of an open cluster, in the order of their numbers.
     pub(super) fn built_in() -> [Self; 3] {
         let user = |id, name| Self {

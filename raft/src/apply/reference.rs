@@ -12,9 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::execute::access::needs_user;
-use crate::access::{
-    AccessChange, AccessCommand, AccessTable, Credential, UserId, check_operation,
-};
+use crate::access::{AccessCommand, AccessTable, Credential, UserId, check_operation};
 use crate::model::{
     BatchNumber, Boot, CommandRef, CommandReply, DatabaseId, Deadline, KEY_BYTES_MAX, NodeId,
     OperationRef, ReplyStatus, Revision, SessionId, StampMillis, SubBatch, SubBatchOutcome,
@@ -312,7 +310,7 @@ impl ReferenceModel {
         if self.access.check(&command.change, now).is_err() {
             return CommandReply::of(ReplyStatus::OutOfRange);
         }
-        if command.change != AccessChange::Nothing {
+        if !command.change.is_only_record() {
             self.access.change(command.change, now);
         }
         CommandReply::done(revision)

@@ -10,9 +10,9 @@ use crate::ports::administration::{AccessRequest, AuditEntry};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The cluster keeps the newest 10,000 records: changes of users, certificates, members and the
-leader, backups, and deletions of ranges. They hold no passwords or values. Oldest first; times
-are in UTC.
+The cluster keeps the newest 10,000 records of administration (users, certificates, members, the
+leader, backups) and the newest 10,000 of range deletions. They hold no passwords or values. Oldest
+first; times are in UTC.
 
 Examples:
   kelp audit --last 20

@@ -30,7 +30,8 @@ impl Core {
         let access = Access::new(AccessParts {
             cluster: options.cluster,
             replica: Arc::clone(&self.replica),
-            bus: Arc::new(self.links.clone()),
+            links: self.links.clone(),
+            seeds: options.seeds.clone(),
             executor: Arc::clone(&seams.executor),
             rng: Arc::clone(&seams.rng),
             certificates: Arc::clone(&self.certificates),
@@ -45,6 +46,8 @@ impl Core {
         writers.push(self.vitals.spawn("auth option", enabling));
         let reporting = access::report_openness(Arc::clone(&access));
         writers.push(self.vitals.spawn("openness", reporting));
+        let confirming = access::confirm_at_start(Arc::clone(&access));
+        writers.push(self.vitals.spawn("first confirmation", confirming));
         access
     }
 }

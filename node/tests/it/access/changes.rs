@@ -7,7 +7,7 @@ use kelp_node::features::FIRST_RELEASE_FEATURES;
 use kelp_wire::{Scan, ScanBound, Watch};
 
 use super::*;
-use crate::cluster::{ClusterOptions, eventually, runtime};
+use crate::cluster::{eventually, runtime};
 
 fn password(user: &str, password: &str) -> As {
     As::Password(user.to_owned(), password.to_owned())

@@ -6,8 +6,8 @@ use kelp_seams::mutant;
 
 use super::Execution;
 use crate::access::{
-    AUDIT_RECORDS_MAX, AccessChange, AccessCommand, AccessTable, AuditRecord, Credential,
-    FLAG_CREDENTIAL, User, audit_key,
+    AUDIT_RECORDS_MAX, AccessChange, AccessCommand, AccessTable, AuditCounts, AuditKind,
+    AuditRecord, Credential, FLAG_CREDENTIAL, User,
 };
 use crate::features::ACCESS_FEATURES;
 use crate::model::{CommandOpcode, CommandRef, CommandReply, NodeId, ReplyStatus};
@@ -15,17 +15,16 @@ use crate::model::{CommandOpcode, CommandRef, CommandReply, NodeId, ReplyStatus}
 /// The access part of an entry's execution.
 pub(in crate::apply) struct AccessExecution {
     pub(in crate::apply) table: Arc<AccessTable>,
-    /// The number of the next audit record.
-    pub(in crate::apply) audit_end: u64,
+    pub(in crate::apply) audit: AuditCounts,
     /// The credential of the current command, and its user if it has one.
     caller: Option<(Credential, Option<Arc<User>>)>,
 }
 
 impl AccessExecution {
-    pub(in crate::apply) fn new(table: Arc<AccessTable>, audit_end: u64) -> Self {
+    pub(in crate::apply) fn new(table: Arc<AccessTable>, audit: AuditCounts) -> Self {
         Self {
             table,
-            audit_end,
+            audit,
             caller: None,
         }
     }
@@ -80,8 +79,12 @@ impl Execution<'_> {
         if table.check(&command.change, now).is_err() {
             return CommandReply::of(ReplyStatus::OutOfRange);
         }
-        self.audit(node, command.source, command.description);
-        if command.change != AccessChange::Nothing {
+        let kind = match command.change {
+            AccessChange::NoteDeletion => AuditKind::Deletion,
+            _ => AuditKind::Administration,
+        };
+        self.audit(kind, node, command.source, command.description);
+        if !command.change.is_only_record() {
             self.access.caller = None;
             for (key, value) in Arc::make_mut(&mut self.access.table).change(command.change, now) {
                 match value {
@@ -94,21 +97,21 @@ impl Execution<'_> {
     }
 
     /// Writes an audit record for the current user, and deletes the one that it displaces.
-    pub(super) fn audit(&mut self, node: NodeId, source: String, command: String) {
+    pub(super) fn audit(&mut self, kind: AuditKind, node: NodeId, source: String, command: String) {
         let user = self.access.user().map(|user| user.name().to_owned());
         let record = AuditRecord {
-            number: self.access.audit_end,
+            number: self.access.audit.end(),
             time: self.unix_millis(),
             node,
             user: user.unwrap_or_default(),
             source,
             command,
         };
-        self.batch.put(audit_key(record.number), record.encode());
-        if let Some(oldest) = record.number.checked_sub(AUDIT_RECORDS_MAX) {
-            self.batch.delete(audit_key(oldest));
+        let position = self.access.audit.add(kind);
+        self.batch.put(kind.key(position), record.encode());
+        if let Some(oldest) = position.checked_sub(AUDIT_RECORDS_MAX) {
+            self.batch.delete(kind.key(oldest));
         }
-        self.access.audit_end += 1;
     }
 
     fn unix_millis(&self) -> u64 {

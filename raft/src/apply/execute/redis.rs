@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Execution;
 use super::pending::{PendingStore, SortedBatch};
+use crate::access::AuditKind;
 use crate::changes::Change;
 use crate::features::ACCESS_FEATURES;
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
@@ -120,7 +121,12 @@ impl Execution<'_> {
         let rights = user.as_ref().map(|user| &*user.rights);
         let outcome = self.run_redis(database, |context| context.execute_as(&request, rights))?;
         if outcome.has_script_flushed && self.features >= ACCESS_FEATURES {
-            self.audit(node, String::new(), SCRIPT_FLUSH.to_owned());
+            self.audit(
+                AuditKind::Deletion,
+                node,
+                String::new(),
+                SCRIPT_FLUSH.to_owned(),
+            );
         }
         let mut value = outcome.reply.encode(request.version).freeze();
         self.redis.reply_bytes += value.len();

@@ -290,6 +290,38 @@ fn the_state_keeps_the_newest_audit_records() {
 }
 
 #[test]
+fn deletions_displace_only_the_records_of_deletions() {
+    let mut cluster = Cluster::with_app();
+    let count = usize::try_from(AUDIT_RECORDS_MAX).unwrap();
+    let deletion = access(None, AccessChange::NoteDeletion);
+    let mut notes = vec![deletion.clone(); count + 2];
+    notes[1] = access(None, AccessChange::Nothing);
+    let batch = cluster.replica.next_index() + 1;
+    cluster
+        .replica
+        .send(sub_batch(id(1, 1, batch), batch, &notes));
+    cluster.replica.restart();
+    let script = redis(&["eval", "redis.call('flushdb')", "0"]);
+    cluster.run(Credential::Node, &script);
+    cluster.change(AccessChange::Enable);
+    cluster.run(APP, &deletion);
+    let numbers = |first, count_max| -> Vec<u64> {
+        let records = cluster.replica.view().audit_records(first, count_max);
+        records
+            .unwrap()
+            .iter()
+            .map(|record| record.number)
+            .collect()
+    };
+    // The three oldest deletions had the numbers 1, 3 and 4.
+    assert_eq!(numbers(0, 4), [0, 2, 5, 6]);
+    assert_eq!(numbers(1, 2), [2, 5]);
+    assert_eq!(numbers(10_002, 9), [10_002, 10_003, 10_004, 10_005]);
+    assert_eq!(numbers(0, 2 * count).len(), count + 3);
+    assert_eq!(cluster.replica.applier.access().revision(), 2);
+}
+
+#[test]
 fn a_fixed_log_leaves_the_recorded_state() {
     let mut cluster = Cluster::with_app();
     let certificate_bytes = Bytes::from_static(b"der");
@@ -316,6 +348,7 @@ fn a_fixed_log_leaves_the_recorded_state() {
         Credential::Node,
         &redis(&["eval", "redis.call('flushdb')", "0"]),
     );
+    cluster.run(APP, &access(None, AccessChange::NoteDeletion));
     let hex = |bytes: &[u8]| {
         bytes
             .iter()

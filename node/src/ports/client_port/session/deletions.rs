@@ -42,7 +42,7 @@ impl Session {
     }
 
     pub(super) fn note_bulk_delete(&self, mark: RequestMark, what: &str) -> RequestMark {
-        self.port.access.note(self.gate.actor(), what);
+        self.port.access.note_deletion(self.gate.actor(), what);
         tracing::info!(target: AUDIT_TARGET, by = %self.caller, "a client deletes many keys");
         RequestMark {
             is_major: true,

@@ -35,7 +35,7 @@ impl Session {
             }
         };
         let access = &self.context.port.access;
-        access.note(self.gate.actor(), &description);
+        access.note_deletion(self.gate.actor(), &description);
     }
 
     /// Records a command of the node if it affects other clients or erases a record.

@@ -1,0 +1,88 @@
+//! The requests to a node that has not confirmed its table since it started.
+//!
+//! The table of a new or rebuilt member is empty, and then passes through old revisions. A request
+//! that it allows must therefore also be allowed by the newer table of another member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kelp_raft::access::{Credential, UserId};
+use kelp_redis::acl::{Denial, Rights};
+use tokio::time::Instant;
+
+use super::{Checked, Gate, Verdict, Waited};
+use crate::access::lookup::Found;
+
+/// How long a connection uses an answer: the hello and the requests of one command share it.
+const ANSWER_AGE_MAX: Duration = Duration::from_secs(1);
+
+/// The answer of the other members, and what it is valid for.
+pub(super) struct Asked {
+    found: Found,
+    credential: Credential,
+    had_leader: bool,
+    at: Instant,
+}
+
+impl Gate {
+    /// The verdict on a request that this node's table must not allow alone; `None` if that decides.
+    #[cold]
+    pub(super) fn hold_back(
+        &mut self,
+        check: &dyn Fn(&Rights) -> Result<Checked, Denial>,
+    ) -> Option<Verdict> {
+        if self.access.has_confirmed() {
+            (self.is_starting, self.asked) = (false, None);
+            // The connection must take the confirmed table first.
+            let again = std::future::ready(Waited::round(false, false));
+            return self.has_table_changed().then(|| self.wait(again));
+        }
+        let user = self.user.as_ref()?;
+        let (checked, is_admin) = (check(&user.rights).ok()?, user.id == UserId::ADMIN);
+        if self.access.parts.replica.leads() {
+            return None;
+        }
+        let has_leader = self.access.has_leader();
+        let asked = self.asked.as_ref().filter(|asked| {
+            (asked.credential, asked.had_leader) == (self.credential, has_leader)
+                && asked.at.elapsed() < ANSWER_AGE_MAX
+        });
+        let Some(Asked { found, .. }) = asked else {
+            return Some(self.ask(has_leader));
+        };
+        let is_allowed = match found {
+            // A newer table has users, so the cluster has their feature version.
+            Found::Newer(user) => {
+                self.has_features = true;
+                user.as_ref()
+                    .is_some_and(|user| check(&user.rights).is_ok())
+                    && checked != Checked::Strictly
+            }
+            Found::NothingNewer => checked != Checked::Strictly || has_leader,
+            Found::Closed => checked != Checked::Strictly && is_admin,
+            Found::NoAnswer => checked != Checked::Strictly,
+        };
+        if is_allowed {
+            return None;
+        }
+        let verdict = self.allow_once_confirmed();
+        if let Verdict::Refused(refusal) = &verdict
+            && !self.is_noted
+        {
+            self.access.note_not_admitted(&self.peer, refusal);
+        }
+        Some(verdict)
+    }
+
+    fn ask(&mut self, had_leader: bool) -> Verdict {
+        let (access, credential) = (Arc::clone(&self.access), self.credential);
+        self.wait(async move {
+            Waited::Asked(Asked {
+                found: access.look_up(credential).await,
+                credential,
+                had_leader,
+                at: Instant::now(),
+            })
+        })
+    }
+}

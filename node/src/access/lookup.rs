@@ -1,0 +1,120 @@
+//! Asks the other members for the user of a credential, until this node has confirmed its own table.
+
+mod message;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use kelp_raft::access::{Credential, User};
+use kelp_raft::{ACCESS_FEATURES, BusError, NodeId, PeerBus, PeerClass, SendPermit};
+use tokio::time::{sleep, timeout};
+
+use super::{Access, CONFIRM_BRIEFLY, CONFIRM_FULLY};
+use crate::replica::discovery::Addresses;
+use crate::replica::leadership::Route;
+use message::Reply;
+
+pub(crate) use message::{USER_LOOKUP, answer_lookup, read_any_lookup};
+
+/// The time for an answer while there is a leader, which may be busy with this node's snapshot. A
+/// node that cannot dial its leader delays its status by this.
+const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// The pause between looks for a leader that can confirm the table: a fraction of an election.
+const LEADER_PAUSE: Duration = Duration::from_millis(100);
+
+/// What the other members know about a credential.
+pub(super) enum Found {
+    /// Its user in a table that is newer than this node's; `None` if it has none there.
+    Newer(Option<Arc<User>>),
+    /// A member has answered, and its table is not newer.
+    NothingNewer,
+    /// A member has shown a newer table that is not open, and none shows it now.
+    Closed,
+    /// This node's table decides, so that operators can see a node that reaches no member.
+    NoAnswer,
+}
+
+/// Confirms the table as soon as there is a leader, which ends the lookups.
+pub(crate) async fn confirm_at_start(access: Arc<Access>) {
+    while !access.has_confirmed() {
+        if !access.has_leader() || !access.confirm(CONFIRM_FULLY).await {
+            sleep(LEADER_PAUSE).await;
+        }
+    }
+}
+
+impl Access {
+    pub(super) async fn look_up(&self, credential: Credential) -> Found {
+        let newest = self.newest_reply(credential).await;
+        let own = self.table().revision();
+        match newest {
+            Some(reply) if reply.revision > own => {
+                if !reply.is_open {
+                    self.closed_revision
+                        .fetch_max(reply.revision, Ordering::Relaxed);
+                }
+                Found::Newer(reply.user.map(Arc::new))
+            }
+            _ if self.closed_revision.load(Ordering::Relaxed) > own => Found::Closed,
+            Some(_) => Found::NothingNewer,
+            None => Found::NoAnswer,
+        }
+    }
+
+    /// The reply with the highest revision. That of the leader ends the wait for further ones.
+    async fn newest_reply(&self, credential: Credential) -> Option<Reply> {
+        let (leader, time_max) = match self.parts.replica.leadership.route() {
+            Some(Route::Peer(leader)) => (Some(leader), ANSWER_TIME_MAX),
+            _ => (None, CONFIRM_BRIEFLY),
+        };
+        if self.parts.links.known().is_empty() {
+            self.identify_seeds(time_max).await;
+        }
+        let known = self.parts.links.known().into_iter().map(|(peer, _)| peer);
+        let peers: BTreeSet<_> = known.chain(leader).collect();
+        let ask = |peer| async move { (peer, self.ask(peer, credential, time_max).await) };
+        let mut asked: FuturesUnordered<_> = peers.into_iter().map(ask).collect();
+        let mut replies = Vec::new();
+        while let Some((peer, reply)) = asked.next().await {
+            let is_last = reply.is_some() && Some(peer) == leader;
+            replies.extend(reply);
+            if is_last {
+                break;
+            }
+        }
+        replies.into_iter().max_by_key(|reply| reply.revision)
+    }
+
+    /// A joining node learns the members' addresses from the log, which it does not have yet.
+    async fn identify_seeds(&self, time_max: Duration) {
+        let links = &self.parts.links;
+        let identified = self.parts.seeds.iter().map(|seed| async move {
+            // Discovery reports the seeds that fail.
+            if let Ok(Ok(node)) = timeout(time_max, links.identify(seed)).await {
+                links.suggest(node, seed);
+            }
+        });
+        join_all(identified).await;
+    }
+
+    async fn ask(&self, peer: NodeId, credential: Credential, time_max: Duration) -> Option<Reply> {
+        let request = message::encode_request(self.parts.replica.group, credential);
+        let (links, permit) = (&self.parts.links, SendPermit::for_features(ACCESS_FEATURES));
+        let reply = links.call_permitted(peer, PeerClass::Forward, request, time_max, permit);
+        match reply.await {
+            Ok(reply) => Reply::decode(reply),
+            // A cluster with such a member has no users.
+            Err(BusError::Outdated) => Some(Reply {
+                revision: 0,
+                is_open: true,
+                user: None,
+            }),
+            Err(_) => None,
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The commands about users and certificates during a rolling upgrade.
+
+use std::process::Command;
+
+use bytes::BytesMut;
+use kelp_client::Transport as _;
+use kelp_node::features::FIRST_RELEASE_FEATURES;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::*;
+use crate::cluster::runtime;
+
+/// Runs `kelp`. Returns its exit code and its messages.
+#[expect(clippy::disallowed_methods, reason = "what an operator does")]
+pub(super) fn kelp(arguments: &[&str]) -> (Option<i32>, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));
+    let output = command.args(arguments).output().unwrap();
+    let text = String::from_utf8(output.stderr).unwrap();
+    (output.status.code(), text)
+}
+
+/// Opens a port that answers as release 0.1.0 does: it passes all bytes to the node at `target`,
+/// but misspells the field `access`, which the node then does not know either.
+async fn older_port(target: String) -> String {
+    let listener = TokioTransport.listen(([127, 0, 0, 1], 0).into()).await;
+    let listener = listener.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let node = TokioTransport.connect(&target).await.unwrap();
+            let (mut requests, mut to_client) = tokio::io::split(client);
+            let (mut replies, mut to_node) = tokio::io::split(node);
+            tokio::spawn(async move { tokio::io::copy(&mut replies, &mut to_client).await });
+            tokio::spawn(async move {
+                let mut bytes = BytesMut::with_capacity(4096);
+                while requests.read_buf(&mut bytes).await.unwrap_or(0) > 0 {
+                    if let Some(at) = bytes.windows(6).position(|word| word == b"access") {
+                        bytes[at] = b'x';
+                    }
+                    to_node.write_all(&bytes).await.unwrap();
+                    bytes.clear();
+                }
+            });
+        }
+    });
+    address
+}
+
+#[test]
+fn a_change_in_a_mixed_cluster_exits_with_3_and_names_all_older_nodes() {
+    let options = ClusterOptions {
+        features: Some(FIRST_RELEASE_FEATURES),
+        ..ClusterOptions::default()
+    };
+    let mut cluster = TestCluster::start_with(3, options);
+    cluster.wait_for_leader();
+    cluster.stop(2);
+    cluster.options.features = None;
+    cluster.start_node(2);
+    cluster.wait_for_leader();
+    let (runtime, port) = (runtime(), |at: usize| &cluster.nodes[at].member.client);
+    let older = [0, 1].map(|at| runtime.block_on(older_port(port(at).clone())));
+    let check = |command: &str, endpoints: [&str; 2], named: [&str; 2]| {
+        let line = format!("{command} --timeout 2s --endpoints {}", endpoints.join(","));
+        let (exit, text) = kelp(&line.split(' ').collect::<Vec<_>>());
+        assert_eq!(exit, Some(3), "{command}: {text}");
+        assert!(named.iter().all(|name| text.contains(name)), "{text}");
+    };
+    let older = [older[0].as_str(), older[1].as_str()];
+    for command in ["user add app --role read", "certs revoke 0x0af2"] {
+        check(command, older, older);
+    }
+    let members = ["node 1 (n1) runs an older", "node 2 (n2) runs an older"];
+    check("user add app --role read", [older[0], port(2)], members);
+}
