@@ -1,47 +1,40 @@
 //! Counters that many threads increment, synced to disk a few times per second.
 //!
-//! [`Keyspace::compare_and_set`] changes a value only if it is still the one that was read.
+//! [`Keyspace::update_fetch`] reads and writes a value atomically.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 #![expect(
     clippy::disallowed_methods,
     reason = "the threads are those of the embedder"
 )]
 
-use std::error::Error;
+use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use kelp_storage::{
-    Database, DatabaseOptions, Durability, Keyspace, Seams, StorageError, Swap, WriteOptions,
-};
+use kelp_storage::{Bytes, Database, Durability, Keyspace, Result};
 
-/// A crash of the program loses nothing, and a power failure the last quarter of a second.
-const SOON: WriteOptions = WriteOptions::new(Durability::Interval(Duration::from_millis(250)));
-
-/// Adds one to the counter `name` and returns what it was.
-fn increment(counters: &Keyspace, name: &str) -> Result<u64, StorageError> {
-    loop {
-        let old = counters.view().get(name.as_bytes())?;
-        let count = old.as_deref().map_or(0, parse);
-        let new = (count + 1).to_string();
-        let (key, new) = (name.as_bytes(), Some(new.as_bytes()));
-        if let Swap::Done(_) = counters.compare_and_set(key, old.as_deref(), new, SOON)? {
-            return Ok(count);
-        }
-    }
+fn open(path: &Path) -> Result<Keyspace> {
+    // A crash of the program loses nothing, and a power failure the last quarter of a second.
+    let soon = Durability::Interval(Duration::from_millis(250));
+    let database = Database::builder(path).durability(soon).open()?;
+    database.keyspace("counters")
 }
 
-/// Parses a counter; anything but a number counts as 0.
-fn parse(value: &[u8]) -> u64 {
-    let text = std::str::from_utf8(value).unwrap_or_default();
-    text.parse().unwrap_or_default()
+/// Adds one to the counter `name` and returns the sum.
+fn increment(counters: &Keyspace, name: &str) -> Result<u64> {
+    let new = counters.update_fetch(name, |old| Some((count(old) + 1).to_le_bytes()))?;
+    Ok(count(new.as_ref()))
 }
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn count(value: Option<&Bytes>) -> u64 {
+    value.map_or(0, |value| {
+        u64::from_le_bytes(value[..].try_into().expect("a counter has eight bytes"))
+    })
+}
+
+fn main() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let options = DatabaseOptions::default();
-    let database = Database::open(directory.path(), options.clone(), Seams::system()?)?;
-    let counters = database.keyspace("counters")?;
+    let counters = open(directory.path())?;
     thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
@@ -52,16 +45,12 @@ fn main() -> Result<(), Box<dyn Error>> {
             });
         }
     });
-    drop((counters, database));
+    drop(counters);
 
     // Closed and opened again, nothing is lost.
-    let database = Database::open(directory.path(), options, Seams::system()?)?;
-    let view = database.keyspace("counters")?.view();
-    let visits = |page: &[u8]| {
-        view.get(page)
-            .map(|value| value.as_deref().map_or(0, parse))
-    };
-    let (home, about) = (visits(b"home")?, visits(b"about")?);
+    let counters = open(directory.path())?;
+    let home = count(counters.get("home")?.as_ref());
+    let about = count(counters.get("about")?.as_ref());
     println!("home: {home} visits, about: {about}");
     assert_eq!((home, about), (800, 200));
     Ok(())

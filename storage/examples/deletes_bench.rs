@@ -128,8 +128,7 @@ impl Bench {
         let mut transaction = self
             .database
             .begin(Isolation::Snapshot, &[&self.keyspace])?;
-        let all = (Bound::Unbounded, Bound::Unbounded);
-        let mut records = transaction.range(&self.keyspace, all, Direction::Forward)?;
+        let mut records = transaction.iter(&self.keyspace)?;
         if let Some((key, _)) = records.next().transpose()? {
             transaction.delete(&self.keyspace, key)?;
         }

@@ -1,115 +1,91 @@
 //! A queue that survives power failures: producers add jobs, workers take each of them once.
 //!
-//! A job and the next job number are written atomically to two keyspaces. A worker takes the first
-//! job in a transaction, and retries if it conflicts with another worker.
+//! Jobs are numbered, and the numbers of both ends are kept in memory. A pop therefore seeks past
+//! all removed jobs, however many they are. The sync happens outside the lock, so threads share it.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 #![expect(
     clippy::disallowed_methods,
     reason = "the threads are those of the embedder"
 )]
 
-use std::error::Error;
-use std::ops::Bound;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard};
 use std::thread;
 
-use kelp_storage::{
-    Database, DatabaseOptions, Direction, Durability, Isolation, Keyspace, Seams, StorageError,
-    WriteOptions,
-};
-
-/// Adding or taking a job returns only after the sync.
-const DURABLE: WriteOptions = WriteOptions::new(Durability::Always);
+use kelp_storage::{Bytes, Database, Keyspace, Result};
 
 struct Queue {
-    database: Database,
+    /// Jobs by number. Numbers are big-endian, so that the keys sort numerically.
     jobs: Keyspace,
-    next: Keyspace,
+    /// The numbers of the jobs that wait.
+    waiting: Mutex<Range<u64>>,
 }
 
 impl Queue {
-    fn open(database: &Database) -> Result<Self, StorageError> {
-        Ok(Self {
-            database: database.clone(),
-            jobs: database.keyspace("jobs")?,
-            next: database.keyspace("next")?,
-        })
+    fn open(path: &Path) -> Result<Self> {
+        let jobs = Database::builder(path).open()?.keyspace("jobs")?;
+        let waiting = match (jobs.first_key_value()?, jobs.last_key_value()?) {
+            (Some((first, _)), Some((last, _))) => number(&first)..number(&last) + 1,
+            _ => 0..0,
+        };
+        let waiting = Mutex::new(waiting);
+        Ok(Self { jobs, waiting })
     }
 
-    fn add(&self, job: &str) -> Result<(), StorageError> {
-        retry_on_conflict(|| {
-            let keyspaces = [&self.jobs, &self.next];
-            let mut transaction = self.database.begin(Isolation::Snapshot, &keyspaces)?;
-            let next = transaction.get(&self.next, b"")?;
-            let number = next.map_or(0, |bytes| number(&bytes));
-            transaction.put(&self.next, "", (number + 1).to_be_bytes().to_vec())?;
-            transaction.put(&self.jobs, number.to_be_bytes().to_vec(), job.to_owned())?;
-            transaction.commit(DURABLE).map(drop)
-        })
+    fn push(&self, job: &str) -> Result<()> {
+        let mut waiting = self.lock();
+        self.jobs.insert(waiting.end.to_be_bytes(), job)?;
+        waiting.end += 1;
+        drop(waiting);
+        self.jobs.sync()
     }
 
-    fn take(&self) -> Result<Option<String>, StorageError> {
-        retry_on_conflict(|| {
-            let mut transaction = self.database.begin(Isolation::Snapshot, &[&self.jobs])?;
-            let all = (Bound::Unbounded, Bound::Unbounded);
-            let mut jobs = transaction.range(&self.jobs, all, Direction::Forward)?;
-            let Some((key, job)) = jobs.next().transpose()? else {
-                return Ok(None);
-            };
-            transaction.delete(&self.jobs, key)?;
-            transaction.commit(DURABLE)?;
-            Ok(Some(String::from_utf8_lossy(&job).into_owned()))
-        })
+    fn pop(&self) -> Result<Option<Bytes>> {
+        let mut waiting = self.lock();
+        let mut rest = self.jobs.range(waiting.start.to_be_bytes()..);
+        let Some((key, job)) = rest.next().transpose()? else {
+            return Ok(None);
+        };
+        self.jobs.remove(&key)?;
+        waiting.start = number(&key) + 1;
+        drop(waiting);
+        self.jobs.sync()?;
+        Ok(Some(job))
     }
-}
 
-/// Retries `attempt` while it conflicts.
-fn retry_on_conflict<T>(attempt: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
-    loop {
-        match attempt() {
-            Err(StorageError::Conflict) => {}
-            ended => return ended,
-        }
+    fn lock(&self) -> MutexGuard<'_, Range<u64>> {
+        self.waiting.lock().expect("no thread panics with the lock")
     }
 }
 
-/// Numbers are big-endian, so that keys sort numerically.
-fn number(bytes: &[u8]) -> u64 {
-    bytes
-        .iter()
-        .fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+fn number(key: &[u8]) -> u64 {
+    u64::from_be_bytes(key.try_into().expect("the queue writes only numbers"))
 }
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let database = Database::open(
-        directory.path(),
-        DatabaseOptions::default(),
-        Seams::system()?,
-    )?;
-    let queue = Queue::open(&database)?;
-    for job in 0..100 {
-        queue.add(&format!("job {job}"))?;
+    let jobs: Vec<_> = (0..100).map(|job| format!("job {job:03}")).collect();
+    let queue = Queue::open(directory.path())?;
+    for job in &jobs {
+        queue.push(job)?;
     }
-    let work = || -> Result<usize, StorageError> {
-        let mut taken = 0;
-        while let Some(_job) = queue.take()? {
-            taken += 1;
+    assert_eq!(queue.pop()?, Some("job 000".into()));
+    drop(queue);
+
+    // After a restart, three workers take the rest.
+    let queue = Queue::open(directory.path())?;
+    let work = || std::iter::from_fn(|| queue.pop().transpose()).collect::<Result<Vec<_>>>();
+    let mut taken = Vec::new();
+    thread::scope(|scope| -> Result<()> {
+        for worker in [(); 3].map(|()| scope.spawn(work)) {
+            taken.extend(worker.join().expect("a worker does not panic")?);
         }
-        Ok(taken)
-    };
-    let taken: Vec<_> = thread::scope(|scope| {
-        let workers: Vec<_> = (0..3).map(|_| scope.spawn(work)).collect();
-        workers
-            .into_iter()
-            .map(thread::ScopedJoinHandle::join)
-            .collect()
-    });
-    let mut sum = 0;
-    for taken in taken {
-        sum += taken.map_err(|_| "a worker panicked")??;
-    }
-    println!("three workers took {sum} jobs, each once");
-    assert_eq!(sum, 100);
+        Ok(())
+    })?;
+    println!("three workers took {} jobs, each once", taken.len());
+    taken.sort();
+    assert_eq!(taken, jobs[1..]);
     Ok(())
 }
 

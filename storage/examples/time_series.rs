@@ -1,71 +1,74 @@
-//! Measurements by sensor and time: written in order, read by window, and dropped when they are old.
+//! Measurements by sensor and time: written in order, read by window, and kept for twelve hours.
 //!
-//! The key is the sensor and the time, so one sensor's measurements lie beside each other. Measurements are seldom read and
-//! never changed, which is what size-tiered compaction is for: it writes each of them fewer times.
+//! The key is the sensor and the time, so the measurements of a sensor are adjacent. Retention is
+//! one range removal per sensor, however many measurements it removes. Measurements are rarely read
+//! and never changed, which suits size-tiered compaction: it rewrites each of them less often.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 
 use std::error::Error;
-use std::ops::Bound;
+use std::ops::Range;
 
-use kelp_storage::{
-    CompactionStyle, Database, DatabaseOptions, Direction, Durability, KeyspaceOptions, Seams,
-    WriteBatch, WriteOptions,
-};
+use kelp_storage::{CompactionStyle, Database, Keyspace, KeyspaceOptions, WriteBatch};
 
-const HOUR: u64 = 3600;
+const SENSORS: Range<u16> = 0..10;
+const MINUTE: u64 = 60;
+const HOUR: u64 = 60 * MINUTE;
+const RETENTION: u64 = 12 * HOUR;
 
+/// Both numbers are big-endian, so that the keys sort by sensor and then by time.
 fn key(sensor: u16, second: u64) -> Vec<u8> {
     [&sensor.to_be_bytes()[..], &second.to_be_bytes()].concat()
 }
 
+fn measure(measurements: &Keyspace, now: u64) -> kelp_storage::Result<()> {
+    let mut batch = WriteBatch::new();
+    for sensor in SENSORS {
+        let degrees = 20.0 + f64::from(sensor) / 10.0;
+        batch.insert(key(sensor, now), degrees.to_be_bytes());
+    }
+    measurements.write(batch).map(drop)
+}
+
+fn remove_old(measurements: &Keyspace, now: u64) -> kelp_storage::Result<()> {
+    let mut batch = WriteBatch::new();
+    for sensor in SENSORS {
+        batch.remove_range(key(sensor, 0)..key(sensor, now.saturating_sub(RETENTION)));
+    }
+    measurements.write(batch).map(drop)
+}
+
 fn main() -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
-    let database = Database::open(
-        directory.path(),
-        DatabaseOptions::default(),
-        Seams::system()?,
-    )?;
     let options = KeyspaceOptions {
         compaction: CompactionStyle::SizeTiered,
         ..KeyspaceOptions::default()
     };
+    let database = Database::builder(&directory).open()?;
     let measurements = database.keyspace_with("measurements", options)?;
 
-    // A day, a batch a minute. What is lost in a power failure is measured again.
-    let quick = WriteOptions::new(Durability::Os);
-    for minute in 0..24 * 60 {
-        let mut batch = WriteBatch::new();
-        for sensor in 0..10 {
-            let degrees = 20.0 + f64::from(sensor) / 10.0;
-            batch.put(key(sensor, minute * 60), degrees.to_be_bytes().to_vec());
+    for hour in 0..24 {
+        for minute in 0..60 {
+            measure(&measurements, hour * HOUR + minute * MINUTE)?;
         }
-        measurements.write_with(batch, quick)?;
+        remove_old(&measurements, (hour + 1) * HOUR)?;
     }
+    assert_eq!(measurements.len()?, SENSORS.len() * 12 * 60);
 
-    // Read one sensor from 10:00 to 11:00. The view does not see later writes.
-    let view = measurements.view();
-    let window = (
-        Bound::Included(key(7, 10 * HOUR).into()),
-        Bound::Excluded(key(7, 11 * HOUR).into()),
-    );
+    // Sensor 7 from 20:00 to 21:00.
+    let window = measurements.range(key(7, 20 * HOUR)..key(7, 21 * HOUR));
     let mut degrees = Vec::new();
-    for entry in view.range(window, Direction::Forward) {
-        let (_, value) = entry?;
-        degrees.push(f64::from_be_bytes(value[..].try_into()?));
+    for value in window.values() {
+        degrees.push(f64::from_be_bytes(value?[..].try_into()?));
     }
     let warmest = degrees.iter().copied().fold(f64::MIN, f64::max);
     println!("{} measurements, up to {warmest} degrees", degrees.len());
     assert_eq!(degrees.len(), 60);
 
-    // Delete the first twelve hours, with one range tombstone per sensor.
-    let mut batch = WriteBatch::new();
-    for sensor in 0..10 {
-        batch.delete_range(key(sensor, 0), key(sensor, 12 * HOUR));
-    }
-    measurements.write_with(batch, quick)?;
-    let left = measurements.view().prefix(b"", Direction::Forward).count();
-    println!("{left} measurements are left");
-    assert_eq!(left, 10 * 12 * 60);
+    // Its oldest and its newest measurement. Nothing between them is read.
+    let mut keys = measurements.prefix(7_u16.to_be_bytes()).keys();
+    assert_eq!(keys.next().transpose()?, Some(key(7, 12 * HOUR).into()));
+    let newest = key(7, 24 * HOUR - MINUTE);
+    assert_eq!(keys.next_back().transpose()?, Some(newest.into()));
     Ok(())
 }
 

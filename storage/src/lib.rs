@@ -1,52 +1,58 @@
-//! Kelp's storage engine: an LSM-tree key-value store that is also usable as a library.
+//! An embedded key-value store: ordered keyspaces with transactions and TTLs, in one directory.
 //!
 //! ```
-//! use kelp_storage::{Database, DatabaseOptions, Direction, Durability, Seams, WriteBatch, WriteOptions};
+//! use std::time::Duration;
 //!
-//! # let directory = tempfile::tempdir()?;
-//! # let path = directory.path();
-//! let database = Database::open(path, DatabaseOptions::default(), Seams::system()?)?;
+//! use kelp_storage::Database;
+//!
+//! # let path = tempfile::tempdir()?;
+//! let database = Database::builder(&path).open()?;
 //! let users = database.keyspace("users")?;
 //!
-//! let mut batch = WriteBatch::new();
-//! batch.put("ada", "1815");
-//! batch.put("grace", "1906");
-//! // Atomic, and durable when this returns.
-//! users.write_with(batch, WriteOptions::new(Durability::Always))?;
+//! users.insert("ada", "1815")?;
+//! users.insert("grace", "1906")?;
+//! users.insert_with_ttl("guest", "2000", Duration::from_secs(60))?;
+//! assert_eq!(users.get("ada")?, Some("1815".into()));
 //!
-//! // A view does not see later writes.
-//! let view = users.view();
-//! assert_eq!(view.get(b"ada")?.as_deref(), Some(&b"1815"[..]));
-//! for entry in view.prefix(b"g", Direction::Forward) {
+//! for entry in users.range("a".."h").rev() {
 //!     let (name, born) = entry?;
-//!     assert_eq!((&name[..], &born[..]), (&b"grace"[..], &b"1906"[..]));
+//!     println!("{name:?} {born:?}");
 //! }
-//! # Ok::<(), Box<dyn std::error::Error>>(())
+//!
+//! // The writes already survive a crash of the process. This protects them from a power failure.
+//! database.sync()?;
+//! # Ok::<(), kelp_storage::Error>(())
 //! ```
 //!
-//! The directory `examples` has more: a queue, counters, and a time series.
+//! The repository has a guide in `docs/storage`. The directory `examples` has a queue, a cache,
+//! counters and a time series.
 //!
 //! # Overview
 //!
-//! A [`Database`] is a directory of keyspaces and logs, which share one write-ahead log. A
-//! [`Keyspace`] is a versioned ordered map, stored in memtables and sorted tables. A [`Log`] is a
-//! sequence of entries with a vote, as Raft needs. A keyspace may be unlogged if the application
-//! replays unflushed writes from its own log. The engine is synchronous, has no network or Raft
-//! code, and uses disk, time, randomness and threads only through [`Seams`]. Databases in one
-//! process share only a list of locked directories and the `crossbeam-epoch` collector.
+//! A [`Database`] is a directory of keyspaces, which share one write-ahead log. A [`Keyspace`] is
+//! an ordered map of byte strings, stored in memtables and sorted tables. The engine is
+//! synchronous, has no network code, and uses disk, time, randomness and threads only through
+//! [`Seams`]. Databases in one process share only a list of locked directories and the
+//! `crossbeam-epoch` collector.
+//!
+//! [`seams`] has the traits of those parts, and [`testing`] has simulated ones. [`raft`] has the
+//! logs and snapshots that a replicated system needs.
 //!
 //! | to | use |
 //! |---|---|
-//! | write to several keyspaces atomically | [`AtomicBatch`] and [`Database::write`] |
-//! | read several keyspaces at one point in time | [`Database::views`] |
-//! | read, modify and write atomically | [`Database::begin`], [`Keyspace::compare_and_set`] |
-//! | let values expire | [`WriteBatch::put_until`] |
+//! | choose what a write waits for | [`DatabaseBuilder::durability`], [`Keyspace::with_durability`] |
+//! | write several keys atomically | [`Database::batch`], [`WriteBatch`] |
+//! | read at one point in time | [`Keyspace::snapshot`], [`Database::snapshots`] |
+//! | read, modify and write atomically | [`Database::transaction`], [`Keyspace::update_fetch`] |
+//! | let values expire | [`Keyspace::insert_with_ttl`] |
+//! | remove many keys | [`Keyspace::remove_range`], [`Keyspace::clear`], [`Database::drop_keyspace`] |
+//! | free disk space now | [`Keyspace::compact`] |
 //! | bulk-load sorted data | [`Database::ingest`] |
-//! | copy a live database | [`Database::checkpoint`] |
+//! | copy a live database | [`Database::checkpoint_to`] |
 //! | make incremental backups on another disk | [`Database::checkpoint_after`] |
 //! | back up the state of one keyspace anywhere | [`BackupFolder`] |
 //! | monitor flushes, compactions and stalls | [`Database::on_event`], [`Database::metrics`] |
-//! | salvage a damaged directory | [`Database::repair`] |
+//! | salvage a damaged directory | [`DatabaseBuilder::repair`] |
 //! | read beside the writing process | [`ReadOnlyDatabase::follow`] |
 //! | inspect a directory without changing it | [`ReadOnlyDatabase`], [`Inspection`] |
 //!
@@ -87,6 +93,8 @@ mod entries;
 pub mod fuzzing;
 #[cfg(test)]
 mod golden;
+#[cfg(doctest)]
+mod guide;
 mod keyspace;
 mod log;
 pub mod raft;
@@ -119,8 +127,8 @@ pub use kelp_seams::WallMillis;
 pub use keyspace::Snapshot;
 pub use keyspace::iter::Iter;
 pub use keyspace::read_view::{Cached, RangeIterator, ReadView};
-pub use keyspace::transaction::{Attempt, TransactionOptions};
 pub use keyspace::transaction::{Isolation, Swap, Transaction, TransactionRange};
+pub use keyspace::transaction::{TransactionOptions, WriteTransaction};
 pub use keyspace::{AtomicBatch, Keyspace, KeyspaceFault, Logged, MemtableUsage, Written};
 pub use log::Durable;
 pub use tables::catalog::{CompactionStyle, KeyspaceOptions};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Database, DatabaseOptions, Seams};
+use super::{Database, DatabaseOptions, ReadOnlyDatabase, RepairError, Seams};
 use crate::base::durability::Durability;
 use crate::base::error::OpenError;
 
@@ -88,6 +88,24 @@ impl DatabaseBuilder {
         database.durability = self.durability;
         database.is_held_by_keyspaces = true;
         Ok(database)
+    }
+
+    /// Opens a directory that no process is writing, and changes nothing in it.
+    ///
+    /// # Errors
+    /// As for [`ReadOnlyDatabase::open`].
+    pub fn open_read_only(self) -> Result<ReadOnlyDatabase, OpenError> {
+        let (options, seams) = self.resolve()?;
+        ReadOnlyDatabase::open(&self.directory, &options, &seams)
+    }
+
+    /// Rebuilds a damaged database from its readable data, and returns one line per loss.
+    ///
+    /// # Errors
+    /// As for [`Database::repair`].
+    pub fn repair(self) -> Result<Vec<String>, RepairError> {
+        let (options, seams) = self.resolve()?;
+        Database::repair(&self.directory, options, &seams)
     }
 
     fn resolve(&self) -> Result<(DatabaseOptions, Seams), OpenError> {

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::Database;
+use super::{Database, ReadOnlyDatabase};
 use crate::base::error::StorageError;
-use crate::keyspace::transaction::{Attempt, TransactionOptions};
+use crate::keyspace::transaction::{TransactionOptions, WriteTransaction};
 use crate::keyspace::{AtomicBatch, Handle, Keyspace, Snapshot};
 
 impl Database {
@@ -49,7 +49,7 @@ impl Database {
     pub fn transaction<T>(
         &self,
         keyspaces: &[&Keyspace],
-        work: impl FnMut(&mut Attempt) -> Result<T, StorageError>,
+        work: impl FnMut(&mut WriteTransaction) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         self.transaction_with(keyspaces, TransactionOptions::default(), work)
     }
@@ -59,10 +59,29 @@ impl Database {
         &self,
         keyspaces: &[&Keyspace],
         options: TransactionOptions,
-        work: impl FnMut(&mut Attempt) -> Result<T, E>,
+        work: impl FnMut(&mut WriteTransaction) -> Result<T, E>,
     ) -> Result<T, E> {
         self.shared.damage.check_process()?;
         options.run(&self.shared.commits, keyspaces, work)
+    }
+
+    /// Begins a serializable transaction on `keyspaces`, for a caller that commits it and handles
+    /// conflicts itself. The commit has the strongest [`durability`](Keyspace::durability) of them.
+    ///
+    /// # Errors
+    /// As for [`begin`](Self::begin).
+    #[doc(alias = "write_tx", alias = "begin_write")]
+    pub fn write_transaction(
+        &self,
+        keyspaces: &[&Keyspace],
+    ) -> Result<WriteTransaction, StorageError> {
+        self.shared.damage.check_process()?;
+        TransactionOptions::default().begin(&self.shared.commits, keyspaces)
+    }
+
+    /// Whether keyspace `name` exists. Unlike [`keyspace`](Self::keyspace), it creates none.
+    pub fn keyspace_exists(&self, name: &str) -> bool {
+        self.shared.catalog.options_of(name).is_some()
     }
 
     /// Returns snapshots of `keyspaces` at one point in time, in order. Waits for writes in flight.
@@ -83,5 +102,12 @@ impl Database {
             durability: self.durability,
             _database: self.is_held_by_keyspaces.then(database),
         })
+    }
+}
+
+impl ReadOnlyDatabase {
+    /// The [`view`](Self::view) of keyspace `name`, with the reads of a [`Keyspace`].
+    pub fn snapshot(&self, name: &str) -> Option<Snapshot> {
+        self.view(name).map(Snapshot::from)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Each write is a batch of its own, and each read uses a view of its own.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -84,7 +85,7 @@ impl Keyspace {
     }
 
     /// The write-ahead log, for a call that needs one.
-    pub(crate) fn required_log(&self) -> Result<&std::sync::Arc<GroupCommit>, StorageError> {
+    pub(crate) fn required_log(&self) -> Result<&Arc<GroupCommit>, StorageError> {
         self.log()
             .ok_or(StorageError::WrongKind { is_logged: false })
     }
@@ -123,6 +124,16 @@ impl Keyspace {
         self.range(..)
     }
 
+    /// The keys of [`iter`](Self::iter).
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = Result<Bytes, StorageError>> + use<> {
+        self.iter().keys()
+    }
+
+    /// The values of [`iter`](Self::iter).
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = Result<Bytes, StorageError>> + use<> {
+        self.iter().values()
+    }
+
     /// The entries whose keys are in `range`, as [`iter`](Self::iter) gives them.
     pub fn range(&self, range: impl KeyRange) -> Iter {
         self.view().into_scan(&range)
@@ -144,6 +155,12 @@ impl Keyspace {
     #[doc(alias = "last")]
     pub fn last_key_value(&self) -> Result<Option<(Bytes, Bytes)>, StorageError> {
         self.iter().next_back().transpose()
+    }
+
+    /// Counts the entries by reading them all. [`approximate_len`](Self::approximate_len) reads
+    /// nothing.
+    pub fn len(&self) -> Result<usize, StorageError> {
+        self.view().len()
     }
 
     /// Whether there is no entry.

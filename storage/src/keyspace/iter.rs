@@ -84,6 +84,11 @@ impl Iter {
     }
 }
 
+/// The number of `entries`, or their first error.
+pub(super) fn count(mut entries: impl Iterator<Item = Entry>) -> Result<usize, StorageError> {
+    entries.try_fold(0, |count, entry| entry.map(|_| count + 1))
+}
+
 impl Open {
     fn step(&mut self, direction: Direction) -> Option<Entry> {
         let (end, other) = match direction {

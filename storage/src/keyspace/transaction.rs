@@ -3,11 +3,12 @@
 //! A transaction reads a snapshot from its start, plus its own writes, and blocks no other writer.
 //! Its commit fails if one of its keys was written in the meantime; the caller then retries.
 
-mod attempt;
 mod calls;
 mod pending_writes;
 mod range;
 pub(super) mod recent_writes;
+mod updates;
+mod write_transaction;
 
 use std::fmt;
 use std::ops::Bound;
@@ -15,10 +16,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use self::attempt::ATTEMPTS_MAX;
-pub use self::attempt::{Attempt, TransactionOptions};
 pub(crate) use self::pending_writes::PendingWrites;
 pub use self::range::TransactionRange;
+use self::write_transaction::ATTEMPTS_MAX;
+pub use self::write_transaction::{TransactionOptions, WriteTransaction};
 use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
@@ -97,6 +98,7 @@ impl Transaction {
     ///
     /// # Errors
     /// [`StorageError::NotInTransaction`]: it was begun without `keyspace`.
+    #[deprecated(note = "use `scan`, which takes any range and reads from both ends")]
     pub fn range(
         &mut self,
         keyspace: &Keyspace,

@@ -1,11 +1,11 @@
 //! Transactions as closures: retries, errors and conflicts.
 
-use kelp_storage::{Attempt, Error, Keyspace, Result, TransactionOptions};
+use kelp_storage::{Error, Keyspace, Result, TransactionOptions, WriteTransaction};
 
 use super::{Machine, keys};
 
 /// Whether a transaction that calls `work` runs again after another writer has set `key`.
-fn conflicts(key: &str, work: fn(&mut Attempt, &Keyspace) -> Result<()>) -> Result<bool> {
+fn conflicts(key: &str, work: fn(&mut WriteTransaction, &Keyspace) -> Result<()>) -> Result<bool> {
     let database = Machine::new().builder().open()?;
     let (letters, other) = (database.keyspace("letters")?, database.keyspace("other")?);
     letters.insert("m", "")?;
@@ -24,7 +24,7 @@ fn conflicts(key: &str, work: fn(&mut Attempt, &Keyspace) -> Result<()>) -> Resu
 
 #[test]
 fn a_transaction_runs_again_only_if_its_keys_were_written() -> Result<()> {
-    type Work = fn(&mut Attempt, &Keyspace) -> Result<()>;
+    type Work = fn(&mut WriteTransaction, &Keyspace) -> Result<()>;
     let cases: [(Work, &str, &str); 7] = [
         (|attempt, at| attempt.get(at, "a").map(drop), "a", "b"),
         (|attempt, at| attempt.ttl(at, "a").map(drop), "a", "b"),
@@ -94,5 +94,23 @@ fn a_transaction_may_write_while_it_iterates() -> Result<()> {
         Ok(())
     })?;
     assert_eq!(keys(letters.iter())?, ["xa", "xb"]);
+    Ok(())
+}
+
+#[test]
+fn an_update_runs_again_on_the_value_of_the_other_writer() -> Result<()> {
+    let words = Machine::new().builder().open()?.keyspace("words")?;
+    let mut interference = Some("theirs");
+    let old = words.fetch_update("key", |old| {
+        if let Some(value) = interference.take() {
+            words.insert("key", value).expect("the disk works");
+        }
+        old.map_or(Some(b"ours".to_vec()), |old| {
+            Some([old, &b"+ours"[..]].concat())
+        })
+    })?;
+    assert_eq!(old, Some("theirs".into()));
+    assert_eq!(words.take("key")?, Some("theirs+ours".into()));
+    assert_eq!(words.take("key")?, None);
     Ok(())
 }

@@ -3,6 +3,7 @@
 mod closures;
 mod handles;
 mod model;
+mod newcomer;
 mod ranges;
 mod ttl;
 

@@ -109,6 +109,7 @@ macro_rules! read_all {
         assert_eq!($target.ttl($($keyspace,)? key)?, ttl.flatten());
         assert_eq!($target.first_key_value($($keyspace)?)?, model.entries().next());
         assert_eq!($target.last_key_value($($keyspace)?)?, model.entries().next_back());
+        assert_eq!($target.len($($keyspace)?)?, model.0.len());
         assert_eq!($target.is_empty($($keyspace)?)?, model.0.is_empty());
         model.check($target.iter($($keyspace)?)$($mark)?, ends, |_| true)?;
         let range = $target.range($($keyspace,)? bounds)$($mark)?;

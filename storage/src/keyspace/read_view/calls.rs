@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::ReadView;
 use crate::base::error::StorageError;
 use crate::entries::key_range::{KeyRange, owned_bounds, prefix_bounds};
-use crate::keyspace::iter::Iter;
+use crate::keyspace::iter::{Iter, count};
 
 /// Each of these may read the disk, and fails as [`get`](Self::get) does.
 impl ReadView {
@@ -57,6 +57,11 @@ impl ReadView {
     /// The entry with the largest key.
     pub fn last_key_value(&self) -> Result<Option<(Bytes, Bytes)>, StorageError> {
         self.iter().next_back().transpose()
+    }
+
+    /// Counts the entries by reading them all.
+    pub fn len(&self) -> Result<usize, StorageError> {
+        count(self.iter())
     }
 
     /// Whether there is no entry.

@@ -13,7 +13,7 @@ use crate::entries::key_range::{
     KeyRange, Removal, copied, key_bounds, owned_bounds, prefix_bounds,
 };
 use crate::keyspace::Keyspace;
-use crate::keyspace::iter::Iter;
+use crate::keyspace::iter::{Iter, count};
 
 /// Each of these works like the [`Keyspace`] method of the same name, on the transaction's state.
 /// Each fails with [`StorageError::NotInTransaction`] if it was begun without `keyspace`.
@@ -153,6 +153,11 @@ impl Transaction {
         keyspace: &Keyspace,
     ) -> Result<Option<(Bytes, Bytes)>, StorageError> {
         self.part(keyspace)?.first(Direction::Reverse)
+    }
+
+    /// Counts the entries by reading them all.
+    pub fn len(&mut self, keyspace: &Keyspace) -> Result<usize, StorageError> {
+        count(self.iter(keyspace)?)
     }
 
     /// Whether there is no entry.

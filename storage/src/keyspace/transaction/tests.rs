@@ -73,6 +73,7 @@ fn a_transaction_reads_what_it_has_written_and_nothing_newer() {
     transaction.put(&users, "d", "own").unwrap();
     transaction.put(&mails, "a", "mail").unwrap();
     let mut scan = |direction| {
+        #[expect(deprecated, reason = "it must go on working")]
         let range = transaction.range(&users, all(), direction).unwrap();
         range.map(|entry| entry.unwrap().0).collect::<Vec<_>>()
     };
@@ -176,7 +177,7 @@ proptest! {
                 Step::Scan { at, writes } if at < open.len() => {
                     let (transaction, done) = &mut open[at];
                     if done.writes.is_empty() {
-                        let entries = transaction.range(&keyspace, all(), Direction::Forward).unwrap();
+                        let entries = transaction.iter(&keyspace).unwrap();
                         let mut found = vec![None; 5];
                         for entry in entries {
                             let (key, value) = entry.unwrap();

@@ -1,4 +1,4 @@
-//! Transactions as closures, which run again after a conflict.
+//! A transaction with the signatures of a keyspace, and the loop that retries it after a conflict.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Isolation, Transaction};
-use crate::base::direction::Direction;
 use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::StorageError;
 use crate::entries::key_range::KeyRange;
@@ -17,21 +16,34 @@ use crate::log::wal::group_commit::GroupCommit;
 /// The default limit on attempts. Each conflict means that another write succeeded.
 pub(super) const ATTEMPTS_MAX: usize = 1_000;
 
-/// One run of the closure of [`Database::transaction`](crate::Database::transaction).
+/// A transaction from [`Database::write_transaction`](crate::Database::write_transaction), or in
+/// the closure of [`Database::transaction`](crate::Database::transaction). Dropping it rolls it back.
 ///
 /// It is a [`Transaction`] whose `get` and `range` take the same arguments as those of a
-/// [`Keyspace`]. The other calls come from the transaction.
+/// [`Keyspace`], and whose `commit` needs no options. The other calls come from the transaction.
 #[derive(Debug)]
-pub struct Attempt(Transaction);
+#[must_use = "nothing is written without `commit`"]
+pub struct WriteTransaction {
+    transaction: Transaction,
+    write: WriteOptions,
+}
 
-impl Attempt {
+impl WriteTransaction {
+    /// Applies all writes atomically; see [`Transaction::commit`].
+    ///
+    /// # Errors
+    /// [`StorageError::Conflict`]: nothing was written, and a new transaction may succeed.
+    pub fn commit(self) -> Result<(), StorageError> {
+        self.transaction.commit(self.write).map(drop)
+    }
+
     /// The value of `key`; see [`Transaction::get`].
     pub fn get(
         &mut self,
         keyspace: &Keyspace,
         key: impl AsRef<[u8]>,
     ) -> Result<Option<Bytes>, StorageError> {
-        self.0.get(keyspace, key.as_ref())
+        self.transaction.get(keyspace, key.as_ref())
     }
 
     /// The entries whose keys are in `range`; see [`Transaction::scan`].
@@ -40,21 +52,21 @@ impl Attempt {
         keyspace: &Keyspace,
         range: impl KeyRange,
     ) -> Result<Iter, StorageError> {
-        self.0.scan(keyspace, range)
+        self.transaction.scan(keyspace, range)
     }
 }
 
-impl Deref for Attempt {
+impl Deref for WriteTransaction {
     type Target = Transaction;
 
     fn deref(&self) -> &Transaction {
-        &self.0
+        &self.transaction
     }
 }
 
-impl DerefMut for Attempt {
+impl DerefMut for WriteTransaction {
     fn deref_mut(&mut self) -> &mut Transaction {
-        &mut self.0
+        &mut self.transaction
     }
 }
 
@@ -98,55 +110,35 @@ impl TransactionOptions {
         Self { write, ..self }
     }
 
+    pub(crate) fn begin(
+        self,
+        log: &Arc<GroupCommit>,
+        keyspaces: &[&Keyspace],
+    ) -> Result<WriteTransaction, StorageError> {
+        let durabilities = keyspaces.iter().map(|keyspace| keyspace.durability());
+        let strongest = durabilities.fold(Durability::Buffered, Durability::strongest);
+        Ok(WriteTransaction {
+            transaction: Transaction::new(Arc::clone(log), self.isolation, keyspaces)?,
+            write: self.write.unwrap_or(WriteOptions::new(strongest)),
+        })
+    }
+
     /// Runs `work` and commits its writes, until there is no conflict.
     pub(crate) fn run<T, E: From<StorageError>>(
         self,
         log: &Arc<GroupCommit>,
         keyspaces: &[&Keyspace],
-        mut work: impl FnMut(&mut Attempt) -> Result<T, E>,
+        mut work: impl FnMut(&mut WriteTransaction) -> Result<T, E>,
     ) -> Result<T, E> {
-        let durabilities = keyspaces.iter().map(|keyspace| keyspace.durability());
-        let strongest = durabilities.fold(Durability::Buffered, Durability::strongest);
-        let write = self.write.unwrap_or(WriteOptions::new(strongest));
         for _ in 0..self.attempts_max.max(1) {
-            let mut attempt = Attempt(Transaction::new(
-                Arc::clone(log),
-                self.isolation,
-                keyspaces,
-            )?);
+            let mut attempt = self.begin(log, keyspaces)?;
             let result = work(&mut attempt)?;
-            match attempt.0.commit(write) {
-                Ok(_) => return Ok(result),
+            match attempt.commit() {
+                Ok(()) => return Ok(result),
                 Err(StorageError::Conflict) => {}
                 Err(error) => return Err(error.into()),
             }
         }
         Err(StorageError::Conflict.into())
-    }
-}
-
-/// Each of these is a transaction, so concurrent callers never get the same entry. They fail as
-/// [`compare_and_set`](Self::compare_and_set) does.
-impl Keyspace {
-    /// Removes and returns the entry with the smallest key.
-    #[doc(alias = "pop_min")]
-    pub fn pop_first(&self) -> Result<Option<(Bytes, Bytes)>, StorageError> {
-        self.pop(Direction::Forward)
-    }
-
-    /// Removes and returns the entry with the largest key.
-    #[doc(alias = "pop_max")]
-    pub fn pop_last(&self) -> Result<Option<(Bytes, Bytes)>, StorageError> {
-        self.pop(Direction::Reverse)
-    }
-
-    fn pop(&self, direction: Direction) -> Result<Option<(Bytes, Bytes)>, StorageError> {
-        TransactionOptions::default().run(self.required_log()?, &[self], |attempt| {
-            let entry = attempt.part(self)?.first(direction)?;
-            if let Some((key, _)) = &entry {
-                attempt.delete(self, key.clone())?;
-            }
-            Ok(entry)
-        })
     }
 }

@@ -1,0 +1,26 @@
+//! Runs the code in the crate's README and in the pages of `docs/storage` as doctests.
+//!
+//! Only `cargo test --doc` compiles this file, so the package does not need the pages.
+
+macro_rules! pages {
+    ($($name:ident: $path:literal,)*) => {$(
+        #[doc = include_str!($path)]
+        mod $name {}
+    )*};
+}
+
+pages! {
+    readme: "../README.md",
+    backup: "../../docs/storage/backup.md",
+    concurrency: "../../docs/storage/concurrency.md",
+    disk_space: "../../docs/storage/disk-space.md",
+    durability: "../../docs/storage/durability.md",
+    errors: "../../docs/storage/errors.md",
+    iteration: "../../docs/storage/iteration.md",
+    migration: "../../docs/storage/migration.md",
+    readers: "../../docs/storage/readers.md",
+    start: "../../docs/storage/start.md",
+    transactions: "../../docs/storage/transactions.md",
+    ttl: "../../docs/storage/ttl.md",
+    tuning: "../../docs/storage/tuning.md",
+}
