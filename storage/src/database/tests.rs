@@ -13,6 +13,7 @@ mod freed_space;
 mod full_volume;
 mod golden;
 mod hanging_disk;
+mod keyspaces;
 mod listeners;
 mod messages;
 mod metamorphic;

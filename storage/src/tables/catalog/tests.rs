@@ -5,4 +5,5 @@ mod crash;
 mod fault;
 pub(crate) mod fixture;
 mod lifetime;
+mod limits;
 mod open;

@@ -1,0 +1,157 @@
+//! A crash at every sync of a clear or drop, and a fault at every operation.
+
+use std::sync::Mutex;
+
+use kelp_seams::SeededRng;
+
+use super::*;
+use crate::base::durability::Durability;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Removal {
+    Clear,
+    Drop,
+}
+
+/// Keyspace `a` has durable keys up to this one, in tables and in the log.
+const DURABLE_END: u32 = 45;
+
+/// The key that is written to `a` and `b` before the removal, without a sync.
+const BEFORE: u32 = DURABLE_END;
+
+/// The key that is written to both after it.
+const AFTER: u32 = 1_000;
+
+fn prepared() -> Site {
+    let site = Site::new();
+    let (first, second) = (site.keyspace("a"), site.keyspace("b"));
+    site.fill(&first, 0..DURABLE_END);
+    site.database.shared.commits.sync_queued().unwrap();
+    assert!(first.disk_bytes() > 0 && first.memtable_usage().entries > 0);
+    let buffered = WriteOptions::new(Durability::Buffered);
+    put_in_all(&site.database, &[&first, &second], BEFORE, buffered).unwrap();
+    site
+}
+
+fn remove(site: &Site, removal: Removal) -> Result<(), StorageError> {
+    match removal {
+        Removal::Clear => site.keyspace("a").clear(),
+        Removal::Drop => site.database.drop_keyspace("a").map(drop),
+    }
+}
+
+fn write_after(site: &Site) -> Result<(), StorageError> {
+    let both = [&site.database.keyspace("a")?, &site.keyspace("b")];
+    let synced = WriteOptions::new(Durability::Always);
+    put_in_all(&site.database, &both, AFTER, synced)
+}
+
+/// Checks that the state is that of some prefix of the history. Returns whether it includes the
+/// removal, and whether it includes the write after it.
+fn check(site: &Site) -> (bool, bool) {
+    let (first, second) = (keys(&site.keyspace("a")), keys(&site.keyspace("b")));
+    let (is_removed, has_after) = (!first.contains(&0), second.contains(&AFTER));
+    let expected: Vec<_> = if is_removed {
+        assert!(second.contains(&BEFORE), "an earlier write is lost");
+        has_after.then_some(AFTER).into_iter().collect()
+    } else {
+        (0..DURABLE_END).chain(second).collect()
+    };
+    assert_eq!(first, expected);
+    (is_removed, has_after)
+}
+
+fn check_image(image: MemFs) -> (bool, bool) {
+    let site = Site::on(image, DatabaseOptions::for_tests());
+    let found = check(&site);
+    let used = ["a", "b"].map(|name| site.keyspace(name).disk_bytes());
+    assert_eq!(
+        site.table_bytes(),
+        used.iter().sum(),
+        "a table is left over"
+    );
+    found
+}
+
+#[test]
+fn a_crash_at_any_sync_keeps_all_of_a_removal_or_none() {
+    for removal in [Removal::Clear, Removal::Drop] {
+        let site = prepared();
+        let images = Arc::new(Mutex::new(Vec::new()));
+        let taken = Arc::clone(&images);
+        site.disk.on_sync(Arc::new(move |sync, disk| {
+            let crashes = (0..4).map(|seed| disk.crash_clone(&SeededRng::new(sync * 4 + seed)));
+            let mut taken = taken.lock().unwrap();
+            taken.extend(crashes.chain([disk.kill_clone()]));
+        }));
+        let outcomes = || {
+            let images = std::mem::take(&mut *images.lock().unwrap());
+            images.into_iter().map(check_image).collect::<Vec<_>>()
+        };
+        remove(&site, removal).unwrap();
+        let during = outcomes();
+        assert!(during.contains(&(false, false)) && during.contains(&(true, false)));
+        site.run();
+        write_after(&site).unwrap();
+        site.keyspace("a").flush();
+        site.run();
+        let after = outcomes();
+        assert!(after.iter().all(|(is_removed, _)| *is_removed));
+        assert_eq!(after.last(), Some(&(true, true)));
+    }
+}
+
+/// Fails `count` operations after the first `skip` of the removal. Returns its result, or `None` if
+/// it has no more operations than `skip`.
+fn remove_with_fault(
+    removal: Removal,
+    fault: Fault,
+    skip: u64,
+    count: u64,
+) -> Option<Result<(), StorageError>> {
+    let site = prepared();
+    let start = site.faults.operation_count();
+    let rule = FaultRule::once(None, skip, fault);
+    site.faults.add(FaultRule { count, ..rule });
+    let result = remove(&site, removal);
+    if site.faults.operation_count() - start <= skip {
+        return None;
+    }
+    site.faults.clear();
+    let place = format!("{removal:?}, {fault:?}, skip {skip}: {result:?}");
+    assert_eq!(check(&site).0, result.is_ok(), "{place}");
+    let is_unknown = matches!(result, Err(StorageError::Poisoned(_)));
+    let mut images = vec![(site.disk.kill_clone(), false)];
+    // The log retries a write that found the disk full.
+    site.run();
+    let is_written = write_after(&site).is_ok();
+    assert_eq!(is_written, !is_unknown, "{place}");
+    images.push((site.disk.crash_clone(&SeededRng::new(skip)), is_written));
+    for (image, has_after) in images {
+        let found = check_image(image);
+        assert!(is_unknown || found.0 == result.is_ok(), "{place}");
+        assert_eq!(found.1, has_after, "{place}");
+    }
+    Some(result)
+}
+
+#[test]
+fn after_a_fault_at_any_operation_a_removal_is_as_it_was_reported() {
+    let faults = [
+        (Fault::Errno(EIO), 1),
+        (Fault::Errno(EIO), u64::MAX),
+        (Fault::Errno(ENOSPC), 1),
+        (Fault::LostSync { errno: EIO }, 1),
+    ];
+    for removal in [Removal::Clear, Removal::Drop] {
+        let mut errors = Vec::new();
+        for (fault, count) in faults {
+            let results = (0..).map_while(|skip| remove_with_fault(removal, fault, skip, count));
+            errors.extend(results.filter_map(Result::err));
+        }
+        let has = |is_kind: fn(&StorageError) -> bool| errors.iter().any(is_kind);
+        assert!(has(|error| matches!(error, StorageError::Io(_))));
+        assert!(has(|error| matches!(error, StorageError::Poisoned(_))));
+        assert!(has(|error| matches!(error, StorageError::DiskFull { .. })));
+    }
+}

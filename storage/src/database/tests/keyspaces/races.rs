@@ -1,0 +1,170 @@
+//! A clear or drop during flushes, compactions, checkpoints, transactions and write stalls.
+
+use std::path::PathBuf;
+
+use kelp_seams::{SeededRng, SystemClock, ThreadExecutor};
+
+use super::*;
+use crate::database::{ReadOnlyDatabase, Seams};
+use crate::keyspace::transaction::Isolation;
+
+fn remove(database: &Database, is_drop: bool) {
+    if is_drop {
+        assert!(database.drop_keyspace("a").unwrap());
+    } else {
+        database.keyspace("a").unwrap().clear().unwrap();
+    }
+}
+
+#[test]
+fn a_removal_after_any_step_of_a_flush_or_compaction_leaves_no_data_and_no_file() {
+    for is_drop in [false, true] {
+        for step_count in 0.. {
+            let site = Site::new();
+            let keyspace = site.keyspace("a");
+            keyspace.write(puts(0..20)).unwrap();
+            keyspace.flush();
+            site.run();
+            keyspace.write(puts(10..30)).unwrap();
+            keyspace.flush();
+            let is_busy = (0..step_count).all(|_| site.stage.executor.step_one());
+            let compactions = site.database.metrics().compactions;
+            remove(&site.database, is_drop);
+            site.keyspace("a").write(puts(99..100)).unwrap();
+            site.run();
+            let used = site.keyspace("a").disk_bytes();
+            assert_eq!(site.table_bytes(), used, "after {step_count} steps");
+            assert_eq!(keys(&site.keyspace("a")), [99]);
+            assert_eq!(keys(&site.restarted().keyspace("a")), [99]);
+            if !is_busy {
+                assert_eq!(compactions, 1);
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_removal_frees_the_files_of_a_compaction_that_waits_for_its_rate_limit() {
+    for is_drop in [false, true] {
+        let options = DatabaseOptions {
+            compaction_bytes_per_second: Some(1),
+            ..DatabaseOptions::default()
+        };
+        let site = Site::on(MemFs::new(), options);
+        let keyspace = site.keyspace("a");
+        for round in 0..4 {
+            let mut batch = puts(0..1);
+            batch.put(key(round + 1), vec![7; 400 << 10]);
+            keyspace.write(batch).unwrap();
+            keyspace.flush();
+            site.run();
+        }
+        assert_eq!(site.database.metrics().level_tables[0], 4);
+        let names = site.disk.list(directory()).unwrap().into_iter();
+        let tables = names.filter_map(|name| FileNumber::from_sstable_name(&name));
+        assert_eq!(tables.count(), 5, "the compaction has begun its output");
+        remove(&site.database, is_drop);
+        site.run();
+        assert_eq!(site.table_bytes(), 0);
+    }
+}
+
+#[test]
+fn a_removal_ends_the_wait_of_a_stalled_writer_and_of_a_flush() {
+    for is_drop in [false, true] {
+        let site = Site::new();
+        let keyspace = site.keyspace("a");
+        while keyspace.has_room() {
+            keyspace.write(puts(0..10)).unwrap();
+        }
+        assert!(!site.database.admission_open());
+        let (written, flushed) = std::thread::scope(|scope| {
+            let writer = scope.spawn(|| keyspace.write(puts(99..100)).map(drop));
+            while !keyspace.has_waiters() {
+                std::thread::yield_now();
+            }
+            let flusher = scope.spawn(|| keyspace.flush_and_wait());
+            while !keyspace.has_flush_waiters() {
+                std::thread::yield_now();
+            }
+            remove(&site.database, is_drop);
+            (writer.join().unwrap(), flusher.join().unwrap())
+        });
+        assert!(site.database.admission_open());
+        for result in [written, flushed] {
+            match result {
+                Ok(()) => assert!(!is_drop && keys(&keyspace) == [99]),
+                Err(error) => assert!(is_drop && matches!(error, StorageError::KeyspaceDropped)),
+            }
+        }
+    }
+}
+
+/// Appends the next number to `a` and to `b` in one transaction.
+fn append(database: &Database, number: u32) -> Result<(), StorageError> {
+    let both = [&database.keyspace("a")?, &database.keyspace("b")?];
+    let mut transaction = database.begin(Isolation::Serializable, &both)?;
+    for keyspace in both {
+        transaction.put(keyspace, key(number), vec![7; 500])?;
+    }
+    transaction.commit(WriteOptions::default()).map(drop)
+}
+
+/// `b` has every number, and `a` those since its last removal.
+fn check(first: Option<&ReadView>, second: &ReadView) {
+    let (first, second) = (first.map(keys_in), keys_in(second));
+    assert!(second.iter().zip(0..).all(|(found, next)| *found == next));
+    assert!(second.ends_with(&first.unwrap_or_default()));
+}
+
+#[test]
+fn removals_on_threads_keep_transactions_and_checkpoints_consistent() {
+    let (disk, clock) = (MemFs::new(), Arc::new(SystemClock::new()));
+    let seams = Seams {
+        vfs: Arc::new(disk.clone()),
+        executor: Arc::new(ThreadExecutor::new(Arc::<SystemClock>::clone(&clock))),
+        clock,
+        rng: Arc::new(SeededRng::new(1)),
+    };
+    let options = DatabaseOptions::for_tests();
+    let database = Database::open(directory(), options.clone(), seams.clone()).unwrap();
+    let [_, second] = ["a", "b"].map(|name| database.keyspace(name).unwrap());
+    let check_copy = |path: &std::path::Path| {
+        let copy = ReadOnlyDatabase::open(path, &options, &seams).unwrap();
+        check(copy.view("a").as_ref(), &copy.view("b").unwrap());
+    };
+    let (appended, wait) = std::sync::mpsc::sync_channel(0);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut number = 0;
+            while number < 300 {
+                match append(&database, number) {
+                    Ok(()) => number += 1,
+                    Err(StorageError::Conflict | StorageError::KeyspaceDropped) => continue,
+                    Err(error) => panic!("{error}"),
+                }
+                if number % 20 == 0 {
+                    appended.send(()).unwrap();
+                }
+            }
+            drop(appended);
+        });
+        for (round, ()) in wait.iter().enumerate() {
+            let target = PathBuf::from(format!("/copy{round}"));
+            let first = database.keyspace("a").unwrap();
+            std::thread::scope(|scope| {
+                scope.spawn(|| database.checkpoint(&target).unwrap());
+                scope.spawn(|| match first.compact() {
+                    Ok(()) | Err(StorageError::KeyspaceDropped) => {}
+                    Err(error) => panic!("{error}"),
+                });
+                remove(&database, round % 2 == 1);
+            });
+            check_copy(&target);
+        }
+    });
+    assert_eq!(keys(&second).len(), 300);
+    database.close();
+    check_copy(directory());
+}
