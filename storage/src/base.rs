@@ -8,6 +8,7 @@ pub(crate) mod error;
 pub(crate) mod event;
 pub(crate) mod guarded_clock;
 pub(crate) mod ids;
+pub(crate) mod kind;
 pub(crate) mod limits;
 pub(crate) mod metrics;
 pub(crate) mod sync;

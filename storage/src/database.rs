@@ -148,6 +148,7 @@ impl Database {
     ///
     /// # Errors
     /// - [`StorageError::TooLarge`]: the name is too long, or there are too many keyspaces.
+    /// - [`StorageError::KindMismatch`]: it exists and is not an LSM keyspace.
     /// - [`StorageError::WrongKind`]: [`unlogged_keyspace`](Self::unlogged_keyspace) created it.
     /// - [`StorageError::Io`]: creation failed and may be retried.
     /// - [`StorageError::Closed`]: the keyspace does not exist and the database is closed.
@@ -164,7 +165,8 @@ impl Database {
         self.keyspace_with(name, KeyspaceOptions::unlogged())
     }
 
-    /// Returns keyspace `name`, creating it durably if needed. `options` apply only on creation.
+    /// Returns keyspace `name`, creating it durably if needed. `options` apply only on creation,
+    /// but an existing keyspace must have their kind.
     ///
     /// # Errors
     /// As for [`keyspace`](Self::keyspace). [`StorageError::TooLarge`] also when an option is out of its range.
@@ -178,6 +180,13 @@ impl Database {
         shared.damage.check_process()?;
         let open = || shared.open_keyspace(name, options);
         let keyspace = shared.keyspaces.get_or_open(name, open)?;
+        if keyspace.kind() != options.kind() {
+            return Err(StorageError::KindMismatch {
+                keyspace: name.to_owned(),
+                found: keyspace.kind(),
+                wanted: options.kind(),
+            });
+        }
         if keyspace.is_logged() == options.is_logged {
             return Ok(self.for_caller(keyspace));
         }
@@ -263,6 +272,7 @@ impl Database {
     ///
     /// # Errors
     /// [`StorageError::ForeignKeyspace`], [`StorageError::KeyspaceDropped`].
+    /// [`StorageError::Unsupported`]: it is not an LSM keyspace.
     pub fn ingest(&self, keyspace: &Keyspace) -> Result<Ingest, StorageError> {
         let shared = &self.shared;
         shared.damage.check_process()?;
@@ -271,6 +281,7 @@ impl Database {
         if !own.is_some_and(|own| own.is(keyspace)) {
             return Err(StorageError::ForeignKeyspace);
         }
+        keyspace.check_has_tables("bulk loads")?;
         let parts = IngestParts {
             catalog: Arc::clone(&shared.catalog),
             commits: Arc::clone(&shared.commits),
@@ -286,6 +297,7 @@ impl Database {
     /// [`StorageError::BadDescription`]: the description is invalid.
     pub fn stage(&self, keyspace: &Keyspace, description: &[u8]) -> Result<Staging, StorageError> {
         self.shared.damage.check_process()?;
+        keyspace.check_has_tables("snapshots")?;
         tracing::debug!(keyspace = keyspace.name(), "taking over a shipped state");
         Staging::new(&self.shared.catalog, description)
     }

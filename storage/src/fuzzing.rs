@@ -1,9 +1,13 @@
 //! Entry points for fuzzers; not a stable API. Each feeds bytes to the decoder of one durable
 //! format, which must not panic or allocate out of proportion.
 
+mod hash;
+pub(crate) mod tree;
+
 use std::path::Path;
 use std::sync::Arc;
 
+pub use self::tree::tree_store;
 use crate::base::codec::{index, long};
 use crate::base::damage::Quarantine;
 use crate::database::backup::Backup;
@@ -28,6 +32,8 @@ use crate::tables::pinned::Description;
 use crate::tables::sstable::{
     Birth, BlockCache, EntryCursor, Properties, SstableFile, SstableReader, synthetic,
 };
+
+pub use hash::{hash_store, hash_store_resealed};
 
 /// The database id assumed for all inputs.
 const DATABASE: DatabaseId = DatabaseId::from_bytes([7; 16]);

@@ -17,6 +17,7 @@ pages! {
     durability: "../../docs/storage/durability.md",
     errors: "../../docs/storage/errors.md",
     iteration: "../../docs/storage/iteration.md",
+    kinds: "../../docs/storage/kinds.md",
     migration: "../../docs/storage/migration.md",
     readers: "../../docs/storage/readers.md",
     start: "../../docs/storage/start.md",

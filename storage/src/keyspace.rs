@@ -21,6 +21,7 @@ pub(crate) mod followed;
 mod handle;
 pub(crate) mod install_request;
 pub(crate) mod iter;
+mod kind;
 pub(crate) mod maintenance;
 pub(crate) mod memory_budget;
 pub(crate) mod notices;
@@ -49,6 +50,7 @@ use self::stalls::StallWaiters;
 use self::transaction::recent_writes::RecentWrites;
 use crate::base::error::StorageError;
 use crate::base::event;
+use crate::base::kind::KeyspaceKind;
 use crate::entries::batch::WriteBatch;
 use crate::entries::memtable::Memtable;
 use crate::entries::sequence_number::SequenceNumber;
@@ -113,6 +115,7 @@ pub struct Keyspace {
 struct Shared {
     name: String,
     id: HandleId,
+    kind: KeyspaceKind,
     limits: Limits,
     /// Held from assigning sequence numbers until publishing them, and while replacing the active
     /// memtable.
@@ -160,6 +163,7 @@ impl Keyspace {
             shared: Arc::new(Shared {
                 name: name.to_owned(),
                 id: HandleId(sources.version().id()),
+                kind: sources.version().options().kind(),
                 limits,
                 writer: Mutex::new(()),
                 sources: RwLock::new(Arc::new(sources.cached_in(&rows))),
@@ -228,7 +232,7 @@ impl Keyspace {
         self.shared.control.notify();
     }
 
-    /// The newest flushed state.
+    /// The newest flushed state. Only that of an LSM keyspace can be sent or backed up.
     pub fn pin(&self) -> PinnedVersion {
         PinnedVersion::new(Arc::clone(self.sources().version()))
     }

@@ -30,7 +30,7 @@
 //! # Overview
 //!
 //! A [`Database`] is a directory of keyspaces, which share one write-ahead log. A [`Keyspace`] is
-//! an ordered map of byte strings, stored in memtables and sorted tables. The engine is
+//! a map of byte strings: an LSM tree, a B+tree or a hash index ([`KeyspaceKind`]). The engine is
 //! synchronous, has no network code, and uses disk, time, randomness and threads only through
 //! [`Seams`]. Databases in one process share only a list of locked directories and the
 //! `crossbeam-epoch` collector.
@@ -41,6 +41,7 @@
 //! | to | use |
 //! |---|---|
 //! | choose what a write waits for | [`DatabaseBuilder::durability`], [`Keyspace::with_durability`] |
+//! | choose the structure of a keyspace | [`KeyspaceOptions::tree`], [`KeyspaceOptions::hash`] |
 //! | write several keys atomically | [`Database::batch`], [`WriteBatch`] |
 //! | read at one point in time | [`Keyspace::snapshot`], [`Database::snapshots`] |
 //! | read, modify and write atomically | [`Database::transaction`], [`Keyspace::update_fetch`] |
@@ -80,7 +81,7 @@
 //!  '-- re-applied by the embedder, or by an open --> Keyspace: memtables, read views
 //!                                        |  flush, never ahead of the wal
 //!                                        v
-//!                                     tables of a version, compacted; manifest, CURRENT
+//!                                     compacted tables, or a store; manifest, CURRENT
 //! ```
 
 mod base;
@@ -110,6 +111,7 @@ pub use base::direction::Direction;
 pub use base::durability::{Durability, WriteOptions};
 pub use base::error::{Corruption, OpenError, StorageError};
 pub use base::event::{Event, EventListener};
+pub use base::kind::KeyspaceKind;
 pub use base::limits::BATCH_BYTES_MAX;
 pub use base::limits::KEY_BYTES_MAX;
 pub use base::limits::KEYSPACES_MAX;
@@ -126,7 +128,7 @@ pub use entries::sequence_number::SequenceNumber;
 pub use kelp_seams::WallMillis;
 pub use keyspace::Snapshot;
 pub use keyspace::iter::Iter;
-pub use keyspace::read_view::{Cached, RangeIterator, ReadView};
+pub use keyspace::read_view::{Cached, RangeIterator, ReadView, Walk};
 pub use keyspace::transaction::{Isolation, Swap, Transaction, TransactionRange};
 pub use keyspace::transaction::{TransactionOptions, WriteTransaction};
 pub use keyspace::{AtomicBatch, Keyspace, KeyspaceFault, Logged, MemtableUsage, Written};

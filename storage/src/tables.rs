@@ -7,5 +7,6 @@ pub(crate) mod pinned;
 pub(crate) mod row_cache;
 pub(crate) mod sstable;
 pub(crate) mod staged;
+pub(crate) mod stores;
 pub(crate) mod table;
 pub(crate) mod version;

@@ -81,6 +81,15 @@ impl From<ReadError> for StorageError {
     }
 }
 
+impl From<ReadError> for OpenError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Corruption(corruption) => corruption.into(),
+            ReadError::Io { path, error, .. } => Self::io("read", path)(error),
+        }
+    }
+}
+
 impl Suspect for ReadError {
     fn damage(&self) -> Option<Damage> {
         match self {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::base::damage::{Damage, Quarantine};
 use crate::base::ids::LogIndex;
+use crate::base::kind::KeyspaceKind;
 
 /// Prefix of the `fault` text of a missing file.
 pub(crate) const MISSING: &str = "the file is missing";
@@ -122,6 +123,22 @@ pub enum StorageError {
     WrongKind {
         /// Whether the keyspace is in the write-ahead log.
         is_logged: bool,
+    },
+    /// The keyspace was created as another kind.
+    KindMismatch {
+        /// The name of the keyspace.
+        keyspace: String,
+        /// The kind that it has.
+        found: KeyspaceKind,
+        /// The kind that was asked for.
+        wanted: KeyspaceKind,
+    },
+    /// This kind of keyspace does not have the operation; nothing was changed.
+    Unsupported {
+        /// The kind of the keyspace.
+        kind: KeyspaceKind,
+        /// The operation, such as `ordered scans`.
+        operation: &'static str,
     },
     /// The operating system failed an operation that changes nothing; it may be tried again.
     Io(Arc<io::Error>),

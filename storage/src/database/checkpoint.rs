@@ -1,6 +1,7 @@
 //! Checkpoints: consistent copies of a database, made while writes continue.
 //!
-//! Tables are immutable, so they are hard-linked, or copied if that fails. A new manifest records
+//! Tables are immutable, so they are hard-linked, or copied if that fails. Stores are copied: an
+//! update does not touch the state that the checkpoint holds. A new manifest records
 //! the current table sets, and the write-ahead log is copied from the first unflushed record.
 //! IDENTITY is written last, so an interrupted checkpoint cannot be opened.
 
@@ -48,6 +49,13 @@ pub(super) fn checkpoint(
         let known = earlier.filter(|earlier| has_table(vfs, earlier, table.meta()));
         let source = known.unwrap_or(&shared.directory);
         link(vfs, &source.join(&name), &target.join(&name), None)?;
+    }
+    for store in versions.iter().filter_map(|version| version.store()) {
+        let (copy, bytes) = (
+            target.join(store.meta().name()),
+            store.meta().root.file_bytes,
+        );
+        link(vfs, store.file().path(), &copy, Some(bytes))?;
     }
     HardState::create(vfs, target, identity.database)?;
     for (path, length) in files {

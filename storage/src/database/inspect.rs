@@ -2,7 +2,9 @@
 //!
 //! Each function passes lines to a callback. The lines show keys, but only the lengths of values.
 
-use std::collections::BTreeMap;
+mod stores;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,7 +34,7 @@ pub struct Inspection {
 /// The result of [`Inspection::verify`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verified {
-    /// The number of tables whose length and hash match the manifest.
+    /// The number of intact tables and stores.
     pub tables: usize,
     /// Their total size.
     pub bytes: u64,
@@ -133,7 +135,7 @@ impl Inspection {
         Ok(())
     }
 
-    /// Lists every entry of table `name`.
+    /// Lists every entry of the table or store `name`.
     ///
     /// # Errors
     /// [`OpenError`], or the first error from `emit`.
@@ -142,6 +144,9 @@ impl Inspection {
         name: &str,
         mut emit: impl FnMut(String) -> Result<(), E>,
     ) -> Result<(), E> {
+        if FileNumber::from_store_name(name).is_some() {
+            return self.store(name, emit);
+        }
         let path = self.directory.join(name);
         let number = FileNumber::from_sstable_name(name).ok_or_else(|| {
             let no_name = io::Error::new(
@@ -176,19 +181,23 @@ impl Inspection {
         Ok(())
     }
 
-    /// Checks the length and hash of every live table against the manifest.
+    /// Checks the length and hash of every live table, and the checksums of every store.
     ///
     /// # Errors
     /// [`OpenError`]: the manifest cannot be read.
     pub fn verify(&self) -> Result<Verified, OpenError> {
         let mut verified = Verified::default();
         let loaded = self.load_manifest()?;
-        for table in loaded.iter().flat_map(Self::tables) {
-            if let Some(fault) = self.fault(&table) {
+        let tables = loaded.iter().flat_map(Self::tables);
+        let tables = tables.map(|table| (self.fault(&table), table.bytes));
+        let stores = loaded.iter().flat_map(Self::stores);
+        let stores = stores.map(|(_, store)| (self.store_fault(&store), store.root.file_bytes));
+        for (fault, bytes) in tables.chain(stores) {
+            if let Some(fault) = fault {
                 verified.faults.push(fault);
             } else {
                 verified.tables += 1;
-                verified.bytes += table.bytes;
+                verified.bytes += bytes;
             }
         }
         Ok(verified)
@@ -226,17 +235,19 @@ impl Inspection {
 
     /// The live tables after all edits of a manifest.
     pub(crate) fn tables(loaded: &Loaded) -> Vec<TableMeta> {
-        let mut tables = BTreeMap::new();
+        let (mut tables, mut dropped) = (BTreeMap::new(), BTreeSet::new());
         for record in loaded.edits.iter().flat_map(|(_, edit)| edit) {
             match record {
-                manifest::Record::AddTable { table, .. } => {
-                    drop(tables.insert(table.number, table.clone()));
+                manifest::Record::AddTable { id, table, .. } => {
+                    tables.insert(table.number, (id, table));
                 }
-                manifest::Record::RemoveTable { number, .. } => drop(tables.remove(number)),
+                manifest::Record::RemoveTable { number, .. } => _ = tables.remove(number),
+                manifest::Record::DropKeyspace(id) => _ = dropped.insert(id),
                 _ => {}
             }
         }
-        tables.into_values().collect()
+        let live = tables.into_values().filter(|(id, _)| !dropped.contains(id));
+        live.map(|(_, table)| table.clone()).collect()
     }
 
     /// Verifies a table and describes the damage, if any.
@@ -361,6 +372,9 @@ fn manifest_line(record: &manifest::Record) -> String {
                 id.get(),
                 number.sstable_name()
             )
+        }
+        Edited::SetStore(id, store) => {
+            format!("keyspace {}: {}", id.get(), stores::store_line(store))
         }
         Edited::AddTable { id, level, table } => format!(
             "keyspace {}: {} joins level {level}: {} versions from {} to {}, {} bytes",

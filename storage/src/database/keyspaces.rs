@@ -13,6 +13,12 @@ impl Database {
         self.shared.catalog.keyspace_names()
     }
 
+    /// The options of keyspace `name`, if it exists. [`keyspace_with`](Self::keyspace_with) opens it
+    /// with them, whatever its kind.
+    pub fn keyspace_options(&self, name: &str) -> Option<KeyspaceOptions> {
+        self.shared.catalog.options_of(name)
+    }
+
     /// Removes keyspace `name` with its data, and returns whether it existed. It is as fast and as
     /// durable as [`Keyspace::clear`].
     ///

@@ -139,7 +139,7 @@ fn store_votes(database: &Database) -> Result<(), StorageError> {
 /// Whether a file of this name holds logs or states.
 fn is_data(name: &str) -> bool {
     FileNumber::from_wal_name(name).is_some()
-        || FileNumber::from_sstable_name(name).is_some()
+        || FileNumber::from_data_name(name).is_some()
         || FileNumber::from_manifest_name(name).is_some()
         || [CURRENT_NAME, CURRENT_TEMPORARY_NAME].contains(&name)
 }

@@ -5,6 +5,8 @@
 //! moves out first and in last, so a half-moved directory cannot be opened. A marker records
 //! progress.
 
+mod stores;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
@@ -109,7 +111,8 @@ impl Database {
     /// Rebuilds the database in `directory` from its readable data and moves the old files to
     /// `lost/`. Returns one line per loss, as also written to `lost/REPORT`.
     ///
-    /// If a table is lost, values that it overwrote or deleted reappear. The write-ahead log is
+    /// If a table is lost, values that it overwrote or deleted reappear. A tree or hash
+    /// keyspace loses only the entries of its damaged parts. The write-ahead log is
     /// lost from its first damage on. After an interruption the directory cannot be opened, and the
     /// next repair resumes the work.
     ///
@@ -210,7 +213,7 @@ fn find_manifest(
     Ok(Some(newest))
 }
 
-/// Links the intact tables into `new` and writes a manifest that lists only those.
+/// Links the intact tables into `new`, saves the stores there, and writes a manifest that lists only those.
 fn save_tables(
     inspection: &Inspection,
     loaded: &Loaded,
@@ -231,6 +234,7 @@ fn save_tables(
     let is_intact = |record: &Record| match record {
         Record::AddTable { table, .. } => !broken.contains(&table.number),
         Record::RemoveTable { number, .. } => !broken.contains(number),
+        Record::SetStore(..) => false,
         _ => true,
     };
     let edits = loaded.edits.iter().filter_map(|(_, edit)| {
@@ -245,7 +249,8 @@ fn save_tables(
         inspection.identity().database,
         0,
     );
-    let written = writer.roll(loaded.number, &edits.collect::<Vec<_>>(), &[]);
+    let stores = stores::save_stores(inspection, loaded, new, &seams.vfs, faults)?;
+    let written = writer.roll(loaded.number, &edits.chain(stores).collect::<Vec<_>>(), &[]);
     written.map_err(append_error)?;
     Ok(())
 }

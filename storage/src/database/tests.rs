@@ -14,6 +14,7 @@ mod full_volume;
 mod golden;
 mod hanging_disk;
 mod keyspaces;
+mod kinds;
 mod listeners;
 mod messages;
 mod metamorphic;

@@ -53,8 +53,14 @@ impl DiskSpace {
     }
 
     /// Claims `bytes` for puts; false if that would use the reserve. `unflushed` bytes are only in
-    /// the log so far and need the same space again in a table.
-    pub(crate) fn claim(&self, bytes: u64, unflushed: impl FnOnce() -> u64) -> bool {
+    /// the log so far and need the same space again in a table. `reusable` bytes are free
+    /// within a store. They count for up to half of the reserve, as the log cannot use them.
+    pub(crate) fn claim(
+        &self,
+        bytes: u64,
+        unflushed: impl FnOnce() -> u64,
+        reusable: impl FnOnce() -> u64,
+    ) -> bool {
         let (set, get) = (Ordering::Relaxed, Ordering::Relaxed);
         let take = |left: u64| left.checked_sub(bytes);
         if self.claimable.fetch_update(set, get, take).is_ok() {
@@ -65,6 +71,7 @@ impl DiskSpace {
             return true;
         };
         let free = free.saturating_add(self.merged.load(Ordering::Relaxed));
+        let free = free.saturating_add(reusable().min(self.reserve_bytes / 2));
         let kept = self.reserve_bytes.saturating_add(unflushed());
         let left = (free.saturating_sub(kept) / 2).checked_sub(bytes);
         let until_recheck = (self.reserve_bytes / RECHECK_DIVISOR).min(RECHECK_BYTES_MAX);
@@ -136,18 +143,18 @@ mod tests {
         let space = DiskSpace::new(Arc::new(disk.clone()), directory);
         let file = disk.create(&directory.join("others")).unwrap();
         let mebibyte = 1 << 20;
-        assert!(space.claim(mebibyte, || 0));
+        assert!(space.claim(mebibyte, || 0, || 0));
         file.allocate(39 * mebibyte).unwrap();
         assert!(
-            space.claim(5 * mebibyte, || 0),
+            space.claim(5 * mebibyte, || 0, || 0),
             "11 MiB are left, and 10 are kept"
         );
-        assert!(!space.claim(5 * mebibyte, || 2 * mebibyte));
+        assert!(!space.claim(5 * mebibyte, || 2 * mebibyte, || 0));
         assert!(space.is_short());
         assert_eq!(space.merge_bytes_max(0) / mebibyte, 18);
         assert_eq!(space.merge_bytes_max(3 * mebibyte) / mebibyte, 21);
         space.note_merged(3 * mebibyte);
-        assert!(space.claim(5 * mebibyte, || 2 * mebibyte));
+        assert!(space.claim(5 * mebibyte, || 2 * mebibyte, || 0));
         assert!(!space.is_short());
     }
 }

@@ -1,5 +1,5 @@
 //! Numbers of the files of a database, never reused: one counter for the write-ahead log, another
-//! for tables and manifests.
+//! for tables, stores and manifests.
 
 use std::fmt;
 
@@ -31,6 +31,10 @@ impl FileNumber {
         format!("{:06}.sst", self.0)
     }
 
+    pub(crate) fn store_name(self) -> String {
+        format!("{:06}.store", self.0)
+    }
+
     pub(crate) fn manifest_name(self) -> String {
         format!("MANIFEST-{:06}", self.0)
     }
@@ -46,6 +50,15 @@ impl FileNumber {
 
     pub(crate) fn from_sstable_name(name: &str) -> Option<Self> {
         Self::from_digits(name.strip_suffix(".sst")?).filter(|number| number.sstable_name() == name)
+    }
+
+    pub(crate) fn from_store_name(name: &str) -> Option<Self> {
+        Self::from_digits(name.strip_suffix(".store")?).filter(|number| number.store_name() == name)
+    }
+
+    /// The number of a table or a store.
+    pub(crate) fn from_data_name(name: &str) -> Option<Self> {
+        Self::from_sstable_name(name).or_else(|| Self::from_store_name(name))
     }
 
     pub(crate) fn from_manifest_name(name: &str) -> Option<Self> {

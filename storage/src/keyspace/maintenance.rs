@@ -5,6 +5,7 @@ use kelp_seams::Completion;
 use super::{Keyspace, lock};
 use crate::base::error::StorageError;
 use crate::base::event;
+use crate::base::kind::KeyspaceKind;
 use crate::base::sync::mpsc;
 
 /// Receives the outcome of a full compaction. Dropping it reports that the work has stopped.
@@ -62,21 +63,34 @@ impl Keyspace {
     /// Reads and writes continue, and later writes need not be merged. The work is done in pieces
     /// that take turns with other compactions and observe their rate limit.
     ///
+    /// A tree or hash keyspace is copied to a new file instead. That needs free disk space for its
+    /// data, and no keyspace is flushed meanwhile.
+    ///
     /// # Errors
     /// As for [`flush_and_wait`](Self::flush_and_wait); [`StorageError::Corruption`]: a table is
     /// damaged. The pieces that were merged before the error stay merged.
     pub fn compact(&self) -> Result<(), StorageError> {
         refuse_listener()?;
         self.flush_and_wait()?;
-        let (request, outcome) = mpsc::channel();
-        lock(&self.shared.compaction_requests).push(request);
-        let notices = self.shared.control.notices();
-        notices.tables.add(self);
-        notices.notify_compactor();
+        let outcome = self.request_compaction();
         // A close drops only the requests that came before it.
         self.check()?;
         let stopped = |_| self.check().and(Err(StorageError::Closed));
         outcome.recv().unwrap_or_else(stopped)
+    }
+
+    /// Asks for the compaction of what is flushed, and returns where its outcome arrives.
+    pub(crate) fn request_compaction(&self) -> mpsc::Receiver<Result<(), StorageError>> {
+        let (request, outcome) = mpsc::channel();
+        lock(&self.shared.compaction_requests).push(request);
+        if self.kind() == KeyspaceKind::Lsm {
+            let notices = self.shared.control.notices();
+            notices.tables.add(self);
+            notices.notify_compactor();
+        } else {
+            self.want_rewrite();
+        }
+        outcome
     }
 
     /// Runs `wake` after the next flush, after a failed flush, or when flushing stops permanently.
@@ -99,7 +113,7 @@ impl Keyspace {
         self.shared.stalls.is_awaited() || self.has_flush_waiters()
     }
 
-    pub(super) fn take_compaction_requests(&self) -> Vec<CompactionRequest> {
+    pub(crate) fn take_compaction_requests(&self) -> Vec<CompactionRequest> {
         std::mem::take(&mut *lock(&self.shared.compaction_requests))
     }
 }

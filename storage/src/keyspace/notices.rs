@@ -25,6 +25,8 @@ pub(crate) struct Notices {
     pub(crate) waiters: KeyspaceSet,
     /// For the compactor: the tables changed, or a compaction was requested.
     pub(crate) tables: KeyspaceSet,
+    /// For the flush job: a rewrite of the store is due or was requested.
+    pub(crate) rewrites: KeyspaceSet,
     compactor: OnceLock<JobHandle>,
 }
 
@@ -73,6 +75,13 @@ pub(crate) struct KeyspaceSet(Mutex<BTreeMap<HandleId, Weak<Shared>>>);
 impl KeyspaceSet {
     pub(crate) fn add(&self, keyspace: &Keyspace) {
         lock(&self.0).insert(keyspace.handle_id(), Arc::downgrade(&keyspace.shared));
+    }
+
+    /// Removes one keyspace from the set.
+    pub(crate) fn pop(&self) -> Option<Keyspace> {
+        let mut set = lock(&self.0);
+        let shared = std::iter::from_fn(|| set.pop_first()).find_map(|(_, weak)| weak.upgrade())?;
+        Some(Keyspace::of(shared))
     }
 
     /// Empties the set.

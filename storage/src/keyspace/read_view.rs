@@ -8,6 +8,7 @@ pub(super) mod deleted_runs;
 pub(crate) mod outdated;
 mod passed_keys;
 mod range_iterator;
+mod walk;
 
 use std::fmt;
 use std::ops::Bound;
@@ -30,6 +31,7 @@ use crate::tables::staged::StagedVersion;
 use crate::tables::version::Version;
 
 pub use range_iterator::RangeIterator;
+pub use walk::Walk;
 
 /// The result of a lookup that does not read the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -25,7 +25,13 @@ impl Keyspace {
             values = values.saturating_add(meta.entries.saturating_sub(meta.tombstones));
             deletes = deletes.saturating_add(meta.tombstones);
         }
-        values.saturating_sub(deletes)
+        let stored = sources
+            .version()
+            .store()
+            .map(|store| store.meta().root.entries);
+        values
+            .saturating_add(stored.unwrap_or(0))
+            .saturating_sub(deletes)
     }
 
     /// The length of the keyspace's current files. It excludes unflushed writes, which are in the
@@ -33,6 +39,13 @@ impl Keyspace {
     pub fn disk_bytes(&self) -> u64 {
         let sources = self.sources();
         let tables = sources.version().tables();
-        tables.map(|(_, table)| table.meta().bytes).sum()
+        let store = sources
+            .version()
+            .store()
+            .map(|store| store.meta().root.file_bytes);
+        tables
+            .map(|(_, table)| table.meta().bytes)
+            .chain(store)
+            .sum()
     }
 }

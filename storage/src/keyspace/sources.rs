@@ -10,6 +10,7 @@ use super::{DeletedRuns, Limits, MemtableUsage};
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::ids::Lsn;
+use crate::base::kind::KeyspaceKind;
 use crate::entries::memtable::{Memtable, Reclaimer};
 use crate::entries::sequence_number::SequenceNumber;
 use crate::keyspace::flush_control::Stall;
@@ -65,9 +66,11 @@ impl Sources {
         }
     }
 
-    /// The same sources with an empty set of rows in `cache`.
+    /// The same sources with an empty set of rows in `cache`. A tree gets none: it is meant to fit
+    /// in the block cache, where rows would be a second copy.
     pub(super) fn cached_in(self, cache: &Arc<RowCache>) -> Self {
-        let rows = Some(Arc::new(Rows::new(cache)));
+        let has_rows = self.version.options().kind() != KeyspaceKind::Tree;
+        let rows = has_rows.then(|| Arc::new(Rows::new(cache)));
         Self { rows, ..self }
     }
 

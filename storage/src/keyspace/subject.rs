@@ -8,6 +8,7 @@ use super::Keyspace;
 use super::maintenance::CompactionRequest;
 use super::notices::HandleId;
 use crate::base::error::StorageError;
+use crate::base::kind::KeyspaceKind;
 use crate::base::sync::atomic::Ordering;
 use crate::tables::version::Version;
 
@@ -36,6 +37,9 @@ pub(crate) trait Subject: Send + Sync {
     fn take_requests(&self) -> Vec<CompactionRequest> {
         Vec::new()
     }
+
+    /// Reports that a rewrite of its store would free much space.
+    fn suggest_rewrite(&self) {}
 
     /// Fails if no request can succeed any more.
     fn check(&self) -> Result<(), StorageError> {
@@ -75,7 +79,15 @@ impl Subject for Keyspace {
     }
 
     fn take_requests(&self) -> Vec<CompactionRequest> {
-        self.take_compaction_requests()
+        match self.kind() {
+            KeyspaceKind::Lsm => self.take_compaction_requests(),
+            // The flush job serves these.
+            KeyspaceKind::Tree | KeyspaceKind::Hash => Vec::new(),
+        }
+    }
+
+    fn suggest_rewrite(&self) {
+        self.want_rewrite();
     }
 
     fn check(&self) -> Result<(), StorageError> {

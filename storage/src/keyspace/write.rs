@@ -108,7 +108,7 @@ impl Keyspace {
     ///
     /// # Errors
     /// - [`StorageError::KeyTooLong`], [`StorageError::BatchTooLarge`], [`StorageError::Stalled`],
-    ///   [`StorageError::KeyspaceDropped`]: nothing was written.
+    ///   [`StorageError::KeyspaceDropped`], [`StorageError::Unsupported`]: nothing was written.
     /// - [`StorageError::DiskFull`]: its field says whether the write is visible.
     /// - [`StorageError::Damaged`]: corruption was found, so all writes are refused.
     /// - [`StorageError::Poisoned`]: the write-ahead log has failed permanently.
@@ -119,6 +119,7 @@ impl Keyspace {
     ) -> Result<Written, StorageError> {
         self.start_ttls(&mut batch)?;
         check_limits(&batch)?;
+        self.check_operations(&batch)?;
         self.shared.control.check()?;
         let Some(log) = &self.shared.log else {
             return self.write_unlogged(batch);
@@ -131,7 +132,7 @@ impl Keyspace {
         self.throttle_write(options, &batch)?;
         let encoded = EncodedBatch::new(std::iter::once(&batch));
         log.check()?;
-        check_space(log, std::iter::once(&batch))?;
+        check_space(log, std::iter::once(&batch), || self.reusable_bytes())?;
         let guard = WriteGuard::take(self, &batch)?;
         let parts = std::iter::once((guard.place(), guard.last));
         let (start, end) = log.submit(encoded, parts)?;
@@ -256,9 +257,10 @@ impl Keyspace {
 fn check_space<'a>(
     log: &GroupCommit,
     mut parts: impl Iterator<Item = &'a WriteBatch> + Clone,
+    reusable: impl FnOnce() -> u64,
 ) -> Result<(), StorageError> {
     let bytes = parts.clone().map(WriteBatch::bytes).sum();
-    if log.claim_space(bytes) || parts.all(WriteBatch::only_deletes) {
+    if log.claim_space(bytes, reusable) || parts.all(WriteBatch::only_deletes) {
         return Ok(());
     }
     Err(StorageError::DiskFull { is_visible: false })
@@ -275,6 +277,7 @@ pub(crate) fn write_atomically(
     for (keyspace, part) in &mut *parts {
         keyspace.start_ttls(part)?;
         check_limits(part)?;
+        keyspace.check_operations(part)?;
         keyspace.shared.control.check()?;
         keyspace.check_log(log)?;
         keyspace.throttle_write(options, part)?;
@@ -292,7 +295,9 @@ pub(crate) fn write_atomically(
     check_bytes(batches.iter().map(|part| part.bytes()).sum())?;
     let encoded = EncodedBatch::new(batches.iter().copied());
     log.check()?;
-    check_space(log, batches.iter().copied())?;
+    let reusable = parts.iter().filter(|(_, part)| !part.only_deletes());
+    let reusable = reusable.map(|(keyspace, _)| keyspace.reusable_bytes());
+    check_space(log, batches.iter().copied(), || reusable.min().unwrap_or(0))?;
     let (mut guards, mut held) = (Vec::with_capacity(count), Vec::new());
     for (keyspace, part) in &*parts {
         if part.is_empty() {

@@ -10,6 +10,7 @@ mod keyspaces;
 mod open;
 mod options;
 mod replay;
+mod stores;
 mod tail;
 
 use std::collections::BTreeMap;
@@ -62,10 +63,6 @@ pub(crate) struct TableChange {
 #[derive(Debug)]
 pub(crate) enum Committed {
     /// It is durable, and this is the new version.
-    #[cfg_attr(
-        not(test),
-        expect(dead_code, reason = "keyspaces take the version when it is published")
-    )]
     Published(Arc<Version>),
     /// The keyspace or a table to remove is gone. Nothing changed; the caller discards its tables.
     Declined,
@@ -268,7 +265,7 @@ impl Catalog {
         self.try_inspect(|inner| inner.writer.part())
     }
 
-    /// The numbers of all tables with their keyspaces, highest first.
+    /// The numbers of all tables and stores with their keyspaces, highest first.
     pub(crate) fn table_numbers(&self) -> Locked<Vec<(FileNumber, KeyspaceId)>> {
         self.try_inspect(|inner| {
             let mut numbers = Vec::new();
@@ -278,6 +275,7 @@ impl Catalog {
                         .tables()
                         .map(|(_, table)| (table.meta().number, *id)),
                 );
+                numbers.extend(version.store().map(|store| (store.file().number(), *id)));
             }
             numbers.sort_unstable_by(|left, right| right.cmp(left));
             numbers
@@ -395,7 +393,9 @@ impl Inner {
                 options: version.options(),
             };
             let last = Record::LastSequence(id, version.last_sequence());
-            edits.push(vec![added, last]);
+            let store = version.store().map(|store| store.meta().clone());
+            let store = store.map(|store| Record::SetStore(id, store));
+            edits.push([added, last].into_iter().chain(store).collect());
             let tables: Vec<_> = version.tables().collect();
             for chunk in tables.chunks(STATE_TABLES_PER_EDIT) {
                 let add = |&(level, table): &(usize, &Arc<Table>)| Record::AddTable {
@@ -414,6 +414,7 @@ impl Inner {
 fn added_file(record: &Record) -> Option<String> {
     match record {
         Record::AddTable { table, .. } => Some(table.number.sstable_name()),
+        Record::SetStore(_, store) => Some(store.name()),
         _ => None,
     }
 }

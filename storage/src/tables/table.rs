@@ -173,7 +173,7 @@ impl Drop for Table {
     fn drop(&mut self) {
         if *self.dead.get_mut() {
             self.dead_files
-                .remove_table(self.meta.number, self.meta.bytes);
+                .remove_dead(self.meta.number.sstable_name(), self.meta.bytes);
         }
     }
 }

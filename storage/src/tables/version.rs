@@ -3,6 +3,7 @@
 //! A flush or compaction creates the next version, and readers keep the one they started with.
 //! Level 0 holds overlapping flushes, newest first; each deeper level is one sorted run. If two
 //! tables have the same key, the first in this order has the newer entry.
+//! A tree or hash keyspace has no tables, and one state of its store instead.
 
 mod cursor;
 mod levels;
@@ -18,9 +19,11 @@ use bytes::Bytes;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
 use crate::base::ids::KeyspaceId;
+use crate::entries::batch::Change;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::KeyspaceOptions;
 use crate::tables::sstable::{CachedLookup, Found};
+use crate::tables::stores::{CachedValue, Store};
 use crate::tables::table::Table;
 
 pub(crate) use cursor::VersionCursor;
@@ -35,6 +38,8 @@ pub(crate) struct Version {
     options: KeyspaceOptions,
     last_sequence: SequenceNumber,
     levels: Levels,
+    /// `None` in an LSM keyspace, and before the first flush.
+    store: Option<Arc<Store>>,
     /// Whether a table has deleted a range.
     has_ranges: bool,
     /// Whether a table has values that expire.
@@ -59,9 +64,27 @@ impl Version {
             options,
             last_sequence,
             levels,
+            store: None,
             has_ranges,
             expires,
         }
+    }
+
+    pub(crate) fn of_store(
+        id: KeyspaceId,
+        options: KeyspaceOptions,
+        last_sequence: SequenceNumber,
+        store: Store,
+    ) -> Self {
+        Self {
+            expires: !store.meta().expiry.is_empty(),
+            store: Some(Arc::new(store)),
+            ..Self::new(id, options, last_sequence, Levels::default())
+        }
+    }
+
+    pub(crate) fn store(&self) -> Option<&Arc<Store>> {
+        self.store.as_ref()
     }
 
     /// The keyspace ID, which changes when a snapshot is installed.
@@ -104,7 +127,7 @@ impl Version {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.tables().next().is_none()
+        self.store.is_none() && self.tables().next().is_none()
     }
 
     /// All tables with their levels, in lookup order.
@@ -118,6 +141,9 @@ impl Version {
         key: &[u8],
         sequence: SequenceNumber,
     ) -> Result<Option<Found>, StorageError> {
+        if let Some(store) = &self.store {
+            return Ok(store.get(key)?.map(|change| self.found_in_store(change)));
+        }
         for table in self.levels.candidates(key) {
             if let Some(found) = table.reader().get(key, sequence)? {
                 return Ok(Some(found));
@@ -128,6 +154,13 @@ impl Version {
 
     /// Like `get`, but never reads a file.
     pub(crate) fn get_cached(&self, key: &[u8], sequence: SequenceNumber) -> CachedLookup {
+        match self.store.as_ref().map(|store| store.get_cached(key)) {
+            Some(CachedValue::Known(Some(change))) => {
+                return CachedLookup::Hit(self.found_in_store(change));
+            }
+            Some(CachedValue::NeedsDisk) => return CachedLookup::NeedsDisk,
+            Some(CachedValue::Known(None)) | None => {}
+        }
         for table in self.levels.candidates(key) {
             match table.reader().get_cached(key, sequence) {
                 CachedLookup::Absent => {}
@@ -137,9 +170,19 @@ impl Version {
         CachedLookup::Absent
     }
 
-    /// Whether some table may have a version of `key`.
+    /// A store keeps no sequence numbers, so its entries count as written with its last flush.
+    fn found_in_store(&self, change: Change) -> Found {
+        let (sequence, (kind, value)) = (self.last_sequence, change.into_stored());
+        Found {
+            sequence,
+            kind,
+            value,
+        }
+    }
+
+    /// Whether the store or some table may have a version of `key`.
     pub(crate) fn may_hold(&self, key: &[u8]) -> bool {
-        self.levels.candidates(key).next().is_some()
+        self.store.is_some() || self.levels.candidates(key).next().is_some()
     }
 
     /// Cursors over everything within `bounds` as seen at `sequence`, newest source first. Opens

@@ -12,14 +12,19 @@
 //!    '---- back-off, files discarded    no flush any more
 //! ```
 //!
+//! In a tree or hash keyspace a flush updates the store instead. The job also rewrites stores, so
+//! that each has one writer.
+//!
 //! A failure loses nothing: the memtables are kept until their tables are committed.
 
 mod install;
 mod job;
 mod log_wait;
 mod output;
+mod rewrite;
 mod run;
 mod schedule;
+mod store_output;
 #[cfg(test)]
 mod tests;
 

@@ -128,7 +128,11 @@ impl Ingest {
                 bytes_max: BATCH_BYTES_MAX,
             });
         }
-        if !self.parts.commits.claim_space(key.len() + value.len()) {
+        if !self
+            .parts
+            .commits
+            .claim_space(key.len() + value.len(), || 0)
+        {
             return Err(StorageError::DiskFull { is_visible: false });
         }
         // Table order, not the number, decides precedence. Tombstones and expiring values, which

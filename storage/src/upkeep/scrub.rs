@@ -1,6 +1,6 @@
 //! Scrub: slowly rereads all files to find latent corruption while a good copy still exists.
 //!
-//! A pass covers identity, hard state, manifest, closed write-ahead log files and all tables, one
+//! A pass covers identity, hard state, manifest, closed write-ahead log files and all tables and stores, one
 //! chunk per step, within the rate limit. It holds no lock while reading (except for the two pages
 //! of the hard state), pins only the file it is reading, and bypasses the block cache. Files
 //! created during a pass wait for the next one.

@@ -34,7 +34,7 @@ enum DebugCommand {
     Sst {
         #[command(flatten)]
         directory: Directory,
-        /// Table file name, such as 000012.sst
+        /// Table or store file name, such as 000012.sst or 000012.store
         #[arg(value_name = "NAME")]
         name: String,
     },

@@ -44,6 +44,20 @@ impl fmt::Display for StorageError {
                 let not = if *is_logged { "" } else { "not " };
                 write!(out, "the keyspace is {not}in the write-ahead log")
             }
+            Self::KindMismatch {
+                keyspace,
+                found,
+                wanted,
+            } => write!(
+                out,
+                "keyspace {keyspace:?} is of kind {found}, not {wanted}"
+            ),
+            Self::Unsupported { kind, operation } => {
+                write!(
+                    out,
+                    "a keyspace of kind {kind} does not support {operation}"
+                )
+            }
             Self::Io(error) => out.write_str(&access_text(error)),
             Self::Poisoned(error) => {
                 let causes = causes(error);

@@ -3,7 +3,7 @@
 
 use kelp_seams::SeededRng;
 
-use super::operations::{Operation, State, Subject};
+use super::operations::{Kinds, Operation, State, Subject};
 use super::stage::Stage;
 use super::*;
 use crate::base::error::os_cause;
@@ -15,17 +15,17 @@ const ENOSPC: i32 = 28;
 const OPERATIONS_MIN: u64 = 30;
 
 /// A failed checkpoint must not open, or must be complete if only its last sync failed.
-fn check_left(disk: &MemFs, target: &Path, expected: &State, place: &str) {
+fn check_left(disk: &MemFs, target: &Path, kinds: Kinds, expected: &State, place: &str) {
     let stage = Stage::new(Arc::new(disk.clone()));
     let is_empty = disk.list(target).map_or(true, |names| names.is_empty());
     let options = DatabaseOptions::for_tests();
     if !is_empty && Database::open(target, options, stage.seams.clone()).is_ok() {
         let stage = Stage::new(Arc::new(disk.clone()));
-        Subject::copied(&stage, target).check(expected, place);
+        Subject::copied(&stage, target, kinds).check(expected, place);
     }
 }
 
-fn each_operation_fails_with(errno: i32) {
+fn each_operation_fails_with(errno: i32, kinds: Kinds) {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk.clone());
     let stage = Stage::new(Arc::new(faults.clone()));
@@ -35,12 +35,12 @@ fn each_operation_fails_with(errno: i32) {
         table_bytes: 64 << 10,
         ..DatabaseOptions::for_tests()
     };
-    let subject = Subject::open(&stage, &options);
+    let subject = Subject::open(&stage, &options, kinds);
     let rng = SeededRng::new(1);
     let mut expected = State::default();
     for skip in 0.. {
         for _ in 0..3 {
-            let operation = Operation::random(&rng);
+            let operation = kinds.random(&rng);
             if matches!(operation, Operation::Checkpoint(_)) {
                 continue;
             }
@@ -58,14 +58,14 @@ fn each_operation_fails_with(errno: i32) {
         match &made {
             Ok(()) => {
                 let cut = Stage::new(Arc::new(disk.crash_clone(&rng)));
-                Subject::copied(&cut, &target).check(&expected, &place);
+                Subject::copied(&cut, &target, kinds).check(&expected, &place);
             }
             Err(StorageError::DiskFull { .. }) if errno == ENOSPC => {}
             Err(StorageError::Io(error)) if os_cause(error).raw_os_error() == Some(errno) => {}
             Err(other) => panic!("{place}: {other:?}"),
         }
         if made.is_err() {
-            check_left(&disk.kill_clone(), &target, &expected, &place);
+            check_left(&disk.kill_clone(), &target, kinds, &expected, &place);
         }
         for name in disk.list(&target).unwrap_or_default() {
             disk.remove(&target.join(name)).unwrap();
@@ -79,16 +79,21 @@ fn each_operation_fails_with(errno: i32) {
     }
     subject.database.close();
     drop(subject);
-    let found = Subject::open(&stage, &options).state();
+    let found = Subject::open(&stage, &options, kinds).state();
     found.check(&expected, "after the next open");
 }
 
 #[test]
 fn an_error_while_a_checkpoint_is_made_harms_only_the_checkpoint() {
-    each_operation_fails_with(EIO);
+    each_operation_fails_with(EIO, Kinds::LSM);
 }
 
 #[test]
 fn no_space_for_a_checkpoint_harms_only_the_checkpoint() {
-    each_operation_fails_with(ENOSPC);
+    each_operation_fails_with(ENOSPC, Kinds::LSM);
+}
+
+#[test]
+fn an_error_while_stores_are_copied_harms_only_the_checkpoint() {
+    each_operation_fails_with(EIO, Kinds::stores(0));
 }

@@ -185,7 +185,7 @@ fn a_read_only_open_writes_nothing() {
 }
 
 /// Jobs run on threads, since a repair writes more than fits in the memtables.
-fn repairing(disk: &MemFs) -> Seams {
+pub(super) fn repairing(disk: &MemFs) -> Seams {
     let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
     Seams {
         executor: Arc::new(executor),

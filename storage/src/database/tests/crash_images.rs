@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use kelp_seams::{Clock as _, Rng as _, SeededRng, WallMillis};
 
-use super::operations::{Operation, State, Subject};
+use super::operations::{Kinds, Operation, State, Subject};
 use super::stage::Stage;
 use super::*;
 use crate::base::durability::Durability;
@@ -28,17 +28,18 @@ fn options() -> DatabaseOptions {
     }
 }
 
-/// Fixed steps force a flush, a compaction, a log cut and a checkpoint. The rest are random.
-fn operation(step: usize, rng: &SeededRng) -> Operation {
+/// Fixed steps force a flush, a compaction or rewrite, a log cut and a checkpoint. The rest are random.
+fn operation(step: usize, rng: &SeededRng, kinds: Kinds) -> Operation {
     let is_wanted = |operation: &Operation| match step {
         2 | 6 | 18 | 22 => matches!(operation, Operation::Write(0, ..)),
         3 | 7 | 19 | 23 => matches!(operation, Operation::Flush(0)),
         10 => matches!(operation, Operation::Append(_)),
         11 => matches!(operation, Operation::TruncateLog),
         15 => matches!(operation, Operation::Checkpoint(_)),
+        20 if kinds != Kinds::LSM => matches!(operation, Operation::Rewrite(0)),
         _ => true,
     };
-    std::iter::repeat_with(|| Operation::random(rng))
+    std::iter::repeat_with(|| kinds.random(rng))
         .find(is_wanted)
         .expect("all kinds are drawn")
 }
@@ -93,10 +94,10 @@ fn digest(disk: &MemFs) -> u64 {
 }
 
 /// Opens the disk twice and expects the same state.
-fn check(image: &Image, states: &[State]) {
+fn check(image: &Image, states: &[State], kinds: Kinds) {
     let stage = Stage::new(Arc::new(image.disk.clone()));
     stage.clock.set_wall(image.time);
-    let subject = Subject::open(&stage, &options());
+    let subject = Subject::open(&stage, &options(), kinds);
     let found = subject.state();
     let (first, last) = image.states;
     let mut possible = states[first..=last].to_vec();
@@ -108,23 +109,23 @@ fn check(image: &Image, states: &[State]) {
     stage.idle();
     subject.database.close();
     drop(subject);
-    let again = Subject::open(&stage, &options()).state();
+    let again = Subject::open(&stage, &options(), kinds).state();
     assert!(
         possible.iter().any(|state| again.is(state)),
         "the second open finds something else"
     );
     if let Some((target, made)) = &image.copy {
-        let found = Subject::copied(&stage, target);
+        let found = Subject::copied(&stage, target, kinds);
         found.check(&states[*made], "in a checkpoint");
     }
 }
 
 /// Returns the number of disk images that were not yet in `tried`.
-fn run(seed: u64, tried: &mut HashSet<u64>) -> usize {
+fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
     let rng = SeededRng::new(seed);
     let disk = MemFs::new();
     let stage = Stage::new(Arc::new(disk.clone()));
-    let mut subject = Subject::open(&stage, &options());
+    let mut subject = Subject::open(&stage, &options(), kinds);
     stage.idle();
     let history = History {
         states: vec![State::default()],
@@ -157,7 +158,7 @@ fn run(seed: u64, tried: &mut HashSet<u64>) -> usize {
     }));
     let (mut found, mut done) = (0, Done::default());
     for step in 0..OPERATIONS {
-        let operation = operation(step, &rng);
+        let operation = operation(step, &rng, kinds);
         {
             let mut history = history.lock().unwrap();
             let mut next = history.states.last().unwrap().clone();
@@ -181,7 +182,7 @@ fn run(seed: u64, tried: &mut HashSet<u64>) -> usize {
         if step % 12 == 11 {
             done.add(&subject.database);
             subject.database.close();
-            subject = Subject::open(&stage, &options());
+            subject = Subject::open(&stage, &options(), kinds);
         }
         let history = history.lock().unwrap();
         let place = format!("after {operation:?}");
@@ -190,7 +191,7 @@ fn run(seed: u64, tried: &mut HashSet<u64>) -> usize {
             .check(history.states.last().unwrap(), &place);
         for image in images.lock().unwrap().drain(..) {
             if tried.insert(digest(&image.disk)) {
-                check(&image, &history.states);
+                check(&image, &history.states, kinds);
                 found += 1;
             }
         }
@@ -202,21 +203,21 @@ fn run(seed: u64, tried: &mut HashSet<u64>) -> usize {
         manifest_rolls,
     } = done;
     assert!(
-        flushes > 0 && compactions > 0 && manifest_rolls > 0,
+        flushes > 0 && (compactions > 0 || kinds != Kinds::LSM) && manifest_rolls > 0,
         "{done:?}"
     );
     found
 }
 
-/// Tries every second seed from `first` on.
-fn check_half(first: u64) {
+/// Tries every `step`th seed from `first` on.
+fn check_seeds(first: u64, step: usize, kinds: fn(u64) -> Kinds) {
     let seeds = SEEDS.map_or(SEEDS_USUAL, |seeds| {
         seeds.parse().expect("a count of seeds")
     });
     let (mut tried, mut found, mut expected) = (HashSet::new(), 0, 0);
-    for seed in (first..seeds).step_by(2) {
+    for seed in (first..seeds).step_by(step) {
         expected += IMAGES_MIN;
-        let run = AssertUnwindSafe(|| run(seed, &mut tried));
+        let run = AssertUnwindSafe(|| run(seed, kinds(seed), &mut tried));
         found += catch_unwind(run).unwrap_or_else(|_| panic!("seed {seed} fails"));
     }
     assert!(found >= expected, "only {found} disks were tried");
@@ -224,11 +225,16 @@ fn check_half(first: u64) {
 
 #[test]
 fn every_sync_is_survived_whatever_was_written() {
-    check_half(0);
+    check_seeds(0, 2, |_| Kinds::LSM);
 }
 
 /// The other half of the seeds, so that both run in parallel.
 #[test]
 fn every_sync_is_survived_whatever_was_written_otherwise() {
-    check_half(1);
+    check_seeds(1, 2, |_| Kinds::LSM);
+}
+
+#[test]
+fn every_sync_is_survived_by_tree_and_hash_keyspaces() {
+    check_seeds(0, 3, Kinds::stores);
 }

@@ -3,7 +3,7 @@
 
 use kelp_seams::SeededRng;
 
-use super::operations::{Operation, State, Subject};
+use super::operations::{Kinds, Operation, State, Subject};
 use super::stage::Stage;
 use super::*;
 use crate::base::durability::Durability;
@@ -21,18 +21,24 @@ struct Promised {
 }
 
 /// Runs until an operation fails.
-fn run(seed: u64, faults: &FaultFs) -> Promised {
+fn run(seed: u64, kinds: Kinds, faults: &FaultFs) -> Promised {
     let stage = Stage::new(Arc::new(faults.clone()));
     let mut promised = Promised {
         states: vec![State::default()],
         durable: 0,
     };
-    let Some(subject) = Subject::try_open(&stage, &DatabaseOptions::for_tests()) else {
+    let Some(subject) = Subject::try_open(&stage, &DatabaseOptions::for_tests(), kinds) else {
         return promised;
     };
     let rng = SeededRng::new(seed);
-    for _ in 0..OPERATIONS {
-        let operation = Operation::random(&rng);
+    for step in 0..OPERATIONS {
+        let operation = match step {
+            _ if kinds == Kinds::LSM => kinds.random(&rng),
+            // Each store is created, updated and rewritten.
+            6 | 7 | 14 | 15 => Operation::Flush(step % 2),
+            20 | 21 => Operation::Rewrite(step % 2),
+            _ => kinds.random(&rng),
+        };
         let mut next = promised.states.last().unwrap().clone();
         operation.apply(&mut next);
         promised.states.push(next);
@@ -48,9 +54,9 @@ fn run(seed: u64, faults: &FaultFs) -> Promised {
     promised
 }
 
-fn check(disk: MemFs, promised: &Promised, place: &str) {
+fn check(disk: MemFs, kinds: Kinds, promised: &Promised, place: &str) {
     let stage = Stage::new(Arc::new(disk));
-    let found = Subject::open(&stage, &DatabaseOptions::for_tests()).state();
+    let found = Subject::open(&stage, &DatabaseOptions::for_tests(), kinds).state();
     let states = &promised.states[promised.durable..];
     if !states.iter().any(|state| found.is(state)) {
         found.check(&states[0], place);
@@ -58,18 +64,24 @@ fn check(disk: MemFs, promised: &Promised, place: &str) {
 }
 
 fn each_operation_fails_with(errno: i32) {
-    for seed in 0..SEEDS {
+    let lsm = (0..SEEDS).map(|seed| (seed, Kinds::LSM));
+    for (seed, kinds) in lsm.chain([(0, Kinds::stores(0))]) {
         let whole = FaultFs::new(Arc::new(MemFs::new()));
-        assert_eq!(run(seed, &whole).states.len(), OPERATIONS + 1);
+        assert_eq!(run(seed, kinds, &whole).states.len(), OPERATIONS + 1);
         assert!(whole.operation_count() > 100);
         for skip in 0..whole.operation_count() {
             let disk = MemFs::new();
             let faults = FaultFs::over(disk.clone());
             faults.add(FaultRule::once(None, skip, Fault::Errno(errno)));
-            let promised = run(seed, &faults);
-            let place = format!("seed {seed}, operation {skip}, error {errno}");
-            check(disk.crash_clone(&SeededRng::new(skip)), &promised, &place);
-            check(disk.kill_clone(), &promised, &place);
+            let promised = run(seed, kinds, &faults);
+            let place = format!("seed {seed}, {kinds:?}, operation {skip}, error {errno}");
+            check(
+                disk.crash_clone(&SeededRng::new(skip)),
+                kinds,
+                &promised,
+                &place,
+            );
+            check(disk.kill_clone(), kinds, &promised, &place);
         }
     }
 }

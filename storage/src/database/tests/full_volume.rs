@@ -1,14 +1,13 @@
 //! A database that has filled its volume accepts deletes, and after them puts again.
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
 use std::time::Duration;
 
 use kelp_seams::Rng;
 
 use super::*;
 use crate::base::codec::index;
-use crate::base::direction::Direction;
+use crate::base::kind::KeyspaceKind;
 use crate::entries::batch::WriteBatch;
 
 const VOLUME_BYTES: u64 = 40 << 20;
@@ -29,11 +28,11 @@ fn key(number: u32) -> Vec<u8> {
 }
 
 impl Bench {
-    fn new() -> Self {
+    fn new(options: KeyspaceOptions) -> Self {
         let disk = MemFs::with_capacity(VOLUME_BYTES);
         let stage = Stage::new(Arc::new(disk.clone()));
         let database = stage.open_with(DatabaseOptions::default()).unwrap();
-        let keyspace = database.keyspace("test").unwrap();
+        let keyspace = database.keyspace_with("test", options).unwrap();
         let mut random = vec![0; 1 << 16];
         SeededRng::new(1).fill(&mut random);
         Self {
@@ -48,7 +47,10 @@ impl Bench {
     fn reopen(&mut self) {
         self.database.close();
         self.database = self.stage.open_with(DatabaseOptions::default()).unwrap();
-        self.keyspace = self.database.keyspace("test").unwrap();
+        self.keyspace = self
+            .database
+            .keyspace_with("test", self.keyspace.kind().into())
+            .unwrap();
     }
 
     fn put(&self, number: u32) -> Result<(), StorageError> {
@@ -95,15 +97,27 @@ impl Bench {
     }
 
     fn count(&self) -> usize {
-        let all = (Bound::Unbounded, Bound::Unbounded);
-        let scan = self.keyspace.view().range(all, Direction::Forward);
-        scan.map(Result::unwrap).count()
+        self.keyspace.walk().map(Result::unwrap).count()
     }
 }
 
 #[test]
 fn a_volume_is_filled_and_emptied_again_and_again() {
-    let mut bench = Bench::new();
+    fill_and_empty(KeyspaceOptions::default());
+}
+
+#[test]
+fn a_tree_keyspace_fills_and_empties_a_volume() {
+    fill_and_empty(KeyspaceOptions::tree());
+}
+
+#[test]
+fn a_hash_keyspace_fills_and_empties_a_volume() {
+    fill_and_empty(KeyspaceOptions::hash());
+}
+
+fn fill_and_empty(options: KeyspaceOptions) {
+    let mut bench = Bench::new(options);
     let mut live = BTreeSet::new();
     bench.fill(&mut live);
     let fitting = live.len();
@@ -120,15 +134,25 @@ fn a_volume_is_filled_and_emptied_again_and_again() {
             .iter()
             .copied()
             .filter(|number| round < 2 || number % 2 == 0);
-        for number in deleted.collect::<Vec<_>>() {
+        let deleted: Vec<_> = deleted.collect();
+        let (deleted_count, left) = (deleted.len(), live.len() - deleted.len());
+        for number in deleted {
             bench.delete(number);
             live.remove(&number);
         }
         bench.wait(60);
         assert_eq!(bench.count(), live.len(), "round {round}");
         bench.fill(&mut live);
+        // A hash store refills only the extents that are at most half full. After scattered
+        // deletes, the others keep their gaps.
+        let has_gaps = round >= 2 && options.kind() == KeyspaceKind::Hash;
+        let has_refilled = if has_gaps {
+            (live.len() - left) * 4 >= deleted_count
+        } else {
+            live.len() * 10 >= fitting * 9
+        };
         assert!(
-            live.len() * 10 >= fitting * 9,
+            has_refilled,
             "round {round}: {} of {fitting} fit",
             live.len()
         );

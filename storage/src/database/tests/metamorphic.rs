@@ -4,9 +4,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use kelp_seams::{Rng as _, SeededRng};
 
-use super::operations::{Operation, State, Subject};
+use super::operations::{Kinds, Operation, State, Subject};
 use super::stage::Stage;
 use super::*;
+use crate::base::kind::KeyspaceKind;
 use crate::tables::catalog::{CompactionStyle, KeyspaceOptions};
 use crate::tables::sstable::SstableFormat;
 
@@ -27,7 +28,7 @@ struct Setting {
 }
 
 /// Widely differing database options, with random keyspace options.
-fn settings(rng: &SeededRng) -> [Setting; 5] {
+fn settings(rng: &SeededRng, kinds: Kinds) -> [Setting; 5] {
     let small = DatabaseOptions::for_tests();
     let frequent = DatabaseOptions {
         memtable_bytes: 1,
@@ -53,12 +54,15 @@ fn settings(rng: &SeededRng) -> [Setting; 5] {
             sstable_format: one_of(rng, [SstableFormat::V1, SstableFormat::V2]),
             ..database
         },
-        keyspaces: [(); 2].map(|()| KeyspaceOptions {
+        keyspaces: kinds.options().map(|usual| KeyspaceOptions {
             is_logged: true,
             compaction: one_of(rng, [CompactionStyle::Leveled, CompactionStyle::SizeTiered]),
             block_bytes: one_of(rng, [1, 100, 4 << 10, 256 << 10]),
             compressed: one_of(rng, [false, true]),
-            filter_bits_per_key: one_of(rng, [0, 1, 10, 20]),
+            filter_bits_per_key: match usual.kind() {
+                KeyspaceKind::Lsm => one_of(rng, [0, 1, 10, 20]),
+                _ => usual.filter_bits_per_key,
+            },
         }),
     })
 }
@@ -95,8 +99,12 @@ fn run(setting: &Setting, steps: &[Step]) {
         stage.idle();
         let metrics = subject.database.metrics();
         let tables: u64 = metrics.level_tables.iter().sum();
+        let stores = setting
+            .keyspaces
+            .iter()
+            .filter(|options| options.kind() != KeyspaceKind::Lsm);
         assert!(
-            metrics.open_tables as u64 <= tables,
+            metrics.open_tables as u64 <= tables + stores.count() as u64,
             "files that are gone are open"
         );
         if number % 10 == 9 || number + 1 == steps.len() {
@@ -135,14 +143,23 @@ fn shrink<T: Clone>(mut steps: Vec<T>, fails: impl Fn(&[T]) -> bool) -> Vec<T> {
 
 #[test]
 fn options_change_no_answer() {
+    check_seeds(|_| Kinds::LSM);
+}
+
+#[test]
+fn options_change_no_answer_of_tree_and_hash_keyspaces() {
+    check_seeds(Kinds::stores);
+}
+
+fn check_seeds(kinds: fn(u64) -> Kinds) {
     for seed in 0..SEEDS {
-        let rng = SeededRng::new(seed);
+        let (rng, kinds) = (SeededRng::new(seed), kinds(seed));
         let step = |number| match number % 100 {
             99 => Step::Reopen,
-            _ => Step::Do(Operation::random(&rng)),
+            _ => Step::Do(kinds.random(&rng)),
         };
         let steps: Vec<_> = (0..STEPS).map(step).collect();
-        for setting in settings(&rng) {
+        for setting in settings(&rng, kinds) {
             if fault(&setting, &steps).is_some() {
                 let steps = shrink(steps, |steps| fault(&setting, steps).is_some());
                 let fault = fault(&setting, &steps);

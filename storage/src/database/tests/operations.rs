@@ -9,6 +9,7 @@ use super::stage::{Snapshot, Stage, entry, position};
 use super::*;
 use crate::base::direction::Direction;
 use crate::base::durability::{Durability, WriteOptions};
+use crate::base::kind::KeyspaceKind;
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::AtomicBatch;
 use crate::tables::catalog::CompactionStyle;
@@ -44,6 +45,8 @@ pub(super) enum Operation {
     WriteBoth([(Bytes, Bytes); 2], Durability),
     Ingest(usize, Rows),
     Flush(usize),
+    /// Of a store, into a new file.
+    Rewrite(usize),
     /// Into a directory with this name.
     Checkpoint(PathBuf),
     Append(Bytes),
@@ -126,7 +129,7 @@ impl Operation {
                 let loaded = loaded.clone().into_iter();
                 state.rows[*number].extend(loaded.map(|(key, value)| (key, Value(value, None))));
             }
-            Self::Flush(_) | Self::Checkpoint(_) => {}
+            Self::Flush(_) | Self::Rewrite(_) | Self::Checkpoint(_) => {}
             Self::Append(payload) => {
                 let log = &mut state.log;
                 let last = log.entries.last().map(|entry| entry.index);
@@ -163,13 +166,13 @@ pub(super) struct Subject {
 
 impl Subject {
     #[track_caller]
-    pub(super) fn open(stage: &Stage, options: &DatabaseOptions) -> Self {
-        Self::try_open(stage, options).expect("the disk works")
+    pub(super) fn open(stage: &Stage, options: &DatabaseOptions, kinds: Kinds) -> Self {
+        Self::try_open(stage, options, kinds).expect("the disk works")
     }
 
     /// Returns `None` if the disk fails.
-    pub(super) fn try_open(stage: &Stage, options: &DatabaseOptions) -> Option<Self> {
-        Self::of(stage.open_with(options.clone()).ok()?, usual_keyspaces())
+    pub(super) fn try_open(stage: &Stage, options: &DatabaseOptions, kinds: Kinds) -> Option<Self> {
+        Self::of(stage.open_with(options.clone()).ok()?, kinds.options())
     }
 
     /// Opens the two keyspaces, or creates them with these options.
@@ -187,11 +190,11 @@ impl Subject {
     }
 
     /// The contents of a checkpoint.
-    pub(super) fn copied(stage: &Stage, target: &Path) -> Found {
+    pub(super) fn copied(stage: &Stage, target: &Path, kinds: Kinds) -> Found {
         let options = DatabaseOptions::for_tests();
         let database = Database::open(target, options, stage.seams.clone());
         let copy = database.ok();
-        let copy = copy.and_then(|database| Self::of(database, usual_keyspaces()));
+        let copy = copy.and_then(|database| Self::of(database, kinds.options()));
         let copy = copy.expect("a checkpoint opens");
         let found = copy.state();
         stage.idle();
@@ -204,21 +207,8 @@ impl Subject {
         let rows = self
             .database
             .views(&[&self.keyspaces[0], &self.keyspaces[1]]);
-        let rows = rows.iter().map(|view| {
-            let all = (Bound::Unbounded, Bound::Unbounded);
-            let forward: Rows = view
-                .range(all.clone(), Direction::Forward)
-                .map(Result::unwrap)
-                .collect();
-            let backward = view.range(all, Direction::Reverse).map(Result::unwrap);
-            assert!(
-                forward.iter().rev().eq(backward
-                    .collect::<Vec<_>>()
-                    .iter()
-                    .map(|(key, value)| (key, value)))
-            );
-            forward
-        });
+        let rows = rows.iter().zip(&self.keyspaces);
+        let rows = rows.map(|(view, keyspace)| rows_of(view, keyspace.kind()));
         Found {
             time,
             rows: rows.collect::<Vec<_>>().try_into().unwrap(),
@@ -274,6 +264,7 @@ impl Subject {
                 ingest.finish()?;
             }
             Operation::Flush(number) => self.keyspaces[*number].flush(),
+            Operation::Rewrite(number) => drop(self.keyspaces[*number].request_compaction()),
             Operation::Checkpoint(target) => {
                 // Queued records may need a file that a job creates.
                 stage.idle();
@@ -300,14 +291,71 @@ impl Subject {
     }
 }
 
-/// One of each style.
-fn usual_keyspaces() -> [KeyspaceOptions; 2] {
-    let leveled = KeyspaceOptions::default();
-    let tiered = KeyspaceOptions {
-        compaction: CompactionStyle::SizeTiered,
-        ..leveled
-    };
-    [leveled, tiered]
+/// Reads all entries in each way that the kind has, and expects the same from each.
+pub(super) fn rows_of(view: &ReadView, kind: KeyspaceKind) -> Rows {
+    let mut walked: Vec<_> = view.walk().map(Result::unwrap).collect();
+    if kind == KeyspaceKind::Hash {
+        walked.sort();
+    } else {
+        let backward = view.range((Bound::Unbounded, Bound::Unbounded), Direction::Reverse);
+        assert!(
+            walked
+                .iter()
+                .rev()
+                .cloned()
+                .eq(backward.map(Result::unwrap))
+        );
+    }
+    assert!(walked.is_sorted_by(|left, right| left.0 < right.0));
+    if kind != KeyspaceKind::Lsm {
+        for (key, value) in &walked {
+            assert_eq!(view.get(key).unwrap().as_ref(), Some(value));
+        }
+    }
+    walked.into_iter().collect()
+}
+
+/// The kinds of the two keyspaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Kinds(pub(super) [KeyspaceKind; 2]);
+
+impl Kinds {
+    pub(super) const LSM: Self = Self([KeyspaceKind::Lsm; 2]);
+
+    /// A tree and a hash keyspace, in an order that depends on `seed`.
+    pub(super) fn stores(seed: u64) -> Self {
+        let mut kinds = [KeyspaceKind::Tree, KeyspaceKind::Hash];
+        kinds.rotate_left(usize::from(seed % 2 == 1));
+        Self(kinds)
+    }
+
+    /// LSM keyspaces get one of each style.
+    pub(super) fn options(self) -> [KeyspaceOptions; 2] {
+        let tiered = KeyspaceOptions {
+            compaction: CompactionStyle::SizeTiered,
+            ..self.0[1].into()
+        };
+        [self.0[0].into(), tiered]
+    }
+
+    /// A random operation that the keyspaces support.
+    pub(super) fn random(self, rng: &SeededRng) -> Operation {
+        match Operation::random(rng) {
+            Operation::Ingest(number, _) if self.0[number] != KeyspaceKind::Lsm => {
+                Operation::Rewrite(number)
+            }
+            Operation::Write(number, changes, durability)
+                if self.0[number] == KeyspaceKind::Hash =>
+            {
+                let changes = changes.into_iter().map(|change| match change {
+                    Change::DeleteRange(start, _) => Change::Delete(start),
+                    other => other,
+                });
+                Operation::Write(number, changes.collect(), durability)
+            }
+            other => other,
+        }
+    }
 }
 
 impl State {

@@ -61,12 +61,12 @@ impl ReadView {
 
     /// Counts the entries by reading them all.
     pub fn len(&self) -> Result<usize, StorageError> {
-        count(self.iter())
+        count(self.walk())
     }
 
     /// Whether there is no entry.
     pub fn is_empty(&self) -> Result<bool, StorageError> {
-        Ok(self.first_key_value()?.is_none())
+        Ok(self.walk().next().transpose()?.is_none())
     }
 
     pub(crate) fn into_scan(self, range: &impl KeyRange) -> Iter {

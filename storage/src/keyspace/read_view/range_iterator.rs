@@ -17,10 +17,12 @@ use super::outdated::{ViewOrigin, explain};
 use super::passed_keys::PassedKeys;
 use crate::base::direction::Direction;
 use crate::base::error::StorageError;
+use crate::base::kind::KeyspaceKind;
 use crate::entries::batch::Change;
 use crate::entries::key_merge::{KeyMerge, KeySource};
 use crate::entries::memtable::{Memtable, MemtableCursor};
 use crate::entries::sequence_number::SequenceNumber;
+use crate::tables::stores::{StoreCursor, StoreKind};
 use crate::tables::version::VersionCursor;
 
 /// Keys of a deleted range to step over before seeking past it, which costs a search per source.
@@ -29,8 +31,7 @@ const STEPS_BEFORE_SEEK: usize = 8;
 /// An owned scan over a [`ReadView`](super::ReadView), which it keeps alive. Yields key and value.
 /// It is fused, and ends after any error except [`StorageError::ManyDeleted`].
 pub struct RangeIterator {
-    /// None once the scan has ended.
-    merge: Option<KeyMerge<Cursor>>,
+    input: Input,
     sequence: SequenceNumber,
     time: WallMillis,
     direction: Direction,
@@ -47,10 +48,21 @@ pub struct RangeIterator {
     origin: Option<Arc<ViewOrigin>>,
 }
 
+/// Where the changes come from.
+enum Input {
+    Merge(KeyMerge<Cursor>),
+    /// A tree without unflushed writes, which needs no merge.
+    Tree(Box<dyn StoreCursor>),
+    /// A keyspace without order.
+    Refused(KeyspaceKind),
+    Ended,
+}
+
 /// A scan of one source. Memory cannot fail, so errors are those of a table.
 enum Cursor {
     Memtable(MemtableCursor),
     Tables(VersionCursor),
+    Tree(Box<dyn StoreCursor>),
 }
 
 impl Cursor {
@@ -59,6 +71,7 @@ impl Cursor {
         match self {
             Self::Memtable(cursor) => cursor.deleting(key, sequence),
             Self::Tables(cursor) => cursor.deleting(key).cloned(),
+            Self::Tree(_) => None,
         }
     }
 }
@@ -71,6 +84,7 @@ impl KeySource for Cursor {
         match self {
             Self::Memtable(cursor) => Ok(cursor.next().map(|stop| (stop.key, stop.change))),
             Self::Tables(cursor) => Ok(cursor.next()?),
+            Self::Tree(cursor) => Ok(cursor.next()?),
         }
     }
 
@@ -78,12 +92,26 @@ impl KeySource for Cursor {
         match self {
             Self::Memtable(cursor) => cursor.skip_to(bound),
             Self::Tables(cursor) => cursor.skip_to(bound),
+            Self::Tree(cursor) => cursor.skip_to(bound),
         }
     }
 }
 
 impl RangeIterator {
     pub(super) fn new(
+        view: &ReadView,
+        bounds: &(Bound<Bytes>, Bound<Bytes>),
+        direction: Direction,
+    ) -> Self {
+        let mut iterator = Self::of_ordered_sources(view, bounds, direction);
+        if let kind @ KeyspaceKind::Hash = view.sources.version().options().kind() {
+            iterator.input = Input::Refused(kind);
+        }
+        iterator
+    }
+
+    /// Scans all sources except a hash store.
+    pub(super) fn of_ordered_sources(
         view: &ReadView,
         bounds: &(Bound<Bytes>, Bound<Bytes>),
         direction: Direction,
@@ -97,9 +125,19 @@ impl RangeIterator {
         let memtables = written.map(memtable).map(Cursor::Memtable);
         let tables = sources.version().cursors(sequence, bounds, direction);
         let tables = tables.into_iter().map(Cursor::Tables);
+        let mut cursors: Vec<_> = memtables.chain(tables).collect();
+        let store = sources.version().store();
+        let tree = store.filter(|store| store.meta().kind == StoreKind::Tree);
+        let input = match tree.map(|tree| tree.cursor(bounds.clone(), direction)) {
+            Some(tree) if cursors.is_empty() => Input::Tree(tree),
+            tree => {
+                cursors.extend(tree.map(Cursor::Tree));
+                Input::Merge(KeyMerge::new(cursors, direction))
+            }
+        };
         let mut ranged = sources.memtables();
         Self {
-            merge: Some(KeyMerge::new(memtables.chain(tables).collect(), direction)),
+            input,
             sequence,
             time: view.time,
             direction,
@@ -125,8 +163,14 @@ impl RangeIterator {
 
     /// The next key with its newest change, including tombstones.
     fn next_change(&mut self) -> Result<Option<(Bytes, Change)>, StorageError> {
-        let Some(merge) = &mut self.merge else {
-            return Ok(None);
+        let merge = match &mut self.input {
+            Input::Merge(merge) => merge,
+            Input::Tree(cursor) => return Ok(cursor.next()?),
+            Input::Refused(kind) => {
+                let (kind, operation) = (*kind, "ordered scans");
+                return Err(StorageError::Unsupported { kind, operation });
+            }
+            Input::Ended => return Ok(None),
         };
         let Some(newest) = merge.next()? else {
             return Ok(None);
@@ -153,14 +197,14 @@ impl RangeIterator {
 
     /// Ends the scan after a failed read.
     fn fail(&mut self, error: StorageError) -> StorageError {
-        self.merge = None;
+        self.input = Input::Ended;
         explain(self.origin.as_deref(), error)
     }
 
     /// Skips a deleted key, and the rest of its run if that is cached.
     fn pass(&mut self, key: Bytes) -> Result<(), StorageError> {
-        match (self.passed.pass(key), &mut self.merge) {
-            (Some(run), Some(merge)) => merge.skip(0, &run),
+        match (self.passed.pass(key), &mut self.input) {
+            (Some(run), Input::Merge(merge)) => merge.skip(0, &run),
             _ => Ok(()),
         }
     }
@@ -170,6 +214,9 @@ impl Iterator for RangeIterator {
     type Item = Result<(Bytes, Bytes), StorageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        if let Input::Ended = self.input {
+            return None;
+        }
         loop {
             match self.next_change() {
                 Ok(Some((key, change))) => {
@@ -189,7 +236,7 @@ impl Iterator for RangeIterator {
                 }
                 Ok(None) => {
                     self.passed.end();
-                    self.merge = None;
+                    self.input = Input::Ended;
                     let is_dropped = std::mem::take(&mut self.is_dropped);
                     return is_dropped.then_some(Err(StorageError::KeyspaceDropped));
                 }

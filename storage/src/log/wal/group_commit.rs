@@ -90,12 +90,13 @@ impl GroupCommit {
     }
 
     /// Claims disk space for `bytes` of puts; false if only the reserve for deletes is left.
-    pub(crate) fn claim_space(&self, bytes: usize) -> bool {
+    /// `reusable` is the free space within the store that they go to.
+    pub(crate) fn claim_space(&self, bytes: usize, reusable: impl FnOnce() -> u64) -> bool {
         let unflushed = || {
             let live_from = self.wal.lock().live_from();
             self.wal.files.written().0.saturating_sub(live_from.0)
         };
-        self.space.claim(long(bytes), unflushed)
+        self.space.claim(long(bytes), unflushed, reusable)
     }
 
     /// Whether only the reserve for deletes is left, or a compaction has no space.

@@ -92,6 +92,11 @@ impl Catalog {
             return Ok(Committed::Declined);
         };
         let (name, replaced) = (Arc::clone(name), Arc::clone(version));
+        let kind = replaced.options().kind();
+        if kind != shipped.options().kind() {
+            let operation = "snapshots";
+            return Err(StorageError::Unsupported { kind, operation });
+        }
         let id = inner.unused_id()?;
         let last = [sequence_min, replaced.last_sequence()]
             .into_iter()
@@ -149,12 +154,12 @@ impl Catalog {
 }
 
 impl Inner {
-    fn version(&self, id: KeyspaceId) -> Option<Arc<Version>> {
+    pub(super) fn version(&self, id: KeyspaceId) -> Option<Arc<Version>> {
         let entry = self.keyspaces.get(&id)?;
         Some(Arc::clone(&entry.version))
     }
 
-    fn set_version(&mut self, id: KeyspaceId, version: &Arc<Version>) {
+    pub(super) fn set_version(&mut self, id: KeyspaceId, version: &Arc<Version>) {
         if let Some(entry) = self.keyspaces.get_mut(&id) {
             entry.version = Arc::clone(version);
         }

@@ -9,7 +9,6 @@ use kelp_seams::{Completion, Job, JobHandle, Next, Step};
 
 use crate::base::sync::atomic::{AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
-use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::Vfs;
 
 /// The remover's queue, and counters of dead tables that readers still hold.
@@ -48,11 +47,11 @@ impl DeadFiles {
         self.zombie_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Queues a dead table for removal after its last reader has dropped it.
-    pub(crate) fn remove_table(&self, number: FileNumber, bytes: u64) {
+    /// Queues a dead table or store for removal after its last reader has dropped it.
+    pub(crate) fn remove_dead(&self, name: String, bytes: u64) {
         self.zombie_tables.fetch_sub(1, Ordering::Relaxed);
         self.zombie_bytes.fetch_sub(bytes, Ordering::Relaxed);
-        self.remove([number.sstable_name()]);
+        self.remove([name]);
     }
 
     /// Queues unreferenced files for removal.

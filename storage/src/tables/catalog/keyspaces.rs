@@ -124,6 +124,9 @@ impl Inner {
         for (_, table) in version.tables() {
             table.mark_dead();
         }
+        if let Some(store) = version.store() {
+            store.mark_dead();
+        }
     }
 
     fn named(&self, name: &str) -> Option<Arc<Version>> {

@@ -23,6 +23,7 @@ use crate::tables::manifest::{
     self, AppendError, CURRENT_TEMPORARY_NAME, Edit, Loaded, ManifestWriter,
 };
 use crate::tables::sstable::BlockCache;
+use crate::tables::stores::{FileParts, Store};
 use crate::tables::table::{Table, TableMeta};
 use crate::tables::version::{Levels, Version};
 
@@ -73,9 +74,16 @@ impl CatalogRecovery {
         let mut keyspaces = BTreeMap::new();
         let source = loaded.as_ref().map_or(directory, |loaded| &loaded.path);
         for (id, keyspace) in &state.keyspaces {
-            let version = open_keyspace(source, *id, keyspace, &mut |meta| {
-                open_table(&setup, meta, &dead_files).inspect(|table| table.watch(&setup.damage))
-            })?;
+            let version = open_keyspace(
+                setup.file_parts(&dead_files),
+                source,
+                *id,
+                keyspace,
+                &mut |meta| {
+                    open_table(&setup, meta, &dead_files)
+                        .inspect(|table| table.watch(&setup.damage))
+                },
+            )?;
             let name = Arc::clone(&keyspace.name);
             keyspaces.insert(*id, Entry { name, version });
         }
@@ -193,11 +201,17 @@ pub(super) fn open_table(
 
 /// Builds the version of a keyspace from the tables that `table` provides.
 pub(super) fn open_keyspace(
+    store_parts: FileParts,
     manifest: &Path,
     id: KeyspaceId,
     keyspace: &KeyspaceState,
     table: &mut dyn FnMut(&TableMeta) -> Result<Arc<Table>, OpenError>,
 ) -> Result<Arc<Version>, OpenError> {
+    if let Some(meta) = &keyspace.store {
+        let store = Store::open(store_parts, meta.clone())?;
+        let version = Version::of_store(id, keyspace.options, keyspace.last_sequence, store);
+        return Ok(Arc::new(version));
+    }
     let mut tables = Vec::with_capacity(keyspace.tables.len());
     for (level, meta) in keyspace.tables.values() {
         tables.push((*level, table(meta)?));
@@ -215,7 +229,7 @@ pub(super) fn open_keyspace(
 /// A number above all those in the manifest and in the directory.
 fn next_number(state: &State, names: &[String]) -> FileNumber {
     let numbers = names.iter().filter_map(|name| {
-        FileNumber::from_sstable_name(name).or_else(|| FileNumber::from_manifest_name(name))
+        FileNumber::from_data_name(name).or_else(|| FileNumber::from_manifest_name(name))
     });
     let seen = numbers.max().map_or(state.next_number, FileNumber::next);
     seen.max(state.next_number)
@@ -223,7 +237,7 @@ fn next_number(state: &State, names: &[String]) -> FileNumber {
 
 fn orphans(state: &State, manifest: Option<FileNumber>, names: Vec<String>) -> Vec<String> {
     let unneeded = |name: &String| {
-        let table = FileNumber::from_sstable_name(name);
+        let table = FileNumber::from_data_name(name);
         let found = FileNumber::from_manifest_name(name);
         table.is_some_and(|number| !state.holds(number))
             || found.is_some_and(|number| manifest != Some(number))

@@ -5,7 +5,9 @@
 
 use crate::base::codec::index;
 use crate::base::error::StorageError;
+use crate::base::kind::KeyspaceKind;
 use crate::tables::sstable::{Compression, FilterKind, SstableFormat, SstableOptions};
+use crate::tables::stores::StoreKind;
 
 /// The compaction strategy of a keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,7 +21,8 @@ pub enum CompactionStyle {
     SizeTiered,
 }
 
-/// Tunables of one keyspace, fixed when it is made.
+/// Tunables of one keyspace, fixed when it is made. The default is an LSM keyspace. Of the fields,
+/// only `is_logged` applies to [`tree`](Self::tree) and [`hash`](Self::hash) keyspaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyspaceOptions {
     /// Whether writes go to the write-ahead log. If not, a restart recovers only the flushed prefix
@@ -33,7 +36,7 @@ pub struct KeyspaceOptions {
     /// Whether blocks are compressed with LZ4 where that helps. Default true.
     pub compressed: bool,
     /// The size of the filters in the upper levels; 0 for none in any level, at most 20. Deeper levels take nine
-    /// bits. Default 10.
+    /// bits. Default 10. The kinds without filters keep their marker here: do not change it.
     pub filter_bits_per_key: u8,
 }
 
@@ -41,6 +44,13 @@ pub struct KeyspaceOptions {
 const V1: u32 = 0;
 /// In this version [`Kind`] follows.
 const V2: u32 = 1;
+/// In this version the number of a [`StoreKind`] follows that.
+const V3: u32 = 2;
+
+/// The values of `filter_bits_per_key` that name a kind. A field of its own would break programs
+/// that name all fields; see docs/adr/0030.
+const TREE_MARKER: u8 = 201;
+const HASH_MARKER: u8 = 202;
 
 /// `block_bytes`, `compressed` and `filter_bits_per_key`.
 type Tables = (u32, bool, u8);
@@ -78,6 +88,22 @@ impl Default for KeyspaceOptions {
     }
 }
 
+impl From<KeyspaceKind> for KeyspaceOptions {
+    /// The default options of a keyspace of `kind`.
+    fn from(kind: KeyspaceKind) -> Self {
+        let defaults = Self::default();
+        let filter_bits_per_key = match kind {
+            KeyspaceKind::Lsm => defaults.filter_bits_per_key,
+            KeyspaceKind::Tree => TREE_MARKER,
+            KeyspaceKind::Hash => HASH_MARKER,
+        };
+        Self {
+            filter_bits_per_key,
+            ..defaults
+        }
+    }
+}
+
 impl KeyspaceOptions {
     /// Ten times the current encoded size.
     pub(crate) const ENCODED_BYTES_MAX: usize = 256;
@@ -87,6 +113,25 @@ impl KeyspaceOptions {
         Self {
             is_logged: false,
             ..Self::default()
+        }
+    }
+
+    /// The options of a B+tree keyspace; see [`KeyspaceKind::Tree`].
+    pub fn tree() -> Self {
+        Self::from(KeyspaceKind::Tree)
+    }
+
+    /// The options of a hash keyspace; see [`KeyspaceKind::Hash`].
+    pub fn hash() -> Self {
+        Self::from(KeyspaceKind::Hash)
+    }
+
+    /// The kind of keyspace that these options create.
+    pub fn kind(self) -> KeyspaceKind {
+        match self.filter_bits_per_key {
+            TREE_MARKER => KeyspaceKind::Tree,
+            HASH_MARKER => KeyspaceKind::Hash,
+            _ => KeyspaceKind::Lsm,
         }
     }
 
@@ -101,20 +146,29 @@ impl KeyspaceOptions {
             })
         };
         let block = size("block length", self.block_bytes, BLOCK_BYTES_MAX);
-        let bits = u32::from(self.filter_bits_per_key).max(1);
+        let bits = u32::from(self.filter_bits()).max(1);
         let filter = size("filter bits per key", bits, u32::from(FILTER_BITS_MAX));
         block.or(filter).map_or(Ok(()), Err)
     }
 
+    /// The size of filters, without the marker of a kind.
+    fn filter_bits(self) -> u8 {
+        match self.kind() {
+            KeyspaceKind::Lsm => self.filter_bits_per_key,
+            KeyspaceKind::Tree | KeyspaceKind::Hash => 0,
+        }
+    }
+
     pub(crate) fn encode(self) -> Vec<u8> {
-        let tables: Tables = (self.block_bytes, self.compressed, self.filter_bits_per_key);
+        let tables: Tables = (self.block_bytes, self.compressed, self.filter_bits());
         let kind: Kind = (
             self.is_logged,
             self.compaction == CompactionStyle::SizeTiered,
         );
-        let encoded = match kind {
-            (false, false) => bincode::encode_to_vec((V1, tables), CONFIG),
-            _ => bincode::encode_to_vec((V2, tables, kind), CONFIG),
+        let encoded = match (kind, StoreKind::of(self.kind())) {
+            ((false, false), None) => bincode::encode_to_vec((V1, tables), CONFIG),
+            (_, None) => bincode::encode_to_vec((V2, tables, kind), CONFIG),
+            (_, Some(store)) => bincode::encode_to_vec((V3, tables, kind, store as u8), CONFIG),
         };
         encoded.expect("a few numbers have no form that cannot be written")
     }
@@ -125,7 +179,15 @@ impl KeyspaceOptions {
         let (block_bytes, compressed, filter_bits_per_key) = tables;
         let (is_logged, is_size_tiered): Kind = match version {
             V1 => (false, false),
-            V2 => take(&mut bytes)?,
+            V2 | V3 => take(&mut bytes)?,
+            _ => return None,
+        };
+        let filter_bits_per_key = match (version, filter_bits_per_key) {
+            (V3, 0) => {
+                let store = StoreKind::from_number(take(&mut bytes)?)?;
+                Self::from(store.of_keyspace()).filter_bits_per_key
+            }
+            (V1 | V2, bits @ ..=FILTER_BITS_MAX) => bits,
             _ => return None,
         };
         let options = Self {

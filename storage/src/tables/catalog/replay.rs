@@ -10,12 +10,14 @@ use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::manifest::Record;
+use crate::tables::stores::{StoreKind, StoreMeta};
 use crate::tables::table::TableMeta;
 
 /// All keyspaces.
 ///
 /// Invariants:
-/// - No table belongs to two keyspaces, and each was numbered below `next_number`.
+/// - No table or store belongs to two keyspaces, and each was numbered below `next_number`.
+/// - An LSM keyspace has no store, and the others have no tables.
 /// - A name is bound to one keyspace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct State {
@@ -33,6 +35,7 @@ pub(super) struct KeyspaceState {
     pub(super) options: KeyspaceOptions,
     pub(super) last_sequence: SequenceNumber,
     pub(super) tables: BTreeMap<FileNumber, (usize, TableMeta)>,
+    pub(super) store: Option<StoreMeta>,
 }
 
 /// Why a record cannot follow the ones before it.
@@ -40,6 +43,7 @@ pub(super) struct KeyspaceState {
 pub(super) struct ReplayFault(pub(super) &'static str);
 
 const NO_KEYSPACE: ReplayFault = ReplayFault("an edit changes a keyspace that is not there");
+const WRONG_KIND: ReplayFault = ReplayFault("a file does not fit the kind of its keyspace");
 
 impl State {
     /// The state of a new database.
@@ -54,7 +58,7 @@ impl State {
         }
     }
 
-    /// Whether a table belongs to a keyspace.
+    /// Whether a table or store belongs to a keyspace.
     pub(super) fn holds(&self, number: FileNumber) -> bool {
         self.numbers.contains(&number)
     }
@@ -70,7 +74,8 @@ impl State {
             Record::DropKeyspace(id) => {
                 let dropped = self.keyspaces.remove(&id).ok_or(NO_KEYSPACE)?;
                 self.names.remove(&dropped.name);
-                for number in dropped.tables.keys() {
+                let store = dropped.store.as_ref().map(|store| &store.birth.number);
+                for number in dropped.tables.keys().chain(store) {
                     self.numbers.remove(number);
                 }
             }
@@ -89,6 +94,7 @@ impl State {
                 self.numbers.remove(&number);
             }
             Record::AddTable { id, level, table } => return self.add_table(id, level, table),
+            Record::SetStore(id, store) => return self.set_store(id, store),
         }
         Ok(())
     }
@@ -110,6 +116,7 @@ impl State {
             options,
             last_sequence: SequenceNumber::ZERO,
             tables: BTreeMap::new(),
+            store: None,
         };
         self.keyspaces.insert(id, added);
         Ok(())
@@ -125,6 +132,9 @@ impl State {
             return Err(ReplayFault("a table has a number that was not given"));
         }
         let keyspace = self.keyspaces.get_mut(&id).ok_or(NO_KEYSPACE)?;
+        if StoreKind::of(keyspace.options.kind()).is_some() {
+            return Err(WRONG_KIND);
+        }
         if table.sequence_max > keyspace.last_sequence {
             return Err(ReplayFault("a table is newer than its keyspace"));
         }
@@ -132,6 +142,24 @@ impl State {
             return Err(ReplayFault("a table is added twice"));
         }
         keyspace.tables.insert(table.number, (level, table));
+        Ok(())
+    }
+
+    fn set_store(&mut self, id: KeyspaceId, store: StoreMeta) -> Result<(), ReplayFault> {
+        let number = store.birth.number;
+        if number >= self.next_number {
+            return Err(ReplayFault("a store has a number that was not given"));
+        }
+        let keyspace = self.keyspace(id)?;
+        if StoreKind::of(keyspace.options.kind()) != Some(store.kind) {
+            return Err(WRONG_KIND);
+        }
+        if let Some(old) = keyspace.store.replace(store) {
+            self.numbers.remove(&old.birth.number);
+        }
+        if !self.numbers.insert(number) {
+            return Err(ReplayFault("a store is added twice"));
+        }
         Ok(())
     }
 

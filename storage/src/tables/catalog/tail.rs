@@ -146,7 +146,9 @@ impl CatalogTail {
             Ok(table)
         };
         let manifest = self.setup.directory.join(position.number.manifest_name());
-        let version = open_keyspace(&manifest, id, keyspace, &mut table)?;
+        let mut parts = self.setup.file_parts(&self.dead_files);
+        parts.damage = None;
+        let version = open_keyspace(parts, &manifest, id, keyspace, &mut table)?;
         Ok(Some((Arc::clone(&keyspace.name), version)))
     }
 }
@@ -158,6 +160,7 @@ fn keyspace_of(record: &Record) -> Option<KeyspaceId> {
         Record::AddKeyspace { id, .. }
         | Record::DropKeyspace(id)
         | Record::LastSequence(id, _)
+        | Record::SetStore(id, _)
         | Record::RemoveTable { id, .. }
         | Record::AddTable { id, .. } => Some(*id),
     }

@@ -11,6 +11,7 @@ use crate::base::ids::KeyspaceId;
 use crate::disk::file_number::FileNumber;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::KeyspaceOptions;
+use crate::tables::stores::StoreMeta;
 use crate::tables::table::TableMeta;
 use crate::tables::version::LEVELS;
 
@@ -29,6 +30,7 @@ const DROP_KEYSPACE: u64 = 4;
 const LAST_SEQUENCE: u64 = 5;
 const REMOVE_TABLE: u64 = 6;
 const ADD_TABLE: u64 = 7;
+const SET_STORE: u64 = 8;
 const TIME: u64 = 128;
 
 /// The records of one frame, in the order in which they take effect.
@@ -65,6 +67,8 @@ pub(crate) enum Record {
         level: usize,
         table: TableMeta,
     },
+    /// This state is the flushed data of a tree or hash keyspace from now on.
+    SetStore(KeyspaceId, StoreMeta),
 }
 
 /// Why bytes are not an edit.
@@ -93,7 +97,7 @@ pub(crate) fn decode(payload: &[u8]) -> Result<Edit, EditFault> {
     while !reader.rest().is_empty() {
         let (tag, value) = reader.field().ok_or(DAMAGED)?;
         match tag {
-            NEXT_NUMBER..=ADD_TABLE | TIME => {
+            NEXT_NUMBER..=SET_STORE | TIME => {
                 edit.push(Record::decode(tag, Reader::new(value)).ok_or(DAMAGED)?);
             }
             0..OPTIONAL_TAGS => return Err(UNKNOWN),
@@ -149,6 +153,11 @@ impl Record {
                 encode_table(out, table);
                 ADD_TABLE
             }
+            Self::SetStore(id, store) => {
+                push_id(out, *id);
+                store.encode(out);
+                SET_STORE
+            }
         }
     }
 
@@ -181,6 +190,7 @@ impl Record {
                 level: take_level(&mut reader)?,
                 table: decode_table(&mut reader)?,
             },
+            SET_STORE => Self::SetStore(take_id(&mut reader)?, StoreMeta::decode(&mut reader)?),
             _ => return None,
         };
         reader.rest().is_empty().then_some(record)

@@ -57,7 +57,7 @@ fn refuse_lost_current(
     let names = names.map_err(OpenError::io("list", directory))?;
     let is_proof = |name: &&String| {
         let manifest = FileNumber::from_manifest_name(name);
-        FileNumber::from_sstable_name(name).is_some()
+        FileNumber::from_data_name(name).is_some()
             || manifest
                 .is_some_and(|number| number != FIRST || has_keyspaces(vfs, directory, database))
     };

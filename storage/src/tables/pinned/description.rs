@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::codec::{Reader, index, long, push_bytes32, short, unseal};
+use crate::base::kind::KeyspaceKind;
 use crate::entries::sequence_number::SequenceNumber;
 use crate::tables::catalog::KeyspaceOptions;
 use crate::tables::manifest::{decode_table, encode_table};
@@ -95,6 +96,9 @@ impl Description {
 
     /// Checks that the tables form a valid version.
     fn check(&self) -> Result<(), &'static str> {
+        if self.options.kind() != KeyspaceKind::Lsm {
+            return Err("only a keyspace of kind lsm has snapshots");
+        }
         if self.last_sequence.get() > LAST_SEQUENCE_MAX {
             return Err("the sequence numbers are nearly used up");
         }

@@ -3,6 +3,7 @@
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
@@ -35,9 +36,9 @@ const ROW_EIGHTHS_MAX: u64 = 5;
 /// filled the cache first, the allocator could not reuse the scattered evicted blocks for rows.
 const CEDING_FACTOR: u64 = 32;
 
-/// A bounded cache of decompressed, checked blocks.
+/// A bounded cache of checked data: decompressed blocks of tables, and pages of stores.
 pub(crate) struct BlockCache {
-    blocks: Cache<BlockKey, Block, BlockWeighter, BuildHasherDefault<BlockHasher>>,
+    blocks: Cache<BlockKey, Item, BlockWeighter, BuildHasherDefault<BlockHasher>>,
     rows: Arc<RowCache>,
     /// The limit for blocks and rows together.
     bytes_max: u64,
@@ -48,6 +49,12 @@ pub(crate) struct BlockCache {
     demand: AtomicU64,
     /// None when each table keeps its file open.
     files: Option<OpenFiles>,
+}
+
+#[derive(Clone)]
+enum Item {
+    Block(Block),
+    Page(Bytes),
 }
 
 /// Table lookup statistics. A memory-only lookup that is retried on disk counts twice.
@@ -96,11 +103,17 @@ pub(crate) struct TableId {
 }
 
 impl TableId {
-    pub(super) fn new(birth: Birth) -> Self {
+    pub(crate) fn new(birth: Birth) -> Self {
         Self {
             database: xxhash_rust::xxh3::xxh3_64(birth.origin.as_bytes()),
             number: birth.number.get(),
         }
+    }
+
+    /// The ID under which a store caches the contents that `stamp` names.
+    pub(crate) fn stamped(self, stamp: u64) -> Self {
+        let database = self.database ^ stamp;
+        Self { database, ..self }
     }
 }
 
@@ -143,7 +156,7 @@ impl BlockCache {
     }
 
     /// Records that a point lookup needs a block, and frees memory for the rows of such lookups.
-    pub(super) fn note_demand(&self) {
+    pub(crate) fn note_demand(&self) {
         let ceded =
             (self.rows.peak_bytes() * CEDING_FACTOR).min(self.bytes_max / 8 * ROW_EIGHTHS_MAX);
         if ceded > self.ceded_bytes.load(Ordering::Relaxed) {
@@ -164,16 +177,36 @@ impl BlockCache {
     }
 
     pub(super) fn get(&self, key: BlockKey) -> Option<Block> {
-        let found = self.blocks.get(&key);
-        if found.is_some() {
-            self.counters.hits.fetch_add(1, Ordering::Relaxed);
+        let Item::Block(block) = self.blocks.get(&key)? else {
+            return None;
+        };
+        self.counters.hits.fetch_add(1, Ordering::Relaxed);
+        Some(block)
+    }
+
+    pub(crate) fn page(&self, table: TableId, offset: u64) -> Option<Bytes> {
+        let Some(Item::Page(page)) = self.blocks.get(&BlockKey { table, offset }) else {
+            self.counters.missed();
+            return None;
+        };
+        self.counters.hits.fetch_add(1, Ordering::Relaxed);
+        Some(page)
+    }
+
+    pub(crate) fn insert_page(&self, table: TableId, offset: u64, page: Bytes) {
+        if page.len() <= CACHED_BLOCK_BYTES_MAX {
+            let key = BlockKey { table, offset };
+            self.blocks.insert(key, Item::Page(page));
         }
-        found
+    }
+
+    pub(crate) fn remove_page(&self, table: TableId, offset: u64) {
+        self.blocks.remove(&BlockKey { table, offset });
     }
 
     pub(super) fn insert(&self, key: BlockKey, block: &Block) {
         if block.bytes() <= CACHED_BLOCK_BYTES_MAX {
-            self.blocks.insert(key, block.clone());
+            self.blocks.insert(key, Item::Block(block.clone()));
         }
     }
 
@@ -190,9 +223,13 @@ impl BlockCache {
 #[derive(Clone)]
 struct BlockWeighter;
 
-impl Weighter<BlockKey, Block> for BlockWeighter {
-    fn weight(&self, _: &BlockKey, block: &Block) -> u64 {
-        u64::try_from(block.bytes() + ENTRY_OVERHEAD_BYTES).expect("a length fits 64 bits")
+impl Weighter<BlockKey, Item> for BlockWeighter {
+    fn weight(&self, _: &BlockKey, item: &Item) -> u64 {
+        let bytes = match item {
+            Item::Block(block) => block.bytes(),
+            Item::Page(page) => page.len(),
+        };
+        u64::try_from(bytes + ENTRY_OVERHEAD_BYTES).expect("a length fits 64 bits")
     }
 }
 

@@ -157,6 +157,12 @@ impl Agenda {
         let mut entry = self.remove(handle)?;
         let subject = Arc::clone(&entry.subject);
         let (version, now) = (subject.version(), subject.expired_by());
+        if version
+            .store()
+            .is_some_and(|store| store.is_worth_rewriting(now))
+        {
+            subject.suggest_rewrite();
+        }
         let is_active = entry.halted.is_none();
         let picked = is_active.then(|| pick_in(&version, fitted, &entry.rotation, now));
         let (score, compaction) = picked.flatten().unzip();

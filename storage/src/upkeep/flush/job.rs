@@ -6,6 +6,7 @@ use std::time::Duration;
 use kelp_seams::{Clock, Completion, Job, JobHandle, Monotonic, Next, Step, mutant};
 
 use super::install::Install;
+use super::rewrite::Rewrite;
 use super::run::Flush;
 use super::schedule::Schedule;
 use crate::base::codec::long;
@@ -51,6 +52,8 @@ pub(crate) struct FlushJob {
     log_failed: bool,
     /// A flush has failed in this step.
     has_failed: bool,
+    /// Whether the last work was a rewrite. Rewrites take turns with flushes.
+    has_rewritten: bool,
     schedule: Schedule,
 }
 
@@ -58,6 +61,7 @@ enum Work {
     None,
     Flush(Box<Flush>),
     Install(Box<Install>),
+    Rewrite(Box<Rewrite>),
     BackOff(Monotonic),
 }
 
@@ -89,6 +93,7 @@ impl FlushJob {
             back_off: BACK_OFF_MIN,
             log_failed: false,
             has_failed: false,
+            has_rewritten: false,
             schedule: Schedule::default(),
         }
     }
@@ -128,6 +133,11 @@ impl FlushJob {
         match std::mem::replace(&mut self.work, Work::None) {
             Work::Flush(flush) => self.flush(flush, completions),
             Work::Install(install) => self.install(install, completions),
+            Work::Rewrite(rewrite) => {
+                let rest = rewrite.step(&self.parts.catalog, completions);
+                self.work = rest.map_or(Work::None, Work::Rewrite);
+                Next::Again
+            }
             Work::BackOff(until) if self.parts.clock.monotonic() < until => {
                 if self.begin_install() {
                     return Next::Again;
@@ -135,20 +145,26 @@ impl FlushJob {
                 self.work = Work::BackOff(until);
                 Next::At(until)
             }
-            Work::BackOff(_) | Work::None => self.begin(),
+            Work::BackOff(_) | Work::None => self.begin(completions),
         }
     }
 
-    /// Starts the next install or flush.
-    fn begin(&mut self) -> Next {
+    /// Starts the next install, rewrite or flush.
+    fn begin(&mut self, completions: &mut Vec<Completion>) -> Next {
         if self.begin_install() {
             return Next::Again;
         }
         if self.log_failed {
             return Next::Idle;
         }
+        if !std::mem::take(&mut self.has_rewritten) && self.begin_rewrite(completions) {
+            return Next::Again;
+        }
         self.schedule.update(&self.parts, &self.control);
         let Some(keyspace) = self.schedule.next_ready() else {
+            if self.begin_rewrite(completions) {
+                return Next::Again;
+            }
             return self.schedule.next_due().map_or(Next::Idle, Next::At);
         };
         // There is nothing to flush if the keyspace was just cleared, of which a notice follows.
@@ -156,6 +172,17 @@ impl FlushJob {
             self.work = Work::Flush(Box::new(flush));
         }
         Next::Again
+    }
+
+    /// Returns whether a rewrite was asked for, even if it has nothing to do.
+    fn begin_rewrite(&mut self, completions: &mut Vec<Completion>) -> bool {
+        let Some(keyspace) = self.control.notices().rewrites.pop() else {
+            return false;
+        };
+        let rewrite = Rewrite::begin(keyspace, &self.parts.catalog, completions);
+        self.work = rewrite.map_or(Work::None, Work::Rewrite);
+        self.has_rewritten = true;
+        true
     }
 
     fn begin_install(&mut self) -> bool {
@@ -194,6 +221,13 @@ impl FlushJob {
                 self.log_failed = true;
                 Next::Again
             }
+            Some(Ok(())) if flush.has_part() => match flush.commit_part() {
+                Ok(()) => {
+                    self.work = Work::Flush(flush);
+                    Next::Again
+                }
+                Err(error) => self.pause(&error),
+            },
             Some(Ok(())) => self.commit(*flush, completions),
         }
     }

@@ -7,6 +7,7 @@ use kelp_seams::Monotonic;
 use super::FlushParts;
 use super::log_wait::LogWait;
 use super::output::TableOutput;
+use super::store_output::StoreOutput;
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::ids::KeyspaceId;
@@ -18,6 +19,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::flush_control::FlushControl;
 use crate::tables::catalog::{Committed, TableChange};
 use crate::tables::row_cache::Rows;
+use crate::tables::stores::{Store, StoreKind};
 use crate::tables::table::TableMeta;
 use crate::tables::version::Version;
 
@@ -25,7 +27,7 @@ use crate::tables::version::Version;
 pub(super) const FLUSH_MEMTABLES_MAX: usize = 4;
 
 /// Key and value bytes per step: a few milliseconds of work.
-const STEP_BYTES: usize = 1 << 20;
+pub(super) const STEP_BYTES: usize = 1 << 20;
 
 /// A running flush of one keyspace's frozen memtables.
 pub(super) struct Flush {
@@ -41,11 +43,19 @@ pub(super) struct Flush {
     /// The ranges that were deleted in the memtables.
     deleted: RangeSet,
     rows: Option<Arc<Rows>>,
-    output: TableOutput,
-    /// The output tables, once all are written.
-    written: Option<Vec<TableMeta>>,
+    output: Output,
+    /// The bytes of keys and values so far.
+    merged_bytes: usize,
+    /// Whether the merge has ended.
+    is_merged: bool,
     log: LogWait,
     begun: Monotonic,
+}
+
+/// What a flush writes, with the result once all of it is durable.
+enum Output {
+    Tables(Box<TableOutput>, Option<Vec<TableMeta>>),
+    Store(Box<StoreOutput>, Option<Store>),
 }
 
 impl Flush {
@@ -64,15 +74,18 @@ impl Flush {
         if let Some(rows) = &rows {
             rows.begin_flush(last_sequence, !deleted.is_empty());
         }
-        // No older memtable remains, so ranges matter only where they overlap tables.
-        let ranges = deleted.within(version.spans());
-        let mut output = TableOutput::new(&parts.catalog, &version, parts.table_bytes, ranges);
-        output.cache_blocks(
-            memtables
-                .iter()
-                .map(|memtable| long(memtable.bytes()))
-                .sum(),
-        );
+        let output = if let Some(kind) = StoreKind::of(version.options().kind()) {
+            let base = version.store().cloned();
+            let output = StoreOutput::new(&parts.catalog, kind, base, deleted.clone());
+            Output::Store(Box::new(output), None)
+        } else {
+            // No older memtable remains, so ranges matter only where they overlap tables.
+            let ranges = deleted.within(version.spans());
+            let mut output = TableOutput::new(&parts.catalog, &version, parts.table_bytes, ranges);
+            let bytes = memtables.iter().map(|memtable| long(memtable.bytes()));
+            output.cache_blocks(bytes.sum());
+            Output::Tables(Box::new(output), None)
+        };
         Some(Self {
             keyspace: keyspace.clone(),
             id: version.id(),
@@ -81,7 +94,8 @@ impl Flush {
             deleted,
             rows,
             output,
-            written: None,
+            merged_bytes: 0,
+            is_merged: false,
             // The memtables are already frozen, so this covers all submissions before the freeze.
             log: LogWait::start(&parts.wal, control),
             version,
@@ -110,17 +124,31 @@ impl Flush {
         &self.log
     }
 
-    /// Whether all tables are written and durable.
+    /// Whether the output is written and durable.
     pub(super) fn is_written(&self) -> bool {
-        self.written.is_some()
+        matches!(
+            self.output,
+            Output::Tables(_, Some(_)) | Output::Store(_, Some(_))
+        )
     }
 
     /// Writes the next piece.
     pub(super) fn write_some(&mut self) -> Result<(), StorageError> {
-        let mut bytes = 0;
-        while bytes < STEP_BYTES {
+        let end = self.merged_bytes + STEP_BYTES;
+        while self.merged_bytes < end {
+            if let Output::Store(output, written) = &mut self.output
+                && output.is_part_full()
+                && self.version.options().is_logged
+            {
+                *written = Some(output.finish()?);
+                return Ok(());
+            }
             let Some((key, trailer, value)) = self.merge.next() else {
-                self.written = Some(self.output.finish()?);
+                self.is_merged = true;
+                match &mut self.output {
+                    Output::Tables(output, written) => *written = Some(output.finish()?),
+                    Output::Store(output, written) => *written = Some(output.finish()?),
+                }
                 return Ok(());
             };
             if let Some(rows) = &self.rows {
@@ -129,32 +157,62 @@ impl Flush {
             // Drop a tombstone if no table may have its key, or if a range covers it.
             let is_dropped = trailer.kind() == Kind::Delete
                 && (!self.version.may_hold(key) || self.deleted.covering(key).is_some());
-            if !is_dropped {
-                self.output.add(key, trailer, value)?;
+            match &mut self.output {
+                _ if is_dropped => {}
+                Output::Tables(output, _) => output.add(key, trailer, value)?,
+                Output::Store(output, _) => output.add(key, trailer.kind(), value)?,
             }
-            bytes += key.len() + value.len();
+            self.merged_bytes += key.len() + value.len();
         }
         Ok(())
     }
 
-    /// Replaces the memtables with the tables. Returns their size, or `None` after an install.
+    /// Whether the written output has only a part of the memtables.
+    pub(super) fn has_part(&self) -> bool {
+        !self.is_merged
+    }
+
+    /// Commits that part and keeps the memtables, which hide it from readers. The last sequence
+    /// number stays, so after a crash the write-ahead log hides it in the same way.
+    pub(super) fn commit_part(&mut self) -> Result<(), StorageError> {
+        if let Output::Store(output, written) = &mut self.output
+            && let Some(store) = written.take()
+        {
+            let publish = |version: &Arc<_>| self.keyspace.publish_flushed(version, &[]);
+            let last = self.version.last_sequence();
+            if let Some(version) = output.commit(self.id, store, last, publish)? {
+                self.version = version;
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the memtables with the output. Returns the size of the tables, or of the entries
+    /// given to a store; `None` if the keyspace's contents were replaced meanwhile.
     pub(super) fn commit(self, parts: &FlushParts) -> Result<Option<u64>, StorageError> {
-        let tables = self.written.unwrap_or_default();
-        let bytes = tables.iter().map(|table| table.bytes).sum();
-        let change = TableChange {
-            to_deepest: false,
-            added: tables.into_iter().map(|table| (0, table)).collect(),
-            removed: Vec::new(),
-            last_sequence: Some(self.last_sequence),
-        };
         let (keyspace, memtables) = (&self.keyspace, &self.memtables);
         let publish = |version: &Arc<_>| keyspace.publish_flushed(version, memtables);
-        match parts.catalog.commit(self.id, change, publish)? {
-            Committed::Published(_) => {
-                self.output.keep();
+        match self.output {
+            Output::Tables(output, tables) => {
+                let tables = tables.unwrap_or_default();
+                let bytes = tables.iter().map(|table| table.bytes).sum();
+                let change = TableChange {
+                    to_deepest: false,
+                    added: tables.into_iter().map(|table| (0, table)).collect(),
+                    removed: Vec::new(),
+                    last_sequence: Some(self.last_sequence),
+                };
+                if let Committed::Declined = parts.catalog.commit(self.id, change, publish)? {
+                    return Ok(None);
+                }
+                output.keep();
                 Ok(Some(bytes))
             }
-            Committed::Declined => Ok(None),
+            Output::Store(mut output, store) => {
+                let store = store.expect("a flush is written before it commits");
+                let version = output.commit(self.id, store, self.last_sequence, publish)?;
+                Ok(version.map(|_| long(self.merged_bytes)))
+            }
         }
     }
 }

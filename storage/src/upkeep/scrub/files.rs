@@ -144,10 +144,16 @@ impl ScrubFiles {
 
     fn table(&mut self) -> NextFile {
         while let Some(&(number, id)) = self.tables.last() {
-            let Locked::Got(table) = self.parts.catalog.table(id, number) else {
+            let catalog = &self.parts.catalog;
+            let (Locked::Got(table), Locked::Got(store)) =
+                (catalog.table(id, number), catalog.store(id))
+            else {
                 return NextFile::Busy;
             };
             self.tables.pop();
+            if let Some(store) = store {
+                return NextFile::File(store.check());
+            }
             if let Some(table) = table {
                 let path = self.parts.directory.join(number.sstable_name());
                 return NextFile::File(Box::new(TableCheck::new(table, path)));

@@ -5,6 +5,8 @@ use proptest::prelude::*;
 
 use super::super::{current, edit};
 use super::*;
+use crate::tables::stores::expiry::ExpirySummary;
+use crate::tables::stores::{Root, StoreKind, StoreMeta};
 use crate::tables::version::LEVELS;
 
 fn any_id() -> impl Strategy<Value = KeyspaceId> {
@@ -52,8 +54,45 @@ fn any_table() -> impl Strategy<Value = TableMeta> {
     )
 }
 
+fn any_store() -> impl Strategy<Value = StoreMeta> {
+    let kind = prop_oneof![Just(StoreKind::Tree), Just(StoreKind::Hash)];
+    let numbers = proptest::array::uniform4(4096..=1_u64 << 60);
+    let (detail, expiring) = (vec(any::<u8>(), 0..=256), vec(any::<(u64, u64)>(), 0..20));
+    let parts = (
+        kind,
+        any::<[u8; 16]>(),
+        any_number(),
+        numbers,
+        detail,
+        expiring,
+    );
+    parts.prop_map(|(kind, origin, number, numbers, detail, expiring)| {
+        let [generation, file_bytes, used_bytes, entries] = numbers;
+        let mut expiry = ExpirySummary::default();
+        for (time, bytes) in expiring {
+            expiry.add(time, bytes);
+        }
+        let (origin, detail) = (DatabaseId::from_bytes(origin), detail.into());
+        StoreMeta {
+            kind,
+            birth: Birth { origin, number },
+            root: Root {
+                generation,
+                file_bytes,
+                used_bytes,
+                entries,
+                detail,
+            },
+            expiry,
+        }
+    })
+}
+
 fn any_record() -> impl Strategy<Value = Record> {
-    let options = (any::<bool>(), 1..=262_144_u32, any::<bool>(), 0..=20_u8);
+    let marker = |options: KeyspaceOptions| Just(options.filter_bits_per_key);
+    let (tree, hash) = (KeyspaceOptions::tree(), KeyspaceOptions::hash());
+    let bits = prop_oneof![0..=20_u8, marker(tree), marker(hash)];
+    let options = (any::<bool>(), 1..=262_144_u32, any::<bool>(), bits);
     let options = options.prop_map(
         |(is_logged, block_bytes, compressed, bits)| KeyspaceOptions {
             is_logged,
@@ -72,6 +111,7 @@ fn any_record() -> impl Strategy<Value = Record> {
         any::<u64>().prop_map(|time| Record::Time(kelp_seams::WallMillis::new(time))),
         any_id().prop_map(Record::NextKeyspace),
         any_id().prop_map(Record::DropKeyspace),
+        (any_id(), any_store()).prop_map(|(id, store)| Record::SetStore(id, store)),
         (any_id(), any_sequence()).prop_map(|(id, last)| Record::LastSequence(id, last)),
         (any_id(), ".{0,20}", options).prop_map(|(id, name, options)| Record::AddKeyspace {
             id,
@@ -128,7 +168,7 @@ fn records_that_are_not_known_are_skipped_or_refuse_the_edit() {
     let mut bytes = edit::encode(&edits()[0]);
     crate::base::codec::push_field(&mut bytes, 129, b"later");
     assert_eq!(edit::decode(&bytes), Ok(edits()[0].clone()));
-    for tag in [0, 8, 127] {
+    for tag in [0, 9, 127] {
         let mut bytes = edit::encode(&edits()[0]);
         crate::base::codec::push_field(&mut bytes, tag, b"later");
         let fault = edit::decode(&bytes).unwrap_err();

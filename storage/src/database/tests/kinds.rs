@@ -1,0 +1,284 @@
+//! What is particular to tree and hash keyspaces. The crash, fault and metamorphic suites run with
+//! them too.
+
+mod damage;
+mod golden;
+mod space;
+
+use std::ops::Range;
+
+use super::operations::{Rows, rows_of};
+use super::*;
+use crate::base::kind::KeyspaceKind;
+use crate::entries::batch::WriteBatch;
+
+const KINDS: [KeyspaceKind; 2] = [KeyspaceKind::Tree, KeyspaceKind::Hash];
+
+/// One keyspace on a disk in memory, and what it should hold.
+struct Fixture {
+    disk: MemFs,
+    stage: Stage,
+    database: Database,
+    keyspace: Keyspace,
+    expected: Rows,
+}
+
+/// Only the tests start flushes.
+fn options() -> DatabaseOptions {
+    DatabaseOptions {
+        wal_file_bytes: 64 << 10,
+        wal_bytes_max: 64 << 20,
+        memtable_bytes: 64 << 20,
+        ..DatabaseOptions::for_tests()
+    }
+}
+
+fn key(number: u32) -> Bytes {
+    format!("key {number:06}").into()
+}
+
+impl Fixture {
+    fn new(kind: KeyspaceKind) -> Self {
+        let disk = MemFs::new();
+        Self::over(disk.clone(), Arc::new(disk), kind, options())
+    }
+
+    fn over(disk: MemFs, vfs: Arc<dyn Vfs>, kind: KeyspaceKind, options: DatabaseOptions) -> Self {
+        let stage = Stage::new(vfs);
+        let database = stage.open_with(options).unwrap();
+        Self {
+            keyspace: database.keyspace_with("data", kind.into()).unwrap(),
+            expected: Rows::new(),
+            disk,
+            stage,
+            database,
+        }
+    }
+
+    /// Sets each key to 100 bytes that name it and `round`.
+    fn put(&mut self, numbers: Range<u32>, round: u32) {
+        self.change(numbers, |number| {
+            Some(format!("{number:50}{round:50}").into())
+        });
+    }
+
+    fn change(&mut self, numbers: impl Iterator<Item = u32>, value: impl Fn(u32) -> Option<Bytes>) {
+        let numbers: Vec<_> = numbers.collect();
+        for numbers in numbers.chunks(100) {
+            let mut batch = WriteBatch::new();
+            for &number in numbers {
+                if let Some(value) = value(number) {
+                    batch.put(key(number), value.clone());
+                    self.expected.insert(key(number), value);
+                } else {
+                    batch.delete(key(number));
+                    self.expected.remove(&key(number));
+                }
+            }
+            self.keyspace.write(batch).unwrap();
+            self.stage.executor.run_until_idle();
+        }
+    }
+
+    fn flush(&self) {
+        self.keyspace.flush();
+        self.stage.idle();
+        assert_eq!(self.keyspace.memtable_usage().entries, 0);
+    }
+
+    #[track_caller]
+    fn check(&self) {
+        assert!(rows_of(&self.keyspace.view(), self.keyspace.kind()) == self.expected);
+    }
+
+    /// The paths and lengths of the store files.
+    fn stores(&self) -> Vec<(PathBuf, u64)> {
+        let mut files = self.disk.files();
+        files.retain(|(path, _)| path.extension().is_some_and(|name| name == "store"));
+        files
+    }
+
+    fn store_bytes(&self) -> u64 {
+        self.stores().iter().map(|(_, bytes)| bytes).sum()
+    }
+}
+
+/// The contents of the keyspace after opening `disk`.
+fn reopened(disk: MemFs, kind: KeyspaceKind) -> Rows {
+    let fixture = Fixture::over(disk.clone(), Arc::new(disk), kind, options());
+    rows_of(&fixture.keyspace.view(), kind)
+}
+
+#[test]
+fn a_keyspace_opened_as_another_kind_is_refused_with_both_names() {
+    let all = [KeyspaceKind::Lsm, KeyspaceKind::Tree, KeyspaceKind::Hash];
+    for kind in all {
+        let fixture = Fixture::new(kind);
+        fixture.database.close();
+        let database = fixture.stage.open().unwrap();
+        assert_eq!(database.keyspace_options("data"), Some(kind.into()));
+        for other in all.into_iter().filter(|other| *other != kind) {
+            let error = database.keyspace_with("data", other.into()).unwrap_err();
+            let text = format!("keyspace \"data\" is of kind {kind}, not {other}");
+            assert_eq!(error.to_string(), text);
+        }
+        assert_eq!(
+            database.keyspace_with("data", kind.into()).unwrap().kind(),
+            kind
+        );
+    }
+}
+
+#[test]
+fn a_hash_keyspace_refuses_what_needs_an_order() {
+    let mut fixture = Fixture::new(KeyspaceKind::Hash);
+    assert!(fixture.keyspace.is_empty().unwrap());
+    fixture.put(0..10, 0);
+    let (database, keyspace) = (&fixture.database, &fixture.keyspace);
+    let text = |error: StorageError| error.to_string();
+    for mut scan in [
+        keyspace.iter(),
+        keyspace.prefix("key"),
+        keyspace.range("a".."z"),
+    ] {
+        let refused = text(scan.next().unwrap().unwrap_err());
+        assert_eq!(
+            refused,
+            "a keyspace of kind hash does not support ordered scans"
+        );
+        assert!(scan.next().is_none());
+    }
+    let in_transaction = database.transaction(&[keyspace], |transaction| {
+        transaction.remove(keyspace, key(0))?;
+        transaction.remove_prefix(keyspace, "key")
+    });
+    for result in [keyspace.remove_prefix("key"), in_transaction] {
+        assert!(text(result.unwrap_err()).ends_with("does not support range deletes"));
+    }
+    assert!(!keyspace.is_empty().unwrap());
+    fixture.check();
+}
+
+#[test]
+fn stores_refuse_bulk_loads_and_snapshots() {
+    for kind in KINDS {
+        let mut fixture = Fixture::new(kind);
+        fixture.put(0..10, 0);
+        fixture.flush();
+        let (database, keyspace) = (&fixture.database, &fixture.keyspace);
+        let lsm = database.keyspace("lsm").unwrap();
+        let is_refused = |error| matches!(error, Some(StorageError::Unsupported { .. }));
+        assert!(is_refused(database.ingest(keyspace).err()));
+        assert!(is_refused(
+            database.stage(keyspace, &lsm.pin().description()).err()
+        ));
+        let staged = database.stage(&lsm, &keyspace.pin().description());
+        assert!(matches!(staged, Err(StorageError::BadDescription { .. })));
+        let staged = database.stage(&lsm, &lsm.pin().description()).unwrap();
+        let (sender, installed) = std::sync::mpsc::channel();
+        let done = Box::new(move |result| sender.send(result).unwrap());
+        keyspace.install(staged.finish().unwrap(), done);
+        fixture.stage.idle();
+        assert!(is_refused(installed.try_recv().unwrap().err()));
+        fixture.check();
+    }
+}
+
+#[test]
+fn a_transaction_over_all_kinds_is_atomic_and_sees_conflicts() {
+    let fixture = Fixture::new(KeyspaceKind::Tree);
+    let database = &fixture.database;
+    let hash = database
+        .keyspace_with("hash", KeyspaceOptions::hash())
+        .unwrap();
+    let all = [&fixture.keyspace, &hash, &database.keyspace("lsm").unwrap()];
+    for conflicting in [Some(0), Some(1), Some(2), None] {
+        let mut transaction = database.begin(Isolation::Snapshot, &all).unwrap();
+        for keyspace in all {
+            transaction.insert(keyspace, "key", "mine").unwrap();
+        }
+        if let Some(number) = conflicting {
+            all[number].insert("key", "other").unwrap();
+            all[number].flush();
+            fixture.stage.idle();
+        }
+        let committed = transaction.commit(WriteOptions::default());
+        assert_eq!(committed.is_ok(), conflicting.is_none());
+        for keyspace in all {
+            let is_mine = keyspace
+                .get("key")
+                .unwrap()
+                .is_some_and(|value| value == "mine");
+            assert_eq!(is_mine, conflicting.is_none());
+        }
+    }
+}
+
+#[test]
+fn an_unlogged_store_recovers_what_was_flushed() {
+    for kind in KINDS {
+        let fixture = Fixture::new(kind);
+        let unlogged = KeyspaceOptions {
+            is_logged: false,
+            ..kind.into()
+        };
+        let keyspace = fixture.database.keyspace_with("own log", unlogged).unwrap();
+        keyspace.insert("flushed", "1").unwrap();
+        keyspace.flush();
+        fixture.stage.idle();
+        keyspace.insert("not flushed", "2").unwrap();
+        let stage = Stage::new(Arc::new(fixture.disk.crash_clone(&SeededRng::new(1))));
+        let keyspace = stage
+            .open()
+            .unwrap()
+            .keyspace_with("own log", unlogged)
+            .unwrap();
+        let keys: Vec<_> = rows_of(&keyspace.view(), kind).into_keys().collect();
+        assert_eq!(keys, ["flushed"]);
+    }
+}
+
+#[test]
+fn a_read_only_open_reads_stores_and_the_log() {
+    for kind in KINDS {
+        let mut fixture = Fixture::new(kind);
+        fixture.put(0..300, 0);
+        fixture.flush();
+        fixture.change(100..200, |_| None);
+        fixture.put(250..350, 1);
+        fixture.database.close();
+        let reader = ReadOnlyDatabase::open(directory(), &options(), &fixture.stage.seams).unwrap();
+        assert!(rows_of(&reader.view("data").unwrap(), kind) == fixture.expected);
+    }
+}
+
+#[test]
+fn a_reader_beside_the_writer_follows_and_never_reads_reused_space() {
+    let uncached = DatabaseOptions {
+        block_cache_bytes: 0,
+        ..options()
+    };
+    for kind in KINDS {
+        let mut fixture = Fixture::new(kind);
+        fixture.put(0..300, 0);
+        fixture.flush();
+        let reader = ReadOnlyDatabase::follow_with(directory(), &uncached, &fixture.stage.seams);
+        let mut reader = reader.unwrap();
+        let (old, old_rows) = (reader.view("data").unwrap(), fixture.expected.clone());
+        for round in 1..5 {
+            fixture.put(0..300, round);
+            fixture.flush();
+            fixture.put(round..round + 1, 9);
+            assert!(reader.refresh().unwrap());
+            assert!(rows_of(&reader.view("data").unwrap(), kind) == fixture.expected);
+            for (key, value) in &old_rows {
+                match old.get(key) {
+                    Ok(found) => assert_eq!(found.as_ref(), Some(value)),
+                    Err(error) => assert!(round > 1 && matches!(error, StorageError::Outdated)),
+                }
+            }
+        }
+        let walked = old.walk().find_map(Result::err);
+        assert!(matches!(walked, Some(StorageError::Outdated)), "{kind}");
+    }
+}

@@ -1,0 +1,190 @@
+//! How stores reuse disk space and give it back.
+
+use super::*;
+use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule};
+
+#[test]
+fn overwrites_reuse_space_and_leave_an_old_view_whole() {
+    for kind in KINDS {
+        let mut fixture = Fixture::new(kind);
+        fixture.put(0..500, 0);
+        fixture.flush();
+        let (old, old_rows) = (fixture.keyspace.view(), fixture.expected.clone());
+        let first_bytes = fixture.store_bytes();
+        for round in 1..12 {
+            fixture.put(0..500, round);
+            fixture.flush();
+        }
+        // The old state, the newest one, and the one before it.
+        assert!(fixture.store_bytes() <= first_bytes * 4, "{kind}");
+        assert!(rows_of(&old, kind) == old_rows);
+        fixture.check();
+        assert_eq!(fixture.keyspace.approximate_len(), 500);
+    }
+}
+
+#[test]
+fn large_deletes_give_disk_space_back_when_no_view_needs_it() {
+    for kind in KINDS {
+        let mut fixture = Fixture::new(kind);
+        fixture.put(0..5_000, 0);
+        fixture.flush();
+        let (old, old_rows) = (fixture.keyspace.view(), fixture.expected.clone());
+        let full_bytes = fixture.store_bytes();
+        fixture.change((0..5_000).filter(|number| number % 20 != 0), |_| None);
+        fixture.flush();
+        assert!(fixture.keyspace.disk_bytes() < full_bytes / 4, "{kind}");
+        assert!(rows_of(&old, kind) == old_rows);
+        assert_eq!(fixture.stores().len(), 2);
+        drop(old);
+        fixture.stage.idle();
+        assert_eq!(fixture.store_bytes(), fixture.keyspace.disk_bytes());
+        fixture.check();
+    }
+}
+
+#[test]
+fn a_store_at_rest_gives_back_what_has_expired() {
+    for kind in KINDS {
+        let mut fixture = Fixture::new(kind);
+        fixture.put(0..10, 0);
+        let ttl = Duration::from_hours(2);
+        for number in 10..200 {
+            let keyspace = &fixture.keyspace;
+            keyspace
+                .insert_with_ttl(key(number), [7; 500], ttl)
+                .unwrap();
+            fixture.stage.executor.run_until_idle();
+        }
+        fixture.flush();
+        let (files, full_bytes) = (fixture.stores(), fixture.store_bytes());
+        for minute in 1..=122 {
+            fixture.stage.clock.advance(Duration::from_mins(1));
+            fixture.stage.idle();
+            assert!(minute >= 119 || fixture.stores() == files, "{kind}");
+        }
+        assert!(fixture.store_bytes() < full_bytes / 4, "{kind}");
+        assert_eq!(fixture.keyspace.approximate_len(), 10);
+        fixture.check();
+    }
+}
+
+#[test]
+fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
+    for kind in KINDS {
+        let disk = MemFs::new();
+        let faults = FaultFs::over(disk.clone());
+        let mut fixture = Fixture::over(disk, Arc::new(faults.clone()), kind, options());
+        let compact = |fixture: &Fixture| {
+            let outcome = fixture.keyspace.request_compaction();
+            fixture.stage.idle();
+            outcome.try_recv().unwrap()
+        };
+        compact(&fixture).unwrap();
+        fixture.put(0..300, 0);
+        fixture.flush();
+        let before = fixture.stores();
+        faults.add(FaultRule {
+            name: Some("*.store".to_owned()),
+            ..FaultRule::once(Some(FaultOperation::Write), 1, Fault::Errno(28))
+        });
+        assert!(matches!(
+            compact(&fixture),
+            Err(StorageError::DiskFull { .. })
+        ));
+        assert_eq!(fixture.stores(), before);
+        compact(&fixture).unwrap();
+        let after = fixture.stores();
+        assert!(after.len() == 1 && after[0].0 != before[0].0);
+        fixture.check();
+    }
+}
+
+#[test]
+fn clear_and_drop_remove_the_store() {
+    for kind in KINDS {
+        let mut fixture = Fixture::new(kind);
+        fixture.put(0..300, 0);
+        fixture.flush();
+        fixture.keyspace.clear().unwrap();
+        fixture.stage.idle();
+        assert_eq!(fixture.stores(), []);
+        fixture.expected.clear();
+        fixture.put(5..10, 1);
+        fixture.flush();
+        assert!(reopened(fixture.disk.kill_clone(), kind) == fixture.expected);
+        assert!(fixture.database.drop_keyspace("data").unwrap());
+        fixture.stage.idle();
+        assert_eq!(fixture.stores(), []);
+        let walked = fixture.keyspace.walk().next();
+        assert!(matches!(walked, Some(Err(StorageError::KeyspaceDropped))));
+    }
+}
+
+/// Calls `work`, and expects every crash during it to recover the contents that the fixture has.
+fn check_crashes(fixture: &Fixture, work: impl FnOnce()) -> usize {
+    fixture.database.sync().unwrap();
+    let images = Arc::new(Mutex::new(Vec::new()));
+    let (taken, crashes) = (Arc::clone(&images), SeededRng::new(1));
+    fixture.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
+        let images = [disk.crash_clone(&crashes), disk.kill_clone()];
+        taken.lock().unwrap().extend(images);
+    }));
+    work();
+    let images = std::mem::take(&mut *images.lock().unwrap());
+    for image in &images {
+        assert!(reopened(image.clone(), fixture.keyspace.kind()) == fixture.expected);
+    }
+    images.len()
+}
+
+#[test]
+fn the_state_of_a_failed_manifest_edit_is_not_overwritten_while_a_crash_may_find_it() {
+    for kind in KINDS {
+        let disk = MemFs::new();
+        let faults = FaultFs::over(disk.clone());
+        let mut fixture = Fixture::over(disk, Arc::new(faults.clone()), kind, options());
+        fixture.put(0..100, 0);
+        fixture.flush();
+        fixture.put(0..100, 1);
+        faults.add(FaultRule {
+            name: Some("MANIFEST-*".to_owned()),
+            ..FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5))
+        });
+        fixture.keyspace.flush();
+        fixture.stage.idle();
+        assert_eq!(fixture.database.metrics().flush_failures, 1);
+        // The retry writes other bytes to the same free space.
+        fixture.put(0..100, 2);
+        fixture.keyspace.freeze_active();
+        let images = check_crashes(&fixture, || {
+            fixture.stage.clock.advance(Duration::from_secs(1));
+            fixture.flush();
+        });
+        assert!(images >= 4);
+    }
+}
+
+#[test]
+fn a_tree_on_a_nearly_full_disk_is_flushed_in_parts_that_survive_crashes() {
+    let disk = MemFs::with_capacity(4 << 20);
+    let vfs = Arc::new(disk.clone());
+    let mut fixture = Fixture::over(disk, vfs, KeyspaceKind::Tree, options());
+    fixture.change(0..1_000, |_| Some(vec![1; 700].into()));
+    fixture.flush();
+    let other = fixture.disk.create(Path::new("/other")).unwrap();
+    let free_bytes = fixture.disk.free_space(directory()).unwrap();
+    other
+        .allocate(free_bytes - fixture.store_bytes() / 2)
+        .unwrap();
+    // Every leaf changes, and there is no space for a second copy of them.
+    fixture.change((0..1_000).step_by(5), |_| None);
+    fixture.keyspace.remove_range(key(11)..key(14)).unwrap();
+    fixture
+        .expected
+        .retain(|kept, _| !(key(11)..key(14)).contains(kept));
+    let images = check_crashes(&fixture, || fixture.flush());
+    assert!(images > 20, "{images}");
+    assert_eq!(fixture.database.metrics().flush_failures, 0);
+    fixture.check();
+}

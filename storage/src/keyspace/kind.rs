@@ -1,0 +1,47 @@
+//! What depends on the kind of a keyspace.
+
+use super::Keyspace;
+use crate::base::error::StorageError;
+use crate::base::kind::KeyspaceKind;
+use crate::entries::batch::{Operation, WriteBatch};
+
+impl Keyspace {
+    /// The kind that the keyspace was created with.
+    pub fn kind(&self) -> KeyspaceKind {
+        self.shared.kind
+    }
+
+    /// Refuses `operation` unless this is an LSM keyspace.
+    pub(crate) fn check_has_tables(&self, operation: &'static str) -> Result<(), StorageError> {
+        match self.kind() {
+            KeyspaceKind::Lsm => Ok(()),
+            kind => Err(StorageError::Unsupported { kind, operation }),
+        }
+    }
+
+    /// Refuses a range delete in a keyspace without order.
+    pub(super) fn check_operations(&self, batch: &WriteBatch) -> Result<(), StorageError> {
+        let is_range = |operation: &Operation| matches!(operation, Operation::DeleteRange { .. });
+        let kind = self.kind();
+        if kind == KeyspaceKind::Hash && batch.operations().iter().any(is_range) {
+            let operation = "range deletes";
+            return Err(StorageError::Unsupported { kind, operation });
+        }
+        Ok(())
+    }
+
+    /// The disk space that puts can use without making a file longer.
+    pub(super) fn reusable_bytes(&self) -> u64 {
+        let sources = self.sources();
+        sources
+            .version()
+            .store()
+            .map_or(0, |store| store.free_bytes())
+    }
+
+    /// Asks the flush job to rewrite the store, if that is still worthwhile then.
+    pub(super) fn want_rewrite(&self) {
+        self.shared.control.notices().rewrites.add(self);
+        self.shared.control.notify();
+    }
+}

@@ -1,0 +1,142 @@
+//! Space, memory and file operations.
+
+use kelp_seams::{Rng, SeededRng};
+
+use super::*;
+use crate::tables::stores::DATA_START;
+
+#[test]
+fn a_small_store_stays_small() {
+    let mut store = Store::new();
+    store.commit(&puts(0..3, 0, 5));
+    assert_eq!(store.root().file_bytes, 5 * 4096);
+    assert_eq!(store.root().used_bytes, 5 * 4096);
+    for version in 1..100 {
+        store.commit(&puts([version % 3], version, 5));
+    }
+    assert_eq!(store.root().file_bytes, 9 * 4096);
+    store.commit(&deletes(0..3));
+    assert_eq!(store.root().used_bytes, DATA_START);
+}
+
+/// The length of the file after many random overwrites, in percent of that after the load.
+fn percent_after_overwrites(keeps_view: bool) -> u64 {
+    let (mut store, rng) = (Store::new(), SeededRng::new(1));
+    store.commit(&puts(0..2000, 0, 1000));
+    let loaded = store.root().file_bytes;
+    let view = keeps_view.then(|| (Arc::clone(&store.state), store.model.clone()));
+    for version in 1..150 {
+        store.commit(&puts(
+            (0..200).map(|_| rng.next_u64() % 2000),
+            version,
+            1000,
+        ));
+    }
+    assert_holds(&store.state, &store.model);
+    assert!(store.root().used_bytes.abs_diff(loaded) < loaded / 50);
+    if let Some((state, model)) = view {
+        assert_holds(&state, &model);
+    }
+    store.root().file_bytes * 100 / loaded
+}
+
+#[test]
+fn the_file_stops_growing_under_overwrites() {
+    let percent = percent_after_overwrites(false);
+    assert!(percent < 200, "{percent}");
+}
+
+#[test]
+fn an_old_view_keeps_only_its_own_pages() {
+    let percent = percent_after_overwrites(true);
+    assert!(percent < 300, "{percent}");
+}
+
+#[test]
+fn small_updates_of_mixed_sizes_do_not_fragment_the_file_without_bound() {
+    let (mut store, rng) = (Store::new(), SeededRng::new(3));
+    let mut file_bytes = Vec::new();
+    for version in 0..1200 {
+        let put = |_| {
+            let bytes = 1000 + rng.next_u64() % (1000 << (rng.next_u64() % 8));
+            let bytes = usize::try_from(bytes).unwrap();
+            (key(rng.next_u64() % 300), value(version, bytes))
+        };
+        store.commit(&(0..5).map(put).collect());
+        file_bytes.push(store.root().file_bytes);
+    }
+    assert_holds(&store.state, &store.model);
+    let (halfway, root) = (file_bytes[600], store.root());
+    assert!(
+        root.file_bytes < halfway + halfway / 5,
+        "{halfway} {root:?}"
+    );
+    assert!(root.file_bytes < 2 * root.used_bytes, "{root:?}");
+}
+
+#[test]
+fn space_of_one_size_class_serves_others() {
+    let mut store = Store::new();
+    store.commit(&puts(0..1100, 0, 1000));
+    let loaded = store.root().file_bytes;
+    for (count, bytes) in [(20, 40_000), (200, 5000), (2000, 400)] {
+        store.commit(&deletes(0..2000));
+        store.commit(&puts(0..count, 1, bytes));
+        assert_eq!(store.root().file_bytes, loaded);
+    }
+}
+
+#[test]
+fn dropped_updates_leak_nothing() {
+    let run = |dropped_count| {
+        let mut store = Store::new();
+        for version in 0..4 {
+            for _ in 0..dropped_count {
+                store.prepare(&puts(0..150, 9, 3000)).unwrap();
+            }
+            store.commit(&puts(0..100, version, 1000));
+        }
+        store.root()
+    };
+    assert_eq!(run(0), run(2));
+}
+
+#[test]
+fn a_lookup_needs_one_read_and_none_if_absent_or_freshly_written() {
+    for (cache_bytes, reads) in [(0, 100), (8 << 20, 0)] {
+        let mut store = Store::with(cache_bytes, u64::MAX);
+        store.commit(&puts(0..1000, 0, 128));
+        check(&store.state).unwrap();
+        let get = |number| store.state.get(HashedKey::new(&key(number))).unwrap();
+        let present = || (0..100).for_each(|at| assert!(get(at * 10).is_some()));
+        assert_eq!(store.operations(present), reads);
+        let absent = || (1000..2000).for_each(|at| assert!(get(at).is_none()));
+        assert_eq!(store.operations(absent), 0);
+        let cached = |number| store.state.get_cached(HashedKey::new(&key(number)));
+        assert_eq!(cached(5) == CachedValue::NeedsDisk, cache_bytes == 0);
+        assert_eq!(cached(1000), CachedValue::Known(None));
+    }
+}
+
+#[test]
+fn scattered_overwrites_share_their_reads_and_writes() {
+    let (mut store, rng) = (Store::new(), SeededRng::new(2));
+    store.commit(&puts(0..5000, 0, 128));
+    for version in 1..12 {
+        let changes = puts((0..1000).map(|_| rng.next_u64() % 5000), version, 128);
+        let mut next = None;
+        let operations = store.operations(|| next = store.prepare(&changes).ok());
+        assert!(operations < 50, "{operations}");
+        store.install(next.unwrap(), &changes);
+    }
+}
+
+#[test]
+fn the_index_takes_at_most_26_bytes_for_each_key() {
+    let mut index = Index::new();
+    for count in 1..=50_000_usize {
+        let hash = (count as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        index.insert(hash, Address::new(0, 0));
+        assert!(index.bytes() <= 26 * count + 4096);
+    }
+}

@@ -1,0 +1,110 @@
+//! What each kind of store implements.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::DATA_START;
+use crate::base::damage::ReadError;
+use crate::base::direction::Direction;
+use crate::base::error::StorageError;
+use crate::disk::check::Check;
+use crate::disk::vfs::VfsFile;
+use crate::entries::batch::Change;
+use crate::entries::internal_key::Kind;
+use crate::entries::key_hash::HashedKey;
+use crate::entries::range_tombstone::RangeSet;
+
+/// The limit on [`Root::detail`]: enough for a few references and checksums.
+pub(crate) const DETAIL_BYTES_MAX: usize = 256;
+
+/// The contents of a store after one update. It never changes, and holds a [`Pin`](super::Pin) of
+/// its generation. It has no tombstones, and does not look at expiry times.
+pub(crate) trait State: Send + Sync {
+    fn root(&self) -> &Root;
+
+    /// The entry of `key`. May read the disk.
+    fn get(&self, key: HashedKey<'_>) -> Result<Option<Change>, ReadError>;
+
+    /// Like `get`, but never reads the disk.
+    fn get_cached(&self, key: HashedKey<'_>) -> CachedValue;
+
+    /// Scans the entries within `bounds`; none if they are crossed. Reads nothing yet. A hash store
+    /// is only asked for all entries, and yields them in an order that its file determines.
+    fn cursor(
+        self: Arc<Self>,
+        bounds: (Bound<Bytes>, Bound<Bytes>),
+        direction: Direction,
+    ) -> Box<dyn StoreCursor>;
+
+    /// Begins the next generation, without the keys in `deleted`, which is empty for a hash store.
+    ///
+    /// Only the newest committed state is updated, by one update at a time. An update or its
+    /// result may be dropped at any point; the next update then begins from this state again.
+    fn update(self: Arc<Self>, output: Arc<dyn VfsFile>, deleted: RangeSet) -> Box<dyn Update>;
+
+    /// Verifies every byte that this state needs, bypassing the cache. Does not report damage.
+    fn check(self: Arc<Self>) -> Box<dyn Check>;
+}
+
+/// Builds the next state. It writes as it goes, so its memory does not grow with the values.
+pub(crate) trait Update: Send {
+    /// Sets or deletes `key`; `value` is in its stored form. Each key is given at most once, in
+    /// ascending order to a tree store. Ranges are deleted before any key is set.
+    fn apply(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError>;
+
+    /// Writes the rest. The caller syncs the file and commits the root.
+    fn finish(self: Box<Self>) -> Result<Arc<dyn State>, StorageError>;
+}
+
+/// A scan of one state, which it keeps alive.
+pub(crate) trait StoreCursor: Send + Sync {
+    fn next(&mut self) -> Result<Option<(Bytes, Change)>, ReadError>;
+
+    /// Skips ahead to `bound`, which the scan must not have passed. Not used with a hash store.
+    fn skip_to(&mut self, bound: Bound<Bytes>);
+}
+
+/// What the manifest holds of a state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Root {
+    /// The count of updates since the file was created.
+    pub(crate) generation: u64,
+    /// The state needs nothing from this offset on. It never decreases, and the file is at least
+    /// this long.
+    pub(crate) file_bytes: u64,
+    /// About how long a new file with the same entries would be.
+    pub(crate) used_bytes: u64,
+    /// The exact count of entries.
+    pub(crate) entries: u64,
+    /// Where the kind finds its data, with a checksum of that data. Empty in generation 0.
+    pub(crate) detail: Bytes,
+}
+
+impl Root {
+    /// The root of a new file.
+    pub(crate) const EMPTY: Self = Self {
+        generation: 0,
+        file_bytes: DATA_START,
+        used_bytes: DATA_START,
+        entries: 0,
+        detail: Bytes::new(),
+    };
+}
+
+/// The result of a lookup that does not read the disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CachedValue {
+    Known(Option<Change>),
+    NeedsDisk,
+}
+
+/// One finding of a walk that goes on after damage.
+#[derive(Debug)]
+pub(crate) enum Salvaged {
+    /// An intact entry of the state. Those of a tree store are ascending.
+    Entry(Bytes, Change),
+    /// A part that cannot be read; its entries are lost.
+    Lost(ReadError),
+}

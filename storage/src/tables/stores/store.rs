@@ -1,0 +1,136 @@
+//! One state of a store, as a version holds it.
+
+use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_seams::WallMillis;
+
+use super::{
+    CachedValue, DATA_START, FileParts, Root, Salvaged, State, StoreCursor, StoreFile, StoreKind,
+    StoreMeta, hash, tree,
+};
+use crate::base::damage::ReadError;
+use crate::base::direction::Direction;
+use crate::base::error::OpenError;
+use crate::disk::check::Check;
+use crate::entries::batch::Change;
+use crate::entries::key_hash::HashedKey;
+
+/// A file this many times as long as its data is rewritten. Twice is normal, because an update
+/// that changes everything cannot use the space of the state before it.
+const SPARSE_FACTOR: u64 = 3;
+
+/// Less free space than this is not worth a new file.
+const SPARSE_BYTES_MIN: u64 = 256 << 10;
+
+/// A store is rewritten when 1/N of it has expired, which writes each byte at most N times more.
+const EXPIRED_DIVISOR: u64 = 4;
+
+/// An immutable state with its file.
+pub(crate) struct Store {
+    pub(super) meta: StoreMeta,
+    pub(super) file: Arc<StoreFile>,
+    pub(super) state: Arc<dyn State>,
+}
+
+impl Store {
+    /// Opens the state that `meta` names. Reports no damage.
+    pub(crate) fn open(parts: FileParts, meta: StoreMeta) -> Result<Self, OpenError> {
+        let file = Arc::new(StoreFile::new(parts, meta.kind, meta.birth));
+        file.check_header(meta.root.file_bytes)?;
+        let state = open_state(&file, meta.root.clone())?;
+        Ok(Self { meta, file, state })
+    }
+
+    /// Walks all that can still be read of the state that `meta` names.
+    pub(crate) fn salvage(
+        parts: FileParts,
+        meta: &StoreMeta,
+        emit: &mut dyn FnMut(Salvaged) -> ControlFlow<()>,
+    ) {
+        let file = Arc::new(StoreFile::new(parts, meta.kind, meta.birth));
+        match meta.kind {
+            StoreKind::Tree => tree::salvage(&file, &meta.root, emit),
+            StoreKind::Hash => hash::salvage(&file, &meta.root, emit),
+        }
+    }
+
+    pub(crate) fn meta(&self) -> &StoreMeta {
+        &self.meta
+    }
+
+    pub(crate) fn file(&self) -> &StoreFile {
+        &self.file
+    }
+
+    /// See [`State::get`].
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Change>, ReadError> {
+        let found = self.state.get(HashedKey::new(key))?;
+        if found.is_some() && self.meta.kind == StoreKind::Hash {
+            self.file.note_row_demand();
+        }
+        Ok(found)
+    }
+
+    /// See [`State::get_cached`].
+    pub(crate) fn get_cached(&self, key: &[u8]) -> CachedValue {
+        let found = self.state.get_cached(HashedKey::new(key));
+        if matches!(found, CachedValue::Known(Some(_))) && self.meta.kind == StoreKind::Hash {
+            self.file.note_row_demand();
+        }
+        found
+    }
+
+    /// See [`State::cursor`].
+    pub(crate) fn cursor(
+        &self,
+        bounds: (Bound<Bytes>, Bound<Bytes>),
+        direction: Direction,
+    ) -> Box<dyn StoreCursor> {
+        Arc::clone(&self.state).cursor(bounds, direction)
+    }
+
+    /// A cursor over all entries, which are ascending in a tree store.
+    pub(crate) fn walk(&self) -> Box<dyn StoreCursor> {
+        self.cursor((Bound::Unbounded, Bound::Unbounded), Direction::Forward)
+    }
+
+    /// See [`State::check`].
+    pub(crate) fn check(&self) -> Box<dyn Check> {
+        Arc::clone(&self.state).check()
+    }
+
+    /// Has the file removed after its last reader.
+    pub(crate) fn mark_dead(&self) {
+        self.file.mark_dead(self.meta.root.file_bytes);
+    }
+
+    /// The space in the file that updates use before it grows, unless old views hold it.
+    pub(crate) fn free_bytes(&self) -> u64 {
+        let root = &self.meta.root;
+        root.file_bytes.saturating_sub(root.used_bytes)
+    }
+
+    /// Whether a copy of the values that have not expired by `now` would free much disk space.
+    pub(crate) fn is_worth_rewriting(&self, now: WallMillis) -> bool {
+        let Root {
+            generation,
+            file_bytes,
+            used_bytes,
+            ..
+        } = self.meta.root;
+        // The first generation is as dense as a rewrite would be.
+        let is_sparse =
+            generation > 1 && file_bytes >= used_bytes * SPARSE_FACTOR + SPARSE_BYTES_MIN;
+        let expired_bytes = self.meta.expiry.expired_bytes(now);
+        is_sparse || expired_bytes > used_bytes.saturating_sub(DATA_START) / EXPIRED_DIVISOR
+    }
+}
+
+pub(super) fn open_state(file: &Arc<StoreFile>, root: Root) -> Result<Arc<dyn State>, ReadError> {
+    match file.kind() {
+        StoreKind::Tree => tree::open(Arc::clone(file), root),
+        StoreKind::Hash => hash::open(Arc::clone(file), root),
+    }
+}

@@ -1,0 +1,264 @@
+//! Packs the ascending records of one level into nodes. Knows nothing of the file.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::extent::{PAGE_BYTES, pages_for};
+use super::node::{FLAG_BITS, HEADER_BYTES, OVERFLOW, SLOT_BYTES, head};
+use crate::base::codec::{long, push_varint, short};
+
+/// A node with less than this is merged with its right neighbour. It is well below a half, so that
+/// a split is not undone by the next delete.
+const FILL_BYTES_MIN: usize = PAGE_BYTES / 3;
+
+/// A leaf omits its prefix only to save this much: a scan of whole keys copies nothing.
+const SAVED_BYTES_MIN: usize = PAGE_BYTES / 8;
+
+/// The records of one level that are not written yet: at most one full node and one that is being
+/// filled. The full node is held back, so that the last two nodes can share their records evenly.
+pub(super) struct Level {
+    number: u8,
+    /// The records as in a node, with whole keys.
+    bytes: Vec<u8>,
+    records: Vec<Place>,
+    /// The count of records in the full node; 0 if there is none.
+    full: usize,
+    /// For leaves: greater than all keys before this level's records, and not greater than these.
+    lower: Bytes,
+}
+
+/// Where a record is in [`Level::bytes`].
+#[derive(Clone, Copy)]
+struct Place {
+    start: usize,
+    key_start: usize,
+    key_end: usize,
+    flags: u8,
+}
+
+/// An encoded node.
+pub(super) struct Packed {
+    pub(super) bytes: Bytes,
+    /// The key for its parent.
+    pub(super) lower: Bytes,
+    pub(super) count: usize,
+    pub(super) has_overflow: bool,
+}
+
+impl Level {
+    pub(super) fn new(number: u8) -> Self {
+        Self {
+            number,
+            bytes: Vec::new(),
+            records: Vec::new(),
+            full: 0,
+            lower: Bytes::new(),
+        }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Sets the key that the parent gets for the next leaf.
+    pub(super) fn begin_at(&mut self, lower: Bytes) {
+        assert_eq!(self.count(), 0, "the next leaf has begun");
+        self.lower = lower;
+    }
+
+    /// Adds a record. Returns the node that was held back, if the one after it is now full.
+    pub(super) fn push(&mut self, key: &[u8], flags: u8, payload: &[u8]) -> Option<Packed> {
+        let start = self.bytes.len();
+        push_key(&mut self.bytes, key, flags);
+        let key_end = self.bytes.len();
+        self.bytes.extend_from_slice(payload);
+        self.records.push(Place {
+            start,
+            key_start: key_end - key.len(),
+            key_end,
+            flags,
+        });
+        if self.fits(self.full..self.count()) {
+            return None;
+        }
+        let packed = (self.full > 0).then(|| self.take(self.full));
+        self.full = self.count() - 1;
+        packed
+    }
+
+    /// Whether there are records, but too few for a node.
+    pub(super) fn is_underfull(&self) -> bool {
+        let count = self.count();
+        count > 0
+            && self.full == 0
+            && (count <= self.keyless() || self.node_bytes(0..count) < FILL_BYTES_MIN)
+    }
+
+    /// Takes the next of the last two nodes; none if no records are left.
+    pub(super) fn take_closing(&mut self, is_end: bool) -> Option<Packed> {
+        let count = self.closing_count(is_end);
+        self.full = 0;
+        (count > 0).then(|| self.take(count))
+    }
+
+    /// The payload of the first record.
+    pub(super) fn first_payload(&self) -> &[u8] {
+        &self.bytes[self.records[0].key_end..self.start(1)]
+    }
+
+    /// The count of records for the next node, when no more records come. At the end of the tree
+    /// the full node stays full, because ascending keys will fill the one after it.
+    fn closing_count(&self, is_end: bool) -> usize {
+        let (count, count_min) = (self.count(), self.keyless() + 1);
+        if self.full == 0 {
+            return count;
+        }
+        let is_better = |cut: usize| {
+            self.fits(cut..count) && self.node_bytes(cut..count) <= self.node_bytes(0..cut)
+        };
+        let mut cut = self.full;
+        while !is_end && cut > count_min && (count - cut < count_min || is_better(cut - 1)) {
+            cut -= 1;
+        }
+        cut
+    }
+
+    /// Removes the first `count` records, as a node.
+    fn take(&mut self, count: usize) -> Packed {
+        let lower = if self.number > 0 {
+            Bytes::copy_from_slice(self.key(0))
+        } else if count < self.count() {
+            let next = Bytes::copy_from_slice(separator(self.key(count - 1), self.key(count)));
+            std::mem::replace(&mut self.lower, next)
+        } else {
+            std::mem::take(&mut self.lower)
+        };
+        let bytes = self.encode(count);
+        let has_overflow = self.records[..count].iter().any(Place::is_overflow);
+        let taken = self.start(count);
+        self.bytes.drain(..taken);
+        self.records.drain(..count);
+        for place in &mut self.records {
+            place.start -= taken;
+            place.key_start -= taken;
+            place.key_end -= taken;
+        }
+        Packed {
+            bytes,
+            lower,
+            count,
+            has_overflow,
+        }
+    }
+
+    fn encode(&self, count: usize) -> Bytes {
+        let prefix = self.prefix(0..count);
+        let whole = self.whole_bytes(0..count) + prefix.len();
+        let truncated = whole - prefix.len() * (count - self.keyless());
+        let (omitted, length) = if self.number > 0 || pages_for(truncated) < pages_for(whole) {
+            (prefix.len(), truncated)
+        } else {
+            (0, whole)
+        };
+        let byte = |length| u8::try_from(length).expect("a prefix has at most 255 bytes");
+        let mut out = Vec::with_capacity(length);
+        out.extend_from_slice(&[self.number, byte(prefix.len()), byte(omitted)]);
+        let count16 = u16::try_from(count).expect("the slots of a node fit about a page");
+        out.extend_from_slice(&count16.to_le_bytes());
+        out.extend_from_slice(prefix);
+        let slots_start = out.len();
+        out.resize(slots_start + count * SLOT_BYTES, 0);
+        for (index, place) in self.records[..count].iter().enumerate() {
+            let (head, stored) = if index < self.keyless() {
+                (0, &[][..])
+            } else {
+                let key = self.key(index);
+                (head(&key[prefix.len()..]), &key[omitted..])
+            };
+            let start = short(out.len());
+            let slot = &mut out[slots_start + index * SLOT_BYTES..][..SLOT_BYTES];
+            slot[..4].copy_from_slice(&head.to_be_bytes());
+            slot[4..].copy_from_slice(&start.to_le_bytes());
+            push_key(&mut out, stored, place.flags);
+            out.extend_from_slice(&self.bytes[place.key_end..self.start(index + 1)]);
+        }
+        out.into()
+    }
+
+    /// Whether `range` may be one node. A node takes two keys of any length, and then what fits the
+    /// pages that these need.
+    fn fits(&self, range: Range<usize>) -> bool {
+        let forced = range.start..range.start + self.keyless() + 2;
+        range.end <= forced.end
+            || self.whole_bytes(range.clone()) + usize::from(u8::MAX) <= PAGE_BYTES
+            || pages_for(self.node_bytes(range)) <= pages_for(self.node_bytes(forced))
+    }
+
+    /// An upper bound of the length that a node of `range` needs.
+    fn node_bytes(&self, range: Range<usize>) -> usize {
+        let prefix = self.prefix(range.clone()).len();
+        let saved = prefix * (range.len() - self.keyless());
+        let whole = self.whole_bytes(range) + prefix;
+        if self.number > 0 || saved >= SAVED_BYTES_MIN {
+            whole - saved
+        } else {
+            whole
+        }
+    }
+
+    /// The same for a node without a prefix.
+    fn whole_bytes(&self, range: Range<usize>) -> usize {
+        let unstored = self.keyless() * self.key(range.start).len();
+        let records = self.start(range.end) - self.start(range.start) - unstored;
+        HEADER_BYTES + range.len() * SLOT_BYTES + records
+    }
+
+    /// Its limit of 255 bytes bounds how much longer than its node the whole keys are.
+    fn prefix(&self, range: Range<usize>) -> &[u8] {
+        if range.len() <= self.keyless() {
+            return &[];
+        }
+        let first = self.key(range.start + self.keyless());
+        let first = &first[..first.len().min(usize::from(u8::MAX))];
+        &first[..shared_bytes(first, self.key(range.end - 1))]
+    }
+
+    /// The count of records at the start of a node whose key is not stored.
+    fn keyless(&self) -> usize {
+        usize::from(self.number > 0)
+    }
+
+    fn key(&self, index: usize) -> &[u8] {
+        let place = &self.records[index];
+        &self.bytes[place.key_start..place.key_end]
+    }
+
+    fn start(&self, index: usize) -> usize {
+        let place = self.records.get(index);
+        place.map_or(self.bytes.len(), |place| place.start)
+    }
+}
+
+impl Place {
+    fn is_overflow(&self) -> bool {
+        self.flags & OVERFLOW != 0
+    }
+}
+
+fn push_key(out: &mut Vec<u8>, key: &[u8], flags: u8) {
+    push_varint(out, long(key.len()) << FLAG_BITS | u64::from(flags));
+    out.extend_from_slice(key);
+}
+
+/// The shortest start of `right` that is greater than `left`.
+fn separator<'a>(left: &[u8], right: &'a [u8]) -> &'a [u8] {
+    &right[..=shared_bytes(left, right)]
+}
+
+fn shared_bytes(left: &[u8], right: &[u8]) -> usize {
+    let words = left.as_chunks::<8>().0.iter().zip(right.as_chunks::<8>().0);
+    let start = 8 * words.take_while(|(left, right)| left == right).count();
+    let bytes = left[start..].iter().zip(&right[start..]);
+    start + bytes.take_while(|(left, right)| left == right).count()
+}

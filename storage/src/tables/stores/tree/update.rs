@@ -1,0 +1,281 @@
+//! An update: one pass that merges the old tree with ascending changes.
+//!
+//! The pass takes the subtrees of the old tree from left to right. It keeps a subtree that no
+//! change touches, drops a leaf that a deleted range covers, and enters any other.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::Tree;
+use super::builder::Builder;
+use super::extent::{CacheKey, Child, Detail, PAGE};
+use super::node::{EXPIRES, INLINE_BYTES_MAX, Node, OVERFLOW, Record, Value};
+use super::space::{Allocator, FreeSpace, decode_list};
+use super::subtree::Subtree;
+use super::writer::Writer;
+use crate::base::codec::long;
+use crate::base::damage::ReadError;
+use crate::base::error::StorageError;
+use crate::base::limits::KEY_BYTES_MAX;
+use crate::disk::vfs::VfsFile;
+use crate::entries::internal_key::Kind;
+use crate::entries::range_tombstone::RangeSet;
+use crate::tables::stores::{Root, State, Update};
+
+/// A longer value enters the cache only when it is read: it would displace many nodes.
+const CACHED_VALUE_BYTES_MAX: usize = 64 << 10;
+
+/// An update, whose pass begins with the first call that can return an error.
+pub(super) struct TreeUpdate {
+    base: Arc<Tree>,
+    /// Taken when the pass begins.
+    start: Option<(Arc<dyn VfsFile>, RangeSet)>,
+    /// None before the pass begins, and after it has failed.
+    merge: Option<Box<Merge>>,
+}
+
+struct Merge {
+    base: Arc<Tree>,
+    builder: Builder,
+    /// The subtrees that the pass has not reached, the next one last.
+    rest: Vec<Subtree>,
+    /// The entered leaf, and the index of its next entry. It comes before `rest`.
+    leaf: Option<(Node, usize)>,
+    /// The deleted ranges that the pass has not left behind, the next one last.
+    deleted: Vec<(Bytes, Bytes)>,
+    entry_count: u64,
+    replaced: Vec<CacheKey>,
+    last_key: Option<Vec<u8>>,
+    scratch: Vec<u8>,
+}
+
+/// How much of a subtree's key range is deleted.
+enum Deleted {
+    Nothing,
+    Part,
+    All,
+}
+
+impl TreeUpdate {
+    pub(super) fn new(base: Arc<Tree>, output: Arc<dyn VfsFile>, deleted: RangeSet) -> Self {
+        Self {
+            base,
+            start: Some((output, deleted)),
+            merge: None,
+        }
+    }
+
+    fn take_merge(&mut self) -> Result<Box<Merge>, ReadError> {
+        match self.start.take() {
+            Some((output, deleted)) => Merge::new(&self.base, output, &deleted).map(Box::new),
+            None => Ok(self.merge.take().expect("a failed update is dropped")),
+        }
+    }
+}
+
+impl Update for TreeUpdate {
+    fn apply(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
+        let mut merge = self.take_merge()?;
+        merge.apply(key, kind, value)?;
+        self.merge = Some(merge);
+        Ok(())
+    }
+
+    fn finish(mut self: Box<Self>) -> Result<Arc<dyn State>, StorageError> {
+        Ok(Arc::new(self.take_merge()?.finish()?))
+    }
+}
+
+impl Merge {
+    fn new(
+        base: &Arc<Tree>,
+        output: Arc<dyn VfsFile>,
+        deleted: &RangeSet,
+    ) -> Result<Self, ReadError> {
+        let (file, page_count) = (&base.file, base.detail.page_count);
+        let space = match (&base.space, &base.detail.free_list) {
+            (Some(space), _) => space.clone(),
+            (None, Some(list)) => {
+                let runs = list.read(file, |bytes| decode_list(&bytes, page_count))?;
+                FreeSpace::listed(runs, base.root.generation)
+            }
+            (None, None) => FreeSpace::default(),
+        };
+        let allocator = Allocator::new(space, file, page_count, next_generation(base));
+        let mut allocator = allocator.map_err(|fault| file.report(0, fault))?;
+        if let Some(list) = &base.detail.free_list {
+            allocator.release(list);
+        }
+        let mut deleted: Vec<_> = deleted.iter().cloned().collect();
+        deleted.reverse();
+        Ok(Self {
+            base: Arc::clone(base),
+            builder: Builder::new(Writer::new(Arc::clone(file), output, allocator)),
+            rest: Subtree::stack(&base.detail),
+            leaf: None,
+            deleted,
+            entry_count: base.root.entries,
+            replaced: Vec::new(),
+            last_key: None,
+            scratch: Vec::new(),
+        })
+    }
+
+    fn apply(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
+        assert!(key.len() <= KEY_BYTES_MAX, "a key of {} bytes", key.len());
+        assert!(self.last_key.as_deref() < Some(key), "the keys must ascend");
+        key.clone_into(self.last_key.get_or_insert_default());
+        self.advance(Some(key))?;
+        let flags = match kind {
+            Kind::Delete => return Ok(()),
+            Kind::Put => 0,
+            Kind::PutUntil => EXPIRES,
+        };
+        self.entry_count = self.entry_count.saturating_add(1);
+        if value.len() <= INLINE_BYTES_MAX {
+            return self.builder.push(key, flags, value);
+        }
+        let extent = self.builder.writer.write(value)?;
+        if value.len() <= CACHED_VALUE_BYTES_MAX {
+            let copy = Bytes::copy_from_slice(value);
+            extent.value_key().insert(&self.base.file, copy);
+        }
+        self.scratch.clear();
+        extent.encode(&mut self.scratch);
+        self.builder.push(key, flags | OVERFLOW, &self.scratch)
+    }
+
+    fn finish(mut self) -> Result<Tree, StorageError> {
+        self.advance(None)?;
+        let top = self.builder.finish()?;
+        let written = self.builder.writer.finish()?;
+        let detail = Detail {
+            top,
+            free_list: written.free_list,
+            page_count: written.page_count,
+        };
+        let root = Root {
+            generation: next_generation(&self.base),
+            file_bytes: written.page_count * PAGE,
+            used_bytes: (written.page_count - written.free_page_count) * PAGE,
+            entries: self.entry_count,
+            detail: detail.encode(),
+        };
+        let node = top.map(|top| peek_node(&self.base, &top, detail.page_count));
+        let (file, node) = (Arc::clone(&self.base.file), node.transpose()?);
+        self.base.set_replaced(self.replaced);
+        Ok(Tree::new(file, root, detail, node, Some(written.space)))
+    }
+
+    /// Passes all old entries before `target`, or all if there is none. Drops that of `target`.
+    fn advance(&mut self, target: Option<&[u8]>) -> Result<(), StorageError> {
+        loop {
+            self.advance_in_leaf(target)?;
+            if self.leaf.is_some() {
+                return Ok(());
+            }
+            let is_reached = |next: &mut Subtree| target.is_none_or(|key| *next.lower <= *key);
+            let Some(subtree) = self.rest.pop_if(is_reached) else {
+                return Ok(());
+            };
+            let (child, upper) = (&subtree.child, subtree.upper.as_deref());
+            let is_before = target.is_none_or(|key| upper.is_some_and(|upper| upper <= key));
+            match self.deleted_in(&subtree) {
+                Deleted::All if child.level == 0 && !child.has_overflow => {
+                    self.entry_count = self.entry_count.saturating_sub(long(child.count));
+                    self.release(child);
+                }
+                Deleted::Nothing if is_before && self.builder.keep(&subtree)? => {}
+                _ => self.enter(&subtree)?,
+            }
+        }
+    }
+
+    /// Like `advance`, within the entered leaf. Keeps the leaf if it has entries after `target`.
+    fn advance_in_leaf(&mut self, target: Option<&[u8]>) -> Result<(), StorageError> {
+        let Some((leaf, start)) = self.leaf.take() else {
+            return Ok(());
+        };
+        let found = target.map_or(Err(leaf.count()), |key| leaf.search(key));
+        let (Ok(mut end) | Err(mut end)) = found;
+        self.copy_entries(&leaf, start..end)?;
+        if found.is_ok() {
+            self.drop_entry(&leaf.record(end));
+            end += 1;
+        }
+        self.leaf = (end < leaf.count()).then_some((leaf, end));
+        Ok(())
+    }
+
+    fn copy_entries(&mut self, leaf: &Node, range: Range<usize>) -> Result<(), StorageError> {
+        let mut key = std::mem::take(&mut self.scratch);
+        leaf.omitted().clone_into(&mut key);
+        for index in range {
+            let record = leaf.record(index);
+            key.truncate(leaf.omitted().len());
+            key.extend_from_slice(record.stored_key);
+            let range = self.next_deleted(&key);
+            if range.is_some_and(|(start, _)| **start <= *key) {
+                self.drop_entry(&record);
+            } else {
+                self.builder.push(&key, record.flags, record.payload)?;
+            }
+        }
+        self.scratch = key;
+        Ok(())
+    }
+
+    fn drop_entry(&mut self, record: &Record<'_>) {
+        self.entry_count = self.entry_count.saturating_sub(1);
+        if let Value::Overflow(extent) = record.value() {
+            self.builder.writer.release(&extent);
+            self.replaced.push(extent.value_key());
+        }
+    }
+
+    fn enter(&mut self, subtree: &Subtree) -> Result<(), ReadError> {
+        let child = &subtree.child;
+        let node = peek_node(&self.base, child, self.base.detail.page_count)?;
+        let entered = subtree.enter(&node, &mut self.rest);
+        entered.map_err(|fault| self.base.file.report(child.extent.offset(), fault))?;
+        self.release(child);
+        self.leaf = node.is_leaf().then_some((node, 0));
+        Ok(())
+    }
+
+    fn release(&mut self, child: &Child) {
+        self.builder.writer.release(&child.extent);
+        self.replaced.push(child.cache_key());
+    }
+
+    fn deleted_in(&mut self, subtree: &Subtree) -> Deleted {
+        let Some((start, end)) = self.next_deleted(&subtree.lower) else {
+            return Deleted::Nothing;
+        };
+        match &subtree.upper {
+            Some(upper) if upper <= start => Deleted::Nothing,
+            Some(upper) if *start <= subtree.lower && upper <= end => Deleted::All,
+            _ => Deleted::Part,
+        }
+    }
+
+    /// The first deleted range that ends after `key`. The keys of the calls do not descend.
+    fn next_deleted(&mut self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
+        while self.deleted.pop_if(|(_, end)| **end <= *key).is_some() {}
+        self.deleted.last()
+    }
+}
+
+fn next_generation(base: &Tree) -> u64 {
+    base.root.generation.saturating_add(1)
+}
+
+/// Takes a node from the cache, or reads it without adding it to the cache.
+fn peek_node(tree: &Tree, child: &Child, page_count: u64) -> Result<Node, ReadError> {
+    match tree.cached_node(child) {
+        Some(node) => Ok(node),
+        None => child.read(&tree.file, page_count),
+    }
+}

@@ -1,0 +1,125 @@
+//! The store that a flush or a rewrite writes.
+
+use std::sync::Arc;
+
+use crate::base::error::StorageError;
+use crate::base::ids::KeyspaceId;
+use crate::disk::file_number::FileNumber;
+use crate::entries::internal_key::Kind;
+use crate::entries::range_tombstone::RangeSet;
+use crate::entries::sequence_number::SequenceNumber;
+use crate::tables::catalog::{Catalog, Committed};
+use crate::tables::stores::{Store, StoreKind, StoreWriter};
+use crate::tables::version::Version;
+
+/// The disk space allowed for one entry of a tree when space is scarce: a path of four pages, and
+/// as much again for other writers.
+const ENTRY_SPACE_BYTES: u64 = 32 << 10;
+
+/// Writes the next state of a store. Dropping it discards a new file, unless it is committed.
+pub(super) struct StoreOutput {
+    catalog: Arc<Catalog>,
+    kind: StoreKind,
+    /// The state to update; `None` for a new file.
+    base: Option<Arc<Store>>,
+    /// The ranges to delete from `base`.
+    deleted: RangeSet,
+    /// `None` before the first entry and after the last.
+    writer: Option<StoreWriter>,
+    created: Option<FileNumber>,
+    /// How many more entries of this update the disk surely has space for.
+    entries_left: u64,
+}
+
+impl StoreOutput {
+    pub(super) fn new(
+        catalog: &Arc<Catalog>,
+        kind: StoreKind,
+        base: Option<Arc<Store>>,
+        deleted: RangeSet,
+    ) -> Self {
+        Self {
+            catalog: Arc::clone(catalog),
+            kind,
+            base,
+            deleted,
+            writer: None,
+            created: None,
+            entries_left: u64::MAX,
+        }
+    }
+
+    /// Sets or deletes a key. Keys must be strictly ascending for a tree.
+    pub(super) fn add(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), StorageError> {
+        if let Some(writer) = &mut self.writer {
+            self.entries_left = self.entries_left.saturating_sub(1);
+            return writer.apply(key, kind, value);
+        }
+        let writer = self.begin()?;
+        self.writer.insert(writer).apply(key, kind, value)
+    }
+
+    /// Makes the new state, and the name of a new file, durable.
+    pub(super) fn finish(&mut self) -> Result<Store, StorageError> {
+        let writer = self.writer.take().map_or_else(|| self.begin(), Ok)?;
+        let store = writer.finish()?;
+        if self.created.is_some() {
+            let directory = self.catalog.directory();
+            let synced = self.catalog.vfs().sync_dir(directory);
+            synced.map_err(|error| StorageError::from(error).at("sync", directory))?;
+        }
+        Ok(store)
+    }
+
+    /// Commits the finished `store`; see [`Catalog::commit_store`]. Returns the new version, which
+    /// later entries update, or `None` if keyspace `id` is gone.
+    pub(super) fn commit(
+        &mut self,
+        id: KeyspaceId,
+        store: Store,
+        last: SequenceNumber,
+        publish: impl FnOnce(&Arc<Version>),
+    ) -> Result<Option<Arc<Version>>, StorageError> {
+        let committed = self.catalog.commit_store(id, store, last, publish)?;
+        let Committed::Published(version) = committed else {
+            return Ok(None);
+        };
+        (self.created, self.base) = (None, version.store().cloned());
+        Ok(Some(version))
+    }
+
+    /// Whether the entries so far should be committed, so that the next ones can use the pages that
+    /// they have freed. An update of a tree may need as much space as the tree has; without this,
+    /// a nearly full disk could not take the deletes that are to free it.
+    pub(super) fn is_part_full(&self) -> bool {
+        self.writer.is_some() && self.entries_left == 0
+    }
+
+    fn begin(&mut self) -> Result<StoreWriter, StorageError> {
+        if let Some(base) = &self.base {
+            // The update overwrites the state of a failed edit, which a crash could bring back.
+            self.catalog.settle()?;
+            let space = self.catalog.space().merge_bytes_max(0);
+            let is_scarce = self.kind == StoreKind::Tree && space / 2 < base.meta().root.used_bytes;
+            self.entries_left = if is_scarce {
+                space / ENTRY_SPACE_BYTES
+            } else {
+                u64::MAX
+            };
+            return StoreWriter::update(base, std::mem::take(&mut self.deleted));
+        }
+        let file = self.catalog.next_store(self.kind);
+        // Record the number first: a failed create may still leave a file.
+        self.created = Some(file.number());
+        StoreWriter::create(file)
+    }
+}
+
+impl Drop for StoreOutput {
+    fn drop(&mut self) {
+        self.writer = None;
+        if let Some(number) = self.created {
+            self.catalog.discard_store(number);
+        }
+    }
+}
