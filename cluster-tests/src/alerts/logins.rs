@@ -10,9 +10,9 @@ use super::{HEALTHY_SAMPLES, INTERVAL, sample};
 use crate::DevCluster;
 use crate::sim::alerts::Sampled;
 
-/// The user `app` does not exist.
+/// `admin:old`. An open cluster would ignore the login of a user that does not exist.
 const WRONG_LOGIN: &[u8] =
-    b"GET /metrics HTTP/1.1\r\nhost: kelp\r\nconnection: close\r\nauthorization: Basic YXBwOm9sZA==\r\n\r\n";
+    b"GET /metrics HTTP/1.1\r\nhost: kelp\r\nconnection: close\r\nauthorization: Basic YWRtaW46b2xk\r\n\r\n";
 
 /// Samples in a minute.
 const MINUTE: usize = 12;
