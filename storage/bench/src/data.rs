@@ -16,6 +16,17 @@ pub fn key(number: u64) -> [u8; KEY_BYTES] {
     key
 }
 
+/// A key with its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Record<'a> {
+    pub key: [u8; KEY_BYTES],
+    pub value: &'a [u8],
+}
+
+/// The number of different values in records. It is a prime, so that they all occur, and small, so
+/// that comparing a value adds no cache miss.
+const RECORD_VALUES: u64 = 65_521;
+
 /// Generates values that are 50% compressible, as slices of one buffer.
 pub struct Values {
     text: Vec<u8>,
@@ -33,6 +44,15 @@ impl Values {
             text.extend_from_slice(&piece);
         }
         Self { text, next: 0 }
+    }
+
+    /// The record of a number, which is the same in each call.
+    pub fn record(&self, number: u64) -> Record<'_> {
+        let start = (number * VALUE_BYTES as u64 % RECORD_VALUES) as usize;
+        Record {
+            key: key(number),
+            value: &self.text[start..start + VALUE_BYTES],
+        }
     }
 
     pub fn next(&mut self) -> &[u8] {

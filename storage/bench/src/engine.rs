@@ -1,5 +1,5 @@
-//! A common interface to the engines, all configured alike: LZ4 where supported, checksums, filters
-//! of 10 bits per key, 64 MiB of cache, and writes that reach the OS before they return.
+//! A common interface to the engines, all configured alike: compression where supported, checksums,
+//! filters of 10 bits per key, one cache size, and writes that reach the OS before they return.
 
 mod fjall;
 mod kelp;
@@ -14,8 +14,28 @@ pub use kelp::settle;
 
 use anyhow::{Context as _, Result};
 
-/// Block cache size.
-const CACHE_BYTES: usize = 64 << 20;
+use crate::data::Record;
+use crate::tally::Tally;
+
+/// A set of measurements, with its configuration of the engines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Suite {
+    /// Fills, seeks, synced writes and YCSB, with more data than cache.
+    Workloads,
+    /// The kinds of keyspace from 1 to 1,000,000 keys, with all data in the cache.
+    Kinds,
+}
+
+impl Suite {
+    /// The cache size of each engine.
+    pub const fn cache_bytes(self) -> usize {
+        match self {
+            Self::Workloads => 64 << 20,
+            // 1,000,000 records have 137 MiB. Half-full pages, or rows beside blocks, double that.
+            Self::Kinds => 512 << 20,
+        }
+    }
+}
 
 /// Memory for memtables.
 const WRITE_BYTES: usize = 96 << 20;
@@ -28,8 +48,26 @@ pub trait Engine: Send + Sync {
     /// Removes `key`.
     fn delete(&self, key: &[u8]) -> Result<()>;
 
+    /// Writes all records atomically, without a sync.
+    fn put_batch(&self, records: &[Record<'_>]) -> Result<()>;
+
+    /// Passes the value of `key` to `visit`, if there is one.
+    fn read(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<()>;
+
     /// The length of the value of `key`.
-    fn get(&self, key: &[u8]) -> Result<Option<usize>>;
+    fn get(&self, key: &[u8]) -> Result<Option<usize>> {
+        let mut length = None;
+        self.read(key, &mut |value| length = Some(value.len()))?;
+        Ok(length)
+    }
+
+    /// Reads all entries, in any order.
+    fn scan_all(&self) -> Result<Tally> {
+        self.scan_prefix(b"")?.context("the scan was refused")
+    }
+
+    /// Reads the entries whose keys start with `prefix`; `None` if the engine has no order.
+    fn scan_prefix(&self, prefix: &[u8]) -> Result<Option<Tally>>;
 
     /// Reads `count` entries from `start`; returns the bytes of their keys and values.
     fn scan(&self, start: &[u8], count: usize) -> Result<usize>;
@@ -61,11 +99,14 @@ pub trait Engine: Send + Sync {
 }
 
 /// Opens a database in a directory.
-pub type Open = fn(&Path) -> Result<Box<dyn Engine>>;
+pub type Open = fn(&Path, Suite) -> Result<Box<dyn Engine>>;
 
 /// All engines by name; the first one is ours.
 const ENGINES: &[(&str, Open)] = &[
     ("kelp", kelp::open),
+    ("kelp-lsm", kelp::open),
+    ("kelp-hash", kelp::open_hash),
+    ("kelp-tree", kelp::open_tree),
     ("kelp-unmapped", kelp::open_unmapped),
     ("kelp-unflushed", kelp::open_unflushed),
     ("rocksdb", rocksdb::open),

@@ -7,9 +7,11 @@ mod data;
 mod disk;
 mod engine;
 mod filters;
+mod kinds;
 mod large;
 mod mix;
 mod plot;
+mod tally;
 mod workload;
 mod writers;
 
@@ -20,17 +22,23 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 
+use crate::engine::Suite;
 use crate::plot::Row;
 use crate::workload::{FILLS, MIXES, REST, Scale};
 
 /// Compares kelp-storage with other embedded engines.
 #[derive(Debug, Parser)]
 struct Options {
-    /// Engines, separated by commas.
+    /// What to measure.
+    #[arg(long, value_enum, default_value_t = Suite::Workloads)]
+    suite: Suite,
+    /// Engines, separated by commas. With `--suite kinds`, the default has kelp-lsm, kelp-hash and
+    /// kelp-tree in place of kelp.
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "kelp,rocksdb,fjall,leveldb,redb,lmdb"
+        default_values = ["kelp", "rocksdb", "fjall", "leveldb", "redb", "lmdb"],
+        default_values_if("suite", "kinds", kinds::ENGINES)
     )]
     engines: Vec<String>,
     /// Report only workloads whose names contain one of these; setup workloads still run.
@@ -75,10 +83,38 @@ struct Options {
     /// Run one engine in this process and print a line for each workload.
     #[arg(long, hide = true)]
     child: Option<u64>,
+    #[command(flatten)]
+    kinds: kinds::KindsOptions,
+}
+
+impl Options {
+    /// Whether `--only` selects the workload.
+    fn wants(&self, workload: &str) -> bool {
+        self.only.is_empty()
+            || self
+                .only
+                .iter()
+                .any(|only| workload.contains(only.as_str()))
+    }
+
+    /// The engines in the order of a round: forward and backward in turns.
+    fn turns(&self, round: u64) -> Vec<String> {
+        let mut engines = self.engines.clone();
+        if round % 2 == 1 {
+            engines.reverse();
+        }
+        engines
+    }
 }
 
 fn main() -> Result<()> {
     let options = Options::parse();
+    if !options.kinds.rank.is_empty() {
+        return kinds::rank(&options.kinds.rank);
+    }
+    if options.suite == Suite::Kinds {
+        return kinds::run(&options);
+    }
     if let Some(round) = options.child {
         return run_one(&options, round);
     }
@@ -105,11 +141,7 @@ fn main() -> Result<()> {
     }
     let mut rates: BTreeMap<(String, String), Vec<f64>> = BTreeMap::new();
     for round in 0..options.rounds {
-        let mut engines = options.engines.clone();
-        if round % 2 == 1 {
-            engines.reverse();
-        }
-        for engine in engines {
+        for engine in options.turns(round) {
             for (workload, rate) in run_child(&engine, round)? {
                 rates
                     .entry((workload, engine.clone()))
@@ -128,21 +160,30 @@ fn main() -> Result<()> {
 
 /// Runs one engine in a process of its own.
 fn run_child(engine: &str, round: u64) -> Result<Vec<(String, f64)>> {
-    let arguments = std::env::args().skip(1);
-    let output = Command::new(std::env::current_exe()?)
-        .args(arguments)
-        .args(["--child", &round.to_string(), "--engines", engine])
-        .output()?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{engine} failed: {errors}");
-    let lines = String::from_utf8(output.stdout)?;
-    lines
+    child_output(engine, round, &[])?
         .lines()
         .map(|line| {
             let (workload, rate) = line.split_once('\t').context("a line without a rate")?;
             Ok((workload.to_owned(), rate.parse()?))
         })
         .collect()
+}
+
+/// Runs this program for one engine, with its arguments and `more`; returns what it prints.
+fn child_output(engine: &str, round: u64, more: &[&str]) -> Result<String> {
+    let arguments = std::env::args().skip(1);
+    let output = Command::new(std::env::current_exe()?)
+        .args(arguments)
+        .args(["--child", &round.to_string(), "--engines", engine])
+        .args(more)
+        .output()?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        output.status.success(),
+        "{engine} failed with {}: {errors}",
+        output.status
+    );
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 fn run_one(options: &Options, round: u64) -> Result<()> {
@@ -156,13 +197,9 @@ fn run_one(options: &Options, round: u64) -> Result<()> {
     };
     for workloads in [FILLS, REST, MIXES] {
         let directory = tempfile::tempdir_in(".")?;
-        let engine = open(directory.path())?;
+        let engine = open(directory.path(), Suite::Workloads)?;
         for (workload, settled, measure) in workloads {
-            let is_wanted = options.only.is_empty()
-                || options
-                    .only
-                    .iter()
-                    .any(|only| workload.contains(only.as_str()));
+            let is_wanted = options.wants(workload);
             if !is_wanted && *settled {
                 continue;
             }

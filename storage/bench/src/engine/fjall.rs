@@ -6,16 +6,18 @@ use std::time::Duration;
 use anyhow::Result;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
-use super::{CACHE_BYTES, Engine, WRITE_BYTES};
+use super::{Engine, Suite, WRITE_BYTES};
+use crate::data::Record;
+use crate::tally::Tally;
 
 struct Fjall {
     database: Database,
     keyspace: Keyspace,
 }
 
-pub(super) fn open(directory: &Path) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
     let database = Database::builder(directory)
-        .cache_size(u64::try_from(CACHE_BYTES)?)
+        .cache_size(u64::try_from(suite.cache_bytes())?)
         .open()?;
     let options = || {
         KeyspaceCreateOptions::default()
@@ -28,11 +30,10 @@ pub(super) fn open(directory: &Path) -> Result<Box<dyn Engine>> {
 impl Engine for Fjall {
     fn put(&self, key: &[u8], value: &[u8], sync: bool) -> Result<()> {
         self.keyspace.insert(key, value)?;
-        self.database.persist(if sync {
-            PersistMode::SyncData
-        } else {
-            PersistMode::Buffer
-        })?;
+        // `insert` has passed the write to the operating system.
+        if sync {
+            self.database.persist(PersistMode::SyncData)?;
+        }
         Ok(())
     }
 
@@ -42,8 +43,28 @@ impl Engine for Fjall {
         Ok(())
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<usize>> {
-        Ok(self.keyspace.get(key)?.map(|value| value.len()))
+    fn put_batch(&self, records: &[Record<'_>]) -> Result<()> {
+        let mut batch = self.database.batch();
+        for record in records {
+            batch.insert(&self.keyspace, &record.key[..], record.value);
+        }
+        Ok(batch.commit()?)
+    }
+
+    fn scan_prefix(&self, prefix: &[u8]) -> Result<Option<Tally>> {
+        let mut tally = Tally::default();
+        for entry in self.keyspace.prefix(prefix) {
+            let (key, value) = entry.into_inner()?;
+            tally.add(&key, &value);
+        }
+        Ok(Some(tally))
+    }
+
+    fn read(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        if let Some(value) = self.keyspace.get(key)? {
+            visit(&value);
+        }
+        Ok(())
     }
 
     fn scan(&self, start: &[u8], count: usize) -> Result<usize> {

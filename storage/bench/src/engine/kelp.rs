@@ -8,49 +8,86 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use kelp_storage::{
-    Database, DatabaseOptions, Direction, Durability, Keyspace, Seams, WriteBatch, WriteOptions,
+    Database, DatabaseOptions, Direction, Durability, Keyspace, KeyspaceOptions, Seams,
+    StorageError, WriteBatch, WriteOptions,
 };
 
-use super::{CACHE_BYTES, Engine};
+use super::{Engine, Suite};
+use crate::data::Record;
+use crate::tally::Tally;
 
 struct Kelp {
     database: Database,
     keyspace: Keyspace,
+    is_ordered: bool,
 }
 
-pub(super) fn open(directory: &Path) -> Result<Box<dyn Engine>> {
-    open_with(directory, DatabaseOptions::default())
+pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+    open_with(
+        directory,
+        suite,
+        DatabaseOptions::default(),
+        KeyspaceOptions::default(),
+    )
+}
+
+pub(super) fn open_hash(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+    open_with(
+        directory,
+        suite,
+        DatabaseOptions::default(),
+        KeyspaceOptions::hash(),
+    )
+}
+
+pub(super) fn open_tree(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
+    open_with(
+        directory,
+        suite,
+        DatabaseOptions::default(),
+        KeyspaceOptions::tree(),
+    )
 }
 
 /// Writes the write-ahead log with system calls instead of mmap.
-pub(super) fn open_unmapped(directory: &Path) -> Result<Box<dyn Engine>> {
+pub(super) fn open_unmapped(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
     let options = DatabaseOptions {
         wal_mapped: false,
         ..DatabaseOptions::default()
     };
-    open_with(directory, options)
+    open_with(directory, suite, options, KeyspaceOptions::default())
 }
 
 /// Uses memtables so large that nothing is flushed before a kill.
-pub(super) fn open_unflushed(directory: &Path) -> Result<Box<dyn Engine>> {
+pub(super) fn open_unflushed(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
     let options = DatabaseOptions {
         memtable_bytes: 1 << 30,
         wal_bytes_max: 1 << 30,
         ..DatabaseOptions::default()
     };
-    open_with(directory, options)
+    open_with(directory, suite, options, KeyspaceOptions::default())
 }
 
-fn open_with(directory: &Path, options: DatabaseOptions) -> Result<Box<dyn Engine>> {
+fn open_with(
+    directory: &Path,
+    suite: Suite,
+    options: DatabaseOptions,
+    kind: KeyspaceOptions,
+) -> Result<Box<dyn Engine>> {
     // Memtables take 96 MiB by default.
     let options = DatabaseOptions {
-        block_cache_bytes: u64::try_from(CACHE_BYTES)?,
+        block_cache_bytes: u64::try_from(suite.cache_bytes())?,
         scrub_interval: None,
         ..options
     };
     let database = Database::open(directory, options, Seams::system()?)?;
-    let keyspace = database.keyspace("bench")?;
-    Ok(Box::new(Kelp { database, keyspace }))
+    let is_ordered = kind != KeyspaceOptions::hash();
+    let keyspace = database.keyspace_with("bench", kind)?;
+    Ok(Box::new(Kelp {
+        database,
+        keyspace,
+        is_ordered,
+    }))
 }
 
 fn one(key: &[u8], value: &[u8]) -> WriteBatch {
@@ -61,13 +98,12 @@ fn one(key: &[u8], value: &[u8]) -> WriteBatch {
 
 impl Engine for Kelp {
     fn put(&self, key: &[u8], value: &[u8], sync: bool) -> Result<()> {
-        let durability = if sync {
-            Durability::Always
+        if sync {
+            self.keyspace
+                .write_with(one(key, value), WriteOptions::new(Durability::Always))?;
         } else {
-            Durability::Os
-        };
-        self.keyspace
-            .write_with(one(key, value), WriteOptions::new(durability))?;
+            self.keyspace.insert(key, value)?;
+        }
         Ok(())
     }
 
@@ -78,8 +114,35 @@ impl Engine for Kelp {
         Ok(())
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<usize>> {
-        Ok(self.keyspace.view().get(key)?.map(|value| value.len()))
+    fn put_batch(&self, records: &[Record<'_>]) -> Result<()> {
+        let mut batch = WriteBatch::new();
+        for record in records {
+            batch.insert(record.key, record.value);
+        }
+        self.keyspace.write(batch)?;
+        Ok(())
+    }
+
+    fn read(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        if let Some(value) = self.keyspace.get(key)? {
+            visit(&value);
+        }
+        Ok(())
+    }
+
+    fn scan_all(&self) -> Result<Tally> {
+        Ok(if self.is_ordered {
+            Tally::of(self.keyspace.iter())?
+        } else {
+            Tally::of(self.keyspace.view().walk())?
+        })
+    }
+
+    fn scan_prefix(&self, prefix: &[u8]) -> Result<Option<Tally>> {
+        match Tally::of(self.keyspace.prefix(prefix)) {
+            Err(StorageError::Unsupported { .. }) => Ok(None),
+            tally => Ok(Some(tally?)),
+        }
     }
 
     fn scan(&self, start: &[u8], count: usize) -> Result<usize> {

@@ -7,7 +7,9 @@ use anyhow::Result;
 use heed::types::Bytes;
 use heed::{Database, Env, EnvFlags, EnvOpenOptions};
 
-use super::Engine;
+use super::{Engine, Suite};
+use crate::data::Record;
+use crate::tally::Tally;
 
 /// Address space, not memory.
 const MAP_BYTES: usize = 16 << 30;
@@ -17,11 +19,16 @@ struct Lmdb {
     database: Database<Bytes, Bytes>,
 }
 
-pub(super) fn open(directory: &Path) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
     let mut options = EnvOpenOptions::new();
     options.map_size(MAP_BYTES);
+    let flags = match suite {
+        Suite::Workloads => EnvFlags::NO_SYNC,
+        // A commit without system calls, as in Kelp's mapped log.
+        Suite::Kinds => EnvFlags::NO_SYNC | EnvFlags::WRITE_MAP,
+    };
     // SAFETY: the directory is this process's own, and opened once; a sync follows where one is asked for.
-    let environment = unsafe { options.flags(EnvFlags::NO_SYNC).open(directory)? };
+    let environment = unsafe { options.flags(flags).open(directory)? };
     let mut setup = environment.write_txn()?;
     let database = environment.create_database(&mut setup, None)?;
     setup.commit()?;
@@ -48,9 +55,33 @@ impl Engine for Lmdb {
         Ok(transaction.commit()?)
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<usize>> {
+    fn scan_all(&self) -> Result<Tally> {
         let transaction = self.environment.read_txn()?;
-        Ok(self.database.get(&transaction, key)?.map(<[u8]>::len))
+        Ok(Tally::of(self.database.iter(&transaction)?)?)
+    }
+
+    fn put_batch(&self, records: &[Record<'_>]) -> Result<()> {
+        let mut transaction = self.environment.write_txn()?;
+        for record in records {
+            self.database
+                .put(&mut transaction, &record.key, record.value)?;
+        }
+        Ok(transaction.commit()?)
+    }
+
+    fn scan_prefix(&self, prefix: &[u8]) -> Result<Option<Tally>> {
+        let transaction = self.environment.read_txn()?;
+        Ok(Some(Tally::of(
+            self.database.prefix_iter(&transaction, prefix)?,
+        )?))
+    }
+
+    fn read(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        let transaction = self.environment.read_txn()?;
+        if let Some(value) = self.database.get(&transaction, key)? {
+            visit(value);
+        }
+        Ok(())
     }
 
     fn scan(&self, start: &[u8], count: usize) -> Result<usize> {

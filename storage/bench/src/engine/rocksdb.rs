@@ -5,16 +5,18 @@ use std::path::Path;
 use anyhow::Result;
 use rocksdb::{
     BlockBasedOptions, Cache, DB, DBCompressionType, Direction, IteratorMode, Options,
-    WaitForCompactOptions, WriteOptions,
+    WaitForCompactOptions, WriteBatch, WriteOptions,
 };
 
-use super::{CACHE_BYTES, Engine, WRITE_BYTES};
+use super::{Engine, Suite, WRITE_BYTES};
+use crate::data::Record;
+use crate::tally::Tally;
 
 struct RocksDb(DB);
 
-pub(super) fn open(directory: &Path) -> Result<Box<dyn Engine>> {
+pub(super) fn open(directory: &Path, suite: Suite) -> Result<Box<dyn Engine>> {
     let mut tables = BlockBasedOptions::default();
-    tables.set_block_cache(&Cache::new_lru_cache(CACHE_BYTES));
+    tables.set_block_cache(&Cache::new_lru_cache(suite.cache_bytes()));
     tables.set_bloom_filter(10.0, false);
     tables.set_cache_index_and_filter_blocks(false);
     let mut options = Options::default();
@@ -39,8 +41,34 @@ impl Engine for RocksDb {
         Ok(self.0.delete(key)?)
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<usize>> {
-        Ok(self.0.get_pinned(key)?.map(|value| value.len()))
+    fn put_batch(&self, records: &[Record<'_>]) -> Result<()> {
+        let mut batch = WriteBatch::default();
+        for record in records {
+            batch.put(record.key, record.value);
+        }
+        Ok(self.0.write(batch)?)
+    }
+
+    fn scan_prefix(&self, prefix: &[u8]) -> Result<Option<Tally>> {
+        let mut tally = Tally::default();
+        // The raw iterator lends its entries; the other one copies them.
+        let mut entries = self.0.raw_iterator();
+        entries.seek(prefix);
+        while let Some((key, value)) = entries.item()
+            && key.starts_with(prefix)
+        {
+            tally.add(key, value);
+            entries.next();
+        }
+        entries.status()?;
+        Ok(Some(tally))
+    }
+
+    fn read(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        if let Some(value) = self.0.get_pinned(key)? {
+            visit(&value);
+        }
+        Ok(())
     }
 
     fn scan(&self, start: &[u8], count: usize) -> Result<usize> {

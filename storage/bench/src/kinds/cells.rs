@@ -1,0 +1,223 @@
+//! The six workloads. Keys, values and expected results are prepared outside the measured time.
+
+use std::time::Instant;
+
+use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
+
+use super::timing::{Limits, Measured, repeat};
+use crate::data::{KEY_BYTES, Record, Values, shuffled};
+use crate::engine::{Engine, Open, Suite};
+use crate::tally::Tally;
+
+pub const BATCH_RECORDS: usize = 1_000;
+
+/// A prefix lacks the last two digits of a key, so it selects up to 100 records.
+const PREFIX_BYTES: usize = KEY_BYTES - 2;
+const PREFIX_RECORDS: usize = 100;
+
+/// Records that are read back after writes, at most. All would take longer than the writes.
+const SAMPLE_RECORDS: usize = 1_000;
+
+/// Reads get this fraction of the time of writes: their rate does not change while they run.
+const READ_TIME_DIVISOR: u32 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Workload {
+    SequentialWrites,
+    RandomWrites,
+    BatchWrites,
+    RandomReads,
+    FullScan,
+    PrefixScan,
+}
+
+impl Workload {
+    pub const ALL: [Self; 6] = [
+        Self::SequentialWrites,
+        Self::RandomWrites,
+        Self::BatchWrites,
+        Self::RandomReads,
+        Self::FullScan,
+        Self::PrefixScan,
+    ];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::SequentialWrites => "sequential writes",
+            Self::RandomWrites => "random writes",
+            Self::BatchWrites => "batch writes",
+            Self::RandomReads => "random reads",
+            Self::FullScan => "full scan",
+            Self::PrefixScan => "prefix scan",
+        }
+    }
+
+    pub const fn writes(self) -> bool {
+        matches!(
+            self,
+            Self::SequentialWrites | Self::RandomWrites | Self::BatchWrites
+        )
+    }
+}
+
+/// An engine in a directory that is removed after the engine has closed.
+pub struct Database {
+    pub engine: Box<dyn Engine>,
+    _directory: TempDir,
+}
+
+impl Database {
+    pub fn create(open: Open) -> Result<Self> {
+        let directory = tempfile::tempdir_in(".")?;
+        Ok(Self {
+            engine: open(directory.path(), Suite::Kinds)?,
+            _directory: directory,
+        })
+    }
+}
+
+/// The data of the workloads at one size.
+pub struct Cells<'a> {
+    sorted: Vec<Record<'a>>,
+    shuffled: Vec<Record<'a>>,
+    /// What a full scan must find.
+    all: Tally,
+    /// Each prefix and what its scan must find, in random order.
+    prefixes: Vec<([u8; PREFIX_BYTES], Tally)>,
+}
+
+impl<'a> Cells<'a> {
+    pub fn new(values: &'a Values, keys: u64, seed: u64) -> Self {
+        let sorted: Vec<_> = (0..keys).map(|number| values.record(number)).collect();
+        let groups: Vec<_> = sorted.chunks(PREFIX_RECORDS).collect();
+        let prefixes = shuffled(groups.len() as u64, seed)
+            .into_iter()
+            .map(|number| {
+                let group = groups[number as usize];
+                let prefix = group[0]
+                    .key
+                    .first_chunk()
+                    .expect("a prefix is shorter than a key");
+                (*prefix, tally(group))
+            });
+        Self {
+            prefixes: prefixes.collect(),
+            shuffled: shuffled(keys, seed)
+                .into_iter()
+                .map(|number| values.record(number))
+                .collect(),
+            all: tally(&sorted),
+            sorted,
+        }
+    }
+
+    /// Writes all records, waits for background work, and fills the caches by lookups and a scan.
+    pub fn load(&self, database: Database) -> Result<Database> {
+        let engine = &*database.engine;
+        for batch in self.sorted.chunks(BATCH_RECORDS) {
+            engine.put_batch(batch)?;
+        }
+        engine.settle()?;
+        self.sorted
+            .iter()
+            .try_for_each(|record| read(engine, record))?;
+        scanned(engine.scan_all()?, self.all)?;
+        Ok(database)
+    }
+
+    /// Runs a workload; `None` if the engine refuses it.
+    pub fn measure(
+        &self,
+        workload: Workload,
+        engine: &dyn Engine,
+        mut limits: Limits,
+    ) -> Result<Option<Measured>> {
+        if workload == Workload::PrefixScan && engine.scan_prefix(&self.prefixes[0].0)?.is_none() {
+            return Ok(None);
+        }
+        if !workload.writes() {
+            limits.max = limits.min.max(limits.max / READ_TIME_DIVISOR);
+        }
+        let records = self.records(workload);
+        let batches: Vec<_> = records.chunks(BATCH_RECORDS).collect();
+        let started = Instant::now();
+        let clock = || started.elapsed();
+        let measured = match workload {
+            Workload::SequentialWrites | Workload::RandomWrites => {
+                repeat(records, limits, clock, |record| {
+                    engine.put(&record.key, record.value, false).map(|()| 1)
+                })
+            }
+            Workload::BatchWrites => repeat(&batches, limits, clock, |batch| {
+                engine.put_batch(batch).map(|()| batch.len() as u64)
+            }),
+            Workload::RandomReads => repeat(records, limits, clock, |record| {
+                read(engine, record).map(|()| 1)
+            }),
+            Workload::FullScan => repeat(&[self.all], limits, clock, |all| {
+                scanned(engine.scan_all()?, *all)
+            }),
+            Workload::PrefixScan => repeat(&self.prefixes, limits, clock, |(prefix, expected)| {
+                let found = engine
+                    .scan_prefix(prefix)?
+                    .context("the scan was refused")?;
+                scanned(found, *expected)
+            }),
+        };
+        measured.map(Some)
+    }
+
+    /// Reads back a sample of what a workload has written, with its last record.
+    pub fn verify(
+        &self,
+        workload: Workload,
+        engine: &dyn Engine,
+        measured: Measured,
+    ) -> Result<()> {
+        if !workload.writes() {
+            return Ok(());
+        }
+        let records = self.records(workload);
+        let written = &records[..records.len().min(usize::try_from(measured.records)?)];
+        let mut sample = written
+            .iter()
+            .rev()
+            .step_by(written.len().div_ceil(SAMPLE_RECORDS));
+        sample.try_for_each(|record| read(engine, record))
+    }
+
+    fn records(&self, workload: Workload) -> &[Record<'a>] {
+        match workload {
+            Workload::RandomWrites | Workload::RandomReads => &self.shuffled,
+            _ => &self.sorted,
+        }
+    }
+}
+
+fn tally(records: &[Record<'_>]) -> Tally {
+    let mut tally = Tally::default();
+    for record in records {
+        tally.add(&record.key, record.value);
+    }
+    tally
+}
+
+fn read(engine: &dyn Engine, record: &Record<'_>) -> Result<()> {
+    let mut is_right = false;
+    engine.read(&record.key, &mut |value| is_right = value == record.value)?;
+    ensure!(
+        is_right,
+        "the value of {} is missing or wrong",
+        record.key.escape_ascii()
+    );
+    Ok(())
+}
+
+fn scanned(found: Tally, expected: Tally) -> Result<u64> {
+    ensure!(
+        found == expected,
+        "a scan found {found:?}, not {expected:?}"
+    );
+    Ok(found.count)
+}
