@@ -332,7 +332,7 @@ impl Database {
 
     /// Writes queued data, seals the log, stops background work and unlocks the directory. Blocks.
     /// Later submissions are refused as closed. Views stay usable, but fail if the next open of the
-    /// directory removes files that they have not read yet.
+    /// directory removes or overwrites data that they have not read yet.
     pub fn close(&self) {
         self.shared.close();
     }
@@ -396,7 +396,10 @@ impl Shared {
         self.catalog.remember_time();
         self.catalog.stop();
         self.damage.stop();
-        self.leave_marker();
+        // After the first close, the directory may belong to another database.
+        if lock(&self.lock).is_some() {
+            self.leave_marker();
+        }
         // Wait for an identity update in flight before unlocking the directory.
         drop(lock(&self.identity));
         drop(lock(&self.lock).take());

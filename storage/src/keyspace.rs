@@ -232,7 +232,8 @@ impl Keyspace {
         self.shared.control.notify();
     }
 
-    /// The newest flushed state. Only that of an LSM keyspace can be sent or backed up.
+    /// The newest flushed state. Only that of an LSM keyspace can be sent or backed up. That of a
+    /// tree on a nearly full disk may include a part of later writes.
     pub fn pin(&self) -> PinnedVersion {
         PinnedVersion::new(Arc::clone(self.sources().version()))
     }

@@ -93,8 +93,17 @@ impl DiskSpace {
             return u64::MAX;
         };
         let all = free.saturating_add(written);
-        let left = (self.reserve_bytes / LEFT_BY_MERGES_DIVISOR).min(LEFT_BY_MERGES_MAX);
-        all - left.min(all / 2)
+        all - self.log_bytes().min(all / 2)
+    }
+
+    /// Whether no more is free than the log needs for deletes.
+    pub(crate) fn has_only_log_space(&self) -> bool {
+        let free = self.vfs.free_space(&self.directory);
+        free.is_ok_and(|free| free <= self.log_bytes())
+    }
+
+    fn log_bytes(&self) -> u64 {
+        (self.reserve_bytes / LEFT_BY_MERGES_DIVISOR).min(LEFT_BY_MERGES_MAX)
     }
 
     /// Whether the volume is nearly full.

@@ -85,6 +85,8 @@ impl Keyspace {
             return Err(StorageError::Poisoned(Arc::new(io::Error::other(doubt))));
         }
         drop(replacement);
+        // The flush that had no space may be gone. Another one finds out again.
+        self.shared.control.set_full(false);
         if self.is_logged() {
             commits.release_files();
         }

@@ -14,13 +14,15 @@ use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 use crate::disk::quarantine::DamageWatch;
 use crate::entries::memtable::Reclaimer;
 use crate::keyspace::memory_budget::MemoryBudget;
-use crate::keyspace::notices::Notices;
+use crate::keyspace::notices::{HandleId, Notices};
 use crate::keyspace::pace::{L0Forecast, Throughput};
 use crate::keyspace::{Keyspace, Limits, lock};
 use crate::log::wal::group_commit::GroupCommit;
 use crate::log::wal::poison::PoisonWatch;
 use crate::tables::catalog::Catalog;
 use crate::tables::staged::StagedVersion;
+
+type Failure = (Option<HandleId>, StorageError);
 
 /// Wakes the flush job, and holds its state that belongs to no single keyspace.
 pub(crate) struct FlushControl {
@@ -31,8 +33,9 @@ pub(crate) struct FlushControl {
     budget: MemoryBudget,
     /// How many keyspaces have a backlog above their own limits.
     stalled_count: AtomicUsize,
-    /// The count of the failures that waiters for a flush must report, and the last one.
-    failure: Mutex<(u64, Option<StorageError>)>,
+    /// The count of the failures that waiters for a flush must report, and the last one with
+    /// its keyspace, if it concerns only one.
+    failure: Mutex<(u64, Option<Failure>)>,
     damage: Arc<DamageWatch>,
     poison: Arc<PoisonWatch>,
     job: OnceLock<JobHandle>,
@@ -140,15 +143,17 @@ impl FlushControl {
         !(is_stalled || self.budget.is_exhausted()) || self.is_closed() || self.check().is_err()
     }
 
-    /// Records why a flush cannot end now.
-    pub(crate) fn note_failure(&self, error: StorageError) {
+    /// Records why a flush of `keyspace`, or of any, cannot end now.
+    pub(crate) fn note_failure(&self, keyspace: Option<HandleId>, error: StorageError) {
         let mut failure = lock(&self.failure);
-        *failure = (failure.0 + 1, Some(error.typed_if_no_space()));
+        *failure = (failure.0 + 1, Some((keyspace, error.typed_if_no_space())));
     }
 
-    /// The count of failures so far, and the last one.
-    pub(super) fn last_failure(&self) -> (u64, Option<StorageError>) {
-        lock(&self.failure).clone()
+    /// The count of failures so far, and the last one if it concerns `keyspace`.
+    pub(crate) fn last_failure(&self, keyspace: HandleId) -> (u64, Option<StorageError>) {
+        let (count, last) = lock(&self.failure).clone();
+        let own = last.filter(|(failed, _)| failed.is_none_or(|failed| failed == keyspace));
+        (count, own.map(|(_, error)| error))
     }
 
     /// Refuses writes that could never be flushed: after damage, and once the log has failed.

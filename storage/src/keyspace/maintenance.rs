@@ -24,17 +24,17 @@ impl Keyspace {
     pub fn flush_and_wait(&self) -> Result<(), StorageError> {
         let control = &self.shared.control;
         let wanted = self.sources().active().published();
-        let (failure_count, _) = control.last_failure();
+        let last_failure = || control.last_failure(self.handle_id());
+        let (mut failure_count, _) = last_failure();
         loop {
             self.check()?;
             if self.sources().version().last_sequence() >= wanted {
                 return Ok(());
             }
             refuse_listener()?;
-            if let (count, Some(error)) = control.last_failure()
-                && count > failure_count
-            {
-                return Err(error);
+            match last_failure() {
+                (count, Some(error)) if count > failure_count => return Err(error),
+                (count, _) => failure_count = count,
             }
             let (wake, woken) = mpsc::channel();
             self.on_next_flush(Box::new(move || {
@@ -49,7 +49,7 @@ impl Keyspace {
             let is_flushed = sources.version().last_sequence() >= wanted;
             drop(sources);
             // The callback runs only for what happens after its registration.
-            if !is_flushed && self.check().is_ok() && control.last_failure().0 == failure_count {
+            if !is_flushed && self.check().is_ok() && last_failure().0 == failure_count {
                 // A dropped callback also ends the wait.
                 let _ = woken.recv();
             }

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::flush_control::Counters;
 use super::notices::HandleId;
 use super::{Keyspace, Limits, Sources, lock};
 use crate::base::sync::Mutex;
@@ -78,13 +79,15 @@ impl MemoryBudget {
 
     /// Records the usage of a keyspace. `measure` runs under the lock, so the last of several
     /// concurrent calls has the newest value. Returns true if a flush has just become necessary.
-    fn record(&self, id: HandleId, measure: impl FnOnce() -> Usage) -> bool {
+    fn record(&self, id: HandleId, counters: &Counters, measure: impl FnOnce() -> Usage) -> bool {
         let mut accounts = lock(&self.accounts);
         let needed_flush = self.needs_flush(&accounts);
         accounts.set(id, measure());
         let Usage { active, frozen } = accounts.total;
         let is_exhausted = accounts.are_many() && active + frozen >= self.bytes_max;
-        self.is_exhausted.store(is_exhausted, Ordering::Release);
+        if !self.is_exhausted.swap(is_exhausted, Ordering::AcqRel) && is_exhausted {
+            counters.count_stall();
+        }
         !needed_flush && self.needs_flush(&accounts)
     }
 
@@ -103,7 +106,9 @@ impl Keyspace {
     /// Updates the budget. Returns true if the flush job must be notified.
     pub(super) fn record_memory(&self) -> bool {
         let budget = self.shared.control.budget();
-        budget.record(self.handle_id(), || Usage::of(&self.sources()))
+        budget.record(self.handle_id(), self.shared.control.counters(), || {
+            Usage::of(&self.sources())
+        })
     }
 }
 

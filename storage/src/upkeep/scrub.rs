@@ -16,6 +16,7 @@
 mod counters;
 mod files;
 mod small;
+mod store;
 mod table;
 #[cfg(test)]
 mod tests;

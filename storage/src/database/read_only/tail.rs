@@ -151,6 +151,8 @@ impl DatabaseTail {
             position,
         });
         let floor = progress.catalog.time();
+        // The writer may have accepted a jump of the clock.
+        progress.clock.take_if(|clock| Some(clock.now()) < floor);
         let clock = || Arc::new(GuardedClock::new(Arc::clone(&self.seams.clock), floor));
         let live = Some((origin, Arc::clone(progress.clock.get_or_insert_with(clock))));
         self.contents = Arc::new(Contents { views, live });

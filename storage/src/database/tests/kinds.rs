@@ -282,3 +282,49 @@ fn a_reader_beside_the_writer_follows_and_never_reads_reused_space() {
         assert!(matches!(walked, Some(StorageError::Outdated)), "{kind}");
     }
 }
+
+#[test]
+fn a_view_that_outlives_the_close_fails_without_harm_to_the_next_open() {
+    let uncached = DatabaseOptions {
+        block_cache_bytes: 0,
+        ..options()
+    };
+    for kind in KINDS {
+        let disk = MemFs::new();
+        let open = || Fixture::over(disk.clone(), Arc::new(disk.clone()), kind, uncached.clone());
+        let mut first = open();
+        first.put(0..300, 0);
+        first.flush();
+        let old = first.keyspace.view();
+        first.database.close();
+        let mut second = open();
+        for round in 1..4 {
+            second.put(0..300, round);
+            second.flush();
+        }
+        let error = old.walk().find_map(Result::err).unwrap().to_string();
+        assert!(error.contains("the database was closed"), "{error}");
+        drop((old, first));
+        assert!(reopened(disk.kill_clone(), kind) == second.expected);
+    }
+}
+
+#[test]
+fn a_walk_of_a_hash_keyspace_leaves_no_run_of_deleted_keys_that_hides_a_stored_key() {
+    let mut fixture = Fixture::new(KeyspaceKind::Hash);
+    // A long run that a walk has passed turns the tracking of runs on.
+    fixture.change(1_000..1_200, |_| None);
+    fixture.check();
+    fixture.put(100..101, 0);
+    fixture.keyspace.freeze_active();
+    let mut deletes = WriteBatch::new();
+    for number in (0..200).filter(|number| *number != 100) {
+        deletes.delete(key(number));
+    }
+    fixture.keyspace.write(deletes).unwrap();
+    let before_flush = fixture.keyspace.view();
+    fixture.stage.idle();
+    assert_eq!(fixture.keyspace.frozen_memtables(), 0);
+    assert_eq!(fixture.keyspace.len().unwrap(), 1);
+    assert_eq!(before_flush.len().unwrap(), 1);
+}

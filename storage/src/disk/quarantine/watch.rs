@@ -8,7 +8,7 @@ use kelp_seams::JobHandle;
 
 use crate::base::damage::{Damage, Suspect};
 use crate::base::error::StorageError;
-use crate::base::sync::atomic::{AtomicU64, Ordering};
+use crate::base::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::base::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) type DamageListener = Box<dyn FnOnce(&Damage) + Send>;
@@ -25,6 +25,7 @@ pub(crate) struct DamageWatch {
     marked: Listeners,
     job: OnceLock<JobHandle>,
     rereads: AtomicU64,
+    is_stopped: AtomicBool,
     /// The process that opened the database.
     process: OwnProcess,
 }
@@ -143,9 +144,15 @@ impl DamageWatch {
 
     /// Stops the job and waits for it.
     pub(crate) fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Release);
         if let Some(job) = self.job.get() {
             job.stop();
         }
+    }
+
+    /// Whether the database is closed, so that another one may change its files.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Acquire)
     }
 
     /// Whether writing the marker was attempted.

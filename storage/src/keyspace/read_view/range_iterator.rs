@@ -135,6 +135,10 @@ impl RangeIterator {
                 Input::Merge(KeyMerge::new(cursors, direction))
             }
         };
+        // Without its store, a scan of a hash keyspace cannot tell that a run has no live key.
+        let own_runs =
+            (sources.version().options().kind() == KeyspaceKind::Hash).then(Arc::default);
+        let runs = own_runs.as_ref().unwrap_or(sources.deleted_runs());
         let mut ranged = sources.memtables();
         Self {
             input,
@@ -146,7 +150,7 @@ impl RangeIterator {
             steps: 0,
             deleted_max: usize::MAX,
             deleted: 0,
-            passed: PassedKeys::new(sources.deleted_runs(), sequence, view.time, direction),
+            passed: PassedKeys::new(runs, sequence, view.time, direction),
             is_dropped: sources.is_dropped(),
             origin: view.origin.clone(),
         }

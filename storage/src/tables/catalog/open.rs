@@ -138,6 +138,13 @@ impl CatalogRecovery {
             let path = loaded.path.clone();
             let resumed = inner.writer.resume(loaded);
             resumed.map_err(OpenError::io("make durable", path))?;
+            for store in inner
+                .keyspaces
+                .values()
+                .filter_map(|entry| entry.version.store())
+            {
+                store.trim();
+            }
             remove(&**vfs, directory, &self.orphans);
         } else {
             // Leftovers of an interrupted creation would collide with the new files.

@@ -186,6 +186,13 @@ impl StoreFile {
             decode(bytes).map_err(|fault| self.corruption(offset, fault))
         };
         match &self.parts.damage {
+            Some(watch) if watch.is_stopped() => read().map_err(|error| match error {
+                ReadError::Corruption(_) => {
+                    let cause = "the database was closed, and the file has changed since";
+                    ReadError::io(&self.path, offset)(io::Error::other(cause))
+                }
+                error @ ReadError::Io { .. } => error,
+            }),
             Some(watch) => watch.read_twice(read),
             None => read(),
         }
@@ -261,6 +268,10 @@ impl StoreFile {
         if self.dead.set(bytes).is_ok() {
             self.parts.dead_files.note_dead(bytes);
         }
+    }
+
+    pub(super) fn is_dead(&self) -> bool {
+        self.dead.get().is_some()
     }
 
     fn lock_pins(&self) -> MutexGuard<'_, BTreeMap<u64, usize>> {

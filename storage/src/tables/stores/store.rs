@@ -13,6 +13,7 @@ use super::{
 use crate::base::damage::ReadError;
 use crate::base::direction::Direction;
 use crate::base::error::OpenError;
+use crate::base::sync::atomic::{AtomicBool, Ordering};
 use crate::disk::check::Check;
 use crate::entries::batch::Change;
 use crate::entries::key_hash::HashedKey;
@@ -32,15 +33,25 @@ pub(crate) struct Store {
     pub(super) meta: StoreMeta,
     pub(super) file: Arc<StoreFile>,
     pub(super) state: Arc<dyn State>,
+    has_failed_rewrite: AtomicBool,
 }
 
 impl Store {
+    pub(super) fn new(meta: StoreMeta, file: Arc<StoreFile>, state: Arc<dyn State>) -> Self {
+        Self {
+            meta,
+            file,
+            state,
+            has_failed_rewrite: AtomicBool::new(false),
+        }
+    }
+
     /// Opens the state that `meta` names. Reports no damage.
     pub(crate) fn open(parts: FileParts, meta: StoreMeta) -> Result<Self, OpenError> {
         let file = Arc::new(StoreFile::new(parts, meta.kind, meta.birth));
         file.check_header(meta.root.file_bytes)?;
         let state = open_state(&file, meta.root.clone())?;
-        Ok(Self { meta, file, state })
+        Ok(Self::new(meta, file, state))
     }
 
     /// Walks all that can still be read of the state that `meta` names.
@@ -106,6 +117,37 @@ impl Store {
         self.file.mark_dead(self.meta.root.file_bytes);
     }
 
+    /// Cuts off what an update that was not committed has appended. This must be the newest state
+    /// that a crash can find.
+    pub(crate) fn trim(&self) {
+        let bytes = self.meta.root.file_bytes;
+        let trimmed = self.file.open_to_write().and_then(|file| {
+            if file.len()? > bytes {
+                file.set_len(bytes)?;
+            }
+            Ok(())
+        });
+        // The next update uses that space.
+        if let Err(error) = trimmed {
+            tracing::warn!(path = %self.file.path().display(), %error, "cannot shorten a store");
+        }
+    }
+
+    /// Whether a reader holds an earlier state, whose space an update cannot use.
+    pub(crate) fn has_older_reader(&self) -> bool {
+        self.file.is_pinned(0..self.meta.root.generation)
+    }
+
+    /// Whether a rewrite, a clear or a drop has replaced the file.
+    pub(crate) fn is_dead(&self) -> bool {
+        self.file.is_dead()
+    }
+
+    /// Keeps this state from being rewritten again without a request.
+    pub(crate) fn note_failed_rewrite(&self) {
+        self.has_failed_rewrite.store(true, Ordering::Relaxed);
+    }
+
     /// The space in the file that updates use before it grows, unless old views hold it.
     pub(crate) fn free_bytes(&self) -> u64 {
         let root = &self.meta.root;
@@ -124,7 +166,8 @@ impl Store {
         let is_sparse =
             generation > 1 && file_bytes >= used_bytes * SPARSE_FACTOR + SPARSE_BYTES_MIN;
         let expired_bytes = self.meta.expiry.expired_bytes(now);
-        is_sparse || expired_bytes > used_bytes.saturating_sub(DATA_START) / EXPIRED_DIVISOR
+        let has_expired = expired_bytes > used_bytes.saturating_sub(DATA_START) / EXPIRED_DIVISOR;
+        (is_sparse || has_expired) && !self.has_failed_rewrite.load(Ordering::Relaxed)
     }
 }
 

@@ -74,6 +74,6 @@ impl StoreWriter {
             root: state.root().clone(),
             expiry: self.expiry,
         };
-        Ok(Store { meta, file, state })
+        Ok(Store::new(meta, file, state))
     }
 }

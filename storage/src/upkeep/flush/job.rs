@@ -14,6 +14,7 @@ use crate::base::error::StorageError;
 use crate::base::event::Event;
 use crate::keyspace::Keyspace;
 use crate::keyspace::flush_control::FlushControl;
+use crate::keyspace::notices::HandleId;
 use crate::log::wal::Wal;
 use crate::tables::catalog::Catalog;
 
@@ -119,13 +120,13 @@ impl FlushJob {
             return Next::Idle;
         }
         if self.parts.wal.is_disk_full() {
-            self.note_failure(StorageError::DiskFull { is_visible: false });
+            self.note_failure(None, StorageError::DiskFull { is_visible: false });
         }
         Next::At(self.parts.clock.monotonic() + LOG_POLL)
     }
 
-    fn note_failure(&mut self, error: StorageError) {
-        self.control.note_failure(error);
+    fn note_failure(&mut self, keyspace: Option<HandleId>, error: StorageError) {
+        self.control.note_failure(keyspace, error);
         self.has_failed = true;
     }
 
@@ -154,11 +155,13 @@ impl FlushJob {
         if self.begin_install() {
             return Next::Again;
         }
+        // After a failure of the log, a rewrite only gives the error to its callers.
+        let has_turn = !std::mem::take(&mut self.has_rewritten) || self.log_failed;
+        if has_turn && self.begin_rewrite(completions) {
+            return Next::Again;
+        }
         if self.log_failed {
             return Next::Idle;
-        }
-        if !std::mem::take(&mut self.has_rewritten) && self.begin_rewrite(completions) {
-            return Next::Again;
         }
         self.schedule.update(&self.parts, &self.control);
         let Some(keyspace) = self.schedule.next_ready() else {
@@ -205,7 +208,7 @@ impl FlushJob {
                     self.work = Work::Flush(flush);
                     Next::Again
                 }
-                Err(error) => self.pause(&error),
+                Err(error) => self.pause(flush.keyspace(), &error),
             };
         }
         if mutant!("flush_ahead_of_log") {
@@ -226,7 +229,7 @@ impl FlushJob {
                     self.work = Work::Flush(flush);
                     Next::Again
                 }
-                Err(error) => self.pause(&error),
+                Err(error) => self.pause(flush.keyspace(), &error),
             },
             Some(Ok(())) => self.commit(*flush, completions),
         }
@@ -263,16 +266,18 @@ impl FlushJob {
                 Next::Again
             }
             Ok(None) => Next::Again,
-            Err(error) => self.pause(&error),
+            Err(error) => self.pause(&keyspace, &error),
         }
     }
 
     /// Tries again later.
-    fn pause(&mut self, error: &StorageError) -> Next {
+    fn pause(&mut self, keyspace: &Keyspace, error: &StorageError) -> Next {
         self.control.set_full(error.is_no_space());
         tracing::warn!(%error, pause = ?self.back_off, "a flush failed and is tried again");
         self.control.counters().count_failure();
-        self.note_failure(error.clone());
+        // A full disk stops the flushes of all keyspaces.
+        let affected = (!error.is_no_space()).then(|| keyspace.handle_id());
+        self.note_failure(affected, error.clone());
         let until = self.parts.clock.monotonic() + self.back_off;
         self.back_off = (self.back_off * 2).min(BACK_OFF_MAX);
         self.work = Work::BackOff(until);

@@ -26,6 +26,8 @@ pub(super) struct Rewrite {
     copy: StoreCopy,
     /// The callers that wait for it.
     requests: Vec<CompactionRequest>,
+    /// Whether a piece is copied. A store that fits one piece may use the log's disk space.
+    has_begun: bool,
 }
 
 struct StoreCopy {
@@ -50,7 +52,12 @@ impl Rewrite {
             answer(requests, keyspace.check(), catalog, completions);
             return None;
         };
-        let has_space = || store.meta().root.used_bytes <= catalog.space().merge_bytes_max(0);
+        let (meta, space) = (store.meta(), catalog.space());
+        let kept = meta
+            .root
+            .used_bytes
+            .saturating_sub(meta.expiry.expired_bytes(expired_by));
+        let has_space = || kept <= space.merge_bytes_max(0);
         if requests.is_empty() && !(store.is_worth_rewriting(expired_by) && has_space()) {
             return None;
         }
@@ -61,7 +68,11 @@ impl Rewrite {
             version,
             expired_by,
         };
-        Some(Box::new(Self { copy, requests }))
+        Some(Box::new(Self {
+            copy,
+            requests,
+            has_begun: false,
+        }))
     }
 
     /// Copies the next piece, and commits after the last. Returns itself if it is not finished.
@@ -70,17 +81,24 @@ impl Rewrite {
         catalog: &Arc<Catalog>,
         completions: &mut Vec<Completion>,
     ) -> Option<Box<Self>> {
-        let keyspace = self.copy.keyspace.clone();
-        let is_replaced = !Arc::ptr_eq(&keyspace.version(), &self.copy.version);
+        let (keyspace, version) = (self.copy.keyspace.clone(), Arc::clone(&self.copy.version));
+        let is_replaced = !Arc::ptr_eq(&keyspace.version(), &version);
         let result = match keyspace.check() {
+            Ok(()) if !is_replaced && self.has_begun && catalog.space().has_only_log_space() => {
+                Err(StorageError::DiskFull { is_visible: false })
+            }
             Ok(()) if !is_replaced => match self.copy.copy_some() {
-                Ok(false) => return Some(self),
+                Ok(false) => {
+                    self.has_begun = true;
+                    return Some(self);
+                }
                 Ok(true) => self.copy.commit(),
                 Err(error) => Err(error),
             },
             ended => ended,
         };
-        if let Err(error) = &result {
+        if let (Err(error), Some(store)) = (&result, version.store()) {
+            store.note_failed_rewrite();
             tracing::warn!(keyspace = keyspace.name(), %error, "cannot rewrite a store");
         }
         answer(self.requests, result, catalog, completions);

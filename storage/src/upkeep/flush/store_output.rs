@@ -16,7 +16,7 @@ use crate::tables::version::Version;
 /// as much again for other writers.
 const ENTRY_SPACE_BYTES: u64 = 32 << 10;
 
-/// Writes the next state of a store. Dropping it discards a new file, unless it is committed.
+/// Writes the next state of a store. Dropping it gives back the disk space of what is not committed.
 pub(super) struct StoreOutput {
     catalog: Arc<Catalog>,
     kind: StoreKind,
@@ -29,6 +29,8 @@ pub(super) struct StoreOutput {
     created: Option<FileNumber>,
     /// How many more entries of this update the disk surely has space for.
     entries_left: u64,
+    /// Whether an update of `base` has begun, and no manifest may name its result.
+    may_have_grown: bool,
 }
 
 impl StoreOutput {
@@ -46,6 +48,7 @@ impl StoreOutput {
             writer: None,
             created: None,
             entries_left: u64::MAX,
+            may_have_grown: false,
         }
     }
 
@@ -80,6 +83,7 @@ impl StoreOutput {
         last: SequenceNumber,
         publish: impl FnOnce(&Arc<Version>),
     ) -> Result<Option<Arc<Version>>, StorageError> {
+        self.may_have_grown = false;
         let committed = self.catalog.commit_store(id, store, last, publish)?;
         let Committed::Published(version) = committed else {
             return Ok(None);
@@ -99,13 +103,8 @@ impl StoreOutput {
         if let Some(base) = &self.base {
             // The update overwrites the state of a failed edit, which a crash could bring back.
             self.catalog.settle()?;
-            let space = self.catalog.space().merge_bytes_max(0);
-            let is_scarce = self.kind == StoreKind::Tree && space / 2 < base.meta().root.used_bytes;
-            self.entries_left = if is_scarce {
-                space / ENTRY_SPACE_BYTES
-            } else {
-                u64::MAX
-            };
+            self.entries_left = self.entries_max(base)?;
+            self.may_have_grown = true;
             return StoreWriter::update(base, std::mem::take(&mut self.deleted));
         }
         let file = self.catalog.next_store(self.kind);
@@ -113,11 +112,34 @@ impl StoreOutput {
         self.created = Some(file.number());
         StoreWriter::create(file)
     }
+
+    /// How many entries an update of `base` may have.
+    fn entries_max(&self, base: &Store) -> Result<u64, StorageError> {
+        let disk = self.catalog.space();
+        let mut space = disk.merge_bytes_max(0);
+        if !base.has_older_reader() {
+            space = space.saturating_add(base.free_bytes());
+        } else if disk.has_only_log_space() {
+            // An update would free nothing until that reader is gone.
+            return Err(StorageError::DiskFull { is_visible: false });
+        }
+        let is_scarce = self.kind == StoreKind::Tree && space / 2 < base.meta().root.used_bytes;
+        Ok(if is_scarce {
+            space / ENTRY_SPACE_BYTES
+        } else {
+            u64::MAX
+        })
+    }
 }
 
 impl Drop for StoreOutput {
     fn drop(&mut self) {
         self.writer = None;
+        if let Some(base) = self.base.as_ref().filter(|_| self.may_have_grown)
+            && !self.catalog.is_closed()
+        {
+            base.trim();
+        }
         if let Some(number) = self.created {
             self.catalog.discard_store(number);
         }

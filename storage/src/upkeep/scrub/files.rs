@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::small::{CurrentCheck, HardStateCheck, IdentityCheck};
+use super::store::StoreCheck;
 use super::table::TableCheck;
 use crate::base::ids::KeyspaceId;
 use crate::disk::check::Check;
@@ -152,7 +153,7 @@ impl ScrubFiles {
             };
             self.tables.pop();
             if let Some(store) = store {
-                return NextFile::File(store.check());
+                return NextFile::File(Box::new(StoreCheck::new(store, catalog.space())));
             }
             if let Some(table) = table {
                 let path = self.parts.directory.join(number.sstable_name());

@@ -72,9 +72,7 @@ fn a_store_at_rest_gives_back_what_has_expired() {
 #[test]
 fn a_requested_rewrite_answers_after_the_old_file_is_gone_or_with_its_error() {
     for kind in KINDS {
-        let disk = MemFs::new();
-        let faults = FaultFs::over(disk.clone());
-        let mut fixture = Fixture::over(disk, Arc::new(faults.clone()), kind, options());
+        let (mut fixture, faults) = faulty(kind);
         let compact = |fixture: &Fixture| {
             let outcome = fixture.keyspace.request_compaction();
             fixture.stage.idle();
@@ -141,16 +139,11 @@ fn check_crashes(fixture: &Fixture, work: impl FnOnce()) -> usize {
 #[test]
 fn the_state_of_a_failed_manifest_edit_is_not_overwritten_while_a_crash_may_find_it() {
     for kind in KINDS {
-        let disk = MemFs::new();
-        let faults = FaultFs::over(disk.clone());
-        let mut fixture = Fixture::over(disk, Arc::new(faults.clone()), kind, options());
+        let (mut fixture, faults) = faulty(kind);
         fixture.put(0..100, 0);
         fixture.flush();
         fixture.put(0..100, 1);
-        faults.add(FaultRule {
-            name: Some("MANIFEST-*".to_owned()),
-            ..FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5))
-        });
+        fail_sync(&faults, "MANIFEST-*");
         fixture.keyspace.flush();
         fixture.stage.idle();
         assert_eq!(fixture.database.metrics().flush_failures, 1);
@@ -187,4 +180,101 @@ fn a_tree_on_a_nearly_full_disk_is_flushed_in_parts_that_survive_crashes() {
     assert!(images > 20, "{images}");
     assert_eq!(fixture.database.metrics().flush_failures, 0);
     fixture.check();
+}
+
+fn faulty(kind: KeyspaceKind) -> (Fixture, FaultFs) {
+    let disk = MemFs::new();
+    let faults = FaultFs::over(disk.clone());
+    (
+        Fixture::over(disk, Arc::new(faults.clone()), kind, options()),
+        faults,
+    )
+}
+
+fn fail_sync(faults: &FaultFs, name: &str) {
+    faults.add(FaultRule {
+        name: Some(name.to_owned()),
+        ..FaultRule::once(Some(FaultOperation::Sync), 0, Fault::Errno(5))
+    });
+}
+
+#[test]
+fn what_a_failed_or_interrupted_update_has_appended_is_cut_off() {
+    for kind in KINDS {
+        let (mut fixture, faults) = faulty(kind);
+        fixture.put(0..100, 0);
+        fixture.flush();
+        let before = fixture.stores();
+        fixture.put(100..1_000, 0);
+        fail_sync(&faults, "*.store");
+        fixture.keyspace.flush();
+        fixture.stage.idle();
+        assert_eq!(fixture.database.metrics().flush_failures, 1);
+        assert_eq!(fixture.stores(), before);
+        let killed = fixture.disk.kill_clone();
+        killed
+            .corrupt(&before[0].0, |bytes| bytes.extend([7; 9_000]))
+            .unwrap();
+        let again = Fixture::over(killed.clone(), Arc::new(killed), kind, options());
+        assert_eq!(again.stores(), before);
+    }
+}
+
+#[test]
+fn a_requested_rewrite_ends_when_the_log_has_failed() {
+    let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
+    fixture.put(0..100, 0);
+    fixture.flush();
+    fixture.put(0..1, 1);
+    fail_sync(&faults, "*.wal");
+    fixture.keyspace.flush();
+    fixture.stage.idle();
+    let outcome = fixture.keyspace.request_compaction();
+    fixture.stage.idle();
+    assert!(matches!(
+        outcome.try_recv(),
+        Ok(Err(StorageError::Poisoned(_)))
+    ));
+}
+
+#[test]
+fn an_old_view_cannot_make_a_tree_take_the_disk_space_of_the_log() {
+    let disk = MemFs::with_capacity(4 << 20);
+    let mut fixture = Fixture::over(disk.clone(), Arc::new(disk), KeyspaceKind::Tree, options());
+    fixture.change(0..1_000, |_| Some(vec![1; 700].into()));
+    fixture.flush();
+    let other = fixture.disk.create(Path::new("/other")).unwrap();
+    let free_bytes = || fixture.disk.free_space(directory()).unwrap();
+    other
+        .allocate(free_bytes() - fixture.store_bytes() / 2)
+        .unwrap();
+    let old = fixture.keyspace.view();
+    fixture.change((0..1_000).step_by(5), |_| None);
+    fixture.keyspace.flush();
+    fixture.stage.idle();
+    assert!(fixture.database.metrics().flush_failures > 0);
+    assert!(fixture.disk.free_space(directory()).unwrap() > 128 << 10);
+    drop(old);
+    fixture.stage.clock.advance(Duration::from_secs(5));
+    fixture.flush();
+    fixture.check();
+}
+
+#[test]
+fn a_failed_flush_is_reported_only_for_its_keyspace() {
+    let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
+    let other = fixture.database.keyspace("other").unwrap();
+    fixture.put(0..100, 0);
+    fail_sync(&faults, "*.store");
+    fixture.keyspace.flush();
+    fixture.stage.idle();
+    let failure = |keyspace: &Keyspace| {
+        fixture
+            .database
+            .shared
+            .flush
+            .last_failure(keyspace.handle_id())
+            .1
+    };
+    assert!(failure(&fixture.keyspace).is_some() && failure(&other).is_none());
 }
