@@ -56,6 +56,10 @@ pub(super) fn checkpoint(
             store.meta().root.file_bytes,
         );
         link(vfs, store.file().path(), &copy, Some(bytes))?;
+        if shared.catalog.is_closed() {
+            // The next open may have overwritten this state.
+            return Err(StorageError::Closed);
+        }
     }
     HardState::create(vfs, target, identity.database)?;
     for (path, length) in files {

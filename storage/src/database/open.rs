@@ -267,6 +267,20 @@ pub(super) fn check(
     })
 }
 
+/// Fails unless `directory` has an identity, for a caller that creates no database.
+pub(super) fn require_database(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
+    refuse_foreign(vfs, directory)?;
+    let path = directory.join(identity::FILE_NAME);
+    if vfs
+        .exists(&path)
+        .map_err(OpenError::io("look for", &path))?
+    {
+        return Ok(());
+    }
+    let missing = io::Error::new(io::ErrorKind::NotFound, "there is no database");
+    Err(OpenError::io("open", directory)(missing))
+}
+
 /// Refuses a directory with files but no IDENTITY: it is foreign, or has lost that file.
 pub(super) fn refuse_foreign(vfs: &dyn Vfs, directory: &Path) -> Result<(), OpenError> {
     let names = match vfs.list(directory) {

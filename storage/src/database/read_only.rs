@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 pub use self::refresher::Refresher;
 use self::tail::DatabaseTail;
-use super::open::{Checked, Votes, check, refuse_locked};
+use super::open::{Checked, Votes, check, refuse_locked, require_database};
 use super::{DatabaseOptions, Seams, lock};
 use crate::base::damage::Quarantine;
 use crate::base::error::OpenError;
@@ -114,6 +114,7 @@ impl ReadOnlyDatabase {
     ) -> Result<Self, OpenError> {
         let seams = read_only(seams);
         let directory = &*absolute(&*seams.vfs, directory)?;
+        require_database(&*seams.vfs, directory)?;
         refuse_locked(&*seams.vfs, directory)?;
         Quarantine::refuse(&*seams.vfs, directory)?;
         let Checked {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use super::checkpoint::link;
 use super::open::replay::Replayed;
-use super::open::{LOCK_NAME, lock};
+use super::open::{LOCK_NAME, lock, require_database};
 use super::{Database, DatabaseOptions, Seams};
 use crate::base::durability::{Durability, WriteOptions};
 use crate::base::error::{Corruption, OpenError, StorageError};
@@ -124,8 +124,12 @@ impl Database {
         seams: &Seams,
     ) -> Result<Vec<String>, RepairError> {
         let vfs = &*seams.vfs;
-        let _lock = lock(vfs, directory)?;
         let (out, into) = (directory.join(MOVING_OUT), directory.join(MOVING_IN));
+        // Before the lock, whose file must not appear in a foreign directory.
+        if !vfs.exists(&out)? && !vfs.exists(&into)? {
+            require_database(vfs, directory)?;
+        }
+        let _lock = lock(vfs, directory)?;
         let lost = directory.join(LOST);
         if !vfs.exists(&into)? {
             // As long as IDENTITY is there, the directory may have been used since.

@@ -94,6 +94,11 @@ impl ReadView {
         Self::new(Arc::new(sources), sequence)
     }
 
+    /// The time against which expiry is checked.
+    pub(crate) fn time(&self) -> WallMillis {
+        self.time
+    }
+
     /// The last operation that it includes.
     pub fn sequence(&self) -> SequenceNumber {
         self.sequence

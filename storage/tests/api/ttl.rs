@@ -80,3 +80,20 @@ fn an_unlogged_keyspace_refuses_a_ttl() -> Result<()> {
     assert!(state.is_empty()?);
     Ok(())
 }
+
+#[test]
+fn an_update_keeps_the_expiry_time() -> Result<()> {
+    let machine = Machine::new();
+    let counters = machine.builder().open()?.keyspace("counters")?;
+    counters.insert_with_ttl("rate", "1", 3 * MINUTE)?;
+    counters.update_fetch("rate", |_| {
+        machine.clock.advance(MINUTE);
+        Some("2")
+    })?;
+    let left = Some(2 * MINUTE);
+    assert_eq!(counters.get_with_ttl("rate")?, Some(("2".into(), left)));
+    machine.clock.advance(2 * MINUTE);
+    counters.update_fetch("rate", |old| old.is_none().then_some("1"))?;
+    assert_eq!(counters.get_with_ttl("rate")?, Some(("1".into(), None)));
+    Ok(())
+}

@@ -17,7 +17,7 @@ use super::Contents;
 use crate::base::damage::Quarantine;
 use crate::base::error::OpenError;
 use crate::base::guarded_clock::GuardedClock;
-use crate::database::open::{catalog_setup, refuse_foreign};
+use crate::database::open::{catalog_setup, refuse_foreign, require_database};
 use crate::database::{DatabaseOptions, Seams};
 use crate::disk::file_number::FileNumber;
 use crate::disk::identity::{self, DatabaseId, Identity};
@@ -93,6 +93,9 @@ impl DatabaseTail {
     }
 
     fn run_rounds(&mut self) -> Result<(), OpenError> {
+        if self.contents.views.is_empty() && self.progress.is_none() {
+            require_database(&*self.seams.vfs, &self.directory)?;
+        }
         Quarantine::refuse(&*self.seams.vfs, &self.directory)?;
         let (mut last_finding, mut findings) = (None, 0);
         for _ in 0..ROUNDS_MAX {

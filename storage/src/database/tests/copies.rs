@@ -375,3 +375,34 @@ fn a_listener_that_writes_is_refused_before_it_waits_for_its_own_thread() {
         "{refused:?}"
     );
 }
+
+#[test]
+fn readers_and_a_repair_say_that_there_is_no_database_and_leave_nothing() {
+    let disk = MemFs::new();
+    let (seams, options) = (repairing(&disk), DatabaseOptions::for_tests());
+    disk.create_dir_all(Path::new("/empty")).unwrap();
+    disk.create_dir_all(Path::new("/other")).unwrap();
+    disk.create(Path::new("/other/letter")).unwrap();
+    let files = disk.files();
+    for (path, cause) in [
+        ("/missing", "there is no database"),
+        ("/empty", "there is no database"),
+        ("/other", "holds letter but no IDENTITY"),
+    ] {
+        let path = Path::new(path);
+        for text in [
+            ReadOnlyDatabase::open(path, &options, &seams)
+                .unwrap_err()
+                .to_string(),
+            ReadOnlyDatabase::follow_with(path, &options, &seams)
+                .unwrap_err()
+                .to_string(),
+            Database::repair(path, options.clone(), &seams)
+                .unwrap_err()
+                .to_string(),
+        ] {
+            assert!(text.contains(cause), "{text}");
+        }
+    }
+    assert_eq!(disk.files(), files);
+}

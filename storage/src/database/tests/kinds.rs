@@ -304,6 +304,8 @@ fn a_view_that_outlives_the_close_fails_without_harm_to_the_next_open() {
         }
         let error = old.walk().find_map(Result::err).unwrap().to_string();
         assert!(error.contains("the database was closed"), "{error}");
+        let copied = first.database.checkpoint_to("/copy");
+        assert!(matches!(copied, Err(StorageError::Closed)));
         drop((old, first));
         assert!(reopened(disk.kill_clone(), kind) == second.expected);
     }

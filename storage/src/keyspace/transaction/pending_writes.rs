@@ -5,6 +5,7 @@ use std::ops::{Bound, Range};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_seams::WallMillis;
 
 use crate::base::direction::Direction;
 use crate::entries::batch::WriteBatch;
@@ -21,6 +22,8 @@ pub(crate) struct PendingWrites {
     keys: BTreeMap<Bytes, Pending>,
     /// Half-open ranges: the end by the start.
     removed: BTreeMap<Bytes, Bytes>,
+    /// When the TTLs start, if not at the commit.
+    pub(super) ttls_start: Option<WallMillis>,
 }
 
 impl PendingWrites {
@@ -90,6 +93,9 @@ impl PendingWrites {
                 Some((value, Some(ttl))) => batch.put_with_ttl(key, value, ttl),
                 None => batch.delete(key),
             }
+        }
+        if let Some(start) = self.ttls_start {
+            batch.start_ttls(start);
         }
         batch
     }

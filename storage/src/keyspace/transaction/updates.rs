@@ -29,7 +29,7 @@ impl Keyspace {
     }
 
     /// Replaces the value of `key` with the result of `update`, and returns the old value. `None`
-    /// means absent. The new value has no TTL. `update` may run more than once.
+    /// means absent. The new value expires when the old one would. `update` may run more than once.
     #[doc(alias = "fetch_and_update")]
     pub fn fetch_update<V: AsRef<[u8]>>(
         &self,
@@ -56,10 +56,16 @@ impl Keyspace {
         mut update: impl FnMut(Option<&Bytes>) -> Option<V>,
     ) -> Result<[Option<Bytes>; 2], StorageError> {
         self.transaction(|transaction| {
-            let old = transaction.get(self, key)?;
+            let (old, ttl) = transaction.get_with_ttl(self, key)?.unzip();
             let new = update(old.as_ref()).map(copied);
             match (&old, &new) {
-                (_, Some(new)) => transaction.put(self, copied(key), new.clone())?,
+                (_, Some(new)) => {
+                    // The remaining TTL is as of the read. From the commit, each update would add time.
+                    let read_at = transaction.part(self)?.view.time();
+                    let writes = transaction.writes(self)?;
+                    writes.set(copied(key), Some((new.clone(), ttl.flatten())));
+                    writes.ttls_start = Some(read_at);
+                }
                 (Some(_), None) => transaction.remove(self, key)?,
                 (None, None) => {}
             }
