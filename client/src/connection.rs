@@ -142,6 +142,9 @@ pub enum CloseReason {
     /// The client dropped the connection, or its runtime shut down.
     #[error("connection was dropped")]
     Dropped,
+    /// The node shuts down. It executed no request that it did not answer.
+    #[error("node shuts down")]
+    NodeStops,
 }
 
 /// Why a call on a connection has no reply.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Buf, Bytes, BytesMut};
-use kelp_wire::{DecodeResponse, FrameLimits, RequestId, Response, decode_response};
+use kelp_wire::{DecodeResponse, FrameLimits, RequestId, Response, Status, decode_response};
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -260,6 +260,9 @@ fn accept(
         return Ok(());
     }
     if response.id == RequestId::new(0) {
+        if response.status == Status::Unavailable {
+            return Err(CloseReason::NodeStops);
+        }
         return Err(CloseReason::GivenUpByNode {
             message: String::from_utf8_lossy(response.value).into_owned(),
         });

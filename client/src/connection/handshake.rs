@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kelp_wire::{
-    ExtendedRequest, FEATURE_REDIS, HELLO_VERSION, Hello, HelloReply, Request, Status,
+    ExtendedRequest, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, Hello, HelloReply, Request,
+    Status,
 };
 use rustls::pki_types::ServerName;
 use tokio::time::{Instant, timeout_at};
@@ -102,7 +103,7 @@ async fn say_hello(
     deadline: Instant,
 ) -> Result<Reply, CallError> {
     let hello = Hello {
-        features: FEATURE_REDIS,
+        features: FEATURE_REDIS | FEATURE_STOP_NOTICE,
         cluster: options.cluster,
         user: options.login.as_ref().map_or("", |login| &login.user),
         password: options

@@ -259,7 +259,10 @@ impl InFlight {
             };
             let lost = CallError::Lost {
                 reason: reason.clone(),
-                executed: owed.executed(handed),
+                executed: match reason {
+                    CloseReason::NodeStops => Executed::No,
+                    _ => owed.executed(handed),
+                },
             };
             self.settle(SlotIndex(index), Err(lost), wakers);
         }

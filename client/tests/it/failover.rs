@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use bytes::BytesMut;
 use kelp_client::{ClientError, Executed};
-use kelp_wire::Status;
+use kelp_wire::{Opcode, RequestId, ResponseFields, Status, encode_error};
 use tokio::time::Instant;
 
 use crate::network::{Network, builder, client};
@@ -43,6 +44,35 @@ async fn surely_unexecuted_write_goes_to_the_next_node() {
             Duration::ZERO,
             "the first round does not wait"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_stop_notice_sends_an_unanswered_write_to_the_next_node() {
+    for status in [Status::Unavailable, Status::BadRequest] {
+        let network = Network::new();
+        let (mut a, mut b) = (network.node("a:1"), network.node("b:1"));
+        let client = client(&network, &["a:1", "b:1"]);
+        let nodes = async {
+            let mut first = a.accept().await;
+            first.next().await;
+            let (mut last, fields) = (BytesMut::new(), ResponseFields::default());
+            let id = RequestId::new(0);
+            encode_error(&mut last, id, Opcode::UNKNOWN, status, &fields, "");
+            first.send_bytes(&last).await;
+            b.accept().await.answer_with_keys().await;
+        };
+        let written = tokio::select! {
+            written = client.put("k", "v") => written,
+            () = nodes => panic!("the client left"),
+        };
+        match written {
+            Ok(_) => assert_eq!(status, Status::Unavailable),
+            Err(error) => assert_eq!(
+                (status, error.executed()),
+                (Status::BadRequest, Executed::Unknown)
+            ),
+        }
     }
 }
 

@@ -12,6 +12,10 @@ pub const HELLO_VERSION: u8 = 1;
 /// The feature bit for all forms of [`ExtendedRequest`](crate::ExtendedRequest).
 pub const FEATURE_REDIS: u32 = 1;
 
+/// The feature bit for the stop notice: a last response with id 0 and
+/// [`Status::Unavailable`](crate::Status::Unavailable). No request without a response was executed.
+pub const FEATURE_STOP_NOTICE: u32 = 2;
+
 const REPLY_BYTES: usize = 1 + 4 + 16 + 2;
 
 /// The client's first request on a connection.

@@ -56,7 +56,7 @@ pub use heartbeat::{
     HEARTBEAT_BYTES_MAX, HEARTBEAT_MAC_BYTES, HEARTBEAT_VERSION, Heartbeat, HeartbeatEcho,
     HeartbeatKeyId, HeartbeatRole, HeartbeatStamp, SOFTWARE_VERSION_BYTES_MAX, SealedHeartbeat,
 };
-pub use hello::{FEATURE_REDIS, HELLO_VERSION, Hello, HelloReply};
+pub use hello::{FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, Hello, HelloReply};
 pub use ids::{
     ClusterId, NodeId, ParseClusterIdError, RequestId, Revision, SessionId, SessionToken,
 };

@@ -29,5 +29,6 @@ mod reports;
 mod resend;
 mod rolled_back;
 mod serving;
+mod stopping;
 mod watching;
 mod withdrawn;

@@ -5,8 +5,9 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_raft::{CommandReply, LogIndex, ReplyStatus};
 use kelp_wire::{
-    CollectionType, FEATURE_REDIS, HELLO_VERSION, HelloReply, LeaderHint, REPLY_BYTES_MAX,
-    Response, ResponseFields, SessionToken, Status, encode_error, encode_response,
+    CollectionType, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, HelloReply, LeaderHint,
+    Opcode, REPLY_BYTES_MAX, RequestId, Response, ResponseFields, SessionToken, Status,
+    encode_error, encode_response,
 };
 
 use super::read::{EPOCH, FRAME_BYTES_TARGET};
@@ -23,10 +24,17 @@ const ANSWER_LOST: &str = "the write was executed, but its answer is no longer k
 pub(super) fn hello_reply(port: &PortContext, client_features: u32) -> HelloReply {
     HelloReply {
         version: HELLO_VERSION,
-        features: client_features & FEATURE_REDIS,
+        features: client_features & (FEATURE_REDIS | FEATURE_STOP_NOTICE),
         cluster: port.cluster,
         node: port.node,
     }
+}
+
+/// Appends the notice that the requests without a reply were not executed.
+pub(super) fn stop_notice(out: &mut BytesMut) {
+    let (id, fields) = (RequestId::new(0), ResponseFields::default());
+    let text = "this node shuts down; try another node";
+    encode_error(out, id, Opcode::UNKNOWN, Status::Unavailable, &fields, text);
 }
 
 /// Appends a reply with only a value.

@@ -77,6 +77,8 @@ pub(crate) struct Session {
     memory_use: MemoryUse,
     /// Taken by the hello.
     slot: Option<ClientSlot>,
+    /// The hello asked for it. To other clients, id 0 may be one of their requests.
+    wants_stop_notice: bool,
 }
 
 impl ProtocolSession for Session {
@@ -112,6 +114,12 @@ impl ProtocolSession for Session {
 
     fn accepts_input(&self) -> bool {
         self.memory_use.accepts_input(self.lane.in_flight_count())
+    }
+
+    fn drained(&mut self) {
+        if self.wants_stop_notice {
+            answer::stop_notice(&mut self.memory_use.output.bytes);
+        }
     }
 
     fn is_idle(&self) -> bool {
@@ -220,6 +228,7 @@ impl Session {
             memory_use: MemoryUse::new(&port),
             port,
             slot: None,
+            wants_stop_notice: false,
         }
     }
 

@@ -77,6 +77,9 @@ pub(crate) trait ProtocolSession {
     fn ran_ahead(&mut self, _bytes: usize) {}
     /// Called when the client has closed its side, or with `is_stopping` when the node stops.
     fn input_ends(&mut self, _is_stopping: bool) {}
+    /// Writes the closing message of a node that stops. Every consumed frame has its reply, and no
+    /// further frame is consumed.
+    fn drained(&mut self) {}
 
     /// True if the connection must close now, even with requests unanswered.
     fn is_killed(&self) -> bool {
@@ -389,6 +392,15 @@ impl<D: ProtocolSession> Connection<D> {
 
     fn wants_output(&self) -> bool {
         self.flush_due || !self.session.output().is_empty()
+    }
+
+    /// Adds the closing message of a node that stops, once. Returns whether there is one to send.
+    fn add_closing_message(&mut self, end: End) -> bool {
+        if end != End::Drained || self.ending.replace(end).is_some() {
+            return false;
+        }
+        self.session.drained();
+        self.wants_output()
     }
 
     /// Why the connection is over, once nothing is left to send.

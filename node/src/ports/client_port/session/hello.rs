@@ -1,6 +1,6 @@
 //! The hello: protocol version, cluster, login and the connection slot.
 
-use kelp_wire::{Hello, Status};
+use kelp_wire::{FEATURE_STOP_NOTICE, Hello, Status};
 
 use super::{RequestMark, Session};
 use crate::access::{Checked, Refusal, Verdict};
@@ -21,6 +21,7 @@ impl Session {
             return Some(Flow::Close);
         }
         let reply = answer::hello_reply(&self.port, hello.features);
+        self.wants_stop_notice = reply.features & FEATURE_STOP_NOTICE != 0;
         self.answer(mark, &reply.encode());
         Some(Flow::Continue)
     }

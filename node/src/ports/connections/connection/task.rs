@@ -103,6 +103,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
             connection.session.report_held(connection.input.capacity());
             connection.watch();
             if let Some(end) = connection.end() {
+                if connection.add_closing_message(end) {
+                    continue;
+                }
                 return Poll::Ready(Ok(end));
             }
             if self.round.is_none() && connection.session.wants_round() {
