@@ -1,0 +1,368 @@
+// The page's frame and overview: DOM and API functions, polling, login, nodes and events.
+// charts.js and keys.js import from here and listen to `updates`. Data enters the page only as
+// text nodes and attributes, never as markup.
+
+const POLL_MS = 1000;
+const POLLS_PER_SLOW_LOG = 5;
+// A halted node accepts connections and never answers. A change may need a graceful stop.
+const READ_TIMEOUT_MS = 8000;
+const CHANGE_TIMEOUT_MS = 60000;
+const TOAST_MS = 10000;
+const EVENTS_MAX = 256;
+const SERIES = "requests,errors,latency_p50_us,latency_p99_us,sync_p99_us,lag";
+
+/** Emits "cluster" with each answer of that path, and "view" with the view's name and rights. */
+export const updates = new EventTarget();
+const emit = (name, detail) => updates.dispatchEvent(new CustomEvent(name, { detail }));
+
+export const $ = (id) => document.getElementById(id);
+
+const nodesOf = (children) => children.flat().filter((child) => child || child === 0)
+  .map((child) => child instanceof Node ? child : new Text(child));
+
+/** Makes an element: el("p.note.bad", { id: "x" }, "text"). The attributes are optional. */
+export function el(selector, ...children) {
+  const [tag, ...classes] = selector.split(".");
+  const element = ["svg", "path"].includes(tag)
+    ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
+  if (classes.length) element.setAttribute("class", classes.join(" "));
+  const attributes = children[0]?.constructor === Object ? children.shift() : {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value !== false) element.setAttribute(name, value);
+  }
+  element.append(...nodesOf(children));
+  return element;
+}
+
+/**
+ * Changes the content of `parent` to `children` in place, so focus, selection and scrolling
+ * survive. Children are matched by position, or by `data-key` if they have one.
+ */
+export function render(parent, ...children) {
+  const wanted = nodesOf(children);
+  const keyOf = (node) => node.dataset?.key;
+  const keys = new Set(wanted.map(keyOf));
+  for (const old of [...parent.children]) if (!keys.has(keyOf(old))) old.remove();
+  wanted.forEach((fresh, index) => {
+    const old = parent.childNodes[index] ?? null;
+    if (old?.nodeName !== fresh.nodeName || keyOf(old) !== keyOf(fresh)) {
+      parent.insertBefore(fresh, old);
+    } else if (old instanceof Text) {
+      if (old.data !== fresh.data) old.data = fresh.data;
+    } else if (!old.isEqualNode(fresh)) {
+      for (const name of old.getAttributeNames()) {
+        if (!fresh.hasAttribute(name) && name !== "open") old.removeAttribute(name);
+      }
+      for (const { name, value } of fresh.attributes) old.setAttribute(name, value);
+      render(old, [...fresh.childNodes]);
+    }
+  });
+  while (parent.childNodes[wanted.length]) parent.lastChild.remove();
+}
+
+export const facts = (pairs) => Object.entries(pairs)
+  .map(([name, value]) => el("div", el("dt", name), el("dd", value)));
+
+export const table = (label, columns, rows) =>
+  el("div.scroll", { tabindex: 0, role: "group", "aria-label": label }, el("table",
+    el("thead", el("tr", columns.map((name) => el("th", name)))),
+    el("tbody", rows.map((row) => el("tr", row.map((cell) => el("td", cell)))))));
+
+export const count = (value) => value?.toLocaleString("en") ?? "–";
+export const clock = (ms) => new Date(ms).toTimeString().slice(0, 8);
+export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** Formats a value in the largest unit that fits; each step is [name, size of the next unit]. */
+const scaled = (...steps) => (value) => {
+  if (value == null) return "–";
+  for (const [unit, next] of steps) {
+    if (!next || value < next) return `${count(+value.toFixed(value < 100 ? 1 : 0))} ${unit}`;
+    value /= next;
+  }
+};
+export const size = scaled(["B", 1024], ["KiB", 1024], ["MiB", 1024], ["GiB", 1024], ["TiB"]);
+export const micros =
+  scaled(["µs", 1000], ["ms", 1000], ["s", 60], ["min", 60], ["h", 24], ["days"]);
+
+/** Calls the API. An error has `status` (0 without an answer), `executed` and `body`. */
+export async function api(method, path, request) {
+  const reads = method === "GET";
+  let response, body;
+  try {
+    response = await fetch(`/api/v1/${path}`, {
+      method,
+      headers: { "Kelp-Request": "1", ...request && { "Content-Type": "application/json" } },
+      body: JSON.stringify(request),
+      signal: AbortSignal.timeout(reads ? READ_TIMEOUT_MS : CHANGE_TIMEOUT_MS),
+    });
+    body = await response.json();
+    if (response.ok) return body;
+  } catch {
+    body = { error: { message: `no answer from ${location.host}`, executed: "unknown" } };
+  }
+  const { code, message, executed } = body.error;
+  if (code === "login_required") showLogin();
+  const outcome = !reads && executed === "unknown" ? " The change may have been made." : "";
+  const error = new Error(`${capital(message).replace(/\.$/, "")}.${outcome}`);
+  throw Object.assign(error, { status: response?.status ?? 0, code, body });
+}
+
+let toastTimer;
+
+/** Shows a message for TOAST_MS, and after that for as long as it has the focus. */
+export function toast(tone, text, button) {
+  const box = el(`div.card.row.${tone}`, el("p", text), button);
+  $("toast").replaceChildren(box);
+  clearInterval(toastTimer);
+  toastTimer = setInterval(() => box.contains(document.activeElement) || box.remove(), TOAST_MS);
+}
+
+let cluster; // The last answer with a status.
+let dev; // The processes and test writes of `kelp dev`.
+let may = { read: true, write: true }; // Stays so if the user may not ask for the status.
+let needsLogin = false;
+let polls = 0;
+let pollTimer;
+const events = new Map();
+const pending = new Set(); // Paths of the dev actions in flight.
+
+const HEALTH = {
+  healthy: ["good", "Healthy", "All nodes are up and follow one leader."],
+  degraded: ["warn", "Degraded", "The cluster serves requests, but has a problem."],
+  no_quorum: ["bad", "No quorum", "Writes are refused until a majority has a leader."],
+};
+
+function showHealth(tone, word, meaning) {
+  $("health").className = `dot ${tone}`;
+  render($("health"), word);
+  render($("meaning"), meaning);
+  document.title = `${word} · Kelp`;
+}
+
+const memberOf = (id) => cluster?.members.find((member) => member.id === id);
+export const nameOf = (id) => memberOf(id)?.name ?? `n${id}`;
+
+function showCluster() {
+  const { status, health, warnings, members, caller } = cluster;
+  showHealth(...HEALTH[health]);
+  const up = status.nodes.filter((node) => node.state === "up").length;
+  render($("figures"), facts({
+    "Nodes up": `${up} of ${status.nodes.length}`,
+    "Can lose": status.can_lose,
+    Leader: status.leader ? nameOf(status.leader) : "none",
+    Term: status.term,
+  }));
+  render($("warnings"), warnings.map((text) => el("li.note.warn", capital(text))));
+  render($("identity"), `Cluster ${status.cluster_id.slice(0, 8)} · ${cluster.version}`,
+    caller.user !== "default" && ` · ${caller.user}`);
+  $("logout").hidden = !caller.session;
+  render($("disk"), table("Disk", ["Node", "Log", "Tables", "Data", "Compaction debt", "Free"],
+    members.map(({ name, disk }) => [
+      name, size(disk?.log_bytes), count(disk?.tables), size(disk?.table_bytes),
+      size(disk?.compaction_debt_bytes), disk?.full ? el("b.dot.bad", "full")
+        : size(disk?.free_bytes),
+    ])));
+}
+
+/** A button for the first of `actions` that applies. It keeps its place, and so the focus. */
+function actionButton({ id, actions: possible }, actions) {
+  const action = actions.find((name) => possible.includes(name)) ?? actions[0];
+  const path = `nodes/${id}/${action}`;
+  const style = { kill: ".bad", start: ".solid.good", resume: ".solid.good" }[action] ?? "";
+  return el(`button${style}`, {
+    "data-post": path,
+    "aria-label": `${capital(action)} ${nameOf(id)}`,
+    "aria-disabled": !possible.includes(action) || pending.has(path),
+  }, capital(action));
+}
+
+function nodeCard(node) {
+  const process = dev?.nodes.find(({ id }) => id === node.id);
+  let state = node.state === "up" ? node.role : node.state;
+  if (process && process.state !== "running") state = process.state;
+  const tone = { leader: "good", follower: "plain", learner: "plain", down: "bad" }[state];
+  const fell = state === "down" && [...events.values()]
+    .findLast((event) => event.node === node.id && ["down", "up"].includes(event.kind));
+  const seconds = fell?.kind === "down" && Math.round((cluster.now_ms - fell.at_ms) / 1000);
+  const slots = [["kill", "start"], ["halt", "resume"], ["stop"], ["restart"]];
+  return el(`section.card.stack.${tone ?? "warn"}`, { "data-key": node.id },
+    el("div.row", el("h3", nameOf(node.id)), el("span.dim.small.grow", node.client),
+      el("span.pill", capital(state), seconds > 0 && ` for ${micros(seconds * 1e6)}`)),
+    el("dl", facts({
+      "Last log": count(node.last_log),
+      Lag: count(node.lag),
+      "Sync p99": micros(memberOf(node.id)?.samples?.series.sync_p99_us?.findLast(Boolean)),
+      "Round trip": micros(node.round_trip_us),
+    })),
+    el("div.row", process && slots.map((actions) => actionButton(process, actions))));
+}
+
+function testWrites(run) {
+  const [tone, verdict] = {
+    none_lost: ["good", "None lost"],
+    lost: ["bad", `${count(run?.lost)} lost`],
+    extra: ["bad", "Counter too high"],
+  }[run?.verdict] ?? [];
+  const path = `test-writes/${run?.running ? "stop" : "start"}`;
+  return [
+    el("div.grow",
+      el("div.row", el("h2", "Test writes"), verdict && el(`span.pill.${tone}`, verdict)),
+      el("p.dim", run?.error ? capital(run.error)
+        : "Increments a counter through all nodes. Kill the leader while it runs.")),
+    el("dl.figures", run && facts({
+      Acknowledged: count(run.acknowledged),
+      Unknown: count(run.unknown),
+      Refused: count(run.refused),
+      Counter: count(run.counter),
+      "Longest pause": micros(run.longest_pause_ms * 1000),
+    })),
+    el(run?.running ? "button" : "button.solid.good",
+      { "data-post": path, "aria-disabled": pending.has(path) },
+      run?.running ? "Stop writes" : "Start writes"),
+  ];
+}
+
+function showNodes() {
+  const nodes = cluster?.status.nodes ?? dev.nodes.map(({ id }) => ({ id, state: "starting" }));
+  render($("nodes"), nodes.map(nodeCard));
+  $("cluster").hidden = false;
+  $("add").hidden = $("test").hidden = !dev;
+  $("add").ariaDisabled = !dev?.can_add || pending.has("nodes");
+  render($("add"), pending.has("nodes") ? "Adding…" : "Add node");
+  if (dev) render($("test"), testWrites(dev.test_writes));
+}
+
+function showEvents(received) {
+  for (const event of received) events.set(event.id, event);
+  for (const { id, time_ms, text } of dev?.events ?? []) {
+    events.set(`dev-${time_ms}-${id}`, { at_ms: time_ms, text });
+  }
+  const newest = [...events].sort(([, a], [, b]) => a.at_ms - b.at_ms).reverse();
+  for (const [id] of newest.splice(EVENTS_MAX)) events.delete(id);
+  const tones = {
+    leader: "good", up: "good", resolved: "good", warning: "warn", down: "bad", no_leader: "bad",
+  };
+  render($("events"), newest.map(([id, { at_ms, kind, text }]) => el("li", { "data-key": id },
+    el("time", clock(at_ms)), el(`span.dot.${tones[kind] ?? "plain"}`, text))),
+  !newest.length && el("li.empty", "No events yet."));
+}
+
+async function showSlowRequests() {
+  const show = (...content) => render($("slow"), content);
+  if (!may.slow) return show(el("p.empty", "This user may not see slow requests."));
+  try {
+    const { requests, missing } = await api("GET", "slow");
+    const rows = requests.map((slow) => [`${micros(Math.round(slow.ago_ms / 1000) * 1e6)} ago`,
+      nameOf(slow.node), slow.operation, slow.key ?? "–", micros(slow.took_ms * 1000), slow.status,
+    ]);
+    show(rows.length
+      ? table("Slow requests", ["When", "Node", "Request", "Key", "Took", "Status"], rows)
+      : el("p.empty", "No request has taken 100 ms or more."),
+    el("p.dim.small", missing.length > 0 && `No answer from ${missing.map(nameOf).join(", ")}.`));
+  } catch (error) {
+    show(el("p.empty", error.message));
+  }
+}
+
+function showFailure(error) {
+  if (needsLogin) return;
+  if (error.code === "denied") {
+    $("logout").hidden = false;
+    $("cluster").hidden = true;
+    return showHealth("plain", "No access to the status", error.message);
+  }
+  showHealth("bad", "No answer", cluster ? `The figures are from ${clock(cluster.now_ms)}.` : "");
+  const others = dev ? [] : cluster?.members
+    .filter((member) => member.id !== cluster.node && /^https?:\/\//.test(member.console)) ?? [];
+  render($("offline"), error.message, " The page keeps trying.",
+    others.map((member) => el("a", { href: member.console }, `Open ${member.name}`)));
+}
+
+/** Fetches and shows the cluster, and schedules the next poll. A later call replaces this one. */
+async function poll() {
+  clearTimeout(pollTimer);
+  if (document.hidden || needsLogin) return;
+  const turn = ++polls;
+  const start = performance.now();
+  const after = cluster ? `&after=${cluster.next}` : "";
+  const answer = await api("GET", `cluster?series=${SERIES}${after}`).catch((error) => error);
+  if (turn !== polls) return;
+  pollTimer = setTimeout(poll, start + POLL_MS - performance.now());
+  const failed = answer instanceof Error;
+  const freshDev = failed ? answer.body.dev : answer.dev;
+  dev = freshDev ?? dev;
+  document.body.classList.toggle("stale", failed);
+  if (failed) {
+    showFailure(answer);
+  } else {
+    cluster = answer;
+    may = answer.caller.may;
+    render($("offline"));
+    showCluster();
+    emit("cluster", answer);
+    if (turn % POLLS_PER_SLOW_LOG === 1 || !$("slow").firstChild) showSlowRequests();
+  }
+  if (!failed || freshDev) {
+    showEvents(answer.events ?? []);
+    showNodes();
+  }
+  showView();
+}
+
+function showView() {
+  const view = needsLogin ? "login" : location.hash === "#keys" ? "keys" : "overview";
+  for (const name of ["login", "overview", "keys"]) $(`${name}-view`).hidden = name !== view;
+  for (const link of document.querySelectorAll("nav a")) {
+    link.hidden = needsLogin;
+    link.ariaCurrent = link.hash === `#${view}` ? "page" : null;
+  }
+  emit("view", { view, may });
+}
+
+function showLogin() {
+  if (needsLogin) return;
+  needsLogin = $("logout").hidden = true;
+  document.title = "Log in · Kelp";
+  render($("offline"));
+  showView();
+  $("user").focus();
+}
+
+// The page is loaded again after a login or logout, so nothing of the previous user remains.
+$("login-view").onsubmit = (event) => {
+  event.preventDefault();
+  render($("login-error"));
+  api("POST", "login", { user: $("user").value, password: $("password").value })
+    .then(() => location.reload(), (error) => render($("login-error"), error.message));
+};
+$("logout").onclick = () => api("POST", "logout", {})
+  .then(() => location.reload(), (error) => toast("bad", error.message));
+
+$("cluster").onclick = async ({ target }) => {
+  const path = target.dataset.post;
+  if (!path || target.ariaDisabled === "true") return;
+  pending.add(path);
+  showNodes();
+  try {
+    dev = await api("POST", `dev/${path}`, {});
+  } catch (error) {
+    toast("bad", error.message);
+  }
+  pending.delete(path);
+  showNodes();
+  poll();
+};
+
+$("theme").onchange = () => {
+  document.documentElement.dataset.theme = $("theme").value;
+  localStorage.theme = $("theme").value;
+};
+
+addEventListener("hashchange", showView);
+document.addEventListener("visibilitychange", poll);
+// This event follows the other modules, which must not miss the first answer.
+addEventListener("DOMContentLoaded", poll);
+// A browser that blocks storage throws here, so this comes last and in a task of its own.
+queueMicrotask(() => {
+  document.documentElement.dataset.theme = $("theme").value = localStorage.theme ?? "";
+});
