@@ -81,7 +81,8 @@ function chart({ title, format, axis = format, floor, lines }, index) {
         rules("marks", [...elections.values()]),
         rules("pointer", pointed === null ? [] : [shown]),
         lines.map((line, at) => el(`path.line.${line.style}`, { d: pathOf(values[at], top) }))),
-      el("div.x", el("span", clock(start * 1000)), el("span", clock(shown * 1000))),
+      el("div.x", el("span", clock(start * 1000)),
+        pointed !== null && el("b", clock(shown * 1000)), el("span", clock(end * 1000))),
       isEmpty && el("p.dim", "No samples")),
     el("details.numbers", el("summary", "Table", el("span.unseen", ` of ${title}`)),
       isOpen && tableOf(title, format, lines, seconds)));

@@ -132,10 +132,12 @@ const HEALTH = {
   no_quorum: ["bad", "No quorum", "Writes are refused until a majority has a leader."],
 };
 
-function showHealth(tone, word, meaning) {
+function showHealth(tone, word, meaning, warnings = []) {
   $("health").className = `dot ${tone}`;
   render($("health"), word);
-  render($("meaning"), meaning);
+  // One warning takes the place of this line, so the buttons below do not move under the pointer.
+  render($("meaning"), (tone === "bad" || !warnings.length) && meaning);
+  render($("warnings"), warnings.map((text) => el("li", capital(text))));
   document.title = `${word} · Kelp`;
 }
 
@@ -144,7 +146,7 @@ export const nameOf = (id) => memberOf(id)?.name ?? `n${id}`;
 
 function showCluster() {
   const { status, health, warnings, members, caller } = cluster;
-  showHealth(...HEALTH[health]);
+  showHealth(...HEALTH[health], warnings);
   const up = status.nodes.filter((node) => node.state === "up").length;
   render($("figures"), facts({
     "Nodes up": `${up} of ${status.nodes.length}`,
@@ -152,7 +154,6 @@ function showCluster() {
     Leader: status.leader ? nameOf(status.leader) : "none",
     Term: status.term,
   }));
-  render($("warnings"), warnings.map((text) => el("li.note.warn", capital(text))));
   render($("identity"), `Cluster ${status.cluster_id.slice(0, 8)} · ${cluster.version}`,
     caller.user !== "default" && ` · ${caller.user}`);
   $("logout").hidden = !caller.session;
@@ -184,6 +185,7 @@ function nodeCard(node) {
   const fell = state === "down" && [...events.values()]
     .findLast((event) => event.node === node.id && ["down", "up"].includes(event.kind));
   const seconds = fell?.kind === "down" && Math.round((cluster.now_ms - fell.at_ms) / 1000);
+  const syncs = memberOf(node.id)?.samples?.series.sync_p99_us;
   const slots = [["kill", "start"], ["halt", "resume"], ["stop"], ["restart"]];
   return el(`section.card.stack.${tone ?? "warn"}`, { "data-key": node.id },
     el("div.row", el("h3", nameOf(node.id)), el("span.dim.small.grow", node.client),
@@ -191,7 +193,7 @@ function nodeCard(node) {
     el("dl", facts({
       "Last log": count(node.last_log),
       Lag: count(node.lag),
-      "Sync p99": micros(memberOf(node.id)?.samples?.series.sync_p99_us?.findLast(Boolean)),
+      "Sync p99": micros(node.state === "down" ? null : syncs?.findLast(Boolean)),
       "Round trip": micros(node.round_trip_us),
     })),
     el("div.row", process && slots.map((actions) => actionButton(process, actions))));
@@ -252,11 +254,12 @@ async function showSlowRequests() {
   if (!may.slow) return show(el("p.empty", "This user may not see slow requests."));
   try {
     const { requests, missing } = await api("GET", "slow");
-    const rows = requests.map((slow) => [`${micros(Math.round(slow.ago_ms / 1000) * 1e6)} ago`,
-      nameOf(slow.node), slow.operation, slow.key ?? "–", micros(slow.took_ms * 1000), slow.status,
+    const rows = requests.map((slow) => [
+      `${micros(Math.round(slow.ago_ms / 1000) * 1e6)} ago`, nameOf(slow.node), slow.operation,
+      micros(slow.took_ms * 1000), slow.status, slow.key ?? "–",
     ]);
     show(rows.length
-      ? table("Slow requests", ["When", "Node", "Request", "Key", "Took", "Status"], rows)
+      ? table("Slow requests", ["When", "Node", "Request", "Took", "Status", "Key"], rows)
       : el("p.empty", "No request has taken 100 ms or more."),
     el("p.dim.small", missing.length > 0 && `No answer from ${missing.map(nameOf).join(", ")}.`));
   } catch (error) {
