@@ -146,7 +146,10 @@ export const nameOf = (id) => memberOf(id)?.name ?? `n${id}`;
 
 function showCluster() {
   const { status, health, warnings, members, caller } = cluster;
-  showHealth(...HEALTH[health], warnings);
+  // A cluster that is open only to its own host is the default, so that note goes to the footer.
+  const footnote = !status.access?.exposed && warnings.find((text) => text.startsWith("open to "));
+  showHealth(...HEALTH[health], warnings.filter((text) => text !== footnote));
+  render($("footnote"), footnote && `${capital(footnote).replaceAll("`", '"')}.`);
   const up = status.nodes.filter((node) => node.state === "up").length;
   render($("figures"), facts({
     "Nodes up": `${up} of ${status.nodes.length}`,
@@ -236,9 +239,6 @@ function showNodes() {
 
 function showEvents(received) {
   for (const event of received) events.set(event.id, event);
-  for (const { id, time_ms, text } of dev?.events ?? []) {
-    events.set(`dev-${time_ms}-${id}`, { at_ms: time_ms, text });
-  }
   const newest = [...events].sort(([, a], [, b]) => a.at_ms - b.at_ms).reverse();
   for (const [id] of newest.splice(EVENTS_MAX)) events.delete(id);
   const tones = {
@@ -306,7 +306,7 @@ async function poll() {
     if (turn % POLLS_PER_SLOW_LOG === 1 || !$("slow").firstChild) showSlowRequests();
   }
   if (!failed || freshDev) {
-    showEvents(answer.events ?? []);
+    showEvents([...answer.events ?? [], ...dev?.events ?? []]);
     showNodes();
   }
   showView();
