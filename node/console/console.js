@@ -107,6 +107,15 @@ export async function api(method, path, request) {
   throw Object.assign(error, { status: response?.status ?? 0, code, body });
 }
 
+/** A storage of the browser. If the user has blocked it, nothing outlives the page. */
+function stored(name) {
+  try {
+    return window[name];
+  } catch {
+    return {};
+  }
+}
+
 let toastTimer;
 
 /** Shows a message for TOAST_MS, and after that for as long as it has the focus. */
@@ -119,7 +128,9 @@ export function toast(tone, text, button) {
 
 let cluster; // The last answer with a status.
 let dev; // The processes and test writes of `kelp dev`.
-let may = { read: true, write: true }; // Stays so if the user may not ask for the status.
+// The user's rights. Until the status says what they are, the server alone refuses.
+let may = { read: true, write: true, operate: true };
+let isStale = false; // The last poll has failed.
 let needsLogin = false;
 let polls = 0;
 let pollTimer;
@@ -196,10 +207,10 @@ function nodeCard(node) {
     el("dl", facts({
       "Last log": count(node.last_log),
       Lag: count(node.lag),
-      "Sync p99": micros(node.state === "down" ? null : syncs?.findLast(Boolean)),
+      "Sync p99": micros(node.last_log == null ? null : syncs?.findLast(Boolean)),
       "Round trip": micros(node.round_trip_us),
     })),
-    el("div.row", process && slots.map((actions) => actionButton(process, actions))));
+    process && may.operate && el("div.row", slots.map((slot) => actionButton(process, slot))));
 }
 
 function testWrites(run) {
@@ -221,17 +232,19 @@ function testWrites(run) {
       Counter: count(run.counter),
       "Longest pause": micros(run.longest_pause_ms * 1000),
     })),
-    el(run?.running ? "button" : "button.solid.good",
+    may.write && el(run?.running ? "button" : "button.solid.good",
       { "data-post": path, "aria-disabled": pending.has(path) },
       run?.running ? "Stop writes" : "Start writes"),
   ];
 }
 
 function showNodes() {
-  const nodes = cluster?.status.nodes ?? dev.nodes.map(({ id }) => ({ id, state: "starting" }));
+  const nodes = isStale && dev
+    ? dev.nodes.map(({ id }) => ({ id, state: "no answer" })) : cluster.status.nodes;
   render($("nodes"), nodes.map(nodeCard));
   $("cluster").hidden = false;
-  $("add").hidden = $("test").hidden = !dev;
+  $("test").hidden = !dev;
+  $("add").hidden = !dev || !may.operate;
   $("add").ariaDisabled = !dev?.can_add || pending.has("nodes");
   render($("add"), pending.has("nodes") ? "Adding…" : "Add node");
   if (dev) render($("test"), testWrites(dev.test_writes));
@@ -270,6 +283,7 @@ async function showSlowRequests() {
 function showFailure(error) {
   if (needsLogin) return;
   if (error.code === "denied") {
+    may = JSON.parse(stored("sessionStorage").may ?? null) ?? may;
     $("logout").hidden = false;
     $("cluster").hidden = true;
     return showHealth("plain", "No access to the status", error.message);
@@ -291,11 +305,11 @@ async function poll() {
   const answer = await api("GET", `cluster?series=${SERIES}${after}`).catch((error) => error);
   if (turn !== polls) return;
   pollTimer = setTimeout(poll, start + POLL_MS - performance.now());
-  const failed = answer instanceof Error;
-  const freshDev = failed ? answer.body.dev : answer.dev;
+  isStale = answer instanceof Error;
+  const freshDev = isStale ? answer.body.dev : answer.dev;
   dev = freshDev ?? dev;
-  document.body.classList.toggle("stale", failed);
-  if (failed) {
+  document.body.classList.toggle("stale", isStale);
+  if (isStale) {
     showFailure(answer);
   } else {
     cluster = answer;
@@ -305,7 +319,7 @@ async function poll() {
     emit("cluster", answer);
     if (turn % POLLS_PER_SLOW_LOG === 1 || !$("slow").firstChild) showSlowRequests();
   }
-  if (!failed || freshDev) {
+  if (!isStale || freshDev) {
     showEvents([...answer.events ?? [], ...dev?.events ?? []]);
     showNodes();
   }
@@ -332,11 +346,19 @@ function showLogin() {
 }
 
 // The page is loaded again after a login or logout, so nothing of the previous user remains.
-$("login-view").onsubmit = (event) => {
+$("login-view").onsubmit = async (event) => {
   event.preventDefault();
   render($("login-error"));
-  api("POST", "login", { user: $("user").value, password: $("password").value })
-    .then(() => location.reload(), (error) => render($("login-error"), error.message));
+  try {
+    const login = { user: $("user").value, password: $("password").value };
+    const { caller } = await api("POST", "login", login);
+    // A user who may not ask for the status learns its rights only here.
+    stored("sessionStorage").may = JSON.stringify(caller.may);
+    location.reload();
+  } catch (error) {
+    const isWrong = error.code === "wrong_login";
+    render($("login-error"), isWrong ? "Wrong user or password." : error.message);
+  }
 };
 $("logout").onclick = () => api("POST", "logout", {})
   .then(() => location.reload(), (error) => toast("bad", error.message));
@@ -356,16 +378,12 @@ $("cluster").onclick = async ({ target }) => {
   poll();
 };
 
+document.documentElement.dataset.theme = $("theme").value = stored("localStorage").theme ?? "";
 $("theme").onchange = () => {
-  document.documentElement.dataset.theme = $("theme").value;
-  localStorage.theme = $("theme").value;
+  document.documentElement.dataset.theme = stored("localStorage").theme = $("theme").value;
 };
 
 addEventListener("hashchange", showView);
 document.addEventListener("visibilitychange", poll);
 // This event follows the other modules, which must not miss the first answer.
 addEventListener("DOMContentLoaded", poll);
-// A browser that blocks storage throws here, so this comes last and in a task of its own.
-queueMicrotask(() => {
-  document.documentElement.dataset.theme = $("theme").value = localStorage.theme ?? "";
-});

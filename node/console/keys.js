@@ -180,6 +180,7 @@ function show(key) {
     Revision: revision,
     TTL: key.ttl_ms === null ? "none" : micros(key.ttl_ms * 1000),
   }));
+  $("items").replaceChildren();
   render($("items"), rows
     ? table("Items", key.columns.map(capital), rows.map((row) => row.map(cell)))
     : !isEditable && el("p.empty", "The value is above 64 KiB. Download it to see it."));
