@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::{package, readme, repository, tidy};
+use crate::{readme, repository, storage_package, tidy};
 
 pub(crate) const HELP: &str = "every check of a change, or only the stages named";
 
@@ -40,7 +40,7 @@ const STAGES: &[Stage] = &[
     },
     Stage {
         name: "package",
-        run: package::check,
+        run: storage_package::check,
     },
     Stage {
         name: "deny",

@@ -16,9 +16,9 @@
 mod bench_redis;
 mod check;
 mod debian_index;
-mod package;
 mod readme;
 mod repository;
+mod storage_package;
 mod tidy;
 
 use std::process::ExitCode;
