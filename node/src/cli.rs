@@ -19,6 +19,7 @@ mod dashes;
 mod data;
 pub(crate) mod dev;
 pub(crate) mod host;
+mod man;
 pub(crate) mod transfer;
 
 use access::{audit, auth, login, user};
@@ -139,6 +140,8 @@ enum Command {
     Config(config::ConfigArgs),
     /// Print a completion script for a shell
     Completion(completion::CompletionArgs),
+    /// Write the man pages to a directory
+    Man(man::ManArgs),
 }
 
 /// Runs the command that the process was started with and returns its exit code.
@@ -173,7 +176,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, environment: Environment<'
     }
 }
 
-/// The whole grammar, for parsing and for completion scripts.
+/// The whole grammar, for parsing, completion scripts and man pages.
 fn command() -> clap::Command {
     Cli::command()
 }
@@ -218,6 +221,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Certs(args) => certs::run(args, above, environment),
         Command::Config(args) => config::run(args, environment),
         Command::Completion(args) => completion::run(&args),
+        Command::Man(args) => man::run(&args),
     }
 }
 

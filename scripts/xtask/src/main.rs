@@ -15,7 +15,9 @@
 
 mod bench_redis;
 mod check;
+mod command;
 mod debian_index;
+mod package;
 mod readme;
 mod repository;
 mod storage_package;
@@ -44,6 +46,11 @@ const TASKS: &[Task] = &[
         name: "debian-index",
         help: debian_index::HELP,
         run: debian_index::run,
+    },
+    Task {
+        name: "package",
+        help: package::HELP,
+        run: package::run,
     },
     Task {
         name: "readme",

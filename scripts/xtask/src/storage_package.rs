@@ -12,6 +12,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::check::{cargo, cargo_command};
+use crate::command::output;
 
 /// The engine, and the crates of this repository that it needs.
 const PACKAGES: [&str; 3] = ["kelp-storage", "kelp-mapped", "kelp-seams"];
@@ -103,15 +104,6 @@ fn check_tree(tree: &str) -> Result<()> {
         "kelp-storage has {count} crates, at most {CRATES_MAX} are allowed: {names:?}"
     );
     Ok(())
-}
-
-fn output(command: &mut Command) -> Result<String> {
-    let output = command
-        .output()
-        .with_context(|| format!("cannot start {command:?}"))?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?} failed: {errors}");
-    Ok(String::from_utf8(output.stdout)?)
 }
 
 #[cfg(test)]

@@ -108,6 +108,22 @@ pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
         .create(path)
 }
 
+/// Creates a directory and its parents, with the access that the umask allows.
+pub(crate) fn create_shared_directory(path: &Path) -> io::Result<()> {
+    fs::create_dir_all(path)
+}
+
+/// The place for large temporary files: `TMPDIR`, or `/var/tmp` if it is writable, or `/tmp`.
+/// Many systems keep `/tmp` in memory.
+pub(crate) fn temporary_on_disk() -> PathBuf {
+    let on_disk = Path::new("/var/tmp");
+    match std::env::var_os("TMPDIR").filter(|path| !path.is_empty()) {
+        Some(path) => path.into(),
+        None if rustix::fs::access(on_disk, rustix::fs::Access::WRITE_OK).is_ok() => on_disk.into(),
+        None => "/tmp".into(),
+    }
+}
+
 /// Creates a private directory; fails with `AlreadyExists` if it exists.
 pub(crate) fn create_new_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(MODE_PRIVATE).create(path)

@@ -207,7 +207,8 @@ impl ClusterDir {
             claim(&Layout::new(path))?;
             (path.clone(), false)
         } else {
-            let path = std::env::temp_dir().join(format!("kelp-dev-{:016x}", rng()?.next_u64()));
+            let path =
+                files::temporary_on_disk().join(format!("kelp-dev-{:016x}", rng()?.next_u64()));
             files::create_new_directory(&path).map_err(|error| broken(&path, &error))?;
             claim(&Layout::new(&path))?;
             (path, true)
