@@ -50,6 +50,10 @@ fn height_default() -> u32 {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an independent key of the TOML file"
+)]
 pub(crate) struct Panel {
     pub(crate) title: String,
     /// How to read the panel and how to react.
@@ -73,6 +77,11 @@ pub(crate) struct Panel {
     /// Whether every value is 0 while nothing is wrong. Any other panel must move under load.
     #[serde(default)]
     pub(crate) quiet: bool,
+    /// Whether the legend omits series that are always 0, so that the others have space.
+    #[serde(default)]
+    hide_zeros: bool,
+    /// The text in place of "No data", if a healthy cluster can lack the series.
+    empty: Option<String>,
     /// Colour thresholds in ascending order; green below the first.
     #[serde(default)]
     thresholds: Vec<Threshold>,
@@ -93,7 +102,7 @@ enum Kind {
     /// Lines over time.
     #[default]
     Graph,
-    /// One number per series, the last one.
+    /// One number per series, at the end of the time range.
     Stat,
     /// States over time, one bar per series.
     States,

@@ -5,7 +5,9 @@ use promql_parser::parser::{self, Expr, VectorSelector};
 use promql_parser::util::{ExprVisitor, walk_expr};
 
 /// Values of the Grafana variables for a cluster whose job is `kelp`.
-const VARIABLES: [(&str, &str); 3] = [
+const VARIABLES: [(&str, &str); 5] = [
+    ("$__interval", "1s"),
+    ("$__range", "1m"),
     ("$__rate_interval", "15s"),
     ("$instance", ".+"),
     ("$job", "kelp"),

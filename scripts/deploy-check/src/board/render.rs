@@ -7,9 +7,15 @@ use super::{Board, COLUMNS, Kind, Panel, Query, Row};
 /// The version of the dashboard format, that of Grafana 11.
 const SCHEMA_VERSION: u32 = 39;
 
-/// Annotation query that marks term changes.
-pub(super) const ELECTIONS: &str =
-    "max by (group) (changes(kelp_raft_term{job=\"$job\"}[$__rate_interval])) > 0";
+/// Annotation query that has a value at the one step in which the term rose.
+pub(super) const ELECTIONS: &str = "max by (group) (kelp_raft_term{job=\"$job\"}) \
+    > max by (group) (kelp_raft_term{job=\"$job\"} offset $__interval)";
+
+/// The minimum step of that query. With Grafana's default, a mark is up to a minute late.
+const ELECTIONS_STEP: &str = "5s";
+
+/// Units that count things. Grafana gives an axis of only zeros the range 0 to 100.
+const COUNT_UNITS: [&str; 5] = ["none", "short", "ops", "opm", "reqps"];
 
 /// Grid units of a row's heading.
 const HEADING_HEIGHT: u32 = 1;
@@ -47,7 +53,7 @@ impl Board {
             variable("job", "Cluster", "label_values(kelp_node_build_info, job)"),
         ];
         if self.choose_nodes {
-            let nodes = "label_values(kelp_node_build_info{job=\"$job\"}, instance)";
+            let nodes = "label_values(up{job=\"$job\"}, instance)";
             let mut nodes = variable("instance", "Node", nodes);
             let fields = nodes.as_object_mut().expect("a variable is an object");
             fields.insert("multi".into(), true.into());
@@ -102,7 +108,8 @@ impl Panel {
             Kind::States => ("state-timeline", states_options()),
         };
         let queries = self.queries.iter().zip('A'..='Z');
-        let targets = queries.map(|(query, letter)| query.render(letter));
+        let targets = queries.map(|(query, letter)| query.render(letter, self.kind));
+        let overrides: Vec<_> = self.hide_zeros.then(zeros_hidden).into_iter().collect();
         json!({
             "id": id,
             "type": kind,
@@ -110,7 +117,7 @@ impl Panel {
             "description": self.description.trim_end(),
             "datasource": datasource(),
             "gridPos": place,
-            "fieldConfig": { "defaults": self.fields(), "overrides": [] },
+            "fieldConfig": { "defaults": self.fields(), "overrides": overrides },
             "options": options,
             "targets": targets.collect::<Vec<_>>(),
         })
@@ -125,18 +132,24 @@ impl Panel {
                 fields.insert(name.into(), number.into());
             }
         }
-        if self.kind == Kind::Stat {
-            fields.insert("noValue".into(), "–".into());
+        let dash = (self.kind == Kind::Stat).then_some("–");
+        if let Some(text) = self.empty.as_deref().or(dash) {
+            fields.insert("noValue".into(), text.into());
         }
         if let Some(decimals) = self.decimals {
             fields.insert("decimals".into(), decimals.into());
         }
-        let mode = match self.kind {
-            Kind::Graph => "palette-classic",
-            Kind::Stat | Kind::States => "thresholds",
+        let color = match self.kind {
+            Kind::Graph => json!({ "mode": "palette-classic" }),
+            Kind::Stat => json!({ "mode": "thresholds" }),
+            // In the mode `thresholds`, a timeline shows their ranges and ignores the mappings.
+            Kind::States => json!({ "mode": "fixed", "fixedColor": "text" }),
         };
-        fields.insert("color".into(), json!({ "mode": mode }));
-        let mut steps = vec![json!({ "color": "green", "value": null })];
+        fields.insert("color".into(), color);
+        // Green means "good", so a number that nothing judges is not green.
+        let is_judged = !self.thresholds.is_empty() || !self.words.is_empty();
+        let base = if is_judged { "green" } else { "text" };
+        let mut steps = vec![json!({ "color": base, "value": null })];
         let limits = self.thresholds.iter();
         steps.extend(limits.map(|step| json!({ "color": step.color, "value": step.from })));
         let thresholds = json!({ "mode": "absolute", "steps": steps });
@@ -165,14 +178,14 @@ impl Panel {
         let (stacking, fill) = if self.stack {
             ("normal", 40)
         } else {
-            ("none", 8)
+            ("none", 0)
         };
         let limits = if self.thresholds.is_empty() {
             "off"
         } else {
             "dashed"
         };
-        json!({
+        let mut lines = json!({
             "drawStyle": "line",
             "lineWidth": 1,
             "fillOpacity": fill,
@@ -180,21 +193,38 @@ impl Panel {
             "spanNulls": false,
             "stacking": { "mode": stacking, "group": "A" },
             "thresholdsStyle": { "mode": limits },
-        })
+        });
+        if self.quiet && COUNT_UNITS.contains(&self.unit.as_str()) {
+            lines["axisSoftMax"] = 1.into();
+        }
+        lines
     }
 }
 
 impl Query {
-    fn render(&self, letter: char) -> Value {
+    fn render(&self, letter: char, kind: Kind) -> Value {
+        // The last value of a range would show a dead node as it was before it died.
+        let is_instant = kind == Kind::Stat;
         json!({
             "refId": letter.to_string(),
             "datasource": datasource(),
             "editorMode": "code",
             "expr": self.expr,
             "legendFormat": self.legend,
-            "range": true,
+            "range": !is_instant,
+            "instant": is_instant,
         })
     }
+}
+
+/// The override that removes series of only zeros from the legend and the tooltip.
+fn zeros_hidden() -> Value {
+    let zeros = json!({ "reducer": "allIsZero", "op": "gte", "value": 0 });
+    let places = json!({ "legend": true, "tooltip": true, "viz": false });
+    json!({
+        "matcher": { "id": "byValue", "options": zeros },
+        "properties": [{ "id": "custom.hideFrom", "value": places }],
+    })
 }
 
 fn datasource() -> Value {
@@ -236,7 +266,8 @@ fn elections() -> Value {
         "hide": false,
         "iconColor": "orange",
         "expr": ELECTIONS,
-        "titleFormat": "A new term",
+        "step": ELECTIONS_STEP,
+        "titleFormat": "Election",
     })
 }
 
@@ -256,9 +287,9 @@ fn stat_options(named: bool) -> Value {
     let text = if named { "name" } else { "auto" };
     json!({
         "colorMode": "value",
-        "graphMode": "area",
+        "graphMode": "none",
         "justifyMode": "auto",
-        "orientation": "auto",
+        "orientation": "horizontal",
         "percentChangeColorMode": "standard",
         "reduceOptions": { "calcs": ["lastNotNull"], "fields": "", "values": false },
         "showPercentChange": false,

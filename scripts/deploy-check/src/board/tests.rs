@@ -51,3 +51,24 @@ fn an_unknown_word_in_a_page_is_an_error() {
     assert!(Board::parse(&PAGE.replace("width = 12", "with = 12")).is_err());
     assert!(Board::parse(&PAGE.replace("width = 12", "width = 25")).is_err());
 }
+
+/// The first panel of `PAGE`, as a panel of this kind.
+fn first_panel(kind: &str) -> serde_json::Value {
+    let page = PAGE.replace("width = 16", &format!("kind = {kind:?}"));
+    Board::parse(&page).expect("the page is well").render()["panels"][1].take()
+}
+
+#[test]
+fn only_a_stat_asks_for_the_present_value() {
+    for (kind, is_instant) in [("stat", true), ("graph", false), ("states", false)] {
+        let query = &first_panel(kind)["targets"][0];
+        assert_eq!(query["instant"], is_instant, "{kind}");
+        assert_eq!(query["range"], !is_instant, "{kind}");
+    }
+}
+
+#[test]
+fn states_are_not_coloured_by_thresholds() {
+    let fields = &first_panel("states")["fieldConfig"]["defaults"];
+    assert_eq!(fields["color"]["mode"], "fixed");
+}
