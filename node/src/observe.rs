@@ -23,6 +23,7 @@ use crate::security::tls::TlsMaterial;
 
 mod access;
 mod certificate;
+pub(crate) mod cluster_view;
 mod collect;
 mod leader;
 pub mod logs;

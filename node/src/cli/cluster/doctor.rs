@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use kelp_seams::{Clock as _, SystemClock};
 
-use super::status::Answer;
 use super::status::ask_members_for;
 use super::status::texts;
 use crate::cli::base::connection::Target;
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
+use crate::observe::cluster_view::Answer;
 use crate::observe::reports::ReportKind;
 
 const ABOUT: &str = "\

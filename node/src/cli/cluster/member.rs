@@ -8,13 +8,13 @@ use kelp_client::{ClientError, RequestOptions, Status};
 use serde::Serialize;
 
 use super::status::ask_members;
-use super::status::states;
 use crate::cli::base::connection::Target;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
 };
 use crate::config::MemberSettings;
 use crate::config::quantity::parse_duration;
+use crate::observe::cluster_view::states;
 use crate::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 
 /// A change of voters takes two log rounds, plus a leadership transfer if the leader is removed.

@@ -9,15 +9,12 @@ use crate::cli::base::connection::Target;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
 };
+use crate::observe::cluster_view::{Answer, ClusterView, Health};
 use crate::observe::status_report::StatusReport;
 
 mod ask;
-mod view;
 
 pub(crate) use ask::{ask_members, ask_members_for};
-pub(crate) use view::{Answer, states};
-
-use view::{ClusterView, Health};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -52,7 +49,16 @@ pub(crate) fn run(
         OutputFormat::Json | OutputFormat::Raw => view.json(),
     };
     console::data(text.as_bytes())?;
-    Ok(view.health().exit())
+    Ok(exit(view.health()))
+}
+
+/// The exit codes 1 and 2 have a meaning of their own here.
+fn exit(health: Health) -> Exit {
+    match health {
+        Health::Healthy => Exit::Done,
+        Health::Degraded => Exit::Negative,
+        Health::NoQuorum => Exit::Usage,
+    }
 }
 
 /// Queries the cluster. Retries once without a quorum: elections are short, and writes wait.
@@ -80,4 +86,15 @@ async fn query_once(target: &Target) -> Result<ClusterView, Failure> {
 pub(crate) fn texts(first: &StatusReport, answers: &[Answer]) -> (String, String) {
     let view = ClusterView::new(first.cluster_id.clone(), answers);
     (view.table(), view.json())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_exit_code_tells_the_health() {
+        let healths = [Health::Healthy, Health::Degraded, Health::NoQuorum];
+        assert_eq!(healths.map(|health| exit(health).code()), [0, 1, 2]);
+    }
 }

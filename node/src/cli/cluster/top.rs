@@ -12,13 +12,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::samples::Samples;
 use super::samples::label;
-use super::status::Answer;
 use super::status::ask_members_for;
 use crate::cli::base::connection::Target;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
 };
 use crate::config::quantity::parse_duration;
+use crate::observe::cluster_view::Answer;
 use crate::observe::reports::ReportKind;
 
 /// Clears the terminal and moves the cursor to the top left.

@@ -9,10 +9,10 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_client::{ClientError, RequestOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::view::Answer;
 use crate::cli::base::connection::Target;
 use crate::cli::base::refusal::is_denial;
 use crate::cli::base::{Exit, Failure};
+use crate::observe::cluster_view::Answer;
 use crate::observe::reports::{ReportKind, ReportRequest};
 use crate::observe::status_report::{FullStatus, ReportedMember, StatusReport};
 

@@ -1,5 +1,5 @@
 use super::*;
-use crate::cli::cluster::status::view::tests::{down, up};
+use crate::observe::cluster_view::tests::{down, up};
 use crate::observe::status_report::ReportedLink;
 
 fn notes_of(answers: &[Answer]) -> Vec<String> {

@@ -1,4 +1,6 @@
 //! Combines the nodes' reports into one view of the cluster and its health.
+//!
+//! `kelp status` and the console show the same view.
 
 mod access;
 mod checker;
@@ -9,7 +11,6 @@ use std::collections::BTreeMap;
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::cli::base::Exit;
 use crate::observe::status_report::{
     ReportedAccess, ReportedHeartbeat, ReportedMember, ReportedQuarantine, ReportedRole,
     StatusReport,
@@ -39,7 +40,7 @@ pub(crate) fn states(answers: &[Answer]) -> Vec<&'static str> {
 
 impl Answer {
     /// A member that answered.
-    pub(super) fn heard(member: ReportedMember, report: StatusReport) -> Self {
+    pub(crate) fn heard(member: ReportedMember, report: StatusReport) -> Self {
         Self {
             member,
             report: Some(report),
@@ -50,7 +51,7 @@ impl Answer {
     }
 
     /// A member that did not answer.
-    pub(super) fn silent(member: ReportedMember, failure: String) -> Self {
+    pub(crate) fn silent(member: ReportedMember, failure: String) -> Self {
         Self {
             member,
             report: None,
@@ -81,7 +82,7 @@ impl Answer {
 
 /// The JSON of `kelp status`: its shape is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct ClusterView {
+pub(crate) struct ClusterView {
     cluster_id: String,
     leader: Option<u16>,
     term: u64,
@@ -133,7 +134,7 @@ struct Blocked {
 const BLOCKED_NAMED_MAX: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Health {
+pub(crate) enum Health {
     /// Every node is up, has its expected role under one leader, and is caught up.
     Healthy,
     /// The cluster serves requests but has a problem.
@@ -142,20 +143,9 @@ pub(super) enum Health {
     NoQuorum,
 }
 
-impl Health {
-    /// The exit code of `kelp status`, with a meaning of its own.
-    pub(super) fn exit(self) -> Exit {
-        match self {
-            Self::Healthy => Exit::Done,
-            Self::Degraded => Exit::Negative,
-            Self::NoQuorum => Exit::Usage,
-        }
-    }
-}
-
 impl ClusterView {
     /// Joins the answers of all members. There is at least one report among them.
-    pub(super) fn new(cluster_id: String, answers: &[Answer]) -> Self {
+    pub(crate) fn new(cluster_id: String, answers: &[Answer]) -> Self {
         let reports: Vec<&StatusReport> = answers
             .iter()
             .filter_map(|answer| answer.report.as_ref())
@@ -188,18 +178,18 @@ impl ClusterView {
         }
     }
 
-    pub(super) fn health(&self) -> Health {
+    pub(crate) fn health(&self) -> Health {
         self.health
     }
 
     /// One line of JSON.
-    pub(super) fn json(&self) -> String {
+    pub(crate) fn json(&self) -> String {
         let text = serde_json::to_string(self).expect("numbers and texts always encode");
         format!("{text}\n")
     }
 
     /// A table with a one-line summary above it.
-    pub(super) fn table(&self) -> String {
+    pub(crate) fn table(&self) -> String {
         let mut table = Table::new();
         table.load_style(presets::NOTHING).set_header([
             "NODE",

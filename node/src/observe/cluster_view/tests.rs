@@ -140,21 +140,13 @@ fn a_quarantined_node_is_named_with_its_reason_until_it_answers() {
 
 #[test]
 fn health_follows_from_who_follows_whom() {
-    let check = |answers: &[Answer], health, code| {
-        let view = view(answers);
-        assert_eq!(view.health(), health);
-        assert_eq!(view.health().exit().code(), code);
-    };
+    let check = |answers: &[Answer], health| assert_eq!(view(answers).health(), health);
     let one = Some(1);
-    check(&[up(1, one), up(2, one), up(3, one)], Health::Healthy, 0);
-    check(&[up(1, one), up(2, one), down(3)], Health::Degraded, 1);
-    check(&[up(1, one), up(2, one), up(3, None)], Health::Degraded, 1);
-    check(&[up(1, one), down(2), down(3)], Health::NoQuorum, 2);
-    check(
-        &[up(1, None), up(2, None), up(3, None)],
-        Health::NoQuorum,
-        2,
-    );
+    check(&[up(1, one), up(2, one), up(3, one)], Health::Healthy);
+    check(&[up(1, one), up(2, one), down(3)], Health::Degraded);
+    check(&[up(1, one), up(2, one), up(3, None)], Health::Degraded);
+    check(&[up(1, one), down(2), down(3)], Health::NoQuorum);
+    check(&[up(1, None), up(2, None), up(3, None)], Health::NoQuorum);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A node's own report is not enough to count it as healthy.
 
 use super::*;
-use crate::cli::cluster::status::view::tests::{down, up};
+use crate::observe::cluster_view::tests::{down, up};
 use crate::observe::status_report::ReportedLink;
 
 /// Node `id` under the leader 1, as a node of this version reports.
