@@ -9,6 +9,7 @@ use kelp_seams::ManualClock;
 
 use crate::access::{UserEdit, read_any_lookup};
 use crate::ports::administration::AccessRequest;
+use crate::ports::http::{self, Query};
 use crate::ports::redis_port::Registry;
 use crate::replica::{certificates, rollback};
 
@@ -39,4 +40,14 @@ pub fn user_rules(bytes: &[u8]) {
 pub fn redis_message(bytes: &Bytes) -> bool {
     let registry = Registry::new(NodeId::new(1), Boot::new(1), Arc::new(ManualClock::new()));
     registry.answer_peer(NodeId::new(2), bytes.clone()).is_ok()
+}
+
+/// Reads `bytes` as a member's report for the console, as a `Host` header and as a query.
+pub fn console(bytes: &[u8]) {
+    http::read_any_report(bytes);
+    let text = String::from_utf8_lossy(bytes);
+    drop(Query::parse(&text));
+    if let Some(host) = http::guard::host_of(&text) {
+        assert!(!host.contains(['/', '@', '?', '#']), "{host} is no host");
+    }
 }

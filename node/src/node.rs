@@ -122,6 +122,8 @@ pub struct NodeExtras {
     pub resp_cluster: Option<RedisListener>,
     /// Turns authentication on unless the cluster has ever done so, and is closed until then.
     pub is_auth_required: bool,
+    /// Hosts by which browsers reach the HTTP port, beside loopback and the member addresses.
+    pub http_names: Vec<String>,
 }
 
 /// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous

@@ -25,6 +25,7 @@ mod access;
 mod certificate;
 pub(crate) mod cluster_view;
 mod collect;
+pub(crate) mod history;
 mod leader;
 pub mod logs;
 pub mod metrics;
@@ -58,6 +59,7 @@ pub struct Observer {
 
 struct Inner {
     registry: Registry,
+    sources: Arc<dyn Sources>,
     requests: Arc<RequestMetrics>,
     resp: Arc<RespMetrics>,
     connections: Arc<ConnectionMetrics>,
@@ -89,6 +91,10 @@ pub(crate) trait Sources: Send + Sync + 'static {
     }
     /// Free bytes on the data disk. Must not block.
     fn disk_free(&self) -> Option<u64> {
+        None
+    }
+    /// Resident bytes of the process. Must not block.
+    fn memory(&self) -> Option<u64> {
         None
     }
     /// The node's certificates and CAs.
@@ -190,6 +196,10 @@ impl Sources for NodeSources {
         self.heartbeats.disk_free_bytes()
     }
 
+    fn memory(&self) -> Option<u64> {
+        self.heartbeats.memory_bytes()
+    }
+
     fn now(&self) -> Monotonic {
         self.clock.monotonic()
     }
@@ -218,7 +228,7 @@ impl Observer {
         let certificate = Arc::new(AtomicU64::new(0));
         let backup = Arc::new(AtomicU64::new(0));
         let collector = collect::NodeCollector::new(
-            sources,
+            Arc::clone(&sources),
             Arc::clone(&requests),
             Arc::clone(&resp),
             Arc::clone(&connections),
@@ -229,6 +239,7 @@ impl Observer {
         Self {
             inner: Arc::new(Inner {
                 registry,
+                sources,
                 requests,
                 resp,
                 connections,

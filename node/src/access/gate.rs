@@ -3,6 +3,7 @@
 //! A decision that needs a ReadIndex round or a hash returns [`Verdict::Later`]. The connection then
 //! leaves the request in its input, polls the gate, and presents the same request again.
 
+mod resume;
 mod starting;
 
 use std::sync::Arc;

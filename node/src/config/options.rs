@@ -127,9 +127,18 @@ pub const OPTIONS: &[OptionSpec] = &[
     OptionSpec {
         name: "http",
         value: "ADDR",
-        help: "Address for /metrics, /livez and /readyz; /metrics requires TLS except on loopback",
+        help: "Address for the console, /metrics, /livez and /readyz; all but the last two require \
+               TLS except on loopback",
         default: Some("127.0.0.1:4802"),
         shape: Shape::Single,
+    },
+    OptionSpec {
+        name: "http-name",
+        value: "HOST,...",
+        help: "Further names or addresses by which browsers reach the console, such as that of a \
+               proxy or of a container's host",
+        default: None,
+        shape: Shape::List(','),
     },
     OptionSpec {
         name: "health",

@@ -16,6 +16,7 @@ use crate::observe::logs::{self, LogFormat};
 use crate::security::tls::CertificateFiles;
 
 mod certificates;
+mod http_names;
 mod relations;
 
 /// One configuration error.
@@ -105,6 +106,8 @@ pub struct StartSettings {
     pub auth: bool,
     /// The most client connections.
     pub max_clients: usize,
+    /// Further hosts by which browsers reach the HTTP port.
+    pub http_names: Vec<String>,
 }
 
 /// The shortest scrub interval: below it, a node would do little else.
@@ -211,6 +214,7 @@ impl Reader<'_> {
         let log_format = self.log_format();
         let (sync, workers) = (self.sync(), self.workers());
         let (auth, max_clients) = (self.switch("auth"), self.max_clients());
+        let http_names = self.http_names();
         let node = NodeSettings {
             directory: directory?.into(),
             certs: certificates.as_ref()?.certs.clone(),
@@ -245,6 +249,7 @@ impl Reader<'_> {
             certificates: certificates?,
             auth: auth?,
             max_clients: max_clients?,
+            http_names,
             health: match health {
                 Some(address) => Some(address?),
                 None => None,

@@ -83,7 +83,7 @@ impl ClusterView for NodeView {
         }
     }
 
-    fn status_json(&self) -> String {
+    fn status(&self) -> FullStatus {
         let status = self.parts.replica.raft.status();
         let answering = (status.role == Role::Leader).then(|| self.parts.replica.raft.answering());
         let others =
@@ -146,7 +146,7 @@ impl ClusterView for NodeView {
             relaxed_sync: (sync != SyncMode::Always).then(|| sync.to_string()),
         };
         let access = Some(self.parts.access.report());
-        FullStatus { report, access }.to_json()
+        FullStatus { report, access }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The startup sequence of a node.
 
 mod access;
+mod observe;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -28,8 +29,9 @@ use super::{
 };
 use crate::access::Access;
 use crate::base::descriptors::unauthenticated_max;
+use crate::observe::history::History;
 use crate::observe::reports::Reports;
-use crate::observe::{NodeSources, Observer, log_leaders};
+use crate::observe::{Observer, log_leaders};
 use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeHost, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
@@ -42,7 +44,7 @@ use crate::ports::connections::PortContext;
 use crate::ports::connections::SlowLog;
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
-use crate::ports::redis_port::{Registry, command_names};
+use crate::ports::redis_port::Registry;
 use crate::replica::Replica;
 use crate::replica::certificates::Certificates;
 use crate::replica::discovery::{Refusal, SearchParts, search};
@@ -62,6 +64,7 @@ pub(super) struct Core {
     pub(super) addresses: NodeAddresses,
     pub(super) database: Database,
     boot: Boot,
+    transport: Arc<dyn Transport>,
     pub(super) links: PeerLinks,
     pub(super) heartbeats: Arc<Heartbeats>,
     pub(super) replica: Arc<Replica>,
@@ -160,12 +163,13 @@ impl Core {
             .map_err(StartError::listen(Port::Peer, options.peer))?;
         let own = (boot, addresses.peer);
         let heartbeats = heartbeats(options, own, &database, &raft, &links, seams);
-        let heartbeats = Arc::new(Heartbeats::new(heartbeats, transport));
+        let heartbeats = Arc::new(Heartbeats::new(heartbeats, Arc::clone(&transport)));
         bootstrap::run(options, &raft, &links).await?;
         let replica = Replica::new(GROUP, raft, proposer, packer, clock, options.timing);
         Ok(Self {
             addresses,
             boot,
+            transport,
             database,
             links,
             heartbeats,
@@ -242,7 +246,7 @@ impl Core {
         options: &NodeOptions,
         seams: &Seams,
         stopping: &Arc<AtomicBool>,
-        observer: &Observer,
+        (observer, history): (&Observer, &Arc<History>),
         access: Arc<Access>,
     ) -> PortContext {
         let view = Arc::new(NodeView::new(NodeViewParts {
@@ -262,6 +266,7 @@ impl Core {
             view: Arc::clone(&view),
             observer: observer.clone(),
             slow_log: Arc::clone(&slow_log),
+            history: Arc::clone(history),
             clock: Arc::clone(&seams.clock),
         }) as Arc<dyn Reports>;
         self.members.set_reports(&reports);
@@ -308,24 +313,11 @@ impl Core {
         refusal: watch::Receiver<Option<Refusal>>,
     ) -> Node {
         let stopping = Arc::new(AtomicBool::new(false));
-        let observer = Observer::new(
-            NodeSources {
-                raft: self.replica.raft.clone(),
-                database: self.database.clone(),
-                book: self.links.book(),
-                heartbeats: Arc::clone(&self.heartbeats),
-                alarms: Arc::clone(&self.alarms),
-                outbox: self.replica.proposer.metrics(),
-                disk_space: Arc::clone(&self.disk.disk_space),
-                comparison: Arc::clone(&self.comparison),
-                material: options.material.clone(),
-                clock: Arc::clone(&seams.clock),
-            },
-            command_names(),
-        );
+        let (observer, history) = self.start_observer(&options, &seams, &mut writers);
         certificates::follow(&self.certificates, &self.replica, &observer, &self.vitals);
         let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
-        let port = self.port_context(&options, &seams, &stopping, &observer, access);
+        let port = self.port_context(&options, &seams, &stopping, (&observer, &history), access);
+        let port = Arc::new(port);
         let readiness = Readiness::new(Arc::clone(&self.replica), Arc::clone(&stopping));
         let readiness: Arc<dyn ReadinessSource> = Arc::new(readiness);
         let http = HttpPort {
@@ -333,6 +325,7 @@ impl Core {
             observer: observer.clone(),
             readiness: Arc::clone(&readiness),
             access: Some(Arc::clone(&port.access)),
+            api: Some(self.api(&port, history, extras.http_names, &seams)),
         };
         let (stop_ports, stop) = watch::channel(false);
         let client_ports = ClientPorts {
@@ -342,7 +335,7 @@ impl Core {
                 .zip(self.addresses.resp)
                 .map(|(listener, address)| (listener, options.resp_tls, address)),
             resp_cluster: extras.resp_cluster,
-            context: Arc::new(port),
+            context: port,
             database: self.database.clone(),
             links: self.links.clone(),
             redis: self.redis,

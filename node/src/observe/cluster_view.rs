@@ -133,7 +133,8 @@ struct Blocked {
 /// The most blocked directions to list; a firewall usually blocks all of them.
 const BLOCKED_NAMED_MAX: usize = 3;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Health {
     /// Every node is up, has its expected role under one leader, and is caught up.
     Healthy,
@@ -230,7 +231,7 @@ impl ClusterView {
     }
 
     /// Warnings for the operator, one per line.
-    fn notes(&self) -> String {
+    pub(crate) fn notes(&self) -> String {
         let quarantined = self.quarantined.iter().map(|quarantined| {
             let ReportedQuarantine {
                 node,
@@ -273,7 +274,8 @@ impl ClusterView {
         )
     }
 
-    fn headline(&self) -> String {
+    /// The summary in one line.
+    pub(crate) fn headline(&self) -> String {
         let up = self.nodes.iter().filter(|node| node.state == "up").count();
         let health = match self.health {
             Health::Healthy => "healthy".to_owned(),
@@ -413,4 +415,4 @@ fn percent(permille: u16) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -9,6 +9,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::history::RecentRequest;
+
 /// The kind of report. Each equals the reply to the client request of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -46,6 +48,8 @@ impl ReportRequest {
 /// Produces the reports of this node.
 pub(crate) trait Reports: Send + Sync + 'static {
     fn report(&self, kind: ReportKind) -> String;
+    /// The report for the console of another node.
+    fn recent(&self, request: RecentRequest) -> String;
 }
 
 #[cfg(test)]

@@ -171,7 +171,7 @@ impl Sources for Busy {
     }
 }
 
-fn observer(peers: u16) -> Observer {
+pub(super) fn observer(peers: u16) -> Observer {
     let outbox = OutboxMetrics::default();
     outbox.set_unanswered(5);
     outbox.count_sent_again(2);

@@ -127,6 +127,11 @@ impl Heartbeats {
         self.host.inspect().vitals.disk_free_bytes
     }
 
+    /// Resident bytes of the process at the last sample.
+    pub(crate) fn memory_bytes(&self) -> Option<u64> {
+        self.host.inspect().vitals.memory_bytes
+    }
+
     fn count_dropped(&self) {
         self.dropped.fetch_add(1, Ordering::Relaxed);
     }

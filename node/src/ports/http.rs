@@ -1,7 +1,7 @@
-//! The HTTP port: Prometheus metrics, and liveness and readiness probes.
+//! The HTTP port: Prometheus metrics, liveness and readiness probes, the console and its API.
 //!
-//! Serves only the paths in `routes`, and never reads a request body. The node defines readiness
-//! through [`ReadinessSource`]. `HealthPort` optionally serves the probes on a port of their own.
+//! `routes` lists the paths. The node defines readiness through [`ReadinessSource`]. `HealthPort`
+//! optionally serves the probes on a port of their own.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,12 +18,23 @@ use crate::base::accept::AcceptLoop;
 use crate::observe::Observer;
 use crate::security::tls::{Accepted, PortStream, PortTls};
 
+use api::ConnectionSlot;
+pub(crate) use api::cluster::read_any_report;
+pub(crate) use api::{Api, ApiOptions};
 use client::Client;
+pub(crate) use error::{ApiError, json_response};
+pub(crate) use files::console_file;
 pub(crate) use health::HealthPort;
+pub(crate) use query::Query;
 
+mod api;
 mod client;
-mod connections;
+pub(crate) mod connections;
+mod error;
+mod files;
+pub(crate) mod guard;
 mod health;
+mod query;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -31,7 +42,7 @@ mod tests;
 /// The name of the port in logs.
 const PORT: &str = "http";
 
-/// Connections at a time. Prometheus and a few probes need one each.
+/// Connections at a time. Prometheus and a few probes need one each; the console gets 16.
 const CONNECTIONS_MAX: usize = 64;
 
 /// Time for the first byte and the TLS handshake.
@@ -66,11 +77,14 @@ pub(crate) struct HttpPort {
     pub(crate) readiness: Arc<dyn ReadinessSource>,
     /// `None`: there are no users, and `tls` alone decides.
     pub(crate) access: Option<Arc<Access>>,
+    /// `None`: there is no console.
+    pub(crate) api: Option<Arc<Api>>,
 }
 
 /// Serves the HTTP port until `stop` is set or its sender is dropped, then closes all connections.
 ///
-/// It knows no users: each client that `tls` accepts may read all paths.
+/// It knows no users: each client that `tls` accepts may read the metrics and the probes. It has
+/// no console.
 pub async fn run(
     listener: Box<dyn Listener>,
     tls: PortTls,
@@ -83,6 +97,7 @@ pub async fn run(
         observer,
         readiness,
         access: None,
+        api: None,
     };
     port.serve(listener, stop).await;
 }
@@ -129,6 +144,8 @@ impl HttpPort {
         }
         let client = Client {
             is_probe_only: !stream.is_tls() && !self.tls.allows_plaintext(),
+            is_tls: stream.is_tls(),
+            slot: ConnectionSlot::new(),
             port: self,
             peer,
         };

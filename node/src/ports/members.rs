@@ -21,6 +21,7 @@ use kelp_raft::{
 use kelp_wire::Status;
 use tokio::time::{Instant, sleep};
 
+use crate::observe::history::RecentRequest;
 use crate::observe::reports::{ReportRequest, Reports};
 
 pub(crate) use message::{MEMBERS, encode_reply};
@@ -100,7 +101,7 @@ impl MemberService {
     async fn report(&self, question: ReportRequest, request: &Bytes, deadline: Duration) -> Answer {
         let node = NodeId::new(question.node);
         if node == self.raft.status().node {
-            return self.own_report(question);
+            return self.own_report(|reports| reports.report(question.report));
         }
         let message = message::encode_request(self.group, deadline, request);
         // Metrics are large, and nothing urgent may wait behind them.
@@ -118,10 +119,26 @@ impl MemberService {
         }
     }
 
-    fn own_report(&self, question: ReportRequest) -> Answer {
+    /// Sends a request for a report to another member. The error says why there is no answer.
+    pub(crate) async fn ask_peer(
+        &self,
+        node: NodeId,
+        request: Bytes,
+        deadline: Duration,
+    ) -> Result<Answer, String> {
+        let message = message::encode_request(self.group, deadline, &request);
+        let reply = self.bus.call(node, PeerClass::Forward, message, deadline);
+        match reply.await {
+            Ok(reply) => message::decode_reply(reply).map_err(|error| error.to_string()),
+            Err(BusError::Unreachable(reason)) => Err(reason),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    fn own_report(&self, report: impl FnOnce(&dyn Reports) -> String) -> Answer {
         let reports = self.reports.get().and_then(Weak::upgrade);
         match reports {
-            Some(reports) => Answer::new(Status::Ok, reports.report(question.report)),
+            Some(reports) => Answer::new(Status::Ok, report(&*reports)),
             None => Answer::new(Status::Refused, "the node starts or stops"),
         }
     }
@@ -245,13 +262,16 @@ impl MemberService {
 
     /// Handles a request that a peer forwarded.
     pub(crate) async fn answer_peer(self, body: Bytes) -> Answer {
-        match message::decode_request(body) {
-            Some((deadline, request)) => match ReportRequest::decode(&request) {
-                // Not relayed again: the sender chose this node.
-                Some(question) => self.own_report(question),
-                None => self.execute(&request, deadline).await,
-            },
-            None => Answer::new(Status::BadRequest, "malformed request between nodes"),
+        let Some((deadline, request)) = message::decode_request(body) else {
+            return Answer::new(Status::BadRequest, "malformed request between nodes");
+        };
+        if let Some(question) = ReportRequest::decode(&request) {
+            // Not relayed again: the sender chose this node.
+            self.own_report(|reports| reports.report(question.report))
+        } else if let Some(question) = RecentRequest::decode(&request) {
+            self.own_report(|reports| reports.recent(question))
+        } else {
+            self.execute(&request, deadline).await
         }
     }
 }

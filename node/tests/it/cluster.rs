@@ -545,6 +545,7 @@ impl TestCluster {
         let seams = seams(test_node.disk.clone());
         let mut extras = NodeExtras::default();
         extras.resp_cluster = resp_cluster;
+        extras.http_names = vec!["console.example".to_owned()];
         let node = runtime.block_on(Node::start_with(options, seams, network, extras));
         match node {
             Ok(node) => Ok((runtime, node)),

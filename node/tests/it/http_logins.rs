@@ -1,5 +1,7 @@
 //! Who may read which path of the HTTP port, and what the node reports about logins.
 
+mod console;
+
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -153,7 +155,11 @@ impl Http {
             let login = STANDARD.encode(format!("{user}:{password}"));
             write!(request, "Authorization: Basic {login}\r\n").expect("a string takes it");
         }
-        self.0.write_all((request + "\r\n").as_bytes()).await.ok()?;
+        self.try_send(&(request + "\r\n")).await
+    }
+
+    async fn try_send(&mut self, request: &str) -> Option<Response> {
+        self.0.write_all(request.as_bytes()).await.ok()?;
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             let read = self.0.read_line(&mut head).await;

@@ -52,6 +52,21 @@ fn auth_and_the_client_limit_are_read_and_checked() {
 }
 
 #[test]
+fn the_names_of_the_http_port_are_hosts() {
+    let flags = BASE
+        .iter()
+        .chain(&[("http-name", "kelp.example, [fd00::5]:80")]);
+    let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
+    let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge()).unwrap();
+    assert_eq!(settings.http_names, ["kelp.example", "[fd00::5]:80"]);
+    for name in ["*", "https://kelp.example"] {
+        let problem =
+            format!("http-name: '{name}' is not a host, as in kelp.example, 10.0.0.5 or [fd00::5]");
+        check_problem(&[("http-name", name)], &problem);
+    }
+}
+
+#[test]
 fn all_problems_are_listed_at_once() {
     let Problems(problems) = settings(&[
         ("client", "nowhere"),

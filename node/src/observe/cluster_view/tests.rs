@@ -35,7 +35,7 @@ fn heard(peer: u16) -> ReportedHeartbeat {
     }
 }
 
-pub(super) fn up(id: u16, leader: Option<u16>) -> Answer {
+pub(crate) fn up(id: u16, leader: Option<u16>) -> Answer {
     let role = if leader == Some(id) {
         ReportedRole::Leader
     } else {

@@ -7,7 +7,9 @@ use kelp_seams::{Clock, Executor};
 
 use super::{Budget, ConnectionSlots, SlowLog};
 use crate::access::Access;
+use crate::observe::history::{History, RecentRequest};
 use crate::observe::reports::{ReportKind, Reports};
+use crate::observe::status_report::FullStatus;
 use crate::observe::{Observer, RequestMetrics};
 use crate::ports::backup::BackupService;
 use crate::ports::client_port::ScanSnapshots;
@@ -28,24 +30,30 @@ pub(crate) trait ClusterView: Send + Sync + 'static {
     /// The hints for a refusal. Must be cheap: it is called for every refusal.
     fn hints(&self) -> Arc<Hints>;
     /// This node's status report.
-    fn status_json(&self) -> String;
+    fn status(&self) -> FullStatus;
 }
 
-/// Produces the status, metrics and slow log reports.
+/// Produces the reports of this node.
 pub(crate) struct NodeReports {
     pub(crate) view: Arc<dyn ClusterView>,
     pub(crate) observer: Observer,
     pub(crate) slow_log: Arc<SlowLog>,
+    pub(crate) history: Arc<History>,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
 impl Reports for NodeReports {
     fn report(&self, kind: ReportKind) -> String {
         match kind {
-            ReportKind::Status => self.view.status_json(),
+            ReportKind::Status => self.view.status().to_json(),
             ReportKind::Metrics => self.observer.render(),
             ReportKind::SlowLog => self.slow_log.to_json(self.clock.monotonic()),
         }
+    }
+
+    fn recent(&self, request: RecentRequest) -> String {
+        let status = self.view.status();
+        self.history.report(request.recent_seconds, status).encode()
     }
 }
 

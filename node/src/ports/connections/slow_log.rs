@@ -35,6 +35,11 @@ impl KeyStart {
         start
     }
 
+    /// Whether a start with these bytes cannot be that of a longer key.
+    pub(crate) fn is_whole(start: &[u8]) -> bool {
+        start.len() < KEY_BYTES_MAX
+    }
+
     pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.bytes[..usize::from(self.length)]
     }

@@ -7,21 +7,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::{AUTHORIZATION, CONNECTION, RETRY_AFTER, WWW_AUTHENTICATE};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kelp_redis::acl::Action;
 use tokio::time::timeout;
 
-use super::{HttpPort, PORT};
+use super::{ConnectionSlot, HttpPort, PORT};
 use crate::access::{Checked, Gate, Peer, Refusal};
 use crate::observe::HandshakeRefusal;
 
 /// How long a probe waits for the decision about its reasons. A kubelet gives up after a second.
 const REASONS_TIME_MAX: Duration = Duration::from_millis(500);
 
-const CHALLENGE: &str = r#"Basic realm="kelp", charset="UTF-8""#;
+pub(super) const CHALLENGE: &str = r#"Basic realm="kelp", charset="UTF-8""#;
 
 const TLS_ONLY: &str = "this path needs https; only /livez and /readyz work without TLS\n";
 
@@ -30,18 +30,15 @@ pub(super) struct Client {
     pub(super) peer: Peer,
     /// It speaks plaintext to a port that demands TLS. Its passwords are never checked.
     pub(super) is_probe_only: bool,
+    pub(super) is_tls: bool,
+    pub(super) slot: ConnectionSlot,
 }
 
 impl Client {
     /// Checks a request, and returns the response if it is refused.
     pub(super) async fn check(&self, action: Action, headers: &HeaderMap) -> Result<(), Response> {
         if self.is_probe_only {
-            let (metrics, reason) = (
-                self.port.observer.connections(),
-                HandshakeRefusal::Plaintext,
-            );
-            let address = self.peer.address;
-            metrics.rejected(PORT, reason, address, None, &"it does not speak TLS");
+            self.note_plaintext();
             // Without a challenge, so that no client answers with its password.
             let close = [(CONNECTION, "close")];
             return Err((StatusCode::FORBIDDEN, close, TLS_ONLY).into_response());
@@ -73,6 +70,13 @@ impl Client {
         timeout(REASONS_TIME_MAX, checked).await == Ok(Ok(()))
     }
 
+    /// Counts a request that is refused because it lacks TLS.
+    pub(super) fn note_plaintext(&self) {
+        let (metrics, address) = (self.port.observer.connections(), self.peer.address);
+        let reason = HandshakeRefusal::Plaintext;
+        metrics.rejected(PORT, reason, address, None, &"it does not speak TLS");
+    }
+
     fn gate(&self) -> Option<Gate> {
         let access = self.port.access.as_ref()?;
         Some(Gate::new(access, self.peer.clone()))
@@ -81,7 +85,7 @@ impl Client {
 
 /// Logs in with the request's Basic credentials, if it has any. An open cluster ignores those that
 /// name no user, as release 0.1.0 did: a scrape job may send the same ones to all its targets.
-async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal> {
+pub(super) async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal> {
     let header = headers.get(AUTHORIZATION);
     match header.and_then(|header| basic_login(header.as_bytes())) {
         Some(login) if gate.is_open_without(login.as_ref().map_or(&[], |(name, _)| name)) => Ok(()),
@@ -96,6 +100,11 @@ async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal> {
 async fn decide(gate: &mut Gate, action: Action) -> Result<(), Refusal> {
     gate.settle(|gate| gate.decide(|rights| rights.check(action).map(|()| Checked::Finally)))
         .await
+}
+
+/// Whether an Authorization header has the scheme Basic.
+pub(super) fn is_basic(header: &HeaderValue) -> bool {
+    basic_login(header.as_bytes()).is_some()
 }
 
 /// A user name and a password.

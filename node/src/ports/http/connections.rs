@@ -20,20 +20,21 @@ use tokio::time::timeout;
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 
 /// A connection is closed after this long, whatever it does; a scrape takes milliseconds.
-const CONNECTION_TIME_MAX: Duration = Duration::from_mins(1);
+pub(super) const CONNECTION_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// Time for a request's head, also for the next one on a kept connection.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Bytes of a request's head; the smallest that hyper accepts.
-const HEAD_BYTES_MAX: usize = 8192;
+/// Bytes of a request's head: the longest target that hyper accepts, 64 KiB, and the cookies that
+/// a browser keeps for all servers on `localhost`.
+const HEAD_BYTES_MAX: usize = 96 << 10;
 
 /// Header lines of a request.
 const HEADERS_MAX: usize = 64;
 
 /// Serves up to `count_max` connections until `stop` is set or its sender is dropped, then closes
 /// all. `enter` prepares a stream and its router, or refuses the stream.
-pub(super) async fn serve<S, F>(
+pub(crate) async fn serve<S, F>(
     mut accepting: AcceptLoop,
     count_max: usize,
     enter: impl Fn(BoxStream, SocketAddr) -> F,

@@ -190,9 +190,11 @@ async fn other_paths_methods_and_long_heads_are_refused() {
     assert!(port.get("/").await.starts_with("HTTP/1.1 404 "));
     let request = "POST /metrics HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n";
     assert!(port.send(request).await.starts_with("HTTP/1.1 405 "));
-    let long = format!("GET /{} HTTP/1.1\r\nHost: kelp\r\n\r\n", "a".repeat(9000));
-    let answer = port.send(&long).await;
-    assert!(answer.starts_with("HTTP/1.1 4"), "{answer}");
+    // It fills the buffer exactly: unread bytes would reset the connection before the answer.
+    let long = format!("GET /livez HTTP/1.1\r\nCookie: {}", "a".repeat(96 << 10));
+    let long = &long[..96 << 10];
+    let answer = port.send(long).await;
+    assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
 }
 
 #[tokio::test]

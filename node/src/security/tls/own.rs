@@ -60,16 +60,22 @@ pub fn bundle_tls(directory: &Path, clock: Arc<dyn Clock>) -> Result<Tls, TlsErr
         let (texts, clock) = (FileTexts::of(files), Arc::clone(&clock));
         let material = TlsMaterial::new(&texts, Upkeep::default(), default_provider(), clock)?;
         if let Some(cluster) = material.summary().identity.cluster() {
-            let wanted = Wanted {
-                cluster,
-                node: None,
-            };
-            return Ok(Tls {
-                config: Arc::new(material.client_config(wanted)?.0),
-                server_name: Some(wanted.name()),
-            });
+            return node_tls(&material, cluster, None);
         }
     }
     Tls::from_directory_with_clock(directory, clock)
         .map_err(|error| TlsError::Bundle(error.to_string()))
+}
+
+/// TLS to the client port of `node`, or else of any node of the cluster, at any address.
+pub(crate) fn node_tls(
+    material: &TlsMaterial,
+    cluster: ClusterId,
+    node: Option<NodeId>,
+) -> Result<Tls, TlsError> {
+    let wanted = Wanted { cluster, node };
+    Ok(Tls {
+        config: Arc::new(material.client_config(wanted)?.0),
+        server_name: Some(wanted.name()),
+    })
 }

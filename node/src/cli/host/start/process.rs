@@ -66,6 +66,7 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
         certificates: CertificateFiles::new(&settings.certs),
         auth: false,
         max_clients: NodeLimits::default().connection_count_max,
+        http_names: Vec::new(),
     };
     run_process(&settings, parent)
 }
@@ -130,6 +131,7 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
     let extras = NodeExtras {
         resp_cluster: open_cluster_port(process, &options.material).await?,
         is_auth_required: process.auth,
+        http_names: process.http_names.clone(),
     };
     let network = NodeNetwork::new(Arc::new(TokioTransport));
     let running = tokio::select! {

@@ -1,0 +1,111 @@
+//! The node's recent past for the console: 15 minutes of samples, and the last events.
+//!
+//! ```text
+//! counters --sampler, each second--> SampleRing --.
+//! Raft, heartbeats, alarms ----------> EventLog --+--> RecentReport --> the serving node
+//! ```
+//!
+//! Requests do no work for it: the sampler reads the counters of the metrics.
+
+mod events;
+mod quantile;
+mod report;
+mod ring;
+mod sampler;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::Observer;
+use super::status_report::FullStatus;
+use crate::base::lock::lock;
+use crate::replica::Replica;
+use events::{EventLog, Facts};
+use sampler::Reading;
+
+pub(crate) use events::{EVENT_COUNT_MAX, Event};
+pub(crate) use report::{DiskFigures, RecentReport, RecentRequest};
+pub(crate) use ring::{SampleRing, Samples};
+pub(crate) use sampler::SERIES;
+
+/// A sample is taken this long after the full second, so that a timer's rounding cannot repeat one.
+const SAMPLE_DELAY_MS: u64 = 5;
+
+/// The samples and events of this node.
+pub(crate) struct History {
+    observer: Observer,
+    samples: Mutex<SampleRing>,
+    events: Mutex<EventLog>,
+}
+
+impl History {
+    pub(crate) fn new(observer: Observer) -> Arc<Self> {
+        Arc::new(Self {
+            observer,
+            samples: Mutex::default(),
+            events: Mutex::default(),
+        })
+    }
+
+    /// Takes a sample each second, and looks for events then and at each change in Raft.
+    pub(crate) async fn record(self: Arc<Self>, replica: Arc<Replica>) {
+        let sources = &self.observer.inner.sources;
+        let mut changes = replica.raft.status_watch();
+        let mut last: Option<Reading> = None;
+        loop {
+            let began = sources.now();
+            let reading = Reading::of(&self.observer);
+            let facts = Facts::of(
+                &reading,
+                sources.quarantined(),
+                replica.leadership.is_lost(),
+            );
+            lock(&self.events).observe(facts, reading.wall_ms);
+            let pause = Duration::from_millis(1_000 - reading.wall_ms % 1_000 + SAMPLE_DELAY_MS);
+            match &last {
+                Some(last) if last.second() == reading.second() => {}
+                Some(before) => {
+                    lock(&self.samples).put(reading.second(), &reading.since(before));
+                    last = Some(reading);
+                }
+                None => last = Some(reading),
+            }
+            let elapsed = sources.now().saturating_duration_since(began);
+            tracing::trace!(elapsed_ns = elapsed.as_nanos(), "counters sampled");
+            tokio::select! {
+                biased;
+                result = changes.changed() => if result.is_err() { return },
+                () = tokio::time::sleep(pause) => {}
+            }
+        }
+    }
+
+    /// The report with the samples and events of the last `seconds`.
+    pub(crate) fn report(&self, seconds: u32, status: FullStatus) -> RecentReport {
+        let sources = &self.observer.inner.sources;
+        let now_ms = sources.wall().get();
+        let after = (now_ms / 1_000).saturating_sub(seconds.into());
+        let (storage, raft) = (sources.storage(), sources.raft());
+        let disk = DiskFigures {
+            log_bytes: raft.snapshots.log_bytes,
+            tables: storage.level_tables.iter().sum(),
+            table_bytes: storage.level_bytes.iter().sum(),
+            compaction_debt_bytes: storage.compaction_debt_bytes,
+            free_bytes: sources.disk_free(),
+            full: status.report.disk_full,
+        };
+        let samples = lock(&self.samples).after(after, &SERIES);
+        RecentReport {
+            now_ms,
+            status,
+            disk,
+            samples,
+            events: lock(&self.events).shared_after(after),
+        }
+    }
+
+    /// The events that are this node's opinion, such as a silent peer. No report has them.
+    pub(crate) fn local_events(&self) -> Vec<Event> {
+        lock(&self.events).local()
+    }
+}

@@ -1,0 +1,54 @@
+//! The report `recent`, which the node that serves a console gets from the other members.
+//!
+//! Format: docs/formats/peer.md. Readers ignore fields and series that they do not know.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Event, Samples};
+use crate::observe::status_report::FullStatus;
+
+/// Asks a peer for its report. It travels like a membership change, which an older node refuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RecentRequest {
+    /// How far back samples and events are wanted. A duration, because clocks differ.
+    pub(crate) recent_seconds: u32,
+}
+
+impl RecentRequest {
+    pub(crate) fn encode(self) -> String {
+        serde_json::to_string(&self).expect("a number always encodes")
+    }
+
+    /// Reads the JSON text; `None` if it is something else.
+    pub(crate) fn decode(json: &[u8]) -> Option<Self> {
+        serde_json::from_slice(json).ok()
+    }
+}
+
+/// Everything that the console shows of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RecentReport {
+    /// The node's clock, which the times of its samples and events follow.
+    pub(crate) now_ms: u64,
+    pub(crate) status: FullStatus,
+    pub(crate) disk: DiskFigures,
+    pub(crate) samples: Samples,
+    pub(crate) events: Vec<Event>,
+}
+
+impl RecentReport {
+    pub(crate) fn encode(&self) -> String {
+        serde_json::to_string(self).expect("numbers and texts always encode")
+    }
+}
+
+/// What a node has on its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DiskFigures {
+    pub(crate) log_bytes: u64,
+    pub(crate) tables: u64,
+    pub(crate) table_bytes: u64,
+    pub(crate) compaction_debt_bytes: u64,
+    pub(crate) free_bytes: Option<u64>,
+    pub(crate) full: bool,
+}

@@ -1,0 +1,221 @@
+//! `GET /api/v1/cluster`: the status, samples and events of all members.
+
+mod collected;
+mod old_member;
+#[cfg(test)]
+mod tests;
+
+use axum::http::header::HOST;
+use axum::response::Response;
+use futures_util::future::join_all;
+use serde::Serialize;
+
+use super::login::Caller;
+use super::rounds::Unanswered;
+use super::{Api, Call};
+use crate::observe::cluster_view::{ClusterView, Health};
+use crate::observe::history::{DiskFigures, Event, RecentRequest, SERIES, SampleRing, Samples};
+use crate::observe::status_report::ReportedMember;
+use crate::ports::http::guard::{host_of, is_loopback};
+use crate::ports::http::{ApiError, Query, json_response};
+use collected::Heard;
+
+pub(super) use collected::Collected;
+pub(crate) use collected::read_any_report;
+
+/// The answer.
+#[derive(Serialize)]
+struct Cluster<'a> {
+    node: u16,
+    version: &'static str,
+    now_ms: u64,
+    next: u64,
+    health: Health,
+    headline: String,
+    warnings: Vec<String>,
+    status: ClusterView,
+    members: Vec<Member<'a>>,
+    events: Vec<&'a Event>,
+    caller: Caller,
+}
+
+#[derive(Serialize)]
+struct Member<'a> {
+    id: u16,
+    name: &'a str,
+    voter: bool,
+    console: Option<String>,
+    disk: Option<DiskFigures>,
+    samples: Samples,
+}
+
+/// The parameters.
+struct Wanted {
+    after: u64,
+    series: Vec<&'static str>,
+}
+
+/// How the client has reached this node, from which follows how it reaches the others.
+struct Reached<'a> {
+    node: u16,
+    /// The `Host` header.
+    authority: &'a str,
+    is_tls: bool,
+    /// Plaintext is allowed although the port is not on loopback.
+    is_insecure: bool,
+}
+
+pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError> {
+    let wanted = Wanted::of(call.request.query()?)?;
+    let (mut round, is_due) = call.api.cluster.join().await;
+    if is_due {
+        renew(&call.api, &mut round.state).await;
+        round.end();
+    }
+    let host = call.request.head.headers.get(HOST);
+    let reached = Reached {
+        node: call.node.node.get(),
+        authority: host.and_then(|host| host.to_str().ok()).unwrap_or_default(),
+        is_tls: call.is_tls,
+        is_insecure: !call.is_tls && !call.api.options.address.ip().is_loopback(),
+    };
+    let caller = Caller::new(call.rights()?, call.has_session);
+    let now_ms = call.node.clock.wall().get();
+    let answer = Cluster::new(&round.state, &wanted, &reached, caller, now_ms);
+    Ok(json_response(&answer))
+}
+
+/// Asks all members for what is new since their last answer.
+async fn renew(api: &Api, collected: &mut Collected) {
+    let (own, clock) = (api.node.node.get(), &api.node.clock);
+    let (began_ms, history) = (clock.wall().get(), &api.options.history);
+    let status = api.node.view.status();
+    let (cluster_id, mut members) = (
+        status.report.cluster_id.clone(),
+        status.report.members.clone(),
+    );
+    if !members.iter().any(|member| member.id == own) {
+        members.push(ReportedMember {
+            id: own,
+            name: format!("n{own}"),
+            // It has not joined yet, or was removed.
+            voter: members.is_empty(),
+            client: String::new(),
+            peer: String::new(),
+            http: String::new(),
+        });
+    }
+    let mut own_status = Some(status);
+    let asked = members.into_iter().map(|member| {
+        let seconds = collected.seconds_missing(member.id, began_ms);
+        let own_status = own_status.take_if(|_| member.id == own);
+        let own_report = own_status.map(|status| Box::new(history.report(seconds, status)));
+        async move {
+            let heard = match own_report {
+                Some(report) => Heard::Recent(report),
+                None => ask(api, &member, seconds).await,
+            };
+            (member, heard, clock.wall().get())
+        }
+    });
+    let heard = join_all(asked).await;
+    collected.renew(cluster_id, began_ms, heard);
+    collected.add_events(history.local_events());
+}
+
+/// A member of an older version has only its status.
+async fn ask(api: &Api, member: &ReportedMember, recent_seconds: u32) -> Heard {
+    let heard = match api
+        .ask(member.id, RecentRequest { recent_seconds }.encode())
+        .await
+    {
+        Ok(json) => serde_json::from_str(&json).map(Heard::Recent),
+        Err(Unanswered::TooOld) => match old_member::status(api, member).await {
+            Ok(json) => serde_json::from_str(&json).map(Heard::Status),
+            Err(error) => return Heard::Nothing(format!("it has an older version, and {error}")),
+        },
+        Err(Unanswered::Failed(reason)) => return Heard::Nothing(reason),
+    };
+    heard.unwrap_or_else(|error| Heard::Nothing(format!("its report is not understood: {error}")))
+}
+
+impl<'a> Cluster<'a> {
+    fn new(
+        collected: &'a Collected,
+        wanted: &Wanted,
+        reached: &Reached<'_>,
+        caller: Caller,
+        now_ms: u64,
+    ) -> Self {
+        let status = ClusterView::new(collected.cluster_id.clone(), &collected.answers);
+        let after = collected.resume_after(wanted.after);
+        let samples_after = after.max(SampleRing::horizon(now_ms / 1_000));
+        let has_metrics = caller.may.metrics;
+        let series = if has_metrics { &wanted.series[..] } else { &[] };
+        let members = collected.answers.iter().map(|answer| {
+            let (member, mirror) = (&answer.member, &collected.mirrors[&answer.member.id]);
+            Member {
+                id: member.id,
+                name: &member.name,
+                voter: member.voter,
+                console: reached.console_of(member),
+                disk: mirror.disk.filter(|_| has_metrics),
+                samples: mirror.samples.after(samples_after, series),
+            }
+        });
+        let events = collected.events.iter();
+        Self {
+            node: reached.node,
+            version: env!("CARGO_PKG_VERSION"),
+            now_ms,
+            next: collected.next(),
+            health: status.health(),
+            headline: status.headline(),
+            warnings: status.notes().lines().map(str::to_owned).collect(),
+            status,
+            members: members.collect(),
+            events: events.filter(|event| event.at_ms / 1_000 > after).collect(),
+            caller,
+        }
+    }
+}
+
+impl Wanted {
+    fn of(mut query: Query) -> Result<Self, ApiError> {
+        let after = query.parsed("after")?.unwrap_or(0);
+        let known = |name: &str| {
+            SERIES.into_iter().find(|own| *own == name).ok_or_else(|| {
+                ApiError::bad_request(format!(
+                    "no series {name:?}; there are {}",
+                    SERIES.join(", ")
+                ))
+            })
+        };
+        let series = match query.parsed::<String>("series")? {
+            Some(names) => names
+                .split_terminator(',')
+                .map(known)
+                .collect::<Result<_, _>>()?,
+            None => SERIES.to_vec(),
+        };
+        query.finish()?;
+        Ok(Self { after, series })
+    }
+}
+
+impl Reached<'_> {
+    /// The URL of a member's console, unless it is on a loopback address of another machine.
+    fn console_of(&self, member: &ReportedMember) -> Option<String> {
+        let is_local = |address: &str| host_of(address).is_some_and(is_loopback);
+        let (authority, is_tls) = if member.id == self.node {
+            (self.authority, self.is_tls)
+        } else if is_loopback(host_of(&member.http)?) {
+            let is_here = is_local(self.authority) && is_local(&member.peer);
+            is_here.then_some((&*member.http, self.is_tls))?
+        } else {
+            (&*member.http, !self.is_insecure)
+        };
+        let scheme = if is_tls { "https" } else { "http" };
+        Some(format!("{scheme}://{authority}/"))
+    }
+}

@@ -1,0 +1,154 @@
+//! `GET /api/v1/slow`: the slow requests of all members, with only the keys the caller may read.
+
+use axum::response::Response;
+use futures_util::future::join_all;
+use kelp_redis::acl::{Action, KeyAccess, KeyRule, Rights};
+use serde::{Deserialize, Serialize};
+
+use super::{Api, Call};
+use crate::observe::reports::{ReportKind, ReportRequest};
+use crate::ports::connections::KeyStart;
+use crate::ports::http::{ApiError, json_response};
+
+/// The answer.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct SlowRequests {
+    requests: Vec<SlowRequest>,
+    missing: Vec<u16>,
+}
+
+/// An entry of a node's slow log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct SlowRequest {
+    #[serde(default)]
+    node: u16,
+    ago_ms: u64,
+    took_ms: u64,
+    operation: String,
+    status: String,
+    request_bytes: u64,
+    /// The start of the key, escaped.
+    key: Option<String>,
+    /// Older nodes omit it.
+    #[serde(default)]
+    client: String,
+}
+
+pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError> {
+    call.request.query()?.finish()?;
+    let (mut round, is_due) = call.api.slow.join().await;
+    if is_due {
+        round.state = collect(&call.api).await;
+        round.end();
+    }
+    Ok(json_response(&round.state.shown_to(call.rights()?)))
+}
+
+async fn collect(api: &Api) -> SlowRequests {
+    let own = api.node.node.get();
+    let members = api.node.ranges.first().raft.status().members;
+    let others = members.keys().map(|id| id.get()).filter(|id| *id != own);
+    let logs = join_all(others.map(|node| async move {
+        let report = ReportKind::SlowLog;
+        let log = api.ask(node, ReportRequest { report, node }.encode()).await;
+        (node, log.ok())
+    }));
+    let mut logs = logs.await;
+    logs.push((own, Some(api.node.reports.report(ReportKind::SlowLog))));
+    SlowRequests::of(logs)
+}
+
+impl SlowRequests {
+    /// Joins the reports of the members.
+    fn of(logs: Vec<(u16, Option<String>)>) -> Self {
+        let mut all = Self::default();
+        for (node, log) in logs {
+            match log.map(|log| serde_json::from_str::<Vec<SlowRequest>>(&log)) {
+                Some(Ok(log)) => {
+                    let log = log.into_iter().map(|own| SlowRequest { node, ..own });
+                    all.requests.extend(log);
+                }
+                _ => all.missing.push(node),
+            }
+        }
+        all.requests.sort_by_key(|request| request.ago_ms);
+        all
+    }
+
+    fn shown_to(&self, rights: &Rights) -> Self {
+        let rules = rights.key_rules().iter();
+        let rules =
+            rules.filter(|rule| rule.access != KeyAccess::Write && rights.allow(Action::Get));
+        let rules: Vec<_> = rules
+            .map(|rule| (rule, rule.key.escape_ascii().to_string()))
+            .collect();
+        // An escaped key starts with an escaped prefix exactly if the bytes do.
+        let covers = |key: &str, (rule, escaped): &(&KeyRule, String)| {
+            if rule.is_prefix {
+                key.starts_with(escaped)
+            } else {
+                key == escaped && KeyStart::is_whole(&rule.key)
+            }
+        };
+        let mut shown = self.clone();
+        for request in &mut shown.requests {
+            request
+                .key
+                .take_if(|key| !rules.iter().any(|rule| covers(key, rule)));
+        }
+        shown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::ports::http::api::tests::{check_golden, rights};
+
+    fn log(ago_ms: u64, key: &str) -> String {
+        let entry = json!({
+            "ago_ms": ago_ms, "took_ms": 130, "operation": "put", "status": "ok",
+            "request_bytes": 40, "key": key, "client": "10.0.0.4:5000",
+        });
+        json!([entry]).to_string()
+    }
+
+    #[test]
+    fn the_answer_is_golden() {
+        let logs = vec![
+            (1, None),
+            (2, Some(log(5_100, r"a:\xff"))),
+            (3, Some(log(20, "b:1"))),
+            (4, Some("{}".to_owned())),
+        ];
+        let shown = SlowRequests::of(logs).shown_to(&rights("~a:* +@read"));
+        check_golden("http_slow.json", &shown);
+    }
+
+    #[test]
+    fn a_key_is_shown_only_to_its_readers() {
+        let is_shown = |rules: &str, key: &str| {
+            let all = SlowRequests::of(vec![(1, Some(log(0, key)))]);
+            all.shown_to(&rights(rules)).requests[0].key.is_some()
+        };
+        assert!(is_shown("~* +@read", "k"));
+        assert!(is_shown("%R~é* +@read", r"\xc3\xa9t"));
+        assert!(is_shown("~k +@read", "k"));
+        for rules in [
+            "+@metrics",
+            "~* +@metrics",
+            "%W~* +@all",
+            "~k +@read",
+            "~k12* +@read",
+        ] {
+            assert!(!is_shown(rules, "k1"), "{rules}");
+        }
+        let start = "k".repeat(32);
+        assert!(
+            !is_shown(&format!("~{start} +@read"), &start),
+            "it may go on"
+        );
+    }
+}

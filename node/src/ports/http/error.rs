@@ -1,0 +1,96 @@
+//! The error object of the HTTP API. Format: docs/operations/http.md.
+
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::response::{IntoResponse, Response};
+use kelp_wire::Executed;
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use crate::access::Refusal;
+
+/// A refused or failed request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ApiError {
+    pub(crate) status: StatusCode,
+    /// A stable word for programs.
+    pub(crate) code: &'static str,
+    pub(crate) message: String,
+    pub(crate) executed: Executed,
+    /// Further fields of the answer, beside `error`.
+    pub(crate) beside: Map<String, Value>,
+}
+
+impl ApiError {
+    /// An error of a request that was not executed.
+    pub(crate) fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
+        Self {
+            status,
+            code,
+            message: message.into(),
+            executed: Executed::No,
+            beside: Map::new(),
+        }
+    }
+
+    pub(crate) fn bad_request(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "bad_request", message)
+    }
+
+    pub(crate) fn forbidden(code: &'static str, message: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, code, message)
+    }
+
+    pub(crate) fn not_found() -> Self {
+        let message = "no such path; docs/operations/http.md lists them";
+        Self::new(StatusCode::NOT_FOUND, "not_found", message)
+    }
+
+    pub(crate) fn wrong_method() -> Self {
+        let message = "this path does not take that method";
+        Self::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", message)
+    }
+
+    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
+    }
+
+    pub(crate) fn busy(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "busy", message)
+    }
+
+    /// The error for a refusal of a client of `user`.
+    pub(crate) fn refused(refusal: &Refusal, user: &str) -> Self {
+        let message = refusal.text(user);
+        match refusal {
+            Refusal::NoLogin => Self::new(StatusCode::UNAUTHORIZED, "login_required", message),
+            Refusal::WrongLogin => Self::new(StatusCode::UNAUTHORIZED, "wrong_login", message),
+            Refusal::Denied(_) => Self::forbidden("denied", message),
+            Refusal::Unconfirmed => Self::unavailable(message),
+            Refusal::Busy => Self::busy(message),
+        }
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let executed = match self.executed {
+            Executed::No => "no",
+            Executed::Unknown => "unknown",
+            Executed::Yes => "yes",
+        };
+        let error = json!({"code": self.code, "message": self.message, "executed": executed});
+        let mut body = self.beside;
+        body.insert("error".to_owned(), error);
+        let is_passing = self.status == StatusCode::SERVICE_UNAVAILABLE;
+        let retry = is_passing.then_some([(RETRY_AFTER, "1")]);
+        (self.status, retry, json_response(&body)).into_response()
+    }
+}
+
+/// A 200 answer with one line of JSON.
+pub(crate) fn json_response(body: &impl Serialize) -> Response {
+    let mut text = serde_json::to_vec(body).expect("answers have only text as keys of objects");
+    text.push(b'\n');
+    ([(CONTENT_TYPE, "application/json")], text).into_response()
+}

@@ -1,0 +1,43 @@
+//! The files of the console, embedded from `node/console`.
+
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+
+use super::ApiError;
+use super::guard::is_read;
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+
+macro_rules! file {
+    ($name:literal, $kind:expr) => {
+        file!(concat!("/console/", $name), $name, $kind)
+    };
+    ($path:expr, $name:literal, $kind:expr) => {
+        (
+            $path,
+            $kind,
+            include_str!(concat!("../../../console/", $name)),
+        )
+    };
+}
+
+/// Path, content type and text.
+const FILES: &[(&str, &str, &str)] = &[
+    file!("/", "index.html", "text/html; charset=utf-8"),
+    file!("console.css", "text/css; charset=utf-8"),
+    file!("console.js", SCRIPT),
+    file!("charts.js", SCRIPT),
+    file!("keys.js", SCRIPT),
+    file!("icon.svg", "image/svg+xml"),
+];
+
+/// The answer if the request's path is that of a file. The files hold no data and need no login.
+pub(crate) fn console_file(head: &Parts) -> Option<Result<Response, ApiError>> {
+    let (_, kind, text) = FILES.iter().find(|(path, ..)| *path == head.uri.path())?;
+    Some(if is_read(&head.method) {
+        Ok(([(CONTENT_TYPE, *kind)], *text).into_response())
+    } else {
+        Err(ApiError::wrong_method())
+    })
+}

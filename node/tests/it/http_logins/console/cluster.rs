@@ -1,0 +1,78 @@
+//! What the console's API shows of a cluster of three.
+
+use super::*;
+
+/// The answer of the node at `at`, once `holds` is true of it.
+async fn seen(cluster: &TestCluster, at: usize, holds: impl Fn(&Value) -> bool) -> Value {
+    eventually(async || {
+        let stream = TokioTransport.connect(&cluster.nodes[at].member.http).await;
+        let http = Http(BufReader::new(stream.expect("the port is open")));
+        let answer = http
+            .send(&format!("{CLUSTER}?series=requests,term"), PAGE, "")
+            .await;
+        assert_eq!(answer.status, 200, "{answer:?}");
+        Some(answer.json()).filter(&holds)
+    })
+    .await
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn has_event(answer: &Value, kind: &str, node: &Value) -> bool {
+    list(&answer["events"])
+        .iter()
+        .any(|event| event["kind"] == kind && event["node"] == *node)
+}
+
+fn has_samples(member: &Value) -> bool {
+    list(&member["samples"]["series"]["term"])
+        .iter()
+        .any(Value::is_u64)
+}
+
+#[test]
+fn a_follower_shows_all_nodes_and_then_the_failover() {
+    let mut cluster = TestCluster::start(3);
+    let (runtime, leader) = (runtime(), cluster.wait_for_leader());
+    let (follower, killed) = ((leader + 1) % 3, json!(cluster.nodes[leader].id.get()));
+    let before = runtime.block_on(seen(&cluster, follower, |answer| {
+        answer["health"] == "healthy" && list(&answer["members"]).iter().all(has_samples)
+    }));
+    for (member, node) in list(&before["members"]).iter().zip(&cluster.nodes) {
+        assert!(member["disk"]["log_bytes"].as_u64() > Some(0), "{member}");
+        assert!(has_event(&before, "started", &member["id"]), "{before}");
+        if member["id"] != before["node"] {
+            assert_eq!(member["console"], format!("http://{}/", node.member.http));
+        }
+    }
+
+    cluster.kill(leader);
+    let after = runtime.block_on(seen(&cluster, follower, |answer| {
+        let next = &answer["status"]["leader"];
+        *next != killed
+            && has_event(answer, "leader", next)
+            && has_event(answer, "down", &killed)
+            && answer["status"]["nodes"][leader]["state"] == "down"
+    }));
+    assert_eq!(
+        (&after["health"], &after["status"]["can_lose"]),
+        (&json!("degraded"), &json!(0))
+    );
+    let warning = format!("node {killed} does not answer: ");
+    let mut warnings = list(&after["warnings"]).iter().filter_map(Value::as_str);
+    assert!(warnings.any(|line| line.starts_with(&warning)), "{after}");
+    assert!(after["members"][leader]["disk"].is_null() && has_samples(&after["members"][leader]));
+}
+
+#[test]
+fn a_client_cannot_ask_for_the_report_between_nodes() {
+    let cluster = TestCluster::start(2);
+    let follower = cluster.client(1 - cluster.wait_for_leader());
+    let (request, options) = (r#"{"recent_seconds":5}"#, long_timeout());
+    // The leader would answer it, although the client's right to metrics was not checked.
+    let refused = runtime().block_on(follower.change_members(request, &options));
+    let refused = refused.expect_err("it is not forwarded").to_string();
+    assert!(refused.contains("not a change of members"), "{refused}");
+}
