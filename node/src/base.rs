@@ -3,4 +3,5 @@
 pub(crate) mod accept;
 pub(crate) mod closing;
 pub(crate) mod descriptors;
+pub(crate) mod json_bytes;
 pub(crate) mod lock;

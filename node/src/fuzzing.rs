@@ -42,9 +42,10 @@ pub fn redis_message(bytes: &Bytes) -> bool {
     registry.answer_peer(NodeId::new(2), bytes.clone()).is_ok()
 }
 
-/// Reads `bytes` as a member's report for the console, as a `Host` header and as a query.
+/// Reads `bytes` as the console's inputs: a member's report, a change of a key, a query, a host.
 pub fn console(bytes: &[u8]) {
     http::read_any_report(bytes);
+    http::read_any_change(bytes);
     let text = String::from_utf8_lossy(bytes);
     drop(Query::parse(&text));
     if let Some(host) = http::guard::host_of(&text) {

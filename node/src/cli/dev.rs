@@ -15,10 +15,14 @@ pub(crate) mod cluster;
 pub(crate) mod cluster_file;
 pub(crate) mod control;
 pub(crate) mod growth;
+pub(crate) mod http;
 pub(crate) mod layout;
+pub(crate) mod overview;
 pub(crate) mod ports;
 pub(crate) mod readiness;
+pub(crate) mod signals;
 pub(crate) mod supervisor;
+pub(crate) mod test_writes;
 
 use std::path::PathBuf;
 
@@ -30,8 +34,7 @@ use super::base::client_runtime;
 use super::base::console;
 use cluster::DevOptions;
 use cluster::NODES_MAX;
-use control::Action;
-use control::request;
+use control::Order;
 use growth::add_node;
 
 #[derive(Debug, Args)]
@@ -51,7 +54,7 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// First port: node 1 uses PORT for clients, PORT+1 for peers and PORT+2 for HTTP; node 2
-    /// starts at PORT+10, and so on; 0 picks free ports [default: 4800]
+    /// starts at PORT+10, and so on; the console is at PORT+9; 0 picks free ports [default: 4800]
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
     /// First Redis port: node 1 uses PORT, node 2 uses PORT+1, and so on; 0 picks free ports
@@ -72,8 +75,8 @@ pub(super) struct DevArgs {
 
 const EXAMPLES: &str = "\
 Every node is a process of its own, with certificates and a data directory, so it can be killed
-like a real one. DIR/cluster.json names addresses, process ids and log files. Ctrl-C stops all
-nodes.
+like a real one. DIR/cluster.json names addresses, process ids and log files. The console, at
+http://127.0.0.1:4809 by default, shows the cluster in a browser. Ctrl-C stops all nodes.
 
 Examples:
   kelp dev                                  three nodes on ports 4800-4822 (Redis: 6379-6381)
@@ -85,7 +88,7 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 enum DevCommand {
-    /// Start, stop, kill or add a node in a running development cluster
+    /// Start, stop, kill, halt or add a node in a running development cluster
     Node {
         #[command(subcommand)]
         action: NodeAction,
@@ -100,6 +103,12 @@ enum NodeAction {
     Stop(NodeArgs),
     /// Kill a node as `kill -9` does; it stays down unless the cluster runs with --restart
     Kill(NodeArgs),
+    /// Suspend a node as `kill -STOP` does; it keeps its connections and answers nothing
+    Halt(NodeArgs),
+    /// Let a halted node continue
+    Resume(NodeArgs),
+    /// Stop a node gracefully and start it again
+    Restart(NodeArgs),
     /// Add a node, which becomes a voter once it has caught up; `kelp member remove` removes one
     Add(AddArgs),
 }
@@ -126,10 +135,13 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
     let runtime = client_runtime()?;
     match args.command {
         Some(DevCommand::Node { action }) => {
-            let (action, args) = match action {
-                NodeAction::Start(args) => (Action::Start, args),
-                NodeAction::Stop(args) => (Action::Stop, args),
-                NodeAction::Kill(args) => (Action::Kill, args),
+            let (order, args) = match action {
+                NodeAction::Start(args) => (Order::Start, args),
+                NodeAction::Stop(args) => (Order::Stop, args),
+                NodeAction::Kill(args) => (Order::Kill, args),
+                NodeAction::Halt(args) => (Order::Halt, args),
+                NodeAction::Resume(args) => (Order::Resume, args),
+                NodeAction::Restart(args) => (Order::Restart, args),
                 NodeAction::Add(args) => {
                     let node = runtime.block_on(add_node(&args.dir))?;
                     let text = format!(
@@ -142,7 +154,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                     return Ok(Exit::Done);
                 }
             };
-            runtime.block_on(request(&args.dir, action, args.node))?;
+            runtime.block_on(control::send(&args.dir, order, args.node))?;
             Ok(Exit::Done)
         }
         None => runtime.block_on(cluster::run_with_cluster_port(

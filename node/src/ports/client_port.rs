@@ -8,6 +8,7 @@
 //! ```
 
 mod answer;
+mod in_process;
 mod needs;
 mod read;
 mod scan_snapshots;
@@ -28,12 +29,13 @@ use tokio::time::MissedTickBehavior;
 use super::connections::caller::Caller;
 use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
-use crate::access::{Peer, PortKind};
+use crate::access::{Gate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 use crate::base::closing;
 use crate::observe::HandshakeRefusal;
 use crate::security::tls::{Accepted, PortTls};
 
+pub(crate) use in_process::with_client;
 pub(crate) use scan_snapshots::ScanSnapshots;
 pub(crate) use session::KEYS_MANY;
 
@@ -129,7 +131,7 @@ async fn greet_and_serve(
         Accepted::Ready(stream) => {
             let caller = Caller::of(address, &stream);
             let peer = Peer::of(PortKind::Client, tls, address, &stream);
-            let session = Session::new(Arc::clone(&port), caller, peer);
+            let session = Session::new(Arc::clone(&port), caller, Gate::new(&port.access, peer));
             connection::serve(stream, Some(unauthenticated), session, port, stop).await
         }
         Accepted::NotTls(stream) => {

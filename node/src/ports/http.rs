@@ -20,8 +20,12 @@ use crate::security::tls::{Accepted, PortStream, PortTls};
 
 use api::ConnectionSlot;
 pub(crate) use api::cluster::read_any_report;
+pub(crate) use api::keys::read_any_change;
+pub(crate) use api::login::{LoginBody, cookie, cookies};
+pub(crate) use api::sessions::{SESSION_TIME, Sessions};
 pub(crate) use api::{Api, ApiOptions};
 use client::Client;
+pub(crate) use client::{CHALLENGE, basic_login};
 pub(crate) use error::{ApiError, json_response};
 pub(crate) use files::console_file;
 pub(crate) use health::HealthPort;

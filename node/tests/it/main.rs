@@ -14,6 +14,8 @@ mod exactly_once;
 mod examples;
 mod expiry;
 mod frames;
+#[path = "../../src/golden.rs"]
+mod golden;
 mod heartbeats;
 mod http_logins;
 mod limited_fs;

@@ -3,9 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
 
 use rustix::process::Signal;
+use serde::Serialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, timeout_at};
 
@@ -24,6 +24,18 @@ pub(crate) struct NodeProcess {
     /// The file for its standard output and error.
     pub(crate) log: PathBuf,
     child: Option<Child>,
+    /// The state while there is a child.
+    state: ProcessState,
+}
+
+/// What the supervisor has last done to a process. Signals from others do not change it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ProcessState {
+    Running,
+    Halted,
+    Stopping,
+    Down,
 }
 
 impl NodeProcess {
@@ -34,12 +46,17 @@ impl NodeProcess {
             arguments,
             log,
             child: None,
+            state: ProcessState::Down,
         }
     }
 
     /// `None` unless the process is running.
     pub(crate) fn pid(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)
+    }
+
+    pub(crate) fn state(&self) -> ProcessState {
+        self.pid().map_or(ProcessState::Down, |_| self.state)
     }
 
     /// Starts the process unless it is running. Its standard input is a pipe that closes when the
@@ -70,6 +87,7 @@ impl NodeProcess {
             command.env_remove(variable);
         }
         self.child = Some(command.spawn()?);
+        self.state = ProcessState::Running;
         Ok(())
     }
 
@@ -81,11 +99,24 @@ impl NodeProcess {
         }
     }
 
+    /// Suspends the process. Its sockets stay open, as those of a host that hangs.
+    pub(crate) fn halt(&mut self) -> io::Result<()> {
+        self.state = ProcessState::Halted;
+        self.signal(Signal::STOP)
+    }
+
+    pub(crate) fn resume(&mut self) -> io::Result<()> {
+        self.state = ProcessState::Running;
+        self.signal(Signal::CONT)
+    }
+
     /// Closes the child's pipe, which makes it exit as if its parent had died.
     pub(crate) fn release(&mut self) {
         if let Some(child) = &mut self.child {
             drop(child.stdin.take());
         }
+        // A halted process must run to notice that. One that does not is killed at the deadline.
+        drop(self.signal(Signal::CONT));
     }
 
     /// Returns the exit status once, if the process has exited.
@@ -112,10 +143,11 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// Asks the process to stop, and kills it if it has not within `grace`.
-    pub(crate) async fn stop(&mut self, grace: Duration) -> io::Result<()> {
+    /// Asks the process to stop gracefully, for which a halted one must run again.
+    pub(crate) fn ask_to_stop(&mut self) -> io::Result<()> {
+        self.state = ProcessState::Stopping;
         self.signal(Signal::TERM)?;
-        self.wait_or_kill(Instant::now() + grace).await
+        self.signal(Signal::CONT)
     }
 
     pub(crate) async fn kill(&mut self) -> io::Result<()> {

@@ -13,10 +13,11 @@ use super::child::NodeProcess;
 use super::cluster_file::CLUSTER_FILE;
 use super::cluster_file::ClusterFile;
 use super::cluster_file::ClusterNode;
+use super::http::ConsolePort;
 use super::layout::Layout;
 use super::ports;
 use super::ports::NodePorts;
-use super::supervisor::Signals;
+use super::signals::Signals;
 use super::supervisor::Started;
 use super::supervisor::Supervisor;
 use crate::cli::base::failure::{Exit, Failure};
@@ -175,13 +176,9 @@ async fn supervise(
         .map_err(|error| broken(layout.root(), &error))?;
     supervisor.cluster_port = cluster_port;
     let outcome = match supervisor.start_all(signals, READY_DEADLINE).await {
-        Ok(Started::Ready { leader }) => {
-            match banner::announce(supervisor.cluster(), layout, leader) {
-                Ok(()) => supervisor.run(signals).await,
-                Err(failure) => Err(failure),
-            }
-            .map_err(Refusal::from)
-        }
+        Ok(Started::Ready { leader }) => serve(&mut supervisor, layout, leader, signals)
+            .await
+            .map_err(Refusal::from),
         Ok(Started::Ended(exit)) => Ok(exit),
         Ok(Started::PortTaken(failure)) => Err(Refusal {
             failure,
@@ -192,6 +189,24 @@ async fn supervise(
     let stopped = supervisor.stop_all(signals).await;
     stopped.map_err(|error| broken(layout.root(), &error))?;
     outcome
+}
+
+/// Serves the console and supervises a ready cluster until a signal. The console's port is opened
+/// last, so that it never takes one that a node needs.
+async fn serve(
+    supervisor: &mut Supervisor,
+    layout: &Layout,
+    leader: u16,
+    signals: &mut Signals,
+) -> Result<Exit, Failure> {
+    let wanted = supervisor.cluster().nodes.first().and_then(|node| {
+        let client = ports_of(node)?.client;
+        ports::console(node.id, client)
+    });
+    let (console, orders) = ConsolePort::open(wanted, layout, &supervisor.overview).await?;
+    supervisor.publish_console(&console.url)?;
+    banner::announce(supervisor.cluster(), layout, leader, &console.url)?;
+    supervisor.run(signals, orders).await
 }
 
 /// The cluster directory, which may be temporary.

@@ -44,6 +44,15 @@ pub struct ClusterNode {
     pub log: PathBuf,
 }
 
+/// `console` is no field of [`ClusterFile`], because programs construct that by its fields.
+#[derive(Serialize)]
+struct WithConsole<'a> {
+    #[serde(flatten)]
+    cluster: &'a ClusterFile,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    console: Option<&'a str>,
+}
+
 impl ClusterFile {
     /// Reads the file of the cluster in `directory`; `None` when there is none.
     ///
@@ -59,12 +68,23 @@ impl ClusterFile {
 
     /// Atomically replaces the cluster file in `directory`.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
-        files::write_atomically(&directory.join(CLUSTER_FILE), self.encode().as_bytes())
+        self.write_with_console(directory, None)
+    }
+
+    /// Like `write`, with the address of the console if there is one.
+    pub(crate) fn write_with_console(
+        &self,
+        directory: &Path,
+        console: Option<&str>,
+    ) -> io::Result<()> {
+        let text = self.encode(console);
+        files::write_atomically(&directory.join(CLUSTER_FILE), text.as_bytes())
     }
 
     /// The text of the file.
-    fn encode(&self) -> String {
-        let mut text = serde_json::to_string_pretty(self)
+    fn encode(&self, console: Option<&str>) -> String {
+        let cluster = self;
+        let mut text = serde_json::to_string_pretty(&WithConsole { cluster, console })
             .expect("names, numbers and UTF-8 paths made by this program always encode");
         text.push('\n');
         text

@@ -1,5 +1,4 @@
-//! How `kelp dev node start|stop|kill` reaches the supervisor: a request file, a signal, a reply
-//! file.
+//! How `kelp dev node` reaches the supervisor: a request file, a signal, a reply file.
 //!
 //! Files work with any path length and leave a trace when something hangs. The signal only wakes
 //! the supervisor. A request is renamed into place, so it is never seen half written.
@@ -11,6 +10,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
+use super::child::ProcessState;
 use super::cluster_file::ClusterFile;
 use super::layout::Layout;
 use crate::cli::base::failure::{Exit, Failure};
@@ -30,20 +30,68 @@ pub enum Action {
     Adopt,
 }
 
-impl Action {
-    fn word(self) -> &'static str {
+/// An [`Action`], or one of the further ones. Programs may match that enum exhaustively.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    Start,
+    Stop,
+    Kill,
+    Adopt,
+    Halt,
+    Resume,
+    Restart,
+}
+
+impl Order {
+    /// Those for a node that the supervisor has, as the console lists them.
+    pub(crate) const OF_NODES: [Self; 6] = [
+        Self::Start,
+        Self::Kill,
+        Self::Halt,
+        Self::Resume,
+        Self::Stop,
+        Self::Restart,
+    ];
+
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Start => "start",
             Self::Stop => "stop",
             Self::Kill => "kill",
             Self::Adopt => "adopt",
+            Self::Halt => "halt",
+            Self::Resume => "resume",
+            Self::Restart => "restart",
         }
     }
 
-    fn parse(word: &str) -> Option<Self> {
-        [Self::Start, Self::Stop, Self::Kill, Self::Adopt]
-            .into_iter()
-            .find(|action| action.word() == word)
+    pub(crate) fn parse(word: &str) -> Option<Self> {
+        let mut all = Self::OF_NODES.into_iter().chain([Self::Adopt]);
+        all.find(|order| order.word() == word)
+    }
+
+    /// Why it does not apply to a process in this state; `None` if it does.
+    pub(crate) fn obstacle(self, state: ProcessState) -> Option<&'static str> {
+        match (self, state) {
+            (Self::Adopt, _) => Some("is here already"),
+            (_, ProcessState::Stopping) => Some("is stopping"),
+            (Self::Start | Self::Resume, ProcessState::Running) => Some("runs already"),
+            (Self::Start | Self::Halt, ProcessState::Halted) => Some("is halted"),
+            (Self::Stop | Self::Kill, ProcessState::Down) => Some("is down already"),
+            (Self::Halt | Self::Resume | Self::Restart, ProcessState::Down) => Some("is down"),
+            _ => None,
+        }
+    }
+}
+
+impl From<Action> for Order {
+    fn from(action: Action) -> Self {
+        match action {
+            Action::Start => Self::Start,
+            Action::Stop => Self::Stop,
+            Action::Kill => Self::Kill,
+            Action::Adopt => Self::Adopt,
+        }
     }
 }
 
@@ -62,6 +110,11 @@ const REPLY: &str = ".reply";
 /// # Errors
 /// `Unavailable` when no supervisor runs there, `Usage` when the cluster has no such node.
 pub async fn request(directory: &Path, action: Action, node: u16) -> Result<(), Failure> {
+    send(directory, action.into(), node).await
+}
+
+/// Like [`request`], for any order.
+pub(crate) async fn send(directory: &Path, order: Order, node: u16) -> Result<(), Failure> {
     let cluster = described_cluster(directory)?;
     if !cluster.nodes.iter().any(|member| member.id == node) {
         let nodes: Vec<String> = cluster
@@ -74,7 +127,7 @@ pub async fn request(directory: &Path, action: Action, node: u16) -> Result<(), 
             nodes.join(", ")
         )));
     }
-    ask(directory, action, node).await
+    ask(directory, order, node).await
 }
 
 /// The cluster in `directory`, if a supervisor runs there.
@@ -97,13 +150,13 @@ fn described_cluster(directory: &Path) -> Result<ClusterFile, Failure> {
 }
 
 /// Hands a request to the supervisor and waits for its reply.
-pub(crate) async fn ask(directory: &Path, action: Action, node: u16) -> Result<(), Failure> {
+pub(crate) async fn ask(directory: &Path, order: Order, node: u16) -> Result<(), Failure> {
     let layout = Layout::new(directory);
     let supervisor = read_supervisor(&layout).ok_or_else(|| not_running(directory))?;
     let own = ProcessIdentity::own().map_err(|error| internal(&error))?;
     let name = format!("{}-{}", own.pid, own.started);
     let reply = layout.control().join(format!("{name}{REPLY}"));
-    let message = format!("{} {node}", action.word());
+    let message = format!("{} {node}", order.word());
     let staged = layout.control().join(format!("{name}{REQUEST}"));
     files::write_atomically(&staged, message.as_bytes()).map_err(|error| internal(&error))?;
     supervisor
@@ -166,7 +219,7 @@ pub(crate) struct ControlInbox {
 #[derive(Debug)]
 pub(crate) struct ControlRequest {
     /// The action and node id; `None` if the request is malformed.
-    pub(crate) command: Option<(Action, u16)>,
+    pub(crate) command: Option<(Order, u16)>,
     name: String,
 }
 
@@ -225,9 +278,9 @@ impl ControlInbox {
     }
 }
 
-fn parse_command(text: &str) -> Option<(Action, u16)> {
+fn parse_command(text: &str) -> Option<(Order, u16)> {
     let (word, node) = text.trim().split_once(' ')?;
-    Some((Action::parse(word)?, node.parse().ok()?))
+    Some((Order::parse(word)?, node.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use super::cluster::rng;
 use super::cluster_file::ClusterFile;
 use super::cluster_file::ClusterNode;
 use super::control;
-use super::control::Action;
+use super::control::Order;
 use super::layout::Layout;
 use super::ports;
 use crate::cli::base::failure::{Exit, Failure};
@@ -79,7 +79,7 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
     let description = serde_json::to_vec(&node).expect("names, numbers and paths always encode");
     files::write_atomically(&layout.description(id), &description)
         .map_err(|error| broken(&path, &error))?;
-    control::ask(directory, Action::Adopt, id).await?;
+    control::ask(directory, Order::Adopt, id).await?;
     Ok(node)
 }
 

@@ -12,6 +12,8 @@ use kelp_seams::Rng;
 
 /// Distance between the ports of two nodes.
 const NODE_STEP: u16 = 10;
+/// Distance of the console from the base port: the last port before those of node 2.
+const CONSOLE_STEP: u16 = 9;
 /// Ports below belong to well-known programs.
 const FREE_PORT_MIN: u16 = 10_000;
 /// Below Linux's ephemeral range (from 32768), so no outgoing connection takes a probed port.
@@ -87,6 +89,12 @@ pub(crate) fn from_base(base: u16, count: u16) -> Result<Vec<NodePorts>, PortErr
             option: "base-port",
             base,
         })
+}
+
+/// The port of the console, from the id and the client port of any node.
+pub(crate) fn console(id: u16, client: u16) -> Option<u16> {
+    let base = client.checked_sub(id.checked_sub(1)?.checked_mul(NODE_STEP)?)?;
+    base.checked_add(CONSOLE_STEP)
 }
 
 /// Assigns Redis ports: `base` to the first node, counting up; or any free ones if `base` is 0.

@@ -1,27 +1,31 @@
 //! The supervisor of a development cluster: starts its nodes, keeps `cluster.json` current, handles
-//! `kelp dev node` and signals, and stops all children on exit. It never restarts a quarantined
-//! node.
+//! `kelp dev node`, the console's buttons and signals, and stops all children on exit. It never
+//! restarts a quarantined node.
+
+mod orders;
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::signal::unix::{self, SignalKind};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::child::NodeProcess;
-use super::cluster;
 use super::cluster_file::ClusterFile;
 use super::cluster_file::ClusterNode;
-use super::control::Action;
 use super::control::ControlInbox;
-use super::growth;
 use super::layout::Layout;
+use super::overview::{NodeView, Overview};
 use super::readiness;
+use super::signals::{Event, Signals};
 use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::base::{console, files};
 use crate::cli::host::removal;
 use crate::cli::host::start::process::fenced;
+
+pub(crate) use orders::Ordered;
 
 /// A node that has not stopped after this time is killed. Longer than the default `--stop-grace`.
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(8);
@@ -35,50 +39,6 @@ const RESTART_DELAY_MAX: Duration = Duration::from_secs(10);
 const CONTROL_POLL: Duration = Duration::from_secs(1);
 /// How much of a log's end is searched for the line to quote.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
-
-/// The signals that the supervisor handles.
-pub(crate) struct Signals {
-    interrupt: unix::Signal,
-    terminate: unix::Signal,
-    hangup: unix::Signal,
-    child: unix::Signal,
-    control: unix::Signal,
-}
-
-/// The meaning of a received signal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
-    /// Stop all nodes and exit with this code.
-    End(Exit),
-    /// A child may have exited.
-    Child,
-    /// A request may have come.
-    Control,
-}
-
-impl Signals {
-    /// Installs the signal handlers.
-    pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self {
-            interrupt: unix::signal(SignalKind::interrupt())?,
-            terminate: unix::signal(SignalKind::terminate())?,
-            hangup: unix::signal(SignalKind::hangup())?,
-            child: unix::signal(SignalKind::child())?,
-            control: unix::signal(SignalKind::user_defined1())?,
-        })
-    }
-
-    /// Waits for the next signal. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> Event {
-        tokio::select! {
-            _ = self.interrupt.recv() => Event::End(Exit::Interrupted),
-            _ = self.terminate.recv() => Event::End(Exit::Done),
-            _ = self.hangup.recv() => Event::End(Exit::Done),
-            _ = self.child.recv() => Event::Child,
-            _ = self.control.recv() => Event::Control,
-        }
-    }
-}
 
 /// A node's process and restart state.
 struct Supervised {
@@ -99,6 +59,9 @@ pub(crate) struct Supervisor {
     /// The first port for clients of Redis Cluster, for nodes that are added.
     pub(super) cluster_port: Option<u16>,
     restart: bool,
+    pub(super) overview: Arc<Overview>,
+    /// The address of the console while it is served.
+    console: Option<String>,
 }
 
 impl Supervisor {
@@ -120,12 +83,20 @@ impl Supervisor {
             inbox,
             cluster_port: None,
             restart,
+            overview: Arc::default(),
+            console: None,
         })
     }
 
     /// The current contents of `cluster.json`.
     pub(crate) fn cluster(&self) -> &ClusterFile {
         &self.cluster
+    }
+
+    /// Adds the address of the console to `cluster.json`.
+    pub(crate) fn publish_console(&mut self, url: &str) -> Result<(), Failure> {
+        self.console = Some(url.to_owned());
+        self.publish().map_err(|error| self.broken(&error))
     }
 
     /// Starts all nodes that are not quarantined, and waits until they all follow one leader.
@@ -206,7 +177,11 @@ impl Supervisor {
     }
 
     /// Handles signals and requests until a signal asks to exit.
-    pub(crate) async fn run(&mut self, signals: &mut Signals) -> Result<Exit, Failure> {
+    pub(crate) async fn run(
+        &mut self,
+        signals: &mut Signals,
+        mut orders: mpsc::Receiver<Ordered>,
+    ) -> Result<Exit, Failure> {
         let mut poll = interval(CONTROL_POLL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -224,6 +199,7 @@ impl Supervisor {
                     Event::Control => self.serve_control().await?,
                 },
                 _ = poll.tick() => self.serve_control().await?,
+                Some(ordered) = orders.recv() => self.serve_console(ordered).await?,
                 () = restart => {}
             }
             self.notice_exits().map_err(|error| self.broken(&error))?;
@@ -238,6 +214,7 @@ impl Supervisor {
             node.restart_at = None;
             node.process.release();
         }
+        self.console = None;
         let mut deadline = Instant::now() + STOP_GRACE;
         for node in &mut self.nodes {
             let again = async { while !matches!(signals.next().await, Event::End(_)) {} };
@@ -254,12 +231,20 @@ impl Supervisor {
         self.inbox.close()
     }
 
-    /// Writes the current pids to `cluster.json`.
+    /// Writes the current pids to `cluster.json`, and shows them in the console.
     fn publish(&mut self) -> io::Result<()> {
         for (node, supervised) in self.cluster.nodes.iter_mut().zip(&self.nodes) {
             node.pid = supervised.process.pid();
         }
-        self.cluster.write(self.layout.root())
+        self.show();
+        self.cluster
+            .write_with_console(self.layout.root(), self.console.as_deref())
+    }
+
+    fn show(&self) {
+        let nodes = self.cluster.nodes.iter().zip(&self.nodes);
+        let views = nodes.map(|(node, own)| NodeView::new(node, &own.process));
+        self.overview.set_nodes(views.collect());
     }
 
     /// The failure of the first node that has exited, if any.
@@ -293,6 +278,7 @@ impl Supervisor {
                 console::message(format!(
                     "node {id} was removed from the cluster and has ended; {data} can be deleted"
                 ));
+                self.overview.note(Some(id), "was removed and has ended");
                 continue;
             }
             let had_settled = node.started.elapsed() >= RESTART_SETTLED;
@@ -316,6 +302,7 @@ impl Supervisor {
                 ),
             };
             console::message(format!("node {id} ended, {status}: {next}"));
+            self.overview.note(Some(id), &format!("ended, {status}"));
         }
         self.forget_removed();
         if changed { self.publish() } else { Ok(()) }
@@ -327,39 +314,12 @@ impl Supervisor {
         for node in &mut self.nodes {
             if node.restart_at.is_some_and(|at| at <= now) {
                 start(node)?;
+                self.overview
+                    .note(Some(node.process.id), "was started again");
                 changed = true;
             }
         }
         if changed { self.publish() } else { Ok(()) }
-    }
-
-    async fn serve_control(&mut self) -> Result<(), Failure> {
-        let requests = self.inbox.take().map_err(|error| self.broken(&error))?;
-        for request in requests {
-            let outcome = match request.command {
-                Some((action, id)) => self.execute(action, id).await,
-                None => Err("not understood: want a word and a node id".to_owned()),
-            };
-            self.publish()
-                .and_then(|()| self.inbox.answer(&request, &outcome))
-                .map_err(|error| self.broken(&error))?;
-        }
-        Ok(())
-    }
-
-    /// Starts and supervises a newly added member.
-    fn adopt(&mut self, id: u16) -> Result<(), String> {
-        if self.nodes.iter().any(|node| node.process.id == id) {
-            return Err(format!("node {id} is here already"));
-        }
-        let node = growth::described(&self.layout, id)?;
-        self.cluster.nodes.push(node.clone());
-        let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.cluster_port);
-        let mut supervised =
-            Supervised::new(NodeProcess::new(id, arguments, node.log), node.data_dir);
-        let started = start(&mut supervised);
-        self.nodes.push(supervised);
-        started.map_err(|error| format!("node {id}: {error}"))
     }
 
     /// Drops the nodes that were removed from the cluster. Returns whether there were any.
@@ -373,33 +333,6 @@ impl Supervisor {
             .nodes
             .retain(|node| nodes.iter().any(|other| other.process.id == node.id));
         self.nodes.len() < count
-    }
-
-    async fn execute(&mut self, action: Action, id: u16) -> Result<(), String> {
-        if action == Action::Adopt {
-            return self.adopt(id);
-        }
-        let node = self
-            .nodes
-            .iter_mut()
-            .find(|node| node.process.id == id)
-            .ok_or_else(|| format!("no node {id}"))?;
-        let running = node.process.pid().is_some();
-        let outcome = match action {
-            Action::Start if running => return Err(format!("node {id} runs already")),
-            Action::Stop | Action::Kill if !running => {
-                return Err(format!("node {id} is down already"));
-            }
-            Action::Start => match node.fenced() {
-                Some(failure) => return Err(format!("node {id}: {}", failure.message)),
-                None => start(node),
-            },
-            Action::Stop => node.process.stop(STOP_GRACE).await,
-            Action::Kill | Action::Adopt => node.process.kill().await,
-        };
-        node.restart_at =
-            (action == Action::Kill && self.restart).then(|| Instant::now() + RESTART_DELAY);
-        outcome.map_err(|error| format!("node {id}: {error}"))
     }
 
     fn broken(&self, error: &io::Error) -> Failure {

@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use super::PORT;
 use super::answer;
 use super::read::Read;
-use crate::access::{Gate, Peer, Refusal};
+use crate::access::{Gate, Refusal};
 use crate::ports::administration::status_of;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
@@ -218,10 +218,10 @@ impl ProtocolSession for Session {
 }
 
 impl Session {
-    pub(crate) fn new(port: Arc<PortContext>, caller: Caller, peer: Peer) -> Self {
+    pub(crate) fn new(port: Arc<PortContext>, caller: Caller, gate: Gate) -> Self {
         Self {
             caller,
-            gate: Gate::new(&port.access, peer),
+            gate,
             has_user_changed: false,
             user_changes: watch::Sender::default(),
             lane: Lane::new(&port),

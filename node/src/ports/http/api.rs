@@ -6,9 +6,10 @@
 //! ```
 
 pub(super) mod cluster;
+pub(super) mod keys;
 pub(super) mod login;
 mod rounds;
-mod sessions;
+pub(super) mod sessions;
 mod slots;
 pub(super) mod slow;
 #[cfg(test)]
@@ -63,9 +64,8 @@ pub(super) enum Needs {
     Nothing,
     /// This right.
     Right(Action),
-    /// Rights on the keys of the request. The caller is logged in, and the handler must call
-    /// [`Call::check`].
-    #[expect(dead_code, reason = "no path reads keys")]
+    /// Rights that depend on the request, as those on keys. The caller is logged in, and the
+    /// handler must call [`Call::check`].
     Keys,
 }
 

@@ -21,7 +21,7 @@ use crate::observe::HandshakeRefusal;
 /// How long a probe waits for the decision about its reasons. A kubelet gives up after a second.
 const REASONS_TIME_MAX: Duration = Duration::from_millis(500);
 
-pub(super) const CHALLENGE: &str = r#"Basic realm="kelp", charset="UTF-8""#;
+pub(crate) const CHALLENGE: &str = r#"Basic realm="kelp", charset="UTF-8""#;
 
 const TLS_ONLY: &str = "this path needs https; only /livez and /readyz work without TLS\n";
 
@@ -112,7 +112,7 @@ type Login = (Vec<u8>, Vec<u8>);
 
 /// Reads an Authorization header (RFC 7617). `None` for other schemes: they name no user, and
 /// scrapers in Kubernetes send a bearer token to all targets.
-fn basic_login(header: &[u8]) -> Option<Result<Login, Refusal>> {
+pub(crate) fn basic_login(header: &[u8]) -> Option<Result<Login, Refusal>> {
     let mut words = header.splitn(2, |byte| *byte == b' ');
     words
         .next()

@@ -26,10 +26,10 @@ use super::{ApiError, Query};
 pub(crate) use hosts::{host_of, is_loopback};
 
 /// The header that marks a request as made by a program, or by a page of this origin.
-pub(super) const KELP_REQUEST: &str = "kelp-request";
+pub(crate) const KELP_REQUEST: &str = "kelp-request";
 
 /// Far more than a person edits in a page. Larger values go through the client ports.
-const BODY_BYTES_MAX: usize = 1 << 20;
+pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Time for a body: 1 MiB at 1 Mbit/s.
 const BODY_TIME_MAX: Duration = Duration::from_secs(10);

@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use kelp_redis::acl::Action;
 
-use super::api::{Endpoint, Needs, cluster, login, slow};
+use super::api::{Endpoint, Needs, cluster, keys, login, slow};
 use super::{Client, HttpPort, PLAIN_TYPE, page, verdict};
 
 /// The version of the text format that Prometheus expects to be named.
@@ -51,6 +51,42 @@ pub(super) static ENDPOINTS: &[Endpoint] = &[
         path: "/api/v1/logout",
         needs: Needs::Nothing,
         handler: |call| Box::pin(std::future::ready(Ok(login::log_out(&call)))),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/caller",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(login::caller(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/keys",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::list(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/key",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::get(call)),
+    },
+    Endpoint {
+        method: Method::PUT,
+        path: "/api/v1/key",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::put(call)),
+    },
+    Endpoint {
+        method: Method::DELETE,
+        path: "/api/v1/key",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::delete(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/key/download",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::download(call)),
     },
 ];
 

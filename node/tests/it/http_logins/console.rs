@@ -1,6 +1,8 @@
 //! The console's files and API over real ports: guards, rights and sessions.
 
 mod cluster;
+mod dev;
+mod keys;
 
 use super::*;
 
@@ -130,9 +132,9 @@ fn each_user_gets_its_paths_by_password_session_and_certificate() {
         for (user, may, [cluster, slow]) in [
             ("r", "read", [403, 403]),
             ("w", "read write", [403, 403]),
-            ("m", "metrics slow", [200, 200]),
-            ("o", "operate", [200, 403]),
-            ("a", "metrics operate read slow write", [200, 200]),
+            ("m", "metrics slow status", [200, 200]),
+            ("o", "operate status", [200, 403]),
+            ("a", "metrics operate read slow status write", [200, 200]),
         ] {
             let login = site.tls(None).await.log_in(user, PASSWORD).await;
             let caller = login.json()["caller"].take();

@@ -4,9 +4,14 @@ use std::path::PathBuf;
 
 use super::{ClusterFile, Exit, Failure, Layout, console};
 
-/// Prints `ready`, the endpoints and what to try next.
-pub(super) fn announce(cluster: &ClusterFile, layout: &Layout, leader: u16) -> Result<(), Failure> {
-    let text = announcement(cluster, layout, leader, &program());
+/// Prints `ready`, the address of the console, the endpoints and what to try next.
+pub(super) fn announce(
+    cluster: &ClusterFile,
+    layout: &Layout,
+    leader: u16,
+    url: &str,
+) -> Result<(), Failure> {
+    let text = announcement(cluster, layout, leader, url, &program());
     match console::data(text.as_bytes()) {
         // Keep the cluster running even if the reader closed the pipe.
         Err(failure) if failure.exit == Exit::Done => Ok(()),
@@ -18,10 +23,12 @@ pub(super) fn announcement(
     cluster: &ClusterFile,
     layout: &Layout,
     leader: u16,
+    url: &str,
     program: &str,
 ) -> String {
     let mut lines = vec![
         "ready".to_owned(),
+        format!("console {url}"),
         format!(
             "cluster {} of {} nodes in {}",
             cluster.cluster_id,

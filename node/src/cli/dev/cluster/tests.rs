@@ -82,8 +82,8 @@ fn the_announcement_begins_with_ready_and_names_every_endpoint() {
     let directory = tempfile::tempdir().unwrap();
     let layout = Layout::new(directory.path());
     let cluster = create(&layout, &options(directory.path())).unwrap();
-    let text = banner::announcement(&cluster, &layout, 2, "kelp");
-    assert!(text.starts_with("ready\n"));
+    let text = banner::announcement(&cluster, &layout, 2, "http://127.0.0.1:4809", "kelp");
+    assert!(text.starts_with("ready\nconsole http://127.0.0.1:4809\n"));
     assert!(text.contains(&cluster.endpoints()));
     assert!(text.contains("node 2 leader"));
 }

@@ -28,7 +28,10 @@ fn cluster() -> ClusterFile {
 
 #[test]
 fn the_file_is_the_golden_one() {
-    assert_eq!(cluster().encode(), GOLDEN);
+    assert_eq!(cluster().encode(None), GOLDEN);
+    let console = "],\n  \"console\": \"http://127.0.0.1:4809\"\n}";
+    let running = cluster().encode(Some("http://127.0.0.1:4809"));
+    assert_eq!(running, GOLDEN.replace("]\n}", console));
 }
 
 #[test]

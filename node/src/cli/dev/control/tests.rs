@@ -30,7 +30,7 @@ fn a_request_is_taken_once_and_answered() {
     files::write_atomically(&layout.control().join("7-1.request"), b"kill 2").unwrap();
     let requests = inbox.take().unwrap();
     assert_eq!(requests.len(), 1);
-    assert_eq!(requests[0].command, Some((Action::Kill, 2)));
+    assert_eq!(requests[0].command, Some((Order::Kill, 2)));
     inbox
         .answer(&requests[0], &Err("node 2 is down already".to_owned()))
         .unwrap();
@@ -43,7 +43,7 @@ fn a_request_is_taken_once_and_answered() {
 
 #[test]
 fn a_malformed_request_has_no_command() {
-    assert_eq!(parse_command("start 3\n"), Some((Action::Start, 3)));
+    assert_eq!(parse_command("start 3\n"), Some((Order::Start, 3)));
     for text in ["", "start", "start x", "burn 1", "start 1 2"] {
         assert_eq!(parse_command(text), None, "{text}");
     }

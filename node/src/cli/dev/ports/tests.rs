@@ -85,3 +85,9 @@ fn a_colliding_random_redis_port_is_drawn_again() {
     add_resp(&mut ports, 0, &rng).unwrap();
     assert!(are_distinct(&ports));
 }
+
+#[test]
+fn the_console_is_nine_above_the_base_port_also_without_node_1() {
+    assert_eq!([console(1, 4800), console(3, 4820)], [Some(4809); 2]);
+    assert_eq!([console(1, 65_530), console(9, 20)], [None; 2]);
+}

@@ -10,14 +10,22 @@ use serde_json::json;
 
 use super::Call;
 use super::sessions::SESSION_TIME;
-use crate::access::Refusal;
+use crate::access::{Checked, Refusal};
+use crate::ports::http::guard::Guarded;
 use crate::ports::http::{ApiError, client, json_response};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Login {
-    user: String,
-    password: String,
+pub(crate) struct LoginBody {
+    pub(crate) user: String,
+    pub(crate) password: String,
+}
+
+impl LoginBody {
+    pub(crate) fn read(request: &Guarded) -> Result<Self, ApiError> {
+        request.query()?.finish()?;
+        request.json(r#"{"user":TEXT,"password":TEXT}"#)
+    }
 }
 
 /// Who calls, and what a page should offer. Each request is still checked.
@@ -32,6 +40,7 @@ pub(super) struct Caller {
 #[expect(clippy::struct_excessive_bools, reason = "independent rights")]
 pub(super) struct May {
     pub(super) metrics: bool,
+    status: bool,
     slow: bool,
     read: bool,
     write: bool,
@@ -46,6 +55,7 @@ impl Caller {
         };
         let may = May {
             metrics: rights.allow(Action::Metrics),
+            status: rights.allow(Action::Status),
             slow: rights.allow(Action::SlowLog),
             read: rights.allow(Action::Get) && has_keys(KeyAccess::Read),
             write: rights.allow(Action::Set) && has_keys(KeyAccess::Write),
@@ -72,13 +82,7 @@ impl Call {
     }
 
     fn with_cookie(&self, token: &str, seconds: u64, response: Response) -> Response {
-        let (name, secure) = (
-            self.cookie_name(),
-            if self.is_tls { "; Secure" } else { "" },
-        );
-        let cookie = format!(
-            "{name}={token}; Path=/api/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}"
-        );
+        let cookie = cookie(&self.cookie_name(), token, seconds, self.is_tls);
         ([(SET_COOKIE, cookie)], response).into_response()
     }
 
@@ -109,8 +113,7 @@ pub(super) async fn identify(call: &mut Call) -> Result<(), ApiError> {
 
 /// `POST /api/v1/login`
 pub(in crate::ports::http) async fn log_in(mut call: Call) -> Result<Response, ApiError> {
-    call.request.query()?.finish()?;
-    let login: Login = call.request.json(r#"{"user":TEXT,"password":TEXT}"#)?;
+    let login = LoginBody::read(&call.request)?;
     let (user, password) = (login.user.as_bytes(), login.password.as_bytes());
     let logged_in = call.gate.settle(|gate| gate.log_in(user, password)).await;
     logged_in.map_err(|refusal| call.refused(&refusal))?;
@@ -135,8 +138,22 @@ pub(in crate::ports::http) fn log_out(call: &Call) -> Response {
     call.with_cookie("", 0, json_response(&json!({})))
 }
 
+/// `GET /api/v1/caller`
+pub(in crate::ports::http) async fn caller(mut call: Call) -> Result<Response, ApiError> {
+    call.request.query()?.finish()?;
+    call.check(|_| Ok(Checked::Finally)).await?;
+    let caller = Caller::new(call.rights()?, call.has_session);
+    Ok(json_response(&json!({ "caller": caller })))
+}
+
+/// The value of a Set-Cookie header for a session.
+pub(crate) fn cookie(name: &str, token: &str, seconds: u64, is_tls: bool) -> String {
+    let secure = if is_tls { "; Secure" } else { "" };
+    format!("{name}={token}; Path=/api/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}")
+}
+
 /// The values of the cookies with this name (RFC 6265). Those of other servers need not be text.
-fn cookies<'a>(headers: &'a HeaderMap, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
+pub(crate) fn cookies<'a>(headers: &'a HeaderMap, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
     let lines = headers.get_all(COOKIE).into_iter();
     let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     pairs.filter_map(|pair| {

@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use crate::base::lock::lock;
 
 /// A working day.
-pub(super) const SESSION_TIME: Duration = Duration::from_hours(12);
+pub(crate) const SESSION_TIME: Duration = Duration::from_hours(12);
 
 /// Far more than the people who watch one node.
 const COUNT_MAX: usize = 1_024;
@@ -23,32 +23,31 @@ const COUNT_MAX: usize = 1_024;
 /// A script that logs in again and again ends only sessions of its own user.
 const COUNT_PER_USER_MAX: usize = 32;
 
-/// The oldest first.
-#[derive(Default)]
-pub(super) struct Sessions(Mutex<VecDeque<Session>>);
+/// The oldest first. `kelp dev` has another type of credential.
+pub(crate) struct Sessions<C = Credential>(Mutex<VecDeque<Session<C>>>);
 
-struct Session {
+struct Session<C> {
     /// Hashes are compared, so that the time of a comparison says nothing about a token.
     token_hash: [u8; 32],
     user: String,
-    credential: Credential,
+    credential: C,
     ends: Monotonic,
 }
 
-impl Sessions {
+impl<C> Default for Sessions<C> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<C: Clone> Sessions<C> {
     /// Returns the token of a new session.
-    pub(super) fn begin(
-        &self,
-        user: &str,
-        credential: Credential,
-        rng: &dyn Rng,
-        now: Monotonic,
-    ) -> String {
+    pub(crate) fn begin(&self, user: &str, credential: C, rng: &dyn Rng, now: Monotonic) -> String {
         let mut random = [0; 32];
         rng.fill(&mut random);
         let token = URL_SAFE_NO_PAD.encode(random);
         let mut sessions = lock(&self.0);
-        let is_own = |session: &Session| session.user == user;
+        let is_own = |session: &Session<C>| session.user == user;
         if sessions.iter().filter(|session| is_own(session)).count() >= COUNT_PER_USER_MAX
             && let Some(oldest) = sessions.iter().position(is_own)
         {
@@ -66,13 +65,13 @@ impl Sessions {
         token
     }
 
-    pub(super) fn find(&self, token: &[u8], now: Monotonic) -> Option<Credential> {
+    pub(crate) fn find(&self, token: &[u8], now: Monotonic) -> Option<C> {
         let (token_hash, sessions) = (hash(token), lock(&self.0));
         let session = sessions.iter().find(|own| own.token_hash == token_hash)?;
-        (now < session.ends).then_some(session.credential)
+        (now < session.ends).then(|| session.credential.clone())
     }
 
-    pub(super) fn end(&self, token: &[u8]) {
+    pub(crate) fn end(&self, token: &[u8]) {
         let token_hash = hash(token);
         lock(&self.0).retain(|session| session.token_hash != token_hash);
     }

@@ -1,0 +1,296 @@
+//! The console of `kelp dev`, which outlives each node. Format: docs/operations/http-dev.md.
+//!
+//! ```text
+//! request -> guard -> file
+//!                  |-> login, logout -> callers
+//!                  |-> dev/...       -> callers (right) -> supervisor, test writes
+//!                  '-> other paths   -> forward -> a node
+//! ```
+
+mod callers;
+mod exchange;
+mod forward;
+
+use std::future::ready;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::WWW_AUTHENTICATE;
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use kelp_client::{Executed, Listener, TokioTransport, Transport as _};
+use serde_json::{Map, Value, json};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
+
+use super::cluster::{NODES_MAX, rng};
+use super::control::Order;
+use super::growth::add_node;
+use super::layout::Layout;
+use super::overview::Overview;
+use super::supervisor::Ordered;
+use super::test_writes::{TestWrites, conflict};
+use crate::base::accept::AcceptLoop;
+use crate::cli::base::failure::plain;
+use crate::cli::base::{Exit, Failure, console};
+use crate::ports::http::guard::{self, Guarded, KELP_REQUEST, Site};
+use crate::ports::http::{ApiError, CHALLENGE, connections, console_file, json_response};
+use callers::{Callers, Identity, Right};
+use exchange::NodeRequest;
+use forward::Forwarder;
+
+/// A browser opens six.
+const CONNECTIONS_MAX: usize = 64;
+
+/// Orders that wait while a node stops: a click on each node.
+const ORDERS_MAX: usize = NODES_MAX as usize;
+
+const SITE: Site<'_> = Site {
+    names: &[],
+    advice: "open the address that `kelp dev` has printed",
+    is_tls: false,
+};
+
+type Answer = Result<Response, ApiError>;
+
+/// The open port. Dropping it closes the port and ends the test writes.
+pub(crate) struct ConsolePort {
+    pub(crate) url: String,
+    _stop: watch::Sender<bool>,
+}
+
+struct Server {
+    layout: Layout,
+    overview: Arc<Overview>,
+    orders: mpsc::Sender<Ordered>,
+    nodes: Arc<Forwarder>,
+    callers: Callers,
+    test_writes: Arc<TestWrites>,
+    /// Held while a node is added.
+    adding: Arc<Mutex<()>>,
+}
+
+/// A path below `/api/v1/dev`.
+#[derive(Clone, Copy)]
+enum Route {
+    State,
+    Add,
+    Node(Order, u16),
+    StartWrites,
+    StopWrites,
+}
+
+impl ConsolePort {
+    /// Serves on the port `wanted`, or else on a free one. Returns the orders for the supervisor.
+    pub(crate) async fn open(
+        wanted: Option<u16>,
+        layout: &Layout,
+        overview: &Arc<Overview>,
+    ) -> Result<(Self, mpsc::Receiver<Ordered>), Failure> {
+        let (listener, address) = listen(wanted.unwrap_or(0)).await.map_err(|error| {
+            let message = format!("cannot open a port for the console: {}", plain(&error));
+            Failure::new(Exit::Unavailable, message)
+        })?;
+        let (orders, received) = mpsc::channel(ORDERS_MAX);
+        let nodes = Arc::new(Forwarder::new(Arc::clone(overview)));
+        let server = Arc::new(Server {
+            layout: layout.clone(),
+            overview: Arc::clone(overview),
+            orders,
+            callers: Callers::new(Arc::clone(&nodes), address.port(), rng()?),
+            nodes,
+            test_writes: TestWrites::new(Arc::clone(overview)),
+            adding: Arc::default(),
+        });
+        let (running, stop) = watch::channel(false);
+        tokio::spawn(async move {
+            let router = Router::new().fallback(answer);
+            let router = router.with_state(Arc::clone(&server));
+            let enter = |stream, _| ready(Some((stream, router.clone())));
+            let accepting = AcceptLoop::new(listener, "console");
+            let serving = connections::serve(accepting, CONNECTIONS_MAX, enter, stop);
+            // A page that is first opened when all nodes are down can then start them.
+            tokio::join!(serving, server.callers.ask_about_anonymous());
+            drop(server.test_writes.stop().await);
+        });
+        let port = Self {
+            url: format!("http://{address}"),
+            _stop: running,
+        };
+        Ok((port, received))
+    }
+}
+
+async fn listen(port: u16) -> io::Result<(Box<dyn Listener>, SocketAddr)> {
+    let at = |port| TokioTransport.listen((Ipv4Addr::LOCALHOST, port).into());
+    let listener = match at(port).await {
+        Err(error) if port != 0 => {
+            let reason = plain(&error);
+            console::message(format!("port {port}: {reason}; the console takes another"));
+            at(0).await?
+        }
+        listener => listener?,
+    };
+    let address = listener.local_addr()?;
+    Ok((listener, address))
+}
+
+async fn answer(State(server): State<Arc<Server>>, request: Request) -> Response {
+    let wants_challenge = !request.headers().contains_key(KELP_REQUEST);
+    let mut response = guard::guarded(SITE, request, |request| server.route(request)).await;
+    if wants_challenge && response.status() == StatusCode::UNAUTHORIZED {
+        let challenge = HeaderValue::from_static(CHALLENGE);
+        response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+    }
+    response
+}
+
+impl Server {
+    async fn route(&self, request: Guarded) -> Answer {
+        if let Some(file) = console_file(&request.head) {
+            return file;
+        }
+        let path = request.head.uri.path().strip_prefix("/api/v1/");
+        let path = path.ok_or_else(ApiError::not_found)?;
+        let identity = self.callers.identify(&request.head.headers);
+        let method = match &request.head.method {
+            &Method::HEAD => Method::GET,
+            other => other.clone(),
+        };
+        if let Some(route) = Route::parse(path) {
+            let is_read = matches!(route, Route::State);
+            if method != if is_read { Method::GET } else { Method::POST } {
+                return Err(ApiError::wrong_method());
+            }
+            request.query()?.finish()?;
+            self.control(route, &identity).await?;
+            return Ok(json_response(&self.state()));
+        }
+        let target = request.head.uri.path_and_query();
+        let forwarded = NodeRequest {
+            method,
+            target: target.map(ToString::to_string).unwrap_or_default(),
+            authorization: identity.authorization.clone(),
+            body: request.body.clone(),
+        };
+        match (&forwarded.method, path) {
+            (&Method::POST, "login") => self.callers.log_in(&request).await,
+            (&Method::POST, "logout") => Ok(self.callers.log_out(&identity)),
+            (&Method::GET, "cluster" | "caller") => self.with_caller(&forwarded, &identity).await,
+            _ => {
+                let answer = self.nodes.send(&forwarded).await?;
+                Ok(self.callers.checked(&identity, answer)?.into_response())
+            }
+        }
+    }
+
+    /// Forwards a request whose answer names the caller, and adds what only `kelp dev` knows.
+    async fn with_caller(&self, request: &NodeRequest, identity: &Identity) -> Answer {
+        let has_state = request.target.starts_with("/api/v1/cluster");
+        let add_state = |fields: &mut Map<String, Value>| {
+            if has_state {
+                fields.insert("dev".to_owned(), self.state());
+            }
+        };
+        match self.callers.ask(request, identity).await {
+            Ok((mut fields, _)) => {
+                add_state(&mut fields);
+                Ok(json_response(&fields))
+            }
+            Err(mut error) => {
+                if self.callers.had(&error, identity, Right::Status) {
+                    add_state(&mut error.beside);
+                }
+                Err(error)
+            }
+        }
+    }
+
+    async fn control(&self, route: Route, identity: &Identity) -> Result<(), ApiError> {
+        // Without a node to ask, only what does no harm is allowed by an earlier answer.
+        let (right, is_harmless) = match route {
+            Route::State => (Right::Status, true),
+            Route::Node(Order::Start | Order::Resume, _) => (Right::Operate, true),
+            Route::Node(..) | Route::Add => (Right::Operate, false),
+            Route::StartWrites => (Right::Write, false),
+            Route::StopWrites => (Right::Write, true),
+        };
+        self.callers.check(identity, right, is_harmless).await?;
+        match route {
+            Route::State => Ok(()),
+            Route::Add => self.add().await,
+            Route::Node(order, node) => self.order(order, node).await,
+            Route::StartWrites => self.test_writes.start(identity.login()).await,
+            Route::StopWrites => self.test_writes.stop().await,
+        }
+    }
+
+    async fn order(&self, order: Order, node: u16) -> Result<(), ApiError> {
+        let (outcome, done) = oneshot::channel();
+        let ordered = Ordered {
+            order,
+            node,
+            outcome,
+        };
+        let sent = self.orders.try_send(ordered);
+        sent.map_err(|_| ApiError::busy("earlier actions are still running; try again"))?;
+        let outcome = done.await.map_err(|_| in_doubt("`kelp dev` ends"))?;
+        outcome.map_err(|message| conflict(&message))
+    }
+
+    async fn add(&self) -> Result<(), ApiError> {
+        let adding = Arc::clone(&self.adding).try_lock_owned();
+        let adding = adding.map_err(|_| ApiError::busy("another node is being added"))?;
+        if !self.can_add() {
+            return Err(conflict(&format!("the cluster has {NODES_MAX} nodes")));
+        }
+        let directory = self.layout.root().to_owned();
+        // A closed tab must not leave a member without its process.
+        let added = tokio::spawn(async move { (add_node(&directory).await, adding).0 });
+        match added.await.map_err(|_| in_doubt("`kelp dev` ends"))? {
+            Ok(_) => Ok(()),
+            // The member may exist although a later step has failed.
+            Err(failure) => Err(in_doubt(&failure.message)),
+        }
+    }
+
+    fn can_add(&self) -> bool {
+        self.overview.nodes().len() < usize::from(NODES_MAX)
+    }
+
+    fn state(&self) -> Value {
+        json!({
+            "nodes": self.overview.nodes(),
+            "can_add": self.can_add(),
+            "events": self.overview.events(),
+            "test_writes": self.test_writes.report(),
+        })
+    }
+}
+
+impl Route {
+    /// `path` is what follows `/api/v1/`.
+    fn parse(path: &str) -> Option<Self> {
+        Some(match path {
+            "dev" => Self::State,
+            "dev/nodes" => Self::Add,
+            "dev/test-writes/start" => Self::StartWrites,
+            "dev/test-writes/stop" => Self::StopWrites,
+            _ => {
+                let (node, word) = path.strip_prefix("dev/nodes/")?.split_once('/')?;
+                let order = Order::parse(word).filter(|order| *order != Order::Adopt)?;
+                Self::Node(order, node.parse().ok()?)
+            }
+        })
+    }
+}
+
+/// The error of a change that may have been executed.
+fn in_doubt(message: &str) -> ApiError {
+    ApiError {
+        executed: Executed::Unknown,
+        ..ApiError::new(StatusCode::GATEWAY_TIMEOUT, "no_answer", message)
+    }
+}

@@ -1,0 +1,105 @@
+//! Executes the orders of `kelp dev node` and of the console, one at a time.
+
+use std::io;
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::{RESTART_DELAY, STOP_GRACE, Supervised, Supervisor, start};
+use crate::cli::base::Failure;
+use crate::cli::dev::child::NodeProcess;
+use crate::cli::dev::control::Order;
+use crate::cli::dev::{cluster, growth};
+
+/// An order from the console.
+pub(crate) struct Ordered {
+    pub(crate) order: Order,
+    pub(crate) node: u16,
+    /// Receives `Ok`, or one line that says what went wrong.
+    pub(crate) outcome: oneshot::Sender<Result<(), String>>,
+}
+
+impl Supervisor {
+    pub(super) async fn serve_control(&mut self) -> Result<(), Failure> {
+        let requests = self.inbox.take().map_err(|error| self.broken(&error))?;
+        for request in requests {
+            let outcome = match request.command {
+                Some((order, id)) => self.execute(order, id).await,
+                None => Err("not understood: want a word and a node id".to_owned()),
+            };
+            self.publish()
+                .and_then(|()| self.inbox.answer(&request, &outcome))
+                .map_err(|error| self.broken(&error))?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn serve_console(&mut self, ordered: Ordered) -> Result<(), Failure> {
+        let outcome = self.execute(ordered.order, ordered.node).await;
+        self.publish().map_err(|error| self.broken(&error))?;
+        // The browser may have gone.
+        drop(ordered.outcome.send(outcome));
+        Ok(())
+    }
+
+    async fn execute(&mut self, order: Order, id: u16) -> Result<(), String> {
+        let index = match self.nodes.iter().position(|node| node.process.id == id) {
+            Some(index) => {
+                self.check(order, index)?;
+                index
+            }
+            None if order == Order::Adopt => self.adopt(id)?,
+            None => return Err(format!("no node {id}")),
+        };
+        let outcome = self.apply(order, index).await;
+        self.nodes[index].restart_at =
+            (order == Order::Kill && self.restart).then(|| Instant::now() + RESTART_DELAY);
+        let event = outcome.map_err(|error| format!("node {id}: {error}"))?;
+        self.overview.note(Some(id), event);
+        Ok(())
+    }
+
+    fn check(&self, order: Order, index: usize) -> Result<(), String> {
+        let node = &self.nodes[index];
+        let id = node.process.id;
+        if let Some(obstacle) = order.obstacle(node.process.state()) {
+            return Err(format!("node {id} {obstacle}"));
+        }
+        match node.fenced() {
+            Some(failure) if matches!(order, Order::Start | Order::Restart) => {
+                Err(format!("node {id}: {}", failure.message))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the text of the event.
+    async fn apply(&mut self, order: Order, index: usize) -> io::Result<&'static str> {
+        if matches!(order, Order::Stop | Order::Restart) {
+            self.nodes[index].process.ask_to_stop()?;
+            self.show();
+            let deadline = Instant::now() + STOP_GRACE;
+            self.nodes[index].process.wait_or_kill(deadline).await?;
+        }
+        let node = &mut self.nodes[index];
+        match order {
+            Order::Start => start(node).map(|()| "was started"),
+            Order::Adopt => start(node).map(|()| "was added"),
+            Order::Restart => start(node).map(|()| "was restarted"),
+            Order::Stop => Ok("was stopped"),
+            Order::Kill => node.process.kill().await.map(|()| "was killed"),
+            Order::Halt => node.process.halt().map(|()| "was halted"),
+            Order::Resume => node.process.resume().map(|()| "was resumed"),
+        }
+    }
+
+    /// Supervises a newly added member, and returns its index.
+    fn adopt(&mut self, id: u16) -> Result<usize, String> {
+        let node = growth::described(&self.layout, id)?;
+        self.cluster.nodes.push(node.clone());
+        let arguments = cluster::arguments(&self.layout, &node, &self.cluster, self.cluster_port);
+        let process = NodeProcess::new(id, arguments, node.log);
+        self.nodes.push(Supervised::new(process, node.data_dir));
+        Ok(self.nodes.len() - 1)
+    }
+}

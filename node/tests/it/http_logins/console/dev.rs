@@ -1,0 +1,315 @@
+//! The console of a real `kelp dev`, with its nodes as child processes.
+#![expect(clippy::disallowed_methods, reason = "these tests start processes")]
+
+use std::process::Stdio;
+
+use kelp_node::process::ProcessIdentity;
+use rustix::process::Signal;
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+
+use super::keys::steady;
+use super::*;
+
+/// A running `kelp dev`. Dropping it kills the supervisor, and so its nodes.
+struct Dev {
+    supervisor: Child,
+    /// Of the console.
+    address: String,
+    folder: TempDir,
+}
+
+fn kelp(folder: &TempDir, line: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kelp"));
+    command.args(line.split(' ')).current_dir(folder);
+    command
+        .env("KELP_TIMEOUT", "60s")
+        .env("KELP_LOGIN_FILE", "logins.json");
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true);
+    command
+}
+
+fn signal(pid: &Value, signal: Signal) {
+    let pid = pid
+        .as_u64()
+        .and_then(|pid| pid.try_into().ok())
+        .expect("a pid");
+    let process = ProcessIdentity::of(pid)
+        .expect("there is /proc")
+        .expect("it runs");
+    process.signal(signal).expect("it is ours");
+}
+
+impl Dev {
+    async fn start(folder: TempDir, nodes: u16) -> Self {
+        let line = format!("dev --dir c --base-port 0 --nodes {nodes}");
+        let mut supervisor = kelp(&folder, &line).spawn().expect("it is built");
+        let mut lines = BufReader::new(supervisor.stdout.take().expect("a pipe")).lines();
+        let mut next = async || lines.next_line().await.expect("text").expect("it starts");
+        assert_eq!(next().await, "ready");
+        let address = next()
+            .await
+            .strip_prefix("console http://")
+            .expect("a URL")
+            .to_owned();
+        let dev = Self {
+            supervisor,
+            address,
+            folder,
+        };
+        assert_eq!(dev.file()["console"], format!("http://{}", dev.address));
+        dev
+    }
+
+    async fn new(nodes: u16) -> Self {
+        Self::start(tempfile::tempdir().expect("a folder can be made"), nodes).await
+    }
+
+    fn file(&self) -> Value {
+        let text = std::fs::read_to_string(self.folder.path().join("c/cluster.json"));
+        text.expect("it exists").parse().expect("JSON")
+    }
+
+    /// Runs a command that must succeed.
+    async fn run(&self, line: &str) {
+        let endpoint = self.file()["nodes"][0]["client"].take();
+        let mut command = kelp(&self.folder, line);
+        command.env("KELP_ENDPOINTS", endpoint.as_str().expect("an address"));
+        let output = command.output().await.expect("it is built");
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+
+    /// Sends a request such as `GET dev`. Repeats one that a loaded machine leaves unexecuted.
+    async fn send_as(&self, headers: &str, request: &str, body: &str) -> Response {
+        eventually(async || {
+            let answer = self.send_once(headers, request, body).await;
+            (answer.status != 503).then_some(answer)
+        })
+        .await
+    }
+
+    async fn send_once(&self, headers: &str, request: &str, body: &str) -> Response {
+        let stream = TokioTransport.connect(&self.address).await;
+        let http = Http(BufReader::new(stream.expect("the port is open")));
+        let request = if request.contains(" /") {
+            request.to_owned()
+        } else {
+            request.replacen(' ', " /api/v1/", 1)
+        };
+        http.send(&request, headers, body).await
+    }
+
+    async fn done(&self, request: &str) -> Value {
+        let answer = self.send_as(PAGE, request, "").await;
+        assert_eq!(answer.status, 200, "{request} {answer:?}");
+        answer.json()
+    }
+
+    /// The cluster, once `holds` is true of it.
+    async fn shows(&self, holds: impl Fn(&Value) -> bool) -> Value {
+        eventually(async || Some(self.done("GET cluster?series=").await).filter(&holds)).await
+    }
+
+    /// The leader, once ten more test writes are acknowledged.
+    async fn writes_go_on(&self) -> Value {
+        let count = |answer: &Value| answer["dev"]["test_writes"]["acknowledged"].as_u64();
+        let before = count(&self.shows(|_| true).await).expect("the writes run");
+        let has_leader = |answer: &Value| answer["status"]["leader"].is_u64();
+        let shown = self.shows(|answer| count(answer) >= Some(before + 10) && has_leader(answer));
+        shown.await["status"]["leader"].take()
+    }
+
+    /// Presses Ctrl-C, and checks that all nodes have ended.
+    async fn interrupt(mut self) -> TempDir {
+        let file = self.file();
+        signal(&json!(self.supervisor.id()), Signal::INT);
+        assert_eq!(
+            self.supervisor.wait().await.expect("a child").code(),
+            Some(130)
+        );
+        for node in file["nodes"].as_array().expect("a list") {
+            let pid = node["pid"].as_u64().and_then(|pid| pid.try_into().ok());
+            assert_eq!(
+                pid.and_then(|pid| ProcessIdentity::of(pid).expect("there is /proc")),
+                None
+            );
+        }
+        assert_eq!(self.file().get("console"), None);
+        self.folder
+    }
+}
+
+#[tokio::test]
+async fn no_write_is_lost_when_leaders_are_killed_and_halted_unless_the_counter_falls() {
+    let dev = Dev::new(3).await;
+    dev.done("POST dev/test-writes/start").await;
+    for (fault, cure) in [("kill", "start"), ("halt", "resume")] {
+        let leader = dev.writes_go_on().await;
+        dev.done(&format!("POST dev/nodes/{leader}/{fault}")).await;
+        dev.writes_go_on().await;
+        dev.shows(|answer| answer["node"] != leader && answer["health"] == "degraded")
+            .await;
+        dev.done(&format!("POST dev/nodes/{leader}/{cure}")).await;
+        dev.shows(|answer| answer["health"] == "healthy").await;
+    }
+    let writes = dev.done("POST dev/test-writes/stop").await["test_writes"].take();
+    assert_eq!(writes["verdict"], "none_lost", "{writes}");
+    assert!(writes["counter"].as_u64() >= writes["acknowledged"].as_u64());
+
+    dev.done("POST dev/test-writes/start").await;
+    dev.writes_go_on().await;
+    dev.run("del kelp-dev/test-writes").await;
+    let writes = dev.done("POST dev/test-writes/stop").await["test_writes"].take();
+    assert_eq!(writes["verdict"], "lost", "{writes}");
+
+    // The supervisor does not know of this signal.
+    let serving = dev.shows(|_| true).await["node"].take();
+    let index = usize::try_from(serving.as_u64().expect("an id") - 1).expect("it is small");
+    signal(&dev.file()["nodes"][index]["pid"], Signal::STOP);
+    assert_ne!(dev.shows(|_| true).await["node"], serving);
+    dev.interrupt().await;
+}
+
+#[tokio::test]
+async fn the_buttons_work_without_a_node_and_a_taken_port_stops_nothing() {
+    let dev = Dev::new(1).await;
+    let foreign = format!("{PAGE}\nOrigin: http://other.example");
+    for (request, headers, outcome) in [
+        ("GET /", PAGE, "200"),
+        ("GET /", "Host: other.example", "403 foreign_host"),
+        ("POST dev/nodes/1/kill", &foreign, "403 foreign_origin"),
+        (
+            "POST dev/nodes/1/kill",
+            "Host: localhost",
+            "403 missing_header",
+        ),
+        ("GET dev/nodes/1/kill", PAGE, "405 wrong_method"),
+        ("POST dev/nodes/1/adopt", PAGE, "404 not_found"),
+        ("POST dev/nodes/7/kill", PAGE, "409 conflict"),
+        ("POST dev/nodes/1/start", PAGE, "409 conflict"),
+        ("POST dev/test-writes/stop", PAGE, "409 conflict"),
+        ("GET cluster?since=1", PAGE, "400 bad_request"),
+        ("GET key?key=a", PAGE, "404 no_such_key"),
+        ("GET /metrics", PAGE, "404 not_found"),
+    ] {
+        let answer = dev.send_as(headers, request, "").await;
+        assert_eq!(answer.outcome(), outcome, "{request} {answer:?}");
+        assert!(answer.header("content-security-policy").is_some());
+    }
+    dev.send_as(PAGE, "PUT key?key=a", r#"{"value":"v","absent":true}"#)
+        .await;
+    dev.done("POST dev/test-writes/start").await;
+    dev.done("POST dev/test-writes/stop").await;
+    let mut text = String::new();
+    for action in ["halt", "resume", "restart", "stop"] {
+        let state = dev.done(&format!("POST dev/nodes/1/{action}")).await;
+        writeln!(text, "{action} {}", state["nodes"]).expect("a string takes it");
+    }
+    let down = dev.send_once(PAGE, "GET cluster", "").await;
+    write!(text, "{} {}", down.status, down.body).expect("a string takes it");
+    let numbers = [
+        "pid",
+        "at_ms",
+        "acknowledged",
+        "unknown",
+        "refused",
+        "counter",
+        "pause_ms",
+    ];
+    let numbers = numbers.map(|field| format!("{field}\":"));
+    let text = steady(&text, &numbers.each_ref().map(String::as_str));
+    crate::golden::check("http_dev.txt", text.as_bytes());
+
+    dev.done("POST dev/nodes/1/start").await;
+    let file = dev.send_as(PAGE, "GET key/download?key=a", "").await;
+    assert_eq!(
+        file.header("content-disposition"),
+        Some("attachment; filename=\"a.bin\"")
+    );
+    for action in ["halt", "resume", "halt"] {
+        dev.run(&format!("dev node {action} 1 --dir c")).await;
+    }
+    assert_eq!(dev.done("GET dev").await["nodes"][0]["state"], "halted");
+
+    let address = dev.address.clone();
+    let folder = dev.interrupt().await;
+    let _taken = TokioTransport
+        .listen(address.parse().expect("an address"))
+        .await;
+    let dev = Dev::start(folder, 1).await;
+    assert_ne!(dev.address, address);
+    assert_eq!(
+        dev.done("POST dev/nodes").await["nodes"][1]["state"],
+        "running"
+    );
+    dev.shows(|answer| answer["status"]["nodes"][1]["state"] == "up")
+        .await;
+    dev.interrupt().await;
+}
+
+#[tokio::test]
+async fn with_authentication_the_buttons_and_test_writes_need_their_rights() {
+    let dev = Dev::new(1).await;
+    std::fs::write(dev.folder.path().join("password"), PASSWORD).expect("it is writable");
+    let admin = async |line: &str| dev.run(&format!("--certs c/certs/n1 {line}")).await;
+    for (user, rights) in [
+        ("o", "operate"),
+        ("w", "write"),
+        ("p", "write --prefix other/"),
+    ] {
+        admin(&format!(
+            "user add {user} --role {rights} --new-password-file password"
+        ))
+        .await;
+    }
+    let log_in = async |user, password| {
+        let body = json!({"user": user, "password": password});
+        dev.send_as(PAGE, "POST login", &body.to_string()).await
+    };
+    assert_eq!(
+        log_in("nobody", PASSWORD).await.outcome(),
+        "401 wrong_login"
+    );
+    admin("auth enable").await;
+    assert_eq!(log_in("o", "wrong").await.outcome(), "401 wrong_login");
+    let (operator, writer) = (log_in("o", PASSWORD).await.session(), basic("w"));
+    for (headers, request, outcome) in [
+        (PAGE, "GET cluster", "401 login_required"),
+        (PAGE, "GET dev", "401 login_required"),
+        (PAGE, "POST dev/nodes", "401 login_required"),
+        (PAGE, "POST dev/nodes/1/kill", "401 login_required"),
+        (PAGE, "POST dev/test-writes/start", "401 login_required"),
+        (&writer, "POST dev/nodes", "403 denied"),
+        (&writer, "POST dev/nodes/1/kill", "403 denied"),
+        (&operator, "GET keys", "403 denied"),
+        (&operator, "POST dev/test-writes/start", "403 denied"),
+        (&basic("p"), "POST dev/test-writes/start", "403 denied"),
+        (&writer, "POST dev/test-writes/start", "200"),
+        (&operator, "POST dev/test-writes/stop", "403 denied"),
+        (&writer, "POST dev/test-writes/stop", "200"),
+        (&operator, "POST dev/nodes/1/kill", "200"),
+    ] {
+        let answer = dev.send_as(headers, request, "").await;
+        assert_eq!(answer.outcome(), outcome, "{request} {answer:?}");
+    }
+    for headers in [PAGE, &writer] {
+        let answer = dev.send_once(headers, "POST dev/nodes/1/start", "").await;
+        assert_eq!(answer.outcome(), "503 unavailable");
+    }
+    assert_eq!(
+        dev.send_once(PAGE, "GET cluster", "")
+            .await
+            .json()
+            .get("dev"),
+        None
+    );
+    let send = async |request| dev.send_as(&operator, request, "").await;
+    assert_eq!(send("POST dev/nodes/1/start").await.status, 200);
+    assert_eq!(send("GET cluster").await.json()["caller"]["session"], true);
+    assert_eq!(send("POST logout").await.status, 200);
+    assert_eq!(send("GET cluster").await.outcome(), "401 login_required");
+    dev.interrupt().await;
+}
