@@ -1,0 +1,67 @@
+// A `kelp dev` in a temporary directory, and the clients that check it apart from the page.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { execFile, spawn } = require("node:child_process");
+const fs = require("node:fs");
+const os = require("node:os");
+const path = require("node:path");
+const { promisify } = require("node:util");
+
+const { until } = require("./until");
+
+async function run(program, args, input) {
+  const running = promisify(execFile)(program, args, { encoding: "latin1" });
+  running.child.stdin.end(input);
+  return (await running).stdout.replace(/\n$/, "");
+}
+
+class Cluster {
+  output = "";
+
+  constructor(program) {
+    this.program = program;
+    this.directory = fs.mkdtempSync(path.join(os.tmpdir(), "kelp-console-"));
+  }
+
+  async start() {
+    this.process = spawn(this.program, ["dev", "--base-port", "0", "--dir", this.directory]);
+    this.process.on("error", (error) => (this.output += error.message));
+    this.exited = new Promise((resolve) => this.process.once("close", resolve));
+    for (const stream of [this.process.stdout, this.process.stderr]) {
+      stream.on("data", (data) => (this.output += data));
+    }
+    [, this.console] = await until("the address of the console", () => {
+      assert.equal(this.process.exitCode, null, "kelp dev has exited");
+      return this.output.match(/^console +(http:\S+)\s/m);
+    });
+  }
+
+  async stop() {
+    this.process.kill("SIGTERM");
+    await this.exited;
+    fs.rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  get nodes() {
+    return JSON.parse(fs.readFileSync(path.join(this.directory, "cluster.json"))).nodes;
+  }
+
+  /** Runs a client command of `kelp` and returns its output. */
+  kelp(...args) {
+    const endpoints = this.nodes.map((node) => node.client).join();
+    return run(this.program, ["--endpoints", endpoints, "--timeout", "60s", ...args]);
+  }
+
+  control(action, id) {
+    return run(this.program, ["dev", "node", action, String(id), "--dir", this.directory]);
+  }
+
+  /** Runs commands in the syntax of redis-cli. Each character of the result is one byte. */
+  async redis(...commands) {
+    const [host, port] = this.nodes.find((node) => node.pid).resp.split(":");
+    return run("redis-cli", ["-h", host, "-p", port], `${commands.join("\n")}\n`);
+  }
+}
+
+module.exports = { Cluster };

@@ -1,0 +1,42 @@
+// Runs the checks of the console in order, on one cluster. scripts/check-console starts it.
+"use strict";
+
+const path = require("node:path");
+const { parseArgs } = require("node:util");
+
+const { Browser } = require("./browser");
+const { Cluster } = require("./cluster");
+
+// The logins come last, because they turn authentication on.
+const CHECKS = ["./loading", "./keys", "./other_sites", "./nodes", "./logins"]
+  .flatMap((file) => Object.entries(require(file)));
+
+async function main() {
+  const { values, positionals } = parseArgs({
+    options: { screenshots: { type: "string" } },
+    allowPositionals: true,
+  });
+  const cluster = new Cluster(positionals[0] ?? path.join(__dirname, "../../target/release/kelp"));
+  const browser = new Browser(values.screenshots);
+  for (const signal of ["SIGINT", "SIGTERM"]) {
+    process.once(signal, () => cluster.stop().finally(() => process.exit(1)));
+  }
+  try {
+    await Promise.all([cluster.start(), browser.start()]);
+    for (const [name, check] of CHECKS) {
+      const start = Date.now();
+      console.log(name);
+      await check(cluster, browser);
+      await browser.closeTabs();
+      console.log(`  passed in ${((Date.now() - start) / 1000).toFixed(1)} s`);
+    }
+  } catch (error) {
+    console.error(error, `\nkelp dev printed:\n${cluster.output}`);
+    process.exitCode = 1;
+    await browser.printTabs();
+  } finally {
+    await Promise.all([browser.stop(), cluster.stop()]);
+  }
+}
+
+main();
