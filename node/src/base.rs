@@ -5,3 +5,4 @@ pub(crate) mod closing;
 pub(crate) mod descriptors;
 pub(crate) mod json_bytes;
 pub(crate) mod lock;
+pub(crate) mod progress;

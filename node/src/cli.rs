@@ -20,6 +20,7 @@ mod data;
 pub(crate) mod dev;
 pub(crate) mod host;
 mod man;
+pub(crate) mod shell;
 pub(crate) mod transfer;
 
 use access::{audit, auth, login, user};
@@ -59,6 +60,7 @@ Examples:
   kelp get greeting                     read it back
   kelp scan --prefix user: --limit 10   list keys in order
   kelp status                           show the leader and replication lag
+  kelp shell                            type commands at a prompt
   kelp import packages.tsv              write every line of a file
 
 Exit codes: 0 done; 1 not found; 2 usage or configuration; 3 unavailable, nothing was executed;
@@ -94,6 +96,8 @@ enum Command {
     Scan(scan::ScanArgs),
     /// Print changes of keys as they happen
     Watch(watch::WatchArgs),
+    /// Run commands at a prompt, with history and completion
+    Shell(shell::ShellArgs),
     /// Show the role, lag and health of each node
     Status(status::StatusArgs),
     /// Show, add, promote or remove the members of the cluster
@@ -198,6 +202,7 @@ fn dispatch(cli: Cli, environment: Environment<'_>) -> Result<Exit, Failure> {
         Command::Txn(args) => txn::run(args, above, environment),
         Command::Scan(args) => scan::run(args, above, environment),
         Command::Watch(args) => watch::run(args, above, environment),
+        Command::Shell(args) => shell::run(args, above, environment),
         Command::Status(args) => status::run(args, above, environment),
         Command::Member(args) => member::run(args, above, environment),
         Command::Leader(args) => leader::run(args, above, environment),

@@ -36,6 +36,12 @@ pub fn user_rules(bytes: &[u8]) {
     read_any_lookup(bytes);
 }
 
+/// Splits and quotes `bytes` as a line of the shell, and reads them as its history file.
+pub fn shell_line(bytes: &[u8]) {
+    crate::cli::base::words::check_any(bytes);
+    crate::cli::shell::history::check_any(bytes);
+}
+
 /// Handles the body of a Redis peer message on a node without clients. Returns whether it is valid.
 pub fn redis_message(bytes: &Bytes) -> bool {
     let registry = Registry::new(NodeId::new(1), Boot::new(1), Arc::new(ManualClock::new()));

@@ -1,6 +1,7 @@
 //! Commands that inspect a cluster or change its membership.
 
 pub(crate) mod doctor;
+pub(crate) mod join;
 pub(crate) mod leader;
 pub(crate) mod member;
 pub(crate) mod samples;

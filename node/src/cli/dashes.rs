@@ -12,7 +12,7 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Command};
 
 /// The commands whose arguments are keys and values.
-const COMMANDS: [&str; 10] = [
+pub(super) const COMMANDS: [&str; 10] = [
     "put", "get", "del", "cas", "incr", "expire", "ttl", "persist", "scan", "watch",
 ];
 

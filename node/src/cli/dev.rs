@@ -151,6 +151,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                         node.resp.as_deref().unwrap_or("-")
                     );
                     console::data(text.as_bytes())?;
+                    runtime.block_on(growth::show_join(&args.dir, &node))?;
                     return Ok(Exit::Done);
                 }
             };

@@ -6,13 +6,15 @@
 
 mod lines;
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kelp_seams::SystemClock;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+
+use crate::base::progress::Messages;
 
 /// The environment variable that holds the filter.
 pub const FILTER_VARIABLE: &str = "KELP_LOG";
@@ -27,7 +29,7 @@ use lines::LimitedLines;
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// One line of text, coloured on a terminal.
+    /// One line of text.
     #[default]
     Human,
     /// One JSON object per line.
@@ -58,10 +60,11 @@ pub fn init(format: LogFormat, filter: &str) -> Result<(), LogsError> {
     let clock = Arc::new(SystemClock::new());
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(LimitedLines::new(format, std::io::stderr, clock))
+        .with_writer(LimitedLines::new(format, || Messages, clock))
         // Reporting a write error on a broken standard error would terminate the process.
         .log_internal_errors(false)
-        .with_ansi(format == LogFormat::Human && std::io::stderr().is_terminal());
+        // Colours need a feature of the subscriber that is not built; asking for them is an error.
+        .with_ansi(false);
     let set = match format {
         LogFormat::Human => builder.try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
@@ -78,7 +81,7 @@ pub(crate) fn audit_record(record: &str) {
     if HAS_STANDARD_ERROR.load(Ordering::Relaxed) {
         let line = format!("{{\"audit\":{record}}}\n");
         // As for all log lines, a broken standard error does not stop the node.
-        drop(std::io::stderr().write_all(line.as_bytes()));
+        drop(Messages.write_all(line.as_bytes()));
     } else {
         tracing::info!(target: AUDIT_TARGET, record, "audit record");
     }

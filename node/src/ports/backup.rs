@@ -24,6 +24,7 @@ use tokio::time::sleep;
 
 use crate::base::lock::lock;
 
+pub(crate) use take::take_with_progress;
 pub use take::{TakeError, Taken, take};
 
 /// Maximum concurrent copies. Each pins files that could otherwise be deleted.

@@ -137,7 +137,7 @@ pub(crate) const DISK_FREE_MIN: u64 = 1 << 20;
     clippy::disallowed_methods,
     reason = "the members must know their ports before they start"
 )]
-fn free_address() -> SocketAddr {
+pub(crate) fn free_address() -> SocketAddr {
     static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let mut taken = TAKEN.lock().expect("nothing panics with this lock held");
     let rng = rng();

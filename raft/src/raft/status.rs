@@ -169,6 +169,11 @@ impl Raft {
         }
     }
 
+    /// The received and the total bytes of the latest snapshot that was sent to this replica.
+    pub fn incoming_snapshot(&self) -> Option<(u64, u64)> {
+        self.inner.shipping.counters.incoming()
+    }
+
     /// The last leader other than `leader` that this node heard from.
     pub fn leader_before(&self, leader: NodeId) -> Option<FormerLeader> {
         let (node, heard) = self.inner.contact.before(leader)?;

@@ -47,9 +47,26 @@ pub(crate) struct SnapshotCounters {
     pub(crate) installed: AtomicU64,
     pub(crate) sent_bytes: AtomicU64,
     pub(crate) received_bytes: AtomicU64,
+    /// The size of the latest incoming snapshot, and `received_bytes` when it began.
+    pub(crate) incoming_bytes: AtomicU64,
+    pub(crate) incoming_start: AtomicU64,
 }
 
 impl SnapshotCounters {
+    pub(crate) fn begin_incoming(&self, bytes: u64) {
+        let received = self.received_bytes.load(Ordering::Relaxed);
+        self.incoming_start.store(received, Ordering::Relaxed);
+        self.incoming_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The received and the total bytes of the latest incoming snapshot.
+    pub(crate) fn incoming(&self) -> Option<(u64, u64)> {
+        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let received = load(&self.received_bytes).saturating_sub(load(&self.incoming_start));
+        let total = load(&self.incoming_bytes);
+        (total > 0).then_some((received.min(total), total))
+    }
+
     pub(crate) fn add(counter: &AtomicU64, count: u64) {
         counter.fetch_add(count, Ordering::Relaxed);
     }

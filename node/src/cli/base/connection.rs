@@ -16,6 +16,7 @@ use super::Environment;
 use super::Exit;
 use super::Failure;
 use super::login::LoginOptions;
+use super::mode::Mode;
 use super::refusal;
 use super::saved_logins::SavedLogins;
 use super::tls_files::TlsFiles;
@@ -68,6 +69,9 @@ pub struct ClientArgs {
     /// Output format [default: table]
     #[arg(short, long, value_enum, value_name = "FORMAT")]
     output: Option<OutputFormat>,
+    /// The options of the shell that runs this command.
+    #[arg(skip)]
+    shell: Option<Box<Target>>,
 }
 
 /// How results are printed.
@@ -94,13 +98,30 @@ pub(crate) struct Target {
     /// The file of the trusted CA.
     pub(crate) ca: Option<PathBuf>,
     pub(crate) login: Option<Login>,
-    /// The cluster that a saved login is for.
-    cluster: Option<ClusterId>,
+    /// The cluster that a saved login or a shell is for.
+    pub(crate) cluster: Option<ClusterId>,
+    /// Only the shell selects another database than 0.
+    pub(crate) database: u8,
     pub(crate) consistency: Consistency,
     pub(crate) output: OutputFormat,
 }
 
 impl ClientArgs {
+    /// The options `--endpoints` and `--certs`.
+    pub(crate) fn of_bundle(endpoints: String, bundle: PathBuf) -> Self {
+        Self {
+            endpoints: Some(endpoints),
+            certs: Some(bundle),
+            ..Self::default()
+        }
+    }
+
+    /// Makes the options before a command's name continue those of a shell.
+    pub(crate) fn in_shell(self, shell: Target) -> Self {
+        let shell = Some(Box::new(shell));
+        Self { shell, ..self }
+    }
+
     /// Removes and returns `--key` if there is no `--cert`: it then names a column.
     pub(crate) fn take_key_without_certificate(&mut self) -> Result<Option<String>, Failure> {
         if self.cert.is_some() {
@@ -144,10 +165,13 @@ impl ClientArgs {
 
     fn resolve_with(
         self,
-        above: Self,
+        mut above: Self,
         environment: Environment<'_>,
         logins: Option<PathBuf>,
     ) -> Result<Target, Failure> {
+        if let Some(shell) = above.shell.take() {
+            return self.apply_to(above.apply_to(*shell)?);
+        }
         let variable = |name: &str| environment(name).filter(|text| !text.is_empty());
         let endpoints = self.endpoints(&above, environment)?;
         let flags = self.tls_files()?.or(above.tls_files()?);
@@ -188,6 +212,7 @@ impl ClientArgs {
             ca: tls.ca.clone(),
             tls: tls.load()?,
             cluster: saved.as_ref().map(|saved| saved.cluster_id),
+            database: 0,
             consistency: match consistency {
                 Some(text) => parse_consistency(&text)?,
                 None => Consistency::Linearizable,
@@ -196,6 +221,25 @@ impl ClientArgs {
             // Last, because it may prompt.
             login: login.resolve(saved.as_ref())?,
         })
+    }
+
+    /// Applies the options of a line to those of its shell.
+    fn apply_to(self, mut shell: Target) -> Result<Target, Failure> {
+        let files = [self.ca, self.cert, self.key, self.certs, self.password_file];
+        if self.endpoints.is_some() || self.user.is_some() || files.iter().any(Option::is_some) {
+            return Err(Failure::usage(
+                "the endpoints, certificates and user are those of the shell: start another \
+                 `kelp shell` with these options",
+            ));
+        }
+        if let Some(text) = self.timeout {
+            (shell.timeout, shell.is_timeout_given) = (parse_timeout(&text)?, true);
+        }
+        if let Some(text) = self.consistency {
+            shell.consistency = parse_consistency(&text)?;
+        }
+        shell.output = self.output.unwrap_or(shell.output);
+        Ok(shell)
     }
 
     fn tls_files(&self) -> Result<TlsFiles, Failure> {
@@ -269,9 +313,10 @@ impl Target {
         })
     }
 
-    /// The options for every read.
+    /// The options for every request about keys.
     pub(crate) fn request_options(&self) -> RequestOptions {
         RequestOptions {
+            database: self.database,
             consistency: self.consistency,
             ..RequestOptions::default()
         }
@@ -348,6 +393,9 @@ fn with_hint(failure: Failure, status: Status) -> Failure {
     match status {
         Status::Refused if !failure.message.contains("--ca") => {
             failure.hint("see --ca, --cert and --key")
+        }
+        Status::WrongCluster if Mode::current().is_shell() => {
+            failure.hint("another cluster answers now: start the shell again")
         }
         Status::WrongCluster => failure
             .hint("the saved login is for another cluster: run `kelp logout` or `kelp login`"),

@@ -92,7 +92,7 @@ impl Destination {
     /// A buffered writer.
     pub(crate) fn writer(&self) -> Box<dyn Write + '_> {
         match self {
-            Self::StandardOutput => Box::new(BufWriter::new(io::stdout().lock())),
+            Self::StandardOutput => Box::new(BufWriter::new(super::console::Output)),
             Self::Stream { output, .. } => Box::new(BufWriter::new(output)),
             Self::File(staged) => Box::new(BufWriter::new(&staged.output)),
         }

@@ -57,6 +57,13 @@ pub(crate) fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
+/// Like `append`; a new file and its directory are accessible only to the owner.
+pub(crate) fn append_privately(path: &Path) -> io::Result<File> {
+    path.parent().map_or(Ok(()), create_directory)?;
+    let mut options = OpenOptions::new();
+    options.create(true).append(true).mode(0o600).open(path)
+}
+
 /// Atomically and durably replaces `path` with `contents`.
 pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();

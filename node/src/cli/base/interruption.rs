@@ -1,39 +1,102 @@
 //! Ctrl-C and SIGTERM handling, for commands that report their progress before they exit.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kelp_seams::{SystemClock, ThreadExecutor, blocking};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Exit;
 use super::Failure;
+use super::mode::Mode;
+
+/// How many [`Interruption`]s exist.
+static COUNT: AtomicUsize = AtomicUsize::new(0);
 
 /// Receives SIGINT and SIGTERM from its creation on.
+///
+/// A handler stays for the life of the process. So a shell gets none for the signals that must end
+/// it: SIGTERM, and with piped input also SIGINT.
 pub(crate) struct Interruption {
-    interrupt: Signal,
-    terminate: Signal,
+    interrupt: Option<Signal>,
+    terminate: Option<Signal>,
 }
 
 impl Interruption {
     /// Installs the handlers, so that the signals no longer kill the process.
     pub(crate) fn new() -> Result<Self, Failure> {
-        let listen = |kind| {
-            signal(kind)
-                .map_err(|error| Failure::new(Exit::Refused, format!("no signals: {error}")))
-        };
+        let mode = Mode::current();
+        let interrupt = (mode != Mode::Script).then(|| listen(SignalKind::interrupt()));
+        let terminate = (mode == Mode::Command).then(|| listen(SignalKind::terminate()));
+        let (interrupt, terminate) = (interrupt.transpose()?, terminate.transpose()?);
+        COUNT.fetch_add(1, Ordering::Relaxed);
         Ok(Self {
-            interrupt: listen(SignalKind::interrupt())?,
-            terminate: listen(SignalKind::terminate())?,
+            interrupt,
+            terminate,
         })
     }
 
     /// Waits for either signal.
     pub(crate) async fn next(&mut self) -> Failure {
+        let receive = async |signal: &mut Option<Signal>| match signal {
+            Some(signal) => signal.recv().await,
+            None => std::future::pending().await,
+        };
         tokio::select! {
-            _ = self.interrupt.recv() => Failure::new(Exit::Interrupted, "interrupted"),
-            _ = self.terminate.recv() => Failure::new(Exit::Terminated, "ended by SIGTERM"),
+            _ = receive(&mut self.interrupt) => interrupted(),
+            _ = receive(&mut self.terminate) => Failure::new(Exit::Terminated, "ended by SIGTERM"),
         }
     }
+}
+
+impl Drop for Interruption {
+    fn drop(&mut self) {
+        COUNT.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// At the shell's prompt, Ctrl-C cancels `work`, unless that has an [`Interruption`] of its own.
+pub(super) async fn cancellable<T>(
+    mut work: impl Future<Output = Result<T, Failure>> + Unpin,
+) -> Result<T, Failure> {
+    if Mode::current() != Mode::Prompt {
+        return work.await;
+    }
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    loop {
+        tokio::select! {
+            biased;
+            _ = interrupt.recv() => if COUNT.load(Ordering::Relaxed) == 0 {
+                return Err(interrupted());
+            },
+            ended = &mut work => return ended,
+        }
+    }
+}
+
+/// At the shell's prompt, takes over SIGINT, and drops one that came after the last command ended.
+pub(crate) fn prepare_command() -> Result<(), Failure> {
+    if Mode::current() != Mode::Prompt {
+        return Ok(());
+    }
+    // A runtime delivers pending signals when it polls for events, which a yield makes it do.
+    let drained = super::client_runtime()?.block_on(async {
+        tokio::task::yield_now().await;
+        Ok(())
+    });
+    match drained {
+        Err(failure) if failure.exit == Exit::Interrupted => Ok(()),
+        other => other,
+    }
+}
+
+/// The failure of a command that Ctrl-C has stopped.
+pub(crate) fn interrupted() -> Failure {
+    Failure::new(Exit::Interrupted, "interrupted")
+}
+
+fn listen(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).map_err(|error| Failure::new(Exit::Refused, format!("no signals: {error}")))
 }
 
 /// Threads for blocking work, such as writing to a full pipe, so that signals are still handled.

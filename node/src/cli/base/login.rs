@@ -2,18 +2,21 @@
 //!
 //! No flag takes a password, because other users of a host can read command lines.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use ::console::Term;
 use kelp_client::Login;
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
 use super::failure::plain;
 use super::saved_logins::SavedLogin;
-use super::{Environment, Failure, text};
+use super::{Environment, Exit, Failure, text};
 
 /// Far above any password, and far below what a node buffers before a login.
 const PASSWORD_BYTES_MAX: u64 = 4_096;
+
+/// The longest line of a Linux terminal.
+const LINE_BYTES_MAX: usize = 4_096;
 
 /// The options that name a user and its password.
 #[derive(Default)]
@@ -98,12 +101,32 @@ pub(crate) fn ask_password(prompt: &str) -> Result<String, Failure> {
     if !has_terminal() {
         return Err(Failure::usage("there is no terminal to ask for a password"));
     }
-    let terminal = Term::stderr();
-    let line = terminal
-        .write_str(&format!("{prompt}: "))
-        .and_then(|()| terminal.read_secure_line())
+    let line = read_unechoed(prompt)
         .map_err(|error| Failure::usage(format!("cannot read the password: {}", plain(&error))))?;
-    password_of(line.as_bytes()).map_err(Failure::usage)
+    password_of(&line.ok_or_else(|| Failure::new(Exit::Interrupted, "cancelled"))?)
+        .map_err(Failure::usage)
+}
+
+/// Reads a line from the terminal; `None` after Ctrl-C. That key ends the line instead of sending a
+/// signal, which would leave the echo off, or in the shell would not end the read.
+fn read_unechoed(prompt: &str) -> io::Result<Option<Vec<u8>>> {
+    let input = io::stdin();
+    let before = tcgetattr(&input)?;
+    let cancel = before.special_codes[SpecialCodeIndex::VINTR];
+    let mut unechoed = before.clone();
+    unechoed.local_modes -= LocalModes::ECHO | LocalModes::ECHONL | LocalModes::ISIG;
+    unechoed.local_modes |= LocalModes::ICANON;
+    unechoed.special_codes[SpecialCodeIndex::VEOL] = cancel;
+    tcsetattr(&input, OptionalActions::Flush, &unechoed)?;
+    let mut line = vec![0; LINE_BYTES_MAX];
+    let read = write!(io::stderr(), "{prompt}: ").and_then(|()| {
+        let read = rustix::io::retry_on_intr(|| rustix::io::read(&input, &mut line[..]));
+        read.map_err(io::Error::from)
+    });
+    tcsetattr(&input, OptionalActions::Flush, &before)?;
+    writeln!(io::stderr())?;
+    line.truncate(read?);
+    Ok((line.last() != Some(&cancel)).then_some(line))
 }
 
 fn has_terminal() -> bool {

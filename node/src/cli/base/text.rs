@@ -129,7 +129,7 @@ pub(crate) fn without_bom(text: &[u8]) -> &[u8] {
 /// Reads a whole text of at most `bytes_max` bytes, without its byte order mark; `-` is standard input.
 pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
     let (name, input): (Cow<'_, str>, Input) = if path == Path::new("-") {
-        ("standard input".into(), buffered(io::stdin()))
+        ("standard input".into(), buffered(super::console::input()?))
     } else {
         let file = files::open(path).map_err(|error| Failure::file(Exit::Usage, path, &error))?;
         (path.to_string_lossy(), buffered(file))

@@ -7,7 +7,9 @@ use comfy_table::{Table, presets};
 use kelp_client::{ClientError, RequestOptions, Status};
 use serde::Serialize;
 
+use super::join::Join;
 use super::status::ask_members;
+use crate::base::progress::{Measure, Progress};
 use crate::cli::base::connection::Target;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
@@ -79,6 +81,9 @@ struct AddArgs {
     /// Remove the node if it has not started within this time, such as 1h, or `never`
     #[arg(long, value_name = "DURATION", default_value = "24h")]
     join_within: String,
+    /// Wait until the node has been started and has caught up, with a progress bar
+    #[arg(long)]
+    wait: bool,
     #[command(flatten)]
     options: ChangeArgs,
 }
@@ -146,7 +151,17 @@ pub(crate) fn run(
             let change = args.change(member.clone())?;
             let (target, done) = apply(args.options, change, above, environment)?;
             let next = next_steps(done.id, &member, &target);
-            print(&target, &done, &next)
+            print(&target, &done, &next)?;
+            if args.wait {
+                let join = Join {
+                    node: done.id,
+                    stays_learner: args.learner,
+                    silence_max: None,
+                };
+                client_runtime()?.block_on(join.wait(&target))?;
+                console::message(format!("node {} has joined", done.id));
+            }
+            Ok(Exit::Done)
         }
         MemberCommand::Promote(args) => {
             let change = RequestedChange::Promote { id: args.node };
@@ -236,6 +251,7 @@ fn apply(
         expected: args.expect,
         change,
     };
+    let _progress = Progress::start("changing the members", Measure::Time);
     let done = request_change(&target, &request)?;
     Ok((target, done))
 }

@@ -1,7 +1,6 @@
 //! `kelp top`: shows the live activity of each node.
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use clap::Args;
@@ -20,9 +19,6 @@ use crate::cli::base::{
 use crate::config::quantity::parse_duration;
 use crate::observe::cluster_view::Answer;
 use crate::observe::reports::ReportKind;
-
-/// Clears the terminal and moves the cursor to the top left.
-const CLEAR: &str = "\x1b[2J\x1b[H";
 
 /// Faster polling loads the nodes for little benefit.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
@@ -155,10 +151,10 @@ fn show(output: OutputFormat, activities: &[Activity]) -> Result<(), Failure> {
             let json = serde_json::to_string(activities).expect("numbers and names are JSON");
             format!("{json}\n")
         }
-        OutputFormat::Table if io::stdout().is_terminal() => {
-            format!("{CLEAR}{}", table(activities))
+        OutputFormat::Table => {
+            console::clear()?;
+            table(activities)
         }
-        OutputFormat::Table => table(activities),
     };
     console::data(text.as_bytes())
 }

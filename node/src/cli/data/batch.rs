@@ -22,7 +22,10 @@ Examples:
 pub(crate) struct BatchArgs {
     /// A file of lines `put KEY VALUE` and `del KEY`; - reads standard input
     #[arg(default_value = "-")]
-    file: PathBuf,
+    pub(crate) file: PathBuf,
+    /// The lines that a shell has read, instead of the file.
+    #[arg(skip)]
+    pub(crate) lines: Option<Vec<u8>>,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -33,12 +36,12 @@ pub(crate) fn run(
     environment: Environment<'_>,
 ) -> Result<Exit, Failure> {
     let target = args.client.resolve(above, environment)?;
-    let Script { then, .. } = script::read(&args.file, script::Kind::Batch)?;
+    let Script { then, .. } = script::read(&args.file, args.lines, script::Kind::Batch)?;
     let operations: Vec<_> = then.iter().map(script::Step::borrow).collect();
     let written = client_runtime()?.block_on(async {
         let client = target.client()?;
         client
-            .batch(&operations)
+            .batch_with(&operations, &target.request_options())
             .await
             .map_err(|error| Failure::from(&error))
     })?;

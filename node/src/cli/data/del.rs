@@ -35,7 +35,7 @@ pub(crate) fn run(
     let deleted = client_runtime()?.block_on(async {
         let client = target.client()?;
         client
-            .delete(&key)
+            .delete_with(&key, &target.request_options())
             .await
             .map_err(|error| Failure::from(&error))
     })?;

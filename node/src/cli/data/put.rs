@@ -46,7 +46,7 @@ pub(crate) fn run(
     let target = args.client.resolve(above, environment)?;
     let key = args.key.into_vec();
     let value = match args.value.into_vec() {
-        text if text == b"-" => read_value(std::io::stdin().lock())?,
+        text if text == b"-" => read_value(console::input()?.lock())?,
         text => text,
     };
     let written = client_runtime()?.block_on(async {

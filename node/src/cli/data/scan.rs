@@ -1,5 +1,7 @@
 //! `kelp scan`: lists keys and values in order, page by page.
 
+pub(crate) mod table;
+
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::ffi::OsStringExt;
@@ -75,9 +77,12 @@ pub(crate) fn run(
         request: target.request_options(),
         ..ScanOptions::default()
     };
+    if console::is_shell_screen() && target.output == OutputFormat::Table {
+        return client_runtime()?.block_on(table::print(&target, options));
+    }
     client_runtime()?.block_on(async {
         let mut scan = target.client()?.scan(options);
-        let mut output = BufWriter::new(io::stdout().lock());
+        let mut output = BufWriter::new(console::Output);
         while let Some(page) = scan
             .next_typed_page()
             .await

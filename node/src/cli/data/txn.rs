@@ -5,7 +5,7 @@ pub(crate) mod script;
 use std::path::PathBuf;
 
 use clap::Args;
-use kelp_client::{Operation, Outcome, Revision, Transacted, Transaction};
+use kelp_client::{Operation, Outcome, RequestOptions, Revision, Transacted, Transaction};
 use serde_json::{Value, json};
 
 use crate::cli::base::{
@@ -19,7 +19,10 @@ use script::Script;
 pub(crate) struct TxnArgs {
     /// The transaction file; - reads standard input
     #[arg(default_value = "-")]
-    file: PathBuf,
+    pub(crate) file: PathBuf,
+    /// The lines that a shell has read, instead of the file.
+    #[arg(skip)]
+    pub(crate) lines: Option<Vec<u8>>,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -47,12 +50,17 @@ pub(crate) fn run(
     environment: Environment<'_>,
 ) -> Result<Exit, Failure> {
     let target = args.client.resolve(above, environment)?;
-    let script = script::read(&args.file, script::Kind::Transaction)?;
+    let script = script::read(&args.file, args.lines, script::Kind::Transaction)?;
     let transaction = transaction(&script);
     let done = client_runtime()?.block_on(async {
         let client = target.client()?;
+        // A transaction is linearizable whatever --consistency says.
+        let options = RequestOptions {
+            database: target.database,
+            ..RequestOptions::default()
+        };
         client
-            .transact(&transaction)
+            .transact_with(&transaction, &options)
             .await
             .map_err(|error| Failure::from(&error))
     })?;

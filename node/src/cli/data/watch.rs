@@ -61,7 +61,7 @@ pub(crate) fn run(
             WatchedKeys::Key(key)
         },
         after: args.after.map(Revision::new),
-        database: 0,
+        database: target.database,
     };
     client_runtime()?.block_on(async {
         let mut watch = target.client()?.watch(options);

@@ -1,7 +1,9 @@
 //! `kelp dev node add`: adds a member to a running development cluster. The supervisor then starts
 //! it from a description file in the node's directory.
 
+use std::io::{self, IsTerminal};
 use std::path::Path;
+use std::time::Duration;
 
 use kelp_client::{Client, RequestOptions};
 use kelp_raft::NodeId;
@@ -17,13 +19,17 @@ use super::control::Order;
 use super::layout::Layout;
 use super::ports;
 use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::files;
 use crate::cli::base::tls_files::tls_of_bundle;
+use crate::cli::base::{ClientArgs, console, files};
+use crate::cli::cluster::join::Join;
 use crate::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 use crate::security::certs::{Authority, NodeRequest};
 
 /// A description is a few hundred bytes.
 const DESCRIPTION_BYTES_MAX: u64 = 64 << 10;
+
+/// Far longer than a node takes to open its ports, or an election.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
 
 /// Adds a node to the cluster in `directory` and starts it. It becomes a voter once caught up.
 ///
@@ -81,6 +87,32 @@ pub async fn add_node(directory: &Path) -> Result<ClusterNode, Failure> {
         .map_err(|error| broken(&path, &error))?;
     control::ask(directory, Order::Adopt, id).await?;
     Ok(node)
+}
+
+/// On a terminal, shows how far an added node has caught up, until it is a voter.
+pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<(), Failure> {
+    if !io::stderr().is_terminal() {
+        return Ok(());
+    }
+    let followed = async {
+        let cluster = control::running_cluster(directory)?;
+        let endpoints: Vec<_> = cluster.nodes.iter().map(|node| &*node.client).collect();
+        let bundle = Layout::new(directory).node_certs(node.id);
+        let options = ClientArgs::of_bundle(endpoints.join(","), bundle);
+        let target = options.resolve_without_saved(ClientArgs::default(), &|_| None)?;
+        let join = Join {
+            node: node.id,
+            stays_learner: false,
+            silence_max: Some(SILENCE_MAX),
+        };
+        join.wait(&target).await
+    };
+    // The node has been added, so the exit code is the same as without a terminal.
+    match followed.await {
+        Ok(()) => console::message(format!("node {} has joined", node.id)),
+        Err(failure) => console::message(failure),
+    }
+    Ok(())
 }
 
 /// Adds the member to the cluster and returns its id.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::base::progress::{Measure, Progress};
 use crate::cli::base::connection::Target;
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console};
 use crate::cli::cluster::member::request_change;
@@ -43,6 +44,8 @@ pub(crate) fn run(
     let target = args.client.resolve(above, environment)?;
     let rebuild = Rebuild::prepare(&args.dir)?;
     let node = rebuild.node;
+    let steps = Measure::Count(3);
+    let progress = Progress::start("asking the members", steps);
     let member = member(&target, &rebuild, args.peer.as_deref())?;
     let change = RequestedChange::Renew {
         id: node.get(),
@@ -54,8 +57,11 @@ pub(crate) fn run(
         expected: None,
         change,
     };
+    progress.stage("readmitting the node", steps, 1);
     request_change(&target, &request)?;
+    progress.stage("deleting its data", steps, 2);
     rebuild.finish()?;
+    progress.finish();
     let text = format!(
         "node {node} has no data any more and may come back: start it as before, and it copies all from the \
          others\n"

@@ -10,11 +10,12 @@ use kelp_raft::ClusterId;
 use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
 use serde::Serialize;
 
+use crate::base::progress::{Measure, Progress};
 use crate::cli::base::connection::Target;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
 };
-use crate::ports::backup::{TakeError, Taken, take};
+use crate::ports::backup::{TakeError, Taken, take_with_progress};
 
 #[derive(Debug, Args)]
 #[command(
@@ -77,7 +78,9 @@ pub(crate) fn run(
         (Some(BackupCommand::Verify(args)), _) => {
             let target = args.client.resolve(above, environment)?;
             let folder = BackupFolder::new(Arc::new(RealFs), &args.directory);
-            let backup = folder.verify().map_err(|error| backup_failure(&error))?;
+            let backup = folder.read().map_err(|error| backup_failure(&error))?;
+            let verified = with_progress(folder, &backup, "verifying").verify();
+            let backup = verified.map_err(|error| backup_failure(&error))?;
             print(target.output, &BackupSummary::of(&backup)?)
         }
         (None, Some(directory)) => {
@@ -98,7 +101,9 @@ pub(crate) fn run(
 async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, Failure> {
     let mut last = Failure::usage("no node is named");
     for endpoint in &target.endpoints {
-        match take(&target.client_of(endpoint)?, folder).await {
+        let progress = Progress::start(&format!("waiting for {endpoint}"), Measure::Time);
+        let show = |done, total| progress.stage("copying", Measure::Bytes(Some(total)), done);
+        match take_with_progress(&target.client_of(endpoint)?, folder, show).await {
             Ok(taken) => return Ok(taken),
             // The other nodes have the same users.
             Err(TakeError::Client(ClientError::Refused { message, .. }))
@@ -113,6 +118,14 @@ async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, 
         }
     }
     Err(last)
+}
+
+/// The folder with a bar of how much of `backup` has been read. The bar ends with the folder.
+pub(crate) fn with_progress(folder: BackupFolder, backup: &Backup, label: &str) -> BackupFolder {
+    // Reading the tables reports a damaged list of them.
+    let total = BackupSummary::of(backup).ok().map(|summary| summary.bytes);
+    let progress = Progress::start(label, Measure::Bytes(total));
+    folder.on_read(move |bytes| progress.advance(bytes))
 }
 
 /// Converts a backup error, adding advice.

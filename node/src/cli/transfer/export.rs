@@ -1,7 +1,7 @@
 //! `kelp export`: writes every record of the cluster to a file or to standard output, page by page.
 
 use std::ffi::OsString;
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use kelp_client::{Client, CollectionType, Scan, ScanOptions, ScanRange, ScanReco
 use kelp_wire::key_after_prefix;
 use tokio::time::Instant;
 
-use super::import::progress::Progress;
 use super::import::progress::count;
 use super::record::RecordFormat;
 use super::record::decode;
 use super::record::encode;
 use super::record::escape;
 use super::record::unescape;
+use crate::base::progress::{Measure, Progress};
 use crate::cli::base::connection::Target;
 use crate::cli::base::destination::{Destination, Place, StagedFile};
 use crate::cli::base::interruption::{BlockingPool, Interruption};
@@ -260,7 +260,11 @@ impl Export {
         let deadlines = self
             .has_deadlines
             .then(|| Deadlines::new(client.clone(), request));
-        let progress = Progress::bytes(None);
+        let progress = match *self.destination {
+            // A bar would be drawn between the records.
+            Destination::StandardOutput if io::stdout().is_terminal() => Progress::hidden(),
+            _ => Progress::start("exporting", Measure::Bytes(None)),
+        };
         let started = Instant::now();
         let mut interruption = Interruption::new()?;
         let mut output = Output {
@@ -396,7 +400,8 @@ impl Export {
         });
         writing.await??;
         output.done = output.buffered.clone();
-        output.progress.show(output.done.bytes, output.done.records);
+        let Done { bytes, records, .. } = output.done;
+        output.progress.show(bytes, || count(records));
         Ok(())
     }
 }

@@ -21,6 +21,7 @@ use super::record::ReadError;
 use super::record::Record;
 use super::record::RecordError;
 use super::record::RecordReader;
+use crate::base::progress::{Measure, Progress};
 use crate::cli::base::connection::Target;
 use crate::cli::base::interruption::Interruption;
 use crate::cli::base::text::{Input, Text, Unpacked};
@@ -31,7 +32,7 @@ pub(crate) mod progress;
 mod redis;
 
 use pipeline::{Batch, Certainty, Outcome, Pipeline, Sink, Stop};
-use progress::{Progress, count};
+use progress::count;
 use redis::{Address, Files, RedisArgs};
 
 #[derive(Debug, Args)]
@@ -258,7 +259,7 @@ impl Opened {
     fn open(path: &Path) -> Result<Self, Failure> {
         let broken = |error: io::Error| Failure::file(Exit::Usage, path, &error);
         let (input, bytes): (Input, _) = if path.as_os_str() == "-" {
-            (Box::new(BufReader::new(io::stdin())), None)
+            (Box::new(BufReader::new(console::input()?)), None)
         } else {
             let file = files::open(path).map_err(broken)?;
             let bytes = files::length(path).map_err(broken)?;
@@ -352,11 +353,11 @@ async fn import(args: &ImportArgs, target: &Target, source: Source) -> Result<Ex
         values: target.client_over(usize::from(args.connections))?,
         collections: target.client_with_session()?,
     };
-    let progress = Progress::bytes(source.bytes);
+    let progress = Progress::start("importing", Measure::Bytes(source.bytes));
     let started = Instant::now();
     let mut interruption = Interruption::new()?;
     let batches = read_ahead(source.reader);
-    let show = |done: Outcome| progress.show(done.offset, done.records);
+    let show = |done: Outcome| progress.show(done.offset, || count(done.records));
     let mut pipeline = Pipeline::new(&clients, args.resume_from, &show);
     let stop = tokio::select! {
         stop = pipeline.run(batches) => stop,

@@ -43,13 +43,22 @@ pub enum TakeError {
 /// # Errors
 /// See [`TakeError`].
 pub async fn take(client: &Client, folder: &BackupFolder) -> Result<Taken, TakeError> {
+    take_with_progress(client, folder, |_, _| {}).await
+}
+
+/// Like [`take`], and reports the bytes that are in the folder and those of the whole backup.
+pub(crate) async fn take_with_progress(
+    client: &Client,
+    folder: &BackupFolder,
+    show: impl Fn(u64, u64),
+) -> Result<Taken, TakeError> {
     let _lock = folder.prepare()?;
     let mut answer = ask(client, BackupStep::Begin).await?;
     if answer.len() < size_of::<u64>() {
         return Err(TakeError::NotUnderstood("the answer is too short"));
     }
     let copy = answer.get_u64();
-    let taken = receive(client, folder, copy, &answer).await;
+    let taken = receive(client, folder, copy, &answer, show).await;
     // Best effort: the copy expires after a minute anyway.
     let end = json!({"end": {"copy": copy, "complete": taken.is_ok()}});
     drop(client.backup_step(&end.to_string()).await);
@@ -61,21 +70,27 @@ async fn receive(
     folder: &BackupFolder,
     copy: u64,
     content: &[u8],
+    show: impl Fn(u64, u64),
 ) -> Result<Taken, TakeError> {
     let backup = Backup::decode(content).map_err(TakeError::NotUnderstood)?;
     let files = backup.files().map_err(TakeError::NotUnderstood)?;
-    let mut copied_bytes = 0;
+    let bytes = files.iter().map(|file| file.bytes).sum();
+    let (mut copied_bytes, mut done) = (0, 0);
+    show(0, bytes);
     for (number, file) in files.iter().enumerate() {
         if !folder.has(file)? {
-            receive_file(client, folder, copy, number, file).await?;
+            let show = |written| show(done + written, bytes);
+            receive_file(client, folder, copy, number, file, show).await?;
             copied_bytes += file.bytes;
         }
+        done += file.bytes;
+        show(done, bytes);
     }
     folder.seal(&backup)?;
     Ok(Taken {
         backup,
         files: files.len(),
-        bytes: files.iter().map(|file| file.bytes).sum(),
+        bytes,
         copied_bytes,
     })
 }
@@ -86,6 +101,7 @@ async fn receive_file(
     copy: u64,
     number: usize,
     file: &BackupFile,
+    show: impl Fn(u64),
 ) -> Result<(), TakeError> {
     let mut copying = folder.copy(file)?;
     while copying.written() < file.bytes {
@@ -99,6 +115,7 @@ async fn receive_file(
             return Err(TakeError::NotUnderstood("a file ends too early"));
         }
         copying.write(&piece)?;
+        show(copying.written());
     }
     Ok(copying.finish()?)
 }

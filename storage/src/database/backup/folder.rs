@@ -30,14 +30,31 @@ const TABLE_SUFFIX: &str = ".sst";
 pub struct BackupFolder {
     vfs: Arc<dyn Vfs>,
     path: PathBuf,
+    on_read: Option<OnRead>,
 }
+
+/// Receives the size of each read of a file.
+type OnRead = Arc<dyn Fn(u64) + Send + Sync>;
 
 impl BackupFolder {
     /// The directory at `path`, which is not touched yet.
     pub fn new(vfs: Arc<dyn Vfs>, path: &Path) -> Self {
         // If the working directory is gone, the first use reports the error.
         let path = vfs.absolute(path).unwrap_or_else(|_| path.to_owned());
-        Self { vfs, path }
+        Self {
+            vfs,
+            path,
+            on_read: None,
+        }
+    }
+
+    /// Calls `on_read` with the size of each piece that is read from a table, to show progress.
+    #[must_use]
+    pub fn on_read(self, on_read: impl Fn(u64) + Send + Sync + 'static) -> Self {
+        Self {
+            on_read: Some(Arc::new(on_read)),
+            ..self
+        }
     }
 
     /// Creates the directory if needed, and returns an exclusive lock on it.
@@ -222,7 +239,11 @@ impl BackupFolder {
 
     fn open(&self, path: &Path) -> Result<Cursor, BackupError> {
         let file = self.vfs.open_to_read(path).map_err(at(path))?;
-        Ok(Cursor { file, offset: 0 })
+        Ok(Cursor {
+            file,
+            offset: 0,
+            on_read: self.on_read.clone(),
+        })
     }
 }
 
@@ -292,12 +313,16 @@ impl CopyingFile {
 struct Cursor {
     file: Arc<dyn VfsFile>,
     offset: u64,
+    on_read: Option<OnRead>,
 }
 
 impl Read for Cursor {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let count = self.file.read_at(out, self.offset)?;
         self.offset += long(count);
+        if let Some(on_read) = &self.on_read {
+            on_read(long(count));
+        }
         Ok(count)
     }
 }

@@ -102,9 +102,9 @@ enum LineError {
     NotOfTransaction,
 }
 
-/// Reads the script at `path`; `-` is standard input.
-pub(crate) fn read(path: &Path, kind: Kind) -> Result<Script, Failure> {
-    let text = text::read(path, SCRIPT_BYTES_MAX)?;
+/// Reads the script at `path`; `-` is standard input. `lines` take the place of the file.
+pub(crate) fn read(path: &Path, lines: Option<Vec<u8>>, kind: Kind) -> Result<Script, Failure> {
+    let text = lines.map_or_else(|| text::read(path, SCRIPT_BYTES_MAX), Ok)?;
     parse(&text, kind).map_err(Failure::usage)
 }
 

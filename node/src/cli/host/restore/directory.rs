@@ -11,7 +11,7 @@ use kelp_storage::{BackupFolder, Database, DatabaseOptions, RealFs, Vfs};
 use crate::cli::base::failure::{Exit, Failure};
 use crate::cli::base::files;
 use crate::cli::host::start::process::{IDENTITY_FILE, identity, seams};
-use crate::cli::transfer::backup::backup_failure;
+use crate::cli::transfer::backup::{backup_failure, with_progress};
 use crate::node::GROUP;
 use crate::replica::features::readable_by_all;
 
@@ -49,6 +49,7 @@ pub(crate) fn run(restoring: &Restoring<'_>) -> Result<Restored, Failure> {
     if backup.owner == cluster.get() {
         return Err(failure(&RestoreError::SameCluster(cluster)));
     }
+    let folder = with_progress(folder, &backup, "restoring");
     let unfinished = directory.join(UNFINISHED);
     let new = NewCluster {
         cluster,

@@ -15,7 +15,7 @@ use rustix::process::Signal;
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
-use crate::base::descriptors;
+use crate::base::{descriptors, progress};
 use crate::cli::base::failure::{Exit, Failure};
 use crate::config::{MemberSettings, NodeSettings, StartSettings};
 use crate::node::{
@@ -30,6 +30,7 @@ use crate::security::certs::Identity;
 use crate::security::tls::{CertificateFiles, PortTls, TlsMaterial};
 
 use crate::cli::base::files;
+use crate::cli::cluster::join;
 use crate::cli::host::background::PriorityExecutor;
 use crate::cli::host::{origin, removal};
 use failure::{listen_failure, start_failure};
@@ -88,6 +89,7 @@ pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Resu
     let end = runtime.block_on(serve(process, parent.is_some()));
     // Everything essential is closed. Do not let a hung disk block the exit.
     runtime.shutdown_background();
+    progress::erase_shown();
     end
 }
 
@@ -166,6 +168,7 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
         resp = addresses.resp.map(tracing::field::display),
         "node serves"
     );
+    show_join(&running, settings.log_format);
     tokio::select! {
         end = shutdown.next() => {
             tracing::info!(?end, "node stops");
@@ -194,6 +197,13 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
                 (None, None) => failure,
             })
         }
+    }
+}
+
+/// On a terminal, shows how far a node without data has caught up.
+fn show_join(node: &Node, log_format: logs::LogFormat) {
+    if log_format == logs::LogFormat::Human && node.raft().status().applied.is_none() {
+        join::show_own(node.raft());
     }
 }
 

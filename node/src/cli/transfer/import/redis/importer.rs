@@ -18,8 +18,9 @@ use super::Result;
 use super::expiry::Hold;
 use super::fingerprint::Fingerprint;
 use super::server::{BATCH_BYTES, Command, LOST, Server, command, unexpected, weight};
+use crate::base::progress::{Measure, Progress};
 use crate::cli::base::{Exit, Failure};
-use crate::cli::transfer::import::progress::{Progress, counted};
+use crate::cli::transfer::import::progress::counted;
 
 /// The usual replies of this many commands fit the 64 KiB that the cluster keeps for a retry.
 const BATCH_COUNT_MAX: usize = 2_048;
@@ -108,7 +109,7 @@ impl<'a> Importer<'a> {
             problem_count: 0,
             unchecked_count: 0,
             missing_databases: BTreeSet::new(),
-            progress: Progress::bytes(None),
+            progress: Progress::hidden(),
             print,
             started_at: unix_millis(),
             batch: Vec::new(),
@@ -223,15 +224,16 @@ impl<'a> Importer<'a> {
     pub(super) fn begin(&mut self, step: impl Display, bytes: Option<u64>) {
         self.progress.finish();
         self.notify(step);
-        self.progress = Progress::bytes(bytes);
+        self.progress = Progress::start("read", Measure::Bytes(bytes));
     }
 
     pub(super) fn show_progress(&self, count: u64) {
-        self.progress.show(self.position.get(), count);
+        let note = || counted(count, "record");
+        self.progress.show(self.position.get(), note);
     }
 
     pub(super) fn notify(&self, line: impl Display) {
-        self.progress.suspend(|| (self.print)(&line));
+        (self.print)(&line);
     }
 
     /// Reports something that makes the copy differ from its source.

@@ -1,0 +1,233 @@
+//! Progress bars are drawn on a terminal, with real amounts, and change nothing for scripts.
+#![expect(clippy::disallowed_methods, reason = "the program reads files")]
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use indicatif::HumanBytes;
+use kelp_seams::{Rng, SeededRng};
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use crate::cluster::{
+    ClusterOptions, TestCluster, eventually, free_address, long_timeout, runtime,
+};
+use crate::terminal::{Terminal, kelp, piped};
+
+/// How a bar is erased.
+const ERASE: &str = "\r\x1b[2K";
+
+fn home() -> TempDir {
+    tempfile::tempdir().expect("a temporary directory can be made")
+}
+
+/// Runs a command with its messages on a terminal. Returns the screen and standard output.
+#[track_caller]
+fn on_terminal(command: Command) -> (String, String) {
+    let (status, screen, output) = Terminal::start_with(command, Some(Stdio::piped())).end();
+    assert!(status.success(), "{screen}");
+    let left = screen.rsplit_once(ERASE).map(|(_, left)| left);
+    let is_erased = left.is_some_and(|left| left.lines().all(|line| line.starts_with("kelp: ")));
+    assert!(is_erased, "{screen:?}");
+    (screen, output)
+}
+
+/// Runs a command as a script does. Returns standard output and the messages, which have no bar.
+#[track_caller]
+fn in_script(command: Command) -> (String, String) {
+    let (code, output, messages) = piped(command, b"");
+    assert_eq!(code, 0, "{messages}");
+    let is_message = |line: &str| line.starts_with("kelp: ") && !line.contains(['\r', '\x1b']);
+    assert!(messages.lines().all(is_message), "{messages:?}");
+    (output, messages)
+}
+
+#[track_caller]
+fn check_drawn(screen: &str, label: &str, amount: &str) {
+    let mut bars = screen.split(ERASE);
+    let is_drawn = bars.any(|bar| bar.contains(label) && bar.contains(amount));
+    assert!(is_drawn, "no {label:?} with {amount:?} in {screen:?}");
+}
+
+/// Imports 300 records, exports them, and takes a backup. Returns the size of the backup.
+fn transfer(home: &TempDir) -> String {
+    let cluster = TestCluster::start(1);
+    let endpoint = &cluster.nodes[0].member.client;
+    let kelp = |line: &str| kelp(home.path(), &format!("--endpoints {endpoint} {line}"));
+    let records = (0..300).map(|number| format!("key{number:03}\tvalue\n"));
+    let records: String = records.collect();
+    std::fs::write(home.path().join("in.tsv"), &records).expect("it can be written");
+
+    let (screen, output) = on_terminal(kelp("import in.tsv"));
+    check_drawn(&screen, "importing", "3.81 KiB/3.81 KiB");
+    check_drawn(&screen, "importing", "300 records");
+    assert_eq!(output, in_script(kelp("import in.tsv")).0);
+
+    let (screen, output) = on_terminal(kelp("export"));
+    check_drawn(&screen, "exporting 3.81 KiB", "300 records");
+    assert_eq!(
+        (&output, &in_script(kelp("export")).0),
+        (&records, &records)
+    );
+    let (_, screen, _) = Terminal::start(kelp("export")).end();
+    assert!(screen.starts_with(&records), "no bar between the records");
+
+    // It does not compress, so a snapshot at the lowest rate takes seconds.
+    let rng = SeededRng::new(1);
+    let noise: Vec<_> = (0..1 << 20)
+        .flat_map(|_| rng.next_u64().to_le_bytes())
+        .collect();
+    assert_eq!(piped(kelp("put noise -"), &noise).0, 0);
+    assert_eq!(in_script(kelp("backup other")).1, "");
+    let (screen, output) = on_terminal(kelp("backup backup -o json"));
+    let summary: serde_json::Value = serde_json::from_str(&output).expect("it is JSON");
+    let size = HumanBytes(summary["bytes"].as_u64().expect("it has a size")).to_string();
+    check_drawn(&screen, "copying", &format!("0 B/{size}"));
+    check_drawn(&screen, "copying", &format!("{size}/{size}"));
+    let (screen, output) = on_terminal(kelp("backup verify backup"));
+    check_drawn(&screen, "verifying", &format!("{size}/{size}"));
+    assert_eq!(
+        (output, String::new()),
+        in_script(kelp("backup verify backup"))
+    );
+    size
+}
+
+#[test]
+fn import_export_backup_restore_and_a_join_by_snapshot_show_their_bytes() {
+    let home = home();
+    let size = transfer(&home);
+    let kelp = |line: &str| kelp(home.path(), line);
+    in_script(kelp("certs init --ca-dir ca"));
+    for node in [1, 2] {
+        let line = format!("certs issue --ca-dir ca --node {node} --host 127.0.0.1 --out c{node}");
+        in_script(kelp(&line));
+    }
+    let restore = "restore backup --dir d1 --certs c1";
+    let (screen, output) = on_terminal(kelp(restore));
+    check_drawn(&screen, "restoring", &format!("{size}/{size}"));
+    std::fs::remove_dir_all(home.path().join("d1")).unwrap();
+    assert_eq!((output, String::new()), in_script(kelp(restore)));
+
+    // A restored node has no log, so a new member needs a snapshot.
+    let [first, second] = [(); 2].map(|()| [(); 3].map(|()| free_address().to_string()));
+    let start = |node: u16, [client, peer, http]: &[String; 3], more: &str| {
+        let ports = format!("--client {client} --peer {peer} --http {http}");
+        let line = format!("start --dir d{node} --certs c{node} {ports} {more}");
+        Terminal::start(kelp(&line))
+    };
+    let mut slow = start(1, &first, "--snapshot-rate 1MiB");
+    slow.until("node serves");
+    let [client, peer, http] = &second;
+    let add = format!(
+        "--endpoints {} member add {peer} --client {client} --http {http}",
+        first[0]
+    );
+    in_script(kelp(&format!("--endpoints {} put a 1", first[0])));
+    let mut adding = Terminal::start(kelp(&format!("{add} --wait")));
+    adding.until("node 2 may join");
+    adding.until("waiting for node 2");
+    let mut joining = start(2, &second, &format!("--join {}", first[1]));
+    joining.until("waiting for the cluster");
+    for terminal in [&mut adding, &mut joining] {
+        terminal.until("copying the data");
+        check_drawn(&terminal.until(" eta "), "", "/8.0");
+    }
+    drop(slow);
+    let _fast = start(1, &first, "");
+    joining.until("applying the log");
+    let (status, screen, _) = adding.end();
+    assert!(status.success(), "{screen}");
+    assert!(
+        screen.ends_with(&format!("{ERASE}kelp: node 2 has joined\n")),
+        "{screen:?}"
+    );
+}
+
+#[test]
+fn a_node_that_is_added_to_a_development_cluster_is_followed_until_it_votes() {
+    let home = home();
+    let kelp = |line: &str| kelp(home.path(), line);
+    let mut dev = Terminal::start(kelp("dev --nodes 1 --base-port 0 --dir d"));
+    dev.until("ready");
+    let (screen, output) = on_terminal(kelp("dev node add --dir d"));
+    check_drawn(&screen, "waiting for node 2", "");
+    assert!(screen.ends_with("kelp: node 2 has joined\n"), "{screen:?}");
+    assert!(output.starts_with("node 2 runs: "), "{output}");
+    let (output, messages) = in_script(kelp("dev node add --dir d"));
+    assert!(output.starts_with("node 3 runs: "), "{output}");
+    assert_eq!(messages, "");
+    dev.signal(Signal::TERM);
+    assert!(dev.end().0.success());
+}
+
+#[test]
+fn a_learner_is_awaited_without_a_bar_in_a_script() {
+    let mut cluster = TestCluster::start(1);
+    let (home, new) = (home(), cluster.newcomer(2));
+    let (endpoint, member) = (&cluster.nodes[0].member.client, &cluster.nodes[new].member);
+    let add = format!("member add {} --client {}", member.peer, member.client);
+    let line = format!("--endpoints {endpoint} {add} --learner --wait -o json");
+    let mut command = kelp(home.path(), &line);
+    let adding = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    runtime().block_on(eventually(async || {
+        (cluster.report(0).await.ok()?.members.len() == 2).then_some(())
+    }));
+    cluster.start_node(new);
+    let output = adding.unwrap().wait_with_output().unwrap();
+    assert_eq!(
+        String::from_utf8_lossy(&output.stderr),
+        "kelp: node 2 has joined\n"
+    );
+    assert!(output.stdout.starts_with(b"{\"id\":2,"));
+    let report = runtime().block_on(cluster.report(new)).unwrap();
+    assert!(report.applied >= report.members_since && !report.members[new].voter);
+}
+
+#[test]
+fn a_rebuild_shows_its_steps() {
+    let options = ClusterOptions {
+        compared_every: Some(Duration::from_millis(200)),
+        ..ClusterOptions::default()
+    };
+    let mut cluster = TestCluster::start_with(3, options);
+    let leader = cluster.wait_for_leader();
+    let wrong = (leader + 1) % 3;
+    runtime().block_on(async {
+        let client = cluster.client(wrong);
+        client.put_with("k", "v", &long_timeout()).await.unwrap();
+        client.get_with("k", &long_timeout()).await.unwrap();
+    });
+    cluster.falsify(wrong, "k");
+    cluster.wait_for_failure(wrong);
+    let home = home();
+    let rebuild = |endpoint: &str| {
+        let mut command = kelp(
+            home.path(),
+            &format!("rebuild --endpoints {endpoint} --dir"),
+        );
+        command.arg(cluster.directory(wrong));
+        command
+    };
+    let mut unreached = rebuild(&cluster.nodes[wrong].member.client);
+    unreached.env("KELP_TIMEOUT", "100ms");
+    let (code, _, messages) = piped(unreached, b"");
+    assert!(
+        code == 3 && !messages.contains(['\r', '\x1b']),
+        "{messages:?}"
+    );
+
+    // The leader refuses while it has heard from the node lately.
+    let (status, screen, _) = runtime().block_on(eventually(async || {
+        let ended = Terminal::start(rebuild(&cluster.nodes[leader].member.client)).end();
+        (!ended.1.contains("a moment ago")).then_some(ended)
+    }));
+    assert!(status.success(), "{screen}");
+    check_drawn(&screen, "asking the members", "0/3");
+    check_drawn(&screen, "readmitting the node", "1/3");
+    check_drawn(&screen, "deleting its data", "2/3");
+    assert!(screen.contains(&format!("{ERASE}node ")), "{screen:?}");
+}
