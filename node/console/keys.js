@@ -109,7 +109,8 @@ function ask(question, content, ...choices) {
   dialog.onclick = ({ target }) => void (target.matches("button") && dialog.close(target.value));
   dialog.returnValue = "";
   dialog.showModal();
-  return new Promise((resolve) => dialog.onclose = () => resolve(dialog.returnValue));
+  // The event of an earlier question can arrive after this one has opened.
+  return new Promise((resolve) => dialog.onclose = () => void (dialog.open || resolve(dialog.returnValue)));
 }
 
 const mayLeave = () => !shown || !isTyped() && binaryOf(draft) === binaryOf(shown.value ?? "")

@@ -39,7 +39,7 @@ exports["a monitor sees no keys, and a reader only its own"] = async (cluster, b
   await tab.sees("#no-keys", "may not read keys");
   assert.equal(await statusOf(tab, "keys"), 403);
   assert.equal(await statusOf(tab, "key?key=secret"), 403);
-  await tab.press("Log out");
+  await Promise.all([tab.page.waitForEvent("load"), tab.press("Log out")]);
   await tab.sees("h1", "Log in");
   assert.equal(await statusOf(tab, "cluster"), 401);
 

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::header::WWW_AUTHENTICATE;
+use axum::http::header::{CONNECTION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kelp_client::{Executed, Listener, TokioTransport, Transport as _};
@@ -144,7 +144,8 @@ async fn answer(State(server): State<Arc<Server>>, request: Request) -> Response
         let challenge = HeaderValue::from_static(CHALLENGE);
         response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
     }
-    response
+    // The port cuts an old connection even during a change, which a browser would then send again.
+    ([(CONNECTION, "close")], response).into_response()
 }
 
 impl Server {

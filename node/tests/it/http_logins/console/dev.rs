@@ -169,7 +169,7 @@ async fn no_write_is_lost_when_leaders_are_killed_and_halted_unless_the_counter_
     let serving = dev.shows(|_| true).await["node"].take();
     let index = usize::try_from(serving.as_u64().expect("an id") - 1).expect("it is small");
     signal(&dev.file()["nodes"][index]["pid"], Signal::STOP);
-    assert_ne!(dev.shows(|_| true).await["node"], serving);
+    dev.shows(|answer| answer["node"] != serving).await;
     dev.interrupt().await;
 }
 
