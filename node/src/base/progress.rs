@@ -8,6 +8,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle, WeakProgressBar};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 
 /// How often a spinner turns while there is no amount to show.
 const TICK: Duration = Duration::from_millis(120);
@@ -33,6 +35,10 @@ pub(crate) enum Measure {
 impl Progress {
     /// Shows the first stage.
     pub(crate) fn start(label: &str, measure: Measure) -> Self {
+        // A background job would draw over the prompt of the user's shell.
+        if tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground != getpgrp()) {
+            return Self::hidden();
+        }
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
         if !bar.is_hidden() {
             *SHOWN.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.downgrade());

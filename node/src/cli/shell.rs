@@ -132,10 +132,10 @@ impl Shell<'_> {
                 failure.exit
             });
             highest = highest.max(exit);
-            // The lines of a mistyped batch must not run one by one.
-            let is_broken_block = !is_valid && exit != Exit::Done && commands::starts_block(&line);
-            if is_broken_block || exit == Exit::Interrupted || stops_on_error && exit != Exit::Done
-            {
+            // Later lines must not run outside their batch, or in another database.
+            let spoils_rest =
+                !is_valid && exit != Exit::Done && commands::governs_later_lines(&line);
+            if spoils_rest || exit == Exit::Interrupted || stops_on_error && exit != Exit::Done {
                 input.skip_rest();
             }
         }

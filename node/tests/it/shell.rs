@@ -309,6 +309,10 @@ fn piped_lines_print_what_the_commands_print_and_return_the_highest_exit_code() 
     // Neither a block without its end nor a mistyped one writes anything.
     assert_eq!(run("shell", "batch\nput c 3\n").0, 2);
     assert_eq!(run("shell", "batch --wrong\nput c 3\nend\n").0, 2);
+    // Nor do the lines after a mistyped choice of the database.
+    for wrong in ["use 1 # test", "USE 1", "use 256", "select 1", "exit 1"] {
+        assert_eq!(run("shell", &format!("{wrong}\nput c 3\n")).0, 2);
+    }
     assert_eq!(run("get c", "").0, 1);
     assert!(!user.home.path().join(".local").exists());
 }

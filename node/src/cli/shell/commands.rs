@@ -84,13 +84,15 @@ pub(super) fn may_change(name: &str) -> bool {
     !only_reading.contains(&name)
 }
 
-/// Whether a line that does not parse was probably meant to start a block.
-pub(super) fn starts_block(line: &[u8]) -> bool {
+/// Whether a line that does not parse was probably meant to start a block, to choose the database
+/// or to exit.
+pub(super) fn governs_later_lines(line: &[u8]) -> bool {
     let line = String::from_utf8_lossy(line).to_lowercase();
     let mut words = line.split_whitespace().skip_while(|word| *word == "kelp");
     let is_block = |word: &str| matches!(word, "batch" | "txn");
     let first = words.next().unwrap_or_default();
-    is_block(first) || first.starts_with('-') && words.any(is_block)
+    let is_of_shell = matches!(first, "use" | "select" | "exit" | "quit");
+    is_of_shell || is_block(first) || first.starts_with('-') && words.any(is_block)
 }
 
 pub(super) fn help(grammar: &clap::Command) -> String {

@@ -99,7 +99,10 @@ impl Dev {
         } else {
             request.replacen(' ', " /api/v1/", 1)
         };
-        http.send(&request, headers, body).await
+        let answer = http.send(&request, headers, body).await;
+        // A connection that is kept could be cut during a later change.
+        assert!(answer.head.contains("connection: close\r\n"), "{request}");
+        answer
     }
 
     async fn done(&self, request: &str) -> Value {
