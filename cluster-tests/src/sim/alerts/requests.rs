@@ -13,7 +13,10 @@ use crate::sim::setup::{CLIENT_PORT, address};
 use crate::sim::{DiskSpeed, Failure, Host};
 
 /// More than a node's limit of unauthenticated connections.
-const IDLE_CONNECTIONS: usize = 1_300;
+const IDLE_CONNECTIONS: u32 = 1_300;
+
+/// The time between them. A burst would overflow the listener's backlog and not reach the limit.
+const IDLE_INTERVAL: Duration = Duration::from_millis(1);
 
 pub(super) const CAUSES: &[Cause] = &[
     Cause::new("KelpErrors", |watched| {
@@ -62,9 +65,10 @@ impl Watched {
     /// Opens idle connections beyond the limit of unauthenticated connections.
     fn open_idle(&self, node: NodeId) {
         let transport = self.world.cluster().network().transport(Host::Client(251));
-        for _ in 0..IDLE_CONNECTIONS {
+        for number in 0..IDLE_CONNECTIONS {
             let transport: Arc<dyn Transport> = Arc::clone(&transport);
             self.world.cluster().clients().spawn(async move {
+                tokio::time::sleep(IDLE_INTERVAL * number).await;
                 let address = address(node, CLIENT_PORT).to_string();
                 if let Ok(stream) = transport.connect(&address).await {
                     tokio::time::sleep(Duration::from_secs(5)).await;
