@@ -3,7 +3,8 @@
 #![no_main]
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{Command, Entry, Operation, SubBatch};
+use kelp_raft::access::Credential;
+use kelp_raft::{Command, CommandRef, Entry, Operation, SubBatch};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -40,6 +41,11 @@ fn check_command(command: &Command, bytes: &[u8]) {
     if let Ok(operation) = Operation::decode(command) {
         let body = operation.borrow();
         assert_eq!(body.opcode(), command.opcode);
-        assert_eq!(body.body_bytes(), command.body.len());
+        let whole = CommandRef {
+            head: command.head(),
+            body: &command.body,
+        };
+        let (_, bare) = Credential::detach(&whole).expect("the command decodes");
+        assert_eq!(body.body_bytes(), bare.body.len());
     }
 }

@@ -2,16 +2,27 @@
 
 #![no_main]
 
+use std::sync::LazyLock;
+
 use bytes::Bytes;
 use kelp_raft::{
     AppliedRecord, ChainRecord, Limits, MembershipRecord, NodeProgress, Record, StateKey, fuzzing,
 };
 use libfuzzer_sys::fuzz_target;
 
+/// The memory of an empty access table, which has the built-in users.
+static TABLE_BYTES: LazyLock<usize> = LazyLock::new(|| {
+    // The first call also builds the process's table of Redis commands.
+    fuzzing::state_records(&[]);
+    let used = allocation_counter::measure(|| fuzzing::state_records(&[]));
+    usize::try_from(used.bytes_max).expect("it is small")
+});
+
 fuzz_target!(|bytes: &[u8]| {
     for part in kelp_fuzz::parts(bytes) {
         let part = Bytes::copy_from_slice(part);
         kelp_fuzz::bounded(&part, || check(&part));
+        kelp_fuzz::bounded_beyond(*TABLE_BYTES, &part, || fuzzing::state_records(&part));
     }
 });
 
@@ -37,5 +48,4 @@ fn check(part: &Bytes) {
     if let Ok(progress) = NodeProgress::decode(part) {
         assert_eq!(progress.encode(), part);
     }
-    fuzzing::state_records(part);
 }

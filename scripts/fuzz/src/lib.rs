@@ -15,9 +15,14 @@ const BYTES_ALWAYS: usize = 4096;
 
 /// Runs a decoder and checks how much memory it held at its peak.
 pub fn bounded<T>(input: &[u8], decode: impl FnOnce() -> T) -> T {
+    bounded_beyond(0, input, decode)
+}
+
+/// Like [`bounded`], for a decoder that holds `fixed_bytes` even without input.
+pub fn bounded_beyond<T>(fixed_bytes: usize, input: &[u8], decode: impl FnOnce() -> T) -> T {
     let mut decoded = None;
     let used = allocation_counter::measure(|| decoded = Some(decode()));
-    let bytes_max = BYTES_ALWAYS + BYTES_PER_INPUT_BYTE_MAX * input.len();
+    let bytes_max = fixed_bytes + BYTES_ALWAYS + BYTES_PER_INPUT_BYTE_MAX * input.len();
     assert!(
         usize::try_from(used.bytes_max).is_ok_and(|used| used <= bytes_max),
         "{} bytes of memory for {} bytes of input",
