@@ -7,6 +7,7 @@
 //! The request is sent as `members`, also between nodes. An older node rejects it as an invalid
 //! membership change and keeps the connection.
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::history::RecentRequest;
@@ -42,6 +43,35 @@ impl ReportRequest {
     /// Reads the JSON text; `None` if it is something else.
     pub(crate) fn decode(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok()
+    }
+}
+
+/// An entry of the report [`ReportKind::SlowLog`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SlowRequest<Key = String> {
+    /// The report omits it.
+    #[serde(default)]
+    pub(crate) node: u16,
+    pub(crate) ago_ms: u64,
+    pub(crate) took_ms: u64,
+    pub(crate) operation: String,
+    pub(crate) status: String,
+    pub(crate) request_bytes: u64,
+    /// The start of the key, escaped. It is optional for a reader that may hide it.
+    pub(crate) key: Key,
+    /// The client that sent it; older nodes omit this.
+    #[serde(default)]
+    pub(crate) client: String,
+}
+
+impl<Key: DeserializeOwned> SlowRequest<Key> {
+    /// Reads the report of `node`.
+    pub(crate) fn decode_all(node: u16, report: &str) -> serde_json::Result<Vec<Self>> {
+        let mut requests: Vec<Self> = serde_json::from_str(report)?;
+        for request in &mut requests {
+            request.node = node;
+        }
+        Ok(requests)
     }
 }
 

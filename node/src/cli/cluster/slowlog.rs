@@ -3,13 +3,12 @@
 use std::fmt::Write;
 
 use clap::Args;
-use serde::{Deserialize, Serialize};
 
 use super::status::ask_members_for;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
 };
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::{ReportKind, SlowRequest};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -25,22 +24,6 @@ pub(crate) struct SlowlogArgs {
     client: ClientArgs,
 }
 
-/// One slow request, as reported by its node.
-#[derive(Debug, Serialize, Deserialize)]
-struct SlowRequest {
-    #[serde(default)]
-    node: u16,
-    ago_ms: u64,
-    took_ms: u64,
-    operation: String,
-    status: String,
-    request_bytes: u64,
-    key: String,
-    /// The client that sent it; older nodes omit this.
-    #[serde(default)]
-    client: String,
-}
-
 pub(crate) fn run(
     args: SlowlogArgs,
     above: ClientArgs,
@@ -54,10 +37,7 @@ pub(crate) fn run(
             let node = answer.member.id;
             match answer.reported(0) {
                 Ok(log) => {
-                    let of_node: Vec<SlowRequest> =
-                        serde_json::from_str(log).map_err(not_understood)?;
-                    let of_node = of_node.into_iter();
-                    requests.extend(of_node.map(|request| SlowRequest { node, ..request }));
+                    requests.extend(SlowRequest::decode_all(node, log).map_err(not_understood)?);
                 }
                 Err(reason) => console::message(format!("node {node} unavailable: {reason}")),
             }

@@ -3,35 +3,18 @@
 use axum::response::Response;
 use futures_util::future::join_all;
 use kelp_redis::acl::{Action, KeyAccess, KeyRule, Rights};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::{Api, Call};
-use crate::observe::reports::{ReportKind, ReportRequest};
+use crate::observe::reports::{ReportKind, ReportRequest, SlowRequest};
 use crate::ports::connections::KeyStart;
 use crate::ports::http::{ApiError, json_response};
 
 /// The answer.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct SlowRequests {
-    requests: Vec<SlowRequest>,
+    requests: Vec<SlowRequest<Option<String>>>,
     missing: Vec<u16>,
-}
-
-/// An entry of a node's slow log.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct SlowRequest {
-    #[serde(default)]
-    node: u16,
-    ago_ms: u64,
-    took_ms: u64,
-    operation: String,
-    status: String,
-    request_bytes: u64,
-    /// The start of the key, escaped.
-    key: Option<String>,
-    /// Older nodes omit it.
-    #[serde(default)]
-    client: String,
 }
 
 pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError> {
@@ -63,11 +46,8 @@ impl SlowRequests {
     fn of(logs: Vec<(u16, Option<String>)>) -> Self {
         let mut all = Self::default();
         for (node, log) in logs {
-            match log.map(|log| serde_json::from_str::<Vec<SlowRequest>>(&log)) {
-                Some(Ok(log)) => {
-                    let log = log.into_iter().map(|own| SlowRequest { node, ..own });
-                    all.requests.extend(log);
-                }
+            match log.map(|log| SlowRequest::decode_all(node, &log)) {
+                Some(Ok(log)) => all.requests.extend(log),
                 _ => all.missing.push(node),
             }
         }
