@@ -21,6 +21,9 @@ const PEERS_MAX: usize = 1024;
 /// Marks a timestamp or round trip that was never measured.
 const NEVER: u64 = u64::MAX;
 
+/// A peer that was heard of over TCP within this time is reachable: links ping every second.
+const REACHABLE_WITHIN: Duration = Duration::from_millis(2_500);
+
 /// The health of a peer, as seen by this node.
 #[derive(Clone, Debug)]
 pub struct PeerHealth {
@@ -48,6 +51,13 @@ pub struct PeerHealth {
     pub dials: u64,
     /// Dials that failed since start.
     pub dial_failures: u64,
+}
+
+impl PeerHealth {
+    /// Whether the peer answers over TCP.
+    pub(crate) fn is_reachable(&self) -> bool {
+        self.connected && self.last_heard.is_some_and(|age| age <= REACHABLE_WITHIN)
+    }
 }
 
 /// Why an incoming peer connection was refused.

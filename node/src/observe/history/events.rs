@@ -16,6 +16,10 @@ pub(crate) const EVENT_COUNT_MAX: usize = 256;
 /// would miss an older event.
 const BACKDATING_MAX_MS: u64 = 2_000;
 
+/// A member that has never sent a heartbeat is down once it has been unreachable for this long.
+/// Nodes that start together need less to connect.
+const UNHEARD_MAX_MS: u64 = 5_000;
+
 /// A sync that takes longer delays writes by more than an election.
 const SYNC_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -43,6 +47,8 @@ pub(super) struct Facts {
     members_since: u64,
     /// The silent peers, with the milliseconds since their last heartbeat.
     silent: BTreeMap<u16, u64>,
+    /// The peers that have never sent a heartbeat and do not answer over TCP.
+    unheard: BTreeSet<u16>,
     warnings: BTreeSet<Warning>,
 }
 
@@ -66,6 +72,8 @@ enum Scope {
 #[derive(Debug, Default)]
 pub(super) struct EventLog {
     known: Option<Facts>,
+    /// The Unix millisecond since which each of [`Facts::unheard`] has been in that set.
+    unheard_since: BTreeMap<u16, u64>,
     events: VecDeque<(Scope, Event)>,
     count: u64,
 }
@@ -82,6 +90,9 @@ impl Facts {
         let silent = silent.map(|peer| {
             let age_ms = peer.age.unwrap_or_default().as_millis();
             (peer.node.get(), u64::try_from(age_ms).unwrap_or(u64::MAX))
+        });
+        let unheard = reading.heartbeats.iter().filter(|peer| {
+            peer.state == HeartbeatState::Waiting && !reading.reachable.contains(&peer.node)
         });
         let mut warnings = BTreeSet::new();
         warnings.extend(storage.disk_full.then_some(Warning::NoSpace));
@@ -103,6 +114,7 @@ impl Facts {
                 .collect(),
             members_since: raft.members_since.map_or(0, LogIndex::get),
             silent: silent.collect(),
+            unheard: unheard.map(|peer| peer.node.get()).collect(),
             warnings,
         }
     }
@@ -116,6 +128,7 @@ impl EventLog {
             self.add(Scope::Shared, now_ms, ("started", own), "has started");
             Facts::default()
         });
+        self.silence_unheard(&mut facts, now_ms);
         self.peers(&known, &facts, now_ms);
         if facts.is_leader_lost && !known.is_leader_lost {
             self.add(Scope::Local, now_ms, ("no_leader", own), "hears no leader");
@@ -154,6 +167,18 @@ impl EventLog {
     fn of_scope(&self, scope: Scope) -> impl Iterator<Item = &Event> {
         let events = self.events.iter();
         events.filter_map(move |(own, event)| (*own == scope).then_some(event))
+    }
+
+    /// Counts the peers as silent that have been unheard for long. Their heartbeats stay `waiting`.
+    fn silence_unheard(&mut self, facts: &mut Facts, now_ms: u64) {
+        let since = &mut self.unheard_since;
+        since.retain(|node, _| facts.unheard.contains(node));
+        for node in &facts.unheard {
+            let unheard_ms = now_ms.abs_diff(*since.entry(*node).or_insert(now_ms));
+            if unheard_ms >= UNHEARD_MAX_MS {
+                facts.silent.insert(*node, unheard_ms);
+            }
+        }
     }
 
     fn peers(&mut self, known: &Facts, facts: &Facts, now_ms: u64) {
@@ -305,6 +330,30 @@ mod tests {
         check(
             |facts| facts.warnings.clear(),
             &["9000 node 2 has disk space again"],
+        );
+    }
+
+    #[test]
+    fn a_member_without_any_heartbeat_is_down_only_after_a_long_time_without_a_link() {
+        let mut log = EventLog::default();
+        let steps: [(u64, &[u16]); 7] = [
+            (0, &[2, 3]),
+            (4_999, &[2, 3]),
+            (5_000, &[3]),
+            (6_000, &[2, 3]),
+            (10_000, &[2, 3]),
+            (10_500, &[3]),
+            (60_000, &[]),
+        ];
+        for (now_ms, unheard) in steps {
+            let mut facts = three(1);
+            facts.unheard.extend(unheard);
+            log.observe(facts, now_ms);
+        }
+        let line = |event: &Event| format!("{} {}", event.at_ms, event.text);
+        assert_eq!(
+            log.local().iter().map(line).collect::<Vec<_>>(),
+            ["3000 node 3 does not answer", "60000 node 3 answers again"]
         );
     }
 

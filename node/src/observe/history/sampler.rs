@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use kelp_raft::{LogIndex, RaftStatus};
+use kelp_raft::{LogIndex, NodeId, RaftStatus};
 use kelp_seams::Monotonic;
 use kelp_storage::StorageMetrics;
 use kelp_wire::Status;
@@ -59,6 +59,8 @@ pub(super) struct Reading {
     pub(super) raft: RaftStatus,
     pub(super) storage: StorageMetrics,
     pub(super) heartbeats: Vec<PeerLiveness>,
+    /// The peers that answer over TCP.
+    pub(super) reachable: Vec<NodeId>,
     requests: u64,
     redis_requests: u64,
     errors: u64,
@@ -75,12 +77,14 @@ impl Reading {
         let inner = &*observer.inner;
         let (sources, peers) = (&inner.sources, inner.sources.peers());
         let redis_requests = inner.resp.by_command().map(|(_, count)| count).sum();
+        let reachable = peers.iter().filter(|peer| peer.is_reachable());
         let mut reading = Self {
             wall_ms: sources.wall().get(),
             at: sources.now(),
             raft: sources.raft(),
             storage: sources.storage(),
             heartbeats: sources.heartbeats().peers,
+            reachable: reachable.map(|peer| peer.node).collect(),
             requests: redis_requests,
             redis_requests,
             errors: inner.resp.errors(),

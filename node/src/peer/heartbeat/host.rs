@@ -13,11 +13,8 @@ use kelp_storage::{Database, StorageMetrics, Vfs};
 use kelp_wire::{HeartbeatKeyId, HeartbeatRole};
 
 use crate::base::lock::lock;
-use crate::peer::PeerLinks;
+use crate::peer::{PeerHealth, PeerLinks};
 use crate::security::link_secret::LinkSecret;
-
-/// A peer that was heard of over TCP within this time is reachable: links ping every second.
-const REACHABLE_WITHIN: Duration = Duration::from_millis(2_500);
 
 /// The health data that this node's heartbeats carry.
 #[derive(Clone, Copy, Debug)]
@@ -132,10 +129,7 @@ impl HeartbeatHost for NodeHost {
 
     fn reachable(&self) -> BTreeSet<NodeId> {
         let health = self.links.health().into_iter();
-        let reachable = health.filter(|peer| {
-            let heard = peer.last_heard.is_some_and(|age| age <= REACHABLE_WITHIN);
-            peer.connected && heard
-        });
+        let reachable = health.filter(PeerHealth::is_reachable);
         reachable.map(|peer| peer.node).collect()
     }
 

@@ -67,6 +67,26 @@ fn a_follower_shows_all_nodes_and_then_the_failover() {
 }
 
 #[test]
+fn a_member_that_dies_before_its_first_heartbeat_arrives_is_down_until_it_is_back() {
+    let options = ClusterOptions {
+        udp_blocked: true,
+        ..ClusterOptions::default()
+    };
+    let mut cluster = TestCluster::start_with(3, options);
+    let (runtime, leader) = (runtime(), cluster.wait_for_leader());
+    let (follower, killed) = ((leader + 1) % 3, json!(cluster.nodes[leader].id.get()));
+    cluster.kill(leader);
+    let down = runtime.block_on(seen(&cluster, follower, |answer| {
+        has_event(answer, "down", &killed)
+    }));
+    assert!(!has_event(&down, "up", &killed), "{down}");
+    cluster.start_node(leader);
+    runtime.block_on(seen(&cluster, follower, |answer| {
+        has_event(answer, "up", &killed)
+    }));
+}
+
+#[test]
 fn a_client_cannot_ask_for_the_report_between_nodes() {
     let cluster = TestCluster::start(2);
     let follower = cluster.client(1 - cluster.wait_for_leader());
