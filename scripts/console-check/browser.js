@@ -42,6 +42,13 @@ class Browser {
     return tab;
   }
 
+  async clearCache() {
+    const page = await this.context.newPage();
+    const session = await this.context.newCDPSession(page);
+    await session.send("Network.clearBrowserCache");
+    await page.close();
+  }
+
   async closeTabs() {
     for (const tab of this.tabs) assert.deepEqual(tab.problems, []);
     for (const tab of this.tabs.splice(0)) await tab.page.close();

@@ -6,6 +6,7 @@ const assert = require("node:assert/strict");
 const { until } = require("./until");
 
 const PAGE_BYTES_MAX = 60_000;
+const LOADS = 7;
 
 exports["the page is small and shows the cluster"] = async (cluster, browser) => {
   const tab = await browser.open(cluster.console);
@@ -26,6 +27,19 @@ exports["the page is small and shows the cluster"] = async (cluster, browser) =>
     const rows = await tab.rows("#disk");
     return rows.length === 3 && rows.every((row) => /\d [KMGT]iB$/.test(row.at(-1)));
   });
+};
+
+exports["the page shows the cluster in a new tab with an empty cache"] = async (cluster, browser) => {
+  const times = [];
+  for (let count = 0; count < LOADS; count++) {
+    await browser.clearCache();
+    const tab = await browser.open(cluster.console);
+    await tab.sees("h1", "Healthy");
+    times.push(await tab.page.evaluate(() => performance.getEntriesByType("resource")
+      .find(({ name }) => name.includes("/api/v1/cluster")).responseEnd));
+    await browser.closeTabs();
+  }
+  console.log(`  first data after ${times.sort((a, b) => a - b).map(Math.round).join(", ")} ms`);
 };
 
 exports["the content policy refuses markup from a string"] = async (cluster, browser) => {
