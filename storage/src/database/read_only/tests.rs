@@ -197,6 +197,27 @@ fn values_expire_without_a_refresh_and_unlogged_writes_appear_with_their_flush()
 }
 
 #[test]
+fn a_reader_follows_a_jump_of_the_clock_once_the_writer_has_confirmed_it() {
+    let writer = Writer::new(MemFs::new());
+    let (now, day) = (writer.database.now().get(), Duration::from_hours(24));
+    let keyspace = writer.keyspace("a");
+    keyspace.insert_with_ttl("key", "value", day).unwrap();
+    let (options, seams) = (DatabaseOptions::default(), &writer.stage.seams);
+    let mut reader = ReadOnlyDatabase::follow_with(directory(), &options, seams).unwrap();
+    let mut has_key = || {
+        reader.refresh().unwrap();
+        reader.view("a").unwrap().get(b"key").unwrap().is_some()
+    };
+    let in_two_days = WallMillis::new(now + 2 * 24 * 60 * 60 * 1_000);
+    writer.stage.clock.set_wall(in_two_days);
+    assert!(has_key());
+    writer.database.confirm_clock();
+    // The manifest gets the time with its next edit.
+    writer.keyspace("b");
+    assert!(!has_key());
+}
+
+#[test]
 fn a_refresher_refreshes_at_its_interval_and_reports_failures_until_it_is_dropped() {
     let disk = MemFs::new();
     let writer = Writer::new(disk.clone());

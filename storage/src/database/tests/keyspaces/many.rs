@@ -39,6 +39,7 @@ fn all_memtables_together_stay_within_the_budget() {
     let (stalled, rest) = keyspaces[count..].split_first().unwrap();
     assert!(matches!(write(stalled), Err(StorageError::Stalled)));
     assert!(!stalled.has_room() && !site.database.admission_open());
+    assert_eq!(site.database.metrics().stalls, 1);
     site.blocking(|| stalled.write(puts(0..25))).unwrap();
     for keyspace in rest {
         site.run();

@@ -278,3 +278,74 @@ fn a_failed_flush_is_reported_only_for_its_keyspace() {
     };
     assert!(failure(&fixture.keyspace).is_some() && failure(&other).is_none());
 }
+
+#[test]
+fn a_clear_ends_the_refusals_that_its_flush_without_space_has_caused() {
+    let (mut fixture, faults) = faulty(KeyspaceKind::Tree);
+    fixture.put(0..100, 0);
+    faults.add(FaultRule {
+        name: Some("*.store".to_owned()),
+        ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(28))
+    });
+    fixture.keyspace.flush();
+    fixture.stage.idle();
+    assert!(fixture.database.shared.flush.is_full());
+    fixture.keyspace.clear().unwrap();
+    assert!(!fixture.database.shared.flush.is_full());
+}
+
+/// A store that a rewrite and the scrub take in several pieces.
+fn large(disk: MemFs, kind: KeyspaceKind, options: DatabaseOptions) -> Fixture {
+    let mut fixture = Fixture::over(disk.clone(), Arc::new(disk), kind, options);
+    fixture.change(0..4_000, |_| Some(vec![1; 700].into()));
+    fixture.flush();
+    fixture
+}
+
+#[test]
+fn a_rewrite_that_would_fit_does_not_take_the_disk_space_of_the_log() {
+    for kind in KINDS {
+        let fixture = large(MemFs::with_capacity(48 << 20), kind, options());
+        let compact = || {
+            let outcome = fixture.keyspace.request_compaction();
+            fixture.stage.idle();
+            outcome.try_recv().unwrap()
+        };
+        let before = fixture.stores();
+        let other = fixture.disk.create(Path::new("/other")).unwrap();
+        let free_bytes = fixture.disk.free_space(directory()).unwrap();
+        other
+            .allocate(free_bytes - fixture.store_bytes() - (256 << 10))
+            .unwrap();
+        assert!(matches!(compact(), Err(StorageError::DiskFull { .. })));
+        assert_eq!(fixture.stores(), before);
+        other.set_len(0).unwrap();
+        compact().unwrap();
+        fixture.check();
+    }
+}
+
+#[test]
+fn the_scrub_does_not_keep_the_file_of_a_cleared_store() {
+    for kind in KINDS {
+        let options = DatabaseOptions {
+            scrub_interval: Some(Duration::from_hours(24)),
+            scrub_bytes_per_second: 64 << 10,
+            ..options()
+        };
+        let fixture = large(MemFs::new(), kind, options);
+        let scrubbed = || fixture.database.metrics().scrub_bytes;
+        let pass = |seconds| {
+            for _ in 0..seconds {
+                fixture.stage.clock.advance(Duration::from_secs(1));
+                fixture.stage.idle();
+            }
+        };
+        pass(70);
+        let before = scrubbed();
+        assert!((256 << 10..fixture.store_bytes() / 2).contains(&before));
+        fixture.keyspace.clear().unwrap();
+        pass(20);
+        assert_eq!((fixture.stores(), scrubbed()), (Vec::new(), before));
+    }
+}
