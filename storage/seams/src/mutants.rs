@@ -1,8 +1,8 @@
 //! Planted bugs, with which the tests and the simulator prove that they can fail.
 //!
 //! A mutant is a plausible one-line bug behind [`mutant!`](crate::mutant), which is the constant
-//! `false` in normal builds. A build with `RUSTFLAGS="--cfg kelp_mutants"`, in its own target
-//! folder, contains all mutants, and `KELP_MUTANT` enables at most one per process. This is not a
+//! `false` in normal builds. `scripts/build-cluster-tests` builds with `--cfg kelp_mutants`. That
+//! build contains all mutants, and `KELP_MUTANT` enables at most one per process. This is not a
 //! cargo feature, because feature unification could put a planted bug into a released binary.
 //!
 //! `cluster-tests/src/sim/mutants.rs` lists what each one breaks and which check must detect it.
