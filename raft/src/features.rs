@@ -14,6 +14,7 @@
 //! | 6 | the peer message about durable log ends; sent to any peer that supports it |
 //! | 7 | the opcode `redis`, collections, and the peer message of the Redis port |
 //! | 8 | the opcode `access`, credentials in commands, owners of sessions, and audit records |
+//! | 9 | the changes of Redis commands that `docs/formats/redis.md` lists for it |
 
 use kelp_storage::SstableFormat;
 
@@ -86,6 +87,9 @@ pub const REDIS_FEATURES: u32 = 7;
 
 /// The feature version that adds users, trust decisions and audit records.
 pub const ACCESS_FEATURES: u32 = 8;
+
+/// The feature version of release 0.3.0.
+pub const RELEASE_0_3_FEATURES: u32 = kelp_redis::RELEASE_0_3_FEATURES;
 
 /// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {

@@ -35,7 +35,7 @@ pub const FIRST_RELEASE_FEATURES: KnownFeatures = KnownFeatures {
 
 /// Upgrade tests build a binary with only the features of the first release.
 const fn newest() -> u32 {
-    const NEWEST: u32 = 8;
+    const NEWEST: u32 = 9;
     match option_env!("KELP_BUILD_WITHOUT_NEWEST_FEATURES") {
         Some(_) => FIRST_RELEASE_FEATURES.newest,
         None => NEWEST,

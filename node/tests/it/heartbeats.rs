@@ -52,7 +52,10 @@ fn three_nodes_hear_each_other_and_say_so() {
         for heartbeat in heartbeats {
             assert!(heartbeat.age_ms.is_some(), "{heartbeat:?}");
             assert!(heartbeat.clock_offset_ms.is_some(), "{heartbeat:?}");
-            assert_eq!(heartbeat.version.as_deref(), Some("0.1.0"));
+            assert_eq!(
+                heartbeat.version.as_deref(),
+                Some(env!("CARGO_PKG_VERSION"))
+            );
             assert!(heartbeat.memory_bytes.is_none_or(|bytes| bytes > 1 << 20));
         }
     }

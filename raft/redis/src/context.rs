@@ -16,7 +16,8 @@ use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
 use crate::{
-    Class, Deadline, Error, Event, Kind, Overlay, Reply, Request, Result, Settings, Store, Value,
+    Class, Deadline, Error, Event, Kind, Overlay, RELEASE_0_3_FEATURES, Reply, Request, Result,
+    Settings, Store, Value,
 };
 
 pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK, SEEK_WORK, WRITE_WORK};
@@ -121,6 +122,8 @@ pub struct Context<'a> {
     store: &'a dyn Store,
     overlay: &'a mut Overlay,
     pub(crate) environment: Environment,
+    /// The cluster's feature version.
+    features: u32,
     pub(crate) database: u8,
     pub(crate) version: RespVersion,
     /// Whether the command runs within a transaction or a script, where nothing blocks.
@@ -153,6 +156,7 @@ impl<'a> Context<'a> {
             store,
             overlay,
             environment,
+            features: RELEASE_0_3_FEATURES,
             database,
             version: RespVersion::V2,
             is_nested: false,
@@ -168,6 +172,19 @@ impl<'a> Context<'a> {
             denial: None,
             has_script_flushed: false,
         }
+    }
+
+    /// Behaves as at feature version `features`, which apply must set. The default is the newest:
+    /// the result of a read is not replicated, so it need not equal that of an older binary.
+    #[must_use]
+    pub fn at_features(mut self, features: u32) -> Self {
+        self.features = features;
+        self
+    }
+
+    /// Whether the cluster has reached feature version `features`.
+    pub fn has_features(&self, features: u32) -> bool {
+        self.features >= features
     }
 
     /// Like `execute`, with the rights of a user. They also apply to the commands of scripts, and

@@ -65,3 +65,6 @@ pub use types::stream::image::{ConsumerImage, GroupImage, PendingImage, StreamId
 
 /// Databases to choose from, as in Redis.
 pub const DATABASE_COUNT: u8 = 16;
+
+/// The feature version of release 0.3.0. Below it, commands write, answer and charge as in 0.2.0.
+pub const RELEASE_0_3_FEATURES: u32 = 9;

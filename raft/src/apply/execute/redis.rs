@@ -272,7 +272,9 @@ impl Execution<'_> {
             batch: self.batch,
             sorted,
         };
-        let outcome = run_contained(&store, overlay, environment, database, run);
+        let outcome = run_contained(&store, overlay, environment, database, |context| {
+            run(context.at_features(self.features))
+        });
         let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;
         store.engine.check()?;
         effects.work += outcome.work;
