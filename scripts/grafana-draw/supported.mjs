@@ -1,7 +1,7 @@
 // The parts of Grafana's dashboard format that the page can draw.
 //
 // Anything else is a fault, because a picture that ignores an option would not show what Grafana
-// shows. That includes `__inputs`, repeated or collapsed rows, transformations and panel links.
+// shows. That includes `__inputs`, repeated rows, transformations and panel links.
 // Without `__inputs`, Grafana's import asks only for a name, a folder and a uid, and stores the
 // rest unchanged.
 
@@ -148,6 +148,23 @@ const DASHBOARD = {
     templating: { list: [variable] },
     panels: Array.isArray,
 };
+
+/** The dashboard after a click on each folded row: the rows below it move down. */
+export function unfolded(dashboard) {
+    let shift = 0;
+    const moved = (panel) => ({
+        ...panel,
+        gridPos: { ...panel.gridPos, y: panel.gridPos.y + shift },
+    });
+    const panels = dashboard.panels.flatMap((panel) => {
+        if (!panel.collapsed) return [moved(panel)];
+        const opened = [{ ...panel, collapsed: false, panels: [] }, ...panel.panels].map(moved);
+        const [top, ...bottoms] = opened.map(({ gridPos }) => gridPos.y + gridPos.h);
+        shift += Math.max(top, ...bottoms) - top;
+        return opened;
+    });
+    return { ...dashboard, panels };
+}
 
 /** Lists what the page cannot draw, and panels that overlap or leave the grid. */
 export function faults(dashboard) {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { faults } from "./supported.mjs";
+import { faults, unfolded } from "./supported.mjs";
 
 const graph = { type: "timeseries", title: "A", gridPos: { x: 0, y: 0, w: 8, h: 8 } };
 const withPanel = (fields) => faults({ panels: [{ ...graph, ...fields }] });
@@ -33,4 +33,17 @@ test("panels may touch but not overlap", () => {
     assert.deepEqual(faults({ panels: [graph, at(8)] }), []);
     assert.deepEqual(faults({ panels: [graph, at(7)] }), ["B: overlaps A"]);
     assert.deepEqual(faults({ panels: [at(17)] }), ["B: leaves the grid"]);
+});
+
+test("the panels of folded rows are drawn below their headings", () => {
+    const row = (y) => ({
+        type: "row",
+        collapsed: true,
+        gridPos: { x: 0, y, w: 24, h: 1 },
+        panels: [{ ...graph, gridPos: { ...graph.gridPos, y: y + 1 } }],
+    });
+    const dashboard = unfolded({ panels: [row(0), row(1)] });
+    const tops = dashboard.panels.map(({ gridPos }) => gridPos.y);
+    assert.deepEqual(tops, [0, 1, 9, 10]);
+    assert.deepEqual(faults(dashboard), []);
 });

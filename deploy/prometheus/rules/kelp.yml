@@ -192,8 +192,10 @@ groups:
     rules:
       - alert: KelpErrors
         expr: |
-          sum by (job) (rate(kelp_client_requests_total{status=~"no_leader|overloaded|unavailable|outcome_unknown"}[5m]))
-          / sum by (job) (rate(kelp_client_requests_total[5m])) > 0.01
+          sum by (job) (
+            rate(kelp_client_requests_total{status=~"no_leader|overloaded|unavailable|outcome_unknown"}[5m])
+            or rate(kelp_resp_failures_total{status=~"no_leader|overloaded|unavailable|outcome_unknown"}[5m])
+          ) / sum by (job) (rate(kelp_client_requests_total[5m]) or rate(kelp_resp_commands_total[5m])) > 0.01
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -204,7 +206,7 @@ groups:
       - alert: KelpSlowRequests
         expr: |
           histogram_quantile(0.99, sum by (job, op, le) (
-            rate(kelp_client_request_duration_seconds_bucket{op=~"put|get|delete"}[5m])
+            rate(kelp_client_request_duration_seconds_bucket{op=~"get|scan|put|delete|cas|incr|expire|batch|txn"}[5m])
           )) > 0.5
         for: 5m
         labels: { severity: warning }
@@ -257,15 +259,19 @@ groups:
           description: "Authentication is off. `kelp status` lists the clients that have no user of their own."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpclusteropen"
 
+      # Many fast reads must not hide slow writes. The second half also sees other commands, and nodes before 0.3.0.
       - alert: KelpSlowRedis
         expr: |
-          histogram_quantile(0.99, sum by (job, le) (
+          histogram_quantile(0.99, sum by (job, kind, le) (
+            rate(kelp_node_request_duration_seconds_bucket{port="redis"}[5m])
+          )) > 0.5
+          or on (job) histogram_quantile(0.99, sum by (job, le) (
             rate(kelp_resp_command_duration_seconds_bucket[5m])
           )) > 0.5
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }} is slow with Redis commands"
+          summary: "{{ $labels.job }} is slow with Redis {{ or $labels.kind \"command\" }}s"
           description: "One of a hundred takes longer than {{ $value | humanizeDuration }}, over five minutes."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpslowredis"
 

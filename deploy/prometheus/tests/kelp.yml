@@ -432,6 +432,66 @@ tests:
               description: "Requests that were not executed, or whose outcome is unknown, over five minutes. Faults of clients do not count."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelperrors
 
+  - name: Redis clients make mistakes, and then the cluster fails them
+    interval: 15s
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_client_requests_total{job="kelp", instance="n1", op="put", status="unavailable"}'
+        values: '0x60'
+      - series: 'kelp_resp_commands_total{job="kelp", instance="n1", command="set"}'
+        values: '0+1000x60'
+      - series: 'kelp_resp_failures_total{job="kelp", instance="n1", status="bad_request"}'
+        values: '0+500x60'
+      - series: 'kelp_resp_failures_total{job="kelp", instance="n1", status="no_leader"}'
+        values: '0x32 0+50x28'
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: KelpErrors
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: KelpErrors
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kelp }
+            exp_annotations:
+              summary: "kelp fails 5% of its requests"
+              description: "Requests that were not executed, or whose outcome is unknown, over five minutes. Faults of clients do not count."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelperrors
+
+  - name: slow Redis writes among many fast reads, and an idle watch
+    interval: 15s
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_node_request_duration_seconds_bucket{job="kelp", instance="n1", port="redis", kind="write", le="0.268435456"}'
+        values: '0+50x60'
+      - series: 'kelp_node_request_duration_seconds_bucket{job="kelp", instance="n1", port="redis", kind="write", le="2.147483648"}'
+        values: '0+100x60'
+      - series: 'kelp_node_request_duration_seconds_bucket{job="kelp", instance="n1", port="redis", kind="write", le="+Inf"}'
+        values: '0+100x60'
+      - series: 'kelp_resp_command_duration_seconds_bucket{job="kelp", instance="n1", le="0.268435456"}'
+        values: '0+90050x60'
+      - series: 'kelp_resp_command_duration_seconds_bucket{job="kelp", instance="n1", le="2.147483648"}'
+        values: '0+90100x60'
+      - series: 'kelp_resp_command_duration_seconds_bucket{job="kelp", instance="n1", le="+Inf"}'
+        values: '0+90100x60'
+      - series: 'kelp_client_request_duration_seconds_bucket{job="kelp", instance="n1", op="watch", le="0.268435456"}'
+        values: '0+0x60'
+      - series: 'kelp_client_request_duration_seconds_bucket{job="kelp", instance="n1", op="watch", le="2.147483648"}'
+        values: '0+15x60'
+      - series: 'kelp_client_request_duration_seconds_bucket{job="kelp", instance="n1", op="watch", le="+Inf"}'
+        values: '0+15x60'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: KelpSlowRequests
+        exp_alerts: []
+      - eval_time: 12m
+        alertname: KelpSlowRedis
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, kind: write }
+            exp_annotations:
+              summary: "kelp is slow with Redis writes"
+              description: "One of a hundred takes longer than 2.11s, over five minutes."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpslowredis
+
   - name: puts of a quarter of a second and of two seconds
     interval: 15s
     external_labels: { kelp_docs: https://pages.example/kelp }

@@ -32,7 +32,7 @@ pub(crate) struct Board {
     rows: Vec<Row>,
 }
 
-/// A heading and the panels below it.
+/// A heading and the panels below it. The first row is the summary; all others start folded.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Row {
@@ -63,6 +63,8 @@ pub(crate) struct Panel {
     /// Columns of the grid, of 24.
     #[serde(default = "width_default")]
     width: u32,
+    /// Grid units, if they differ from those of its row.
+    height: Option<u32>,
     /// A unit of Grafana: `s`, `bytes`, `reqps`, `percentunit`, ...
     unit: String,
     decimals: Option<u32>,
@@ -82,7 +84,9 @@ pub(crate) struct Panel {
     hide_zeros: bool,
     /// The text in place of "No data", if a healthy cluster can lack the series.
     empty: Option<String>,
-    /// Colour thresholds in ascending order; green below the first.
+    /// The colour below the first threshold, if it is not green.
+    base_color: Option<String>,
+    /// Colour thresholds in ascending order.
     #[serde(default)]
     thresholds: Vec<Threshold>,
     /// Value-to-text mappings.
@@ -200,6 +204,10 @@ impl Panel {
         let sentence = self.description.trim_end();
         if sentence.len() < 20 || !sentence.ends_with('.') {
             faults.push("its description is no sentence".to_owned());
+        }
+        let is_high_good = self.thresholds.iter().any(|step| step.color == "green");
+        if is_high_good && self.base_color.is_none() {
+            faults.push("values below its first threshold are green; set base_color".to_owned());
         }
         if self.queries.is_empty() {
             faults.push("asks nothing".to_owned());

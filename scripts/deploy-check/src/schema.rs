@@ -11,7 +11,8 @@ const SCHEMA: &str = include_str!("../schema/dashboard.schema.json");
 pub(crate) fn faults(dashboard: &Value) -> Result<Vec<String>> {
     let mut faults = against("Board", dashboard, "dashboard")?;
     let panels = dashboard["panels"].as_array().context("no panels")?;
-    for panel in panels {
+    let folded = panels.iter().filter_map(|row| row["panels"].as_array());
+    for panel in panels.iter().chain(folded.flatten()) {
         let title = panel["title"].as_str().unwrap_or("?");
         let kind = match panel["type"].as_str() {
             Some("row") => "RowPanel",
@@ -23,7 +24,11 @@ pub(crate) fn faults(dashboard: &Value) -> Result<Vec<String>> {
                 continue;
             }
         };
-        faults.extend(against(kind, panel, title)?);
+        let mut alone = panel.clone();
+        if let Some(inner) = alone.get_mut("panels").and_then(Value::as_array_mut) {
+            inner.clear();
+        }
+        faults.extend(against(kind, &alone, title)?);
     }
     Ok(faults)
 }
@@ -62,5 +67,7 @@ mod tests {
         assert_eq!(faults(&dashboard(&wrong)).expect("it runs").len(), 1);
         let unknown = json!({ "type": "piechart" });
         assert_eq!(faults(&dashboard(&unknown)).expect("it runs").len(), 1);
+        let folded = json!({ "type": "row", "id": 1, "collapsed": true, "panels": [unknown] });
+        assert_eq!(faults(&dashboard(&folded)).expect("it runs").len(), 1);
     }
 }

@@ -65,38 +65,52 @@ impl Board {
         variables
     }
 
+    /// Grafana keeps the panels of a folded row inside it, and sends no query for them.
     fn render_rows(&self) -> Vec<Value> {
-        let mut panels = Vec::new();
-        let mut y = 0;
-        for row in &self.rows {
-            panels.push(json!({
-                "id": panels.len() + 1,
+        let mut rendered = Vec::new();
+        let (mut id, mut y) = (1, 0);
+        for (index, row) in self.rows.iter().enumerate() {
+            let is_folded = index > 0;
+            let (panels, bottom) = row.render(id + 1, y + HEADING_HEIGHT);
+            let mut heading = json!({
+                "id": id,
                 "type": "row",
                 "title": row.title,
-                "collapsed": false,
+                "collapsed": is_folded,
                 "gridPos": { "h": HEADING_HEIGHT, "w": COLUMNS, "x": 0, "y": y },
                 "panels": [],
-            }));
-            y = row.render(y + HEADING_HEIGHT, &mut panels);
+            });
+            id += 1 + panels.len();
+            if is_folded {
+                heading["panels"] = panels.into();
+                rendered.push(heading);
+                y += HEADING_HEIGHT;
+            } else {
+                rendered.push(heading);
+                rendered.extend(panels);
+                y = bottom;
+            }
         }
-        panels
+        rendered
     }
 }
 
 impl Row {
-    /// Places the panels from left to right and returns where the next row begins.
-    fn render(&self, top: u32, panels: &mut Vec<Value>) -> u32 {
-        let (mut x, mut y) = (0, top);
-        for panel in &self.panels {
+    /// Places the panels from left to right. Also returns where they end.
+    fn render(&self, first_id: usize, top: u32) -> (Vec<Value>, u32) {
+        let mut panels = Vec::new();
+        let (mut x, mut y, mut bottom) = (0, top, top);
+        for (id, panel) in (first_id..).zip(&self.panels) {
             if x + panel.width > COLUMNS {
-                x = 0;
-                y += self.height;
+                (x, y) = (0, bottom);
             }
-            let place = json!({ "h": self.height, "w": panel.width, "x": x, "y": y });
-            panels.push(panel.render(panels.len() + 1, &place));
+            let height = panel.height.unwrap_or(self.height);
+            let place = json!({ "h": height, "w": panel.width, "x": x, "y": y });
+            panels.push(panel.render(id, &place));
             x += panel.width;
+            bottom = bottom.max(y + height);
         }
-        y + self.height
+        (panels, bottom)
     }
 }
 
@@ -149,6 +163,8 @@ impl Panel {
         // Green means "good", so a number that nothing judges is not green.
         let is_judged = !self.thresholds.is_empty() || !self.words.is_empty();
         let base = if is_judged { "green" } else { "text" };
+        // Every value below the first threshold, also a negative one, takes the base step.
+        let base = self.base_color.as_deref().unwrap_or(base);
         let mut steps = vec![json!({ "color": base, "value": null })];
         let limits = self.thresholds.iter();
         steps.extend(limits.map(|step| json!({ "color": step.color, "value": step.from })));

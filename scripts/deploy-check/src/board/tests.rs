@@ -72,3 +72,34 @@ fn states_are_not_coloured_by_thresholds() {
     let fields = &first_panel("states")["fieldConfig"]["defaults"];
     assert_eq!(fields["color"]["mode"], "fixed");
 }
+
+#[test]
+fn rows_after_the_summary_are_folded_and_hold_their_panels() {
+    let (_, row) = PAGE.split_once("[[row]]").expect("the page has a row");
+    let page = format!("{PAGE}[[row]]{row}[[row]]{row}");
+    let dashboard = Board::parse(&page).expect("the page is well").render();
+    let outline = |panel: &serde_json::Value| {
+        serde_json::json!([panel["id"], panel["gridPos"]["y"], panel["collapsed"]]).to_string()
+    };
+    let outlines = |parent: &serde_json::Value| {
+        let panels = parent["panels"].as_array().expect("panels are a list");
+        panels.iter().map(outline).collect::<String>()
+    };
+    assert_eq!(
+        outlines(&dashboard),
+        "[1,0,false][2,1,null][3,9,null][4,17,true][7,18,true]"
+    );
+    assert_eq!(outlines(&dashboard["panels"][0]), "");
+    assert_eq!(outlines(&dashboard["panels"][4]), "[8,19,null][9,27,null]");
+}
+
+#[test]
+fn a_panel_whose_high_values_are_good_needs_a_base_colour() {
+    let steps = r#"thresholds = [{ from = 0, color = "red" }, { from = 9, color = "green" }]"#;
+    let board = |keys: &str| Board::parse(&PAGE.replace("width = 16", keys)).expect("it parses");
+    assert_eq!(board(steps).faults().len(), 3);
+    let board = board(&format!("{steps}\nbase_color = \"red\""));
+    assert_eq!(board.faults().len(), 2);
+    let fields = &board.render()["panels"][1]["fieldConfig"]["defaults"];
+    assert_eq!(fields["thresholds"]["steps"][0]["color"], "red");
+}
