@@ -3,15 +3,13 @@
 #   docker compose --file deploy/compose/compose.yaml up --build
 #
 # docs/operations/containers.md goes on from there. Every node has its own volume of certificates; the key of the
-# authority lies in one that no node sees.
+# authority lies in one that no node sees. The file .env names the project.
 
 version: "3.8"
 
 x-node: &node
   image: kelp
-  build:
-    context: ../..
-    dockerfile: deploy/container/Containerfile
+  pull_policy: never
   restart: unless-stopped
   stop_grace_period: 15s
   depends_on:
@@ -27,6 +25,10 @@ services:
   # Makes the authority and all bundles once; later starts find them.
   certificates:
     image: kelp
+    # Only this service builds the image: builds of one tag at the same time can fail.
+    build:
+      context: ../..
+      dockerfile: deploy/container/Containerfile
     user: "0:0"
     entrypoint: ["/bin/sh", "-euc"]
     command:
@@ -70,6 +72,7 @@ services:
   # A client: `docker compose run --rm kelp status`.
   kelp:
     image: kelp
+    pull_policy: never
     profiles: ["tools"]
     environment:
       KELP_ENDPOINTS: n1:4800,n2:4800,n3:4800
@@ -83,7 +86,7 @@ services:
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
-    ports: ["9090:9090"]
+    ports: ["127.0.0.1:9090:9090"]
     depends_on:
       certificates:
         condition: service_completed_successfully
@@ -99,21 +102,22 @@ services:
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/kelp-cluster.json
-      PROMETHEUS_URL: http://prometheus:9090
-    ports: ["3000:3000"]
+    ports: ["127.0.0.1:3000:3000"]
     depends_on: ["prometheus"]
     volumes:
-      - ../grafana/provisioning:/etc/grafana/provisioning:ro
+      - ./grafana-datasource.yaml:/etc/grafana/provisioning/datasources/prometheus.yaml:ro
+      - ../grafana/provisioning/dashboards:/etc/grafana/provisioning/dashboards:ro
       - ../grafana/dashboards:/var/lib/grafana/dashboards:ro
 
+# These names do not follow the project's: they are those from when it was called `compose`, and so keep their data.
 volumes:
-  authority:
-  app-certificates:
-  n1-certificates:
-  n2-certificates:
-  n3-certificates:
-  prometheus-certificates:
-  n1-data:
-  n2-data:
-  n3-data:
-  prometheus-data:
+  authority: { name: "${KELP_VOLUME_PREFIX:-compose}_authority" }
+  app-certificates: { name: "${KELP_VOLUME_PREFIX:-compose}_app-certificates" }
+  n1-certificates: { name: "${KELP_VOLUME_PREFIX:-compose}_n1-certificates" }
+  n2-certificates: { name: "${KELP_VOLUME_PREFIX:-compose}_n2-certificates" }
+  n3-certificates: { name: "${KELP_VOLUME_PREFIX:-compose}_n3-certificates" }
+  prometheus-certificates: { name: "${KELP_VOLUME_PREFIX:-compose}_prometheus-certificates" }
+  n1-data: { name: "${KELP_VOLUME_PREFIX:-compose}_n1-data" }
+  n2-data: { name: "${KELP_VOLUME_PREFIX:-compose}_n2-data" }
+  n3-data: { name: "${KELP_VOLUME_PREFIX:-compose}_n3-data" }
+  prometheus-data: { name: "${KELP_VOLUME_PREFIX:-compose}_prometheus-data" }

@@ -34,7 +34,9 @@ const TYPES = { ".html": "text/html", ".css": "text/css", ".svg": "image/svg+xml
 const [root, recording, pictures] = process.argv.slice(2);
 const times = JSON.parse(readFileSync(join(recording, "times.json"), "utf8"));
 const folder = join(root, "deploy/grafana/dashboards");
-const dashboards = readdirSync(folder).map((name) => JSON.parse(readFileSync(join(folder, name))));
+const dashboards = readdirSync(folder).map((name) =>
+    supported.unfolded(JSON.parse(readFileSync(join(folder, name)))),
+);
 const uids = new Set(dashboards.map((dashboard) => dashboard.uid));
 if (uids.size < dashboards.length) report(["two dashboards have one uid"]);
 report(dashboards.flatMap(supported.faults));
@@ -106,7 +108,7 @@ function file(pathname) {
 
 /** The scrape interval that the shipped data source declares. */
 function scrapeInterval() {
-    const path = join(root, "deploy/grafana/provisioning/datasources/prometheus.yaml");
+    const path = join(root, "deploy/compose/grafana-datasource.yaml");
     return readFileSync(path, "utf8").match(/timeInterval: (\w+)/)[1];
 }
 

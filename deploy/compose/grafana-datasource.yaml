@@ -1,11 +1,11 @@
-# The data source of the dashboards. PROMETHEUS_URL is set in the environment of Grafana.
+# The data source of the Grafana in compose.yaml. Do not load it into another Grafana: it claims a name and the default.
 apiVersion: 1
 datasources:
   - name: Prometheus
     uid: prometheus
     type: prometheus
     access: proxy
-    url: ${PROMETHEUS_URL}
+    url: http://prometheus:9090
     isDefault: true
     jsonData:
       timeInterval: 5s
