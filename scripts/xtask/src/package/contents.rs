@@ -9,8 +9,12 @@ use super::{LICENSE, Release};
 use crate::command::output;
 
 /// Where each file or folder of `deploy` goes.
-const DEPLOYED: [(&str, &str); 5] = [
+const DEPLOYED: [(&str, &str); 6] = [
     ("systemd/kelp.service", "lib/systemd/system/kelp.service"),
+    (
+        "systemd/kelp-setup.service",
+        "lib/systemd/system/kelp-setup.service",
+    ),
     (
         "prometheus/prometheus.yml",
         "share/kelp/prometheus/prometheus.yml",
