@@ -15,8 +15,10 @@ use std::time::Duration;
 
 use kelp_raft::{Boot, DatabaseId, NodeId};
 
+mod addresses;
 mod book;
 mod context;
+mod dial;
 mod directory;
 mod frame;
 pub(crate) mod heartbeat;

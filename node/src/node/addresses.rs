@@ -1,12 +1,13 @@
 //! Keeps dial addresses in sync with the membership, and this node's entry in it up to date.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::{Member, NodeId, PeerBus, Raft};
 use kelp_wire::Status;
+use tokio::time::MissedTickBehavior;
 
 use super::vital::VitalTasks;
 use super::{GROUP, NodeOptions};
@@ -16,22 +17,24 @@ use crate::ports::members::{ChangeRequest, MemberService, RequestedChange, Reque
 /// Timeout for publishing this node's new addresses, and the pause before a retry.
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Interval at which the log's address is tried for a member that is unreachable at its configured
-/// address. Several times the connect time.
-const FALLBACK_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval at which closed links are dialled without a call. Shorter than the time after which a
+/// failed dial is reported, so that a single failure is not.
+const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Passes member addresses to the links until Raft stops. The log may be stale, so the configured
-/// address of a `named` member has priority until its address in the log changes.
-async fn follow(raft: Raft, links: PeerLinks, named: BTreeSet<NodeId>) {
+/// address of a `named` member has priority until its address in the log changes. Both are tried.
+async fn follow(raft: Raft, links: PeerLinks, named: BTreeMap<NodeId, Member>) {
     let mut changes = raft.status_watch();
     let mut last_set: BTreeMap<NodeId, String> = BTreeMap::new();
-    let mut fallback_tick = tokio::time::interval(FALLBACK_INTERVAL);
-    fallback_tick.reset();
+    let mut redial_tick = tokio::time::interval(REDIAL_INTERVAL);
+    redial_tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    redial_tick.reset();
     loop {
         let members = raft.status().members;
         for (node, member) in &members {
             let before = last_set.insert(*node, member.peer.clone());
-            let is_changed = before.map_or(!named.contains(node), |before| before != member.peer);
+            let is_changed =
+                before.map_or(!named.contains_key(node), |before| before != member.peer);
             if is_changed {
                 links.set_peer_address(*node, member.peer.clone());
             }
@@ -45,9 +48,13 @@ async fn follow(raft: Raft, links: PeerLinks, named: BTreeSet<NodeId>) {
         });
         tokio::select! {
             news = changes.changed() => if news.is_err() { return },
-            _ = fallback_tick.tick() => {
-                for (node, member) in members.iter().filter(|(node, _)| named.contains(node)) {
-                    links.suggest_address(*node, &member.peer);
+            _ = redial_tick.tick() => {
+                for (node, member) in &members {
+                    if let Some(configured) = named.get(node) {
+                        links.suggest_address(*node, &configured.peer);
+                        links.suggest_address(*node, &member.peer);
+                    }
+                    links.keep_open(*node);
                 }
             }
         }
@@ -61,7 +68,7 @@ pub(super) fn start_member_service(
     links: &PeerLinks,
     vitals: &VitalTasks,
 ) -> MemberService {
-    let named = options.members.keys().copied().collect();
+    let named = options.members.clone();
     vitals.spawn("addresses", follow(raft.clone(), links.clone(), named));
     let bus = Arc::new(links.clone()) as Arc<dyn PeerBus>;
     let service = MemberService::new(raft.clone(), bus, GROUP);

@@ -15,7 +15,7 @@ use crate::observe::status_report::{
     ReportedTransfer, StatusReport,
 };
 use crate::peer::heartbeat::{Heartbeats, Lost, PeerLiveness};
-use crate::peer::{PeerHealth, PeerLinks};
+use crate::peer::{PeerBook, PeerHealth, PeerLinks};
 use crate::ports::connections::ClusterView;
 use crate::ports::connections::Hints;
 use crate::replica::Replica;
@@ -89,7 +89,8 @@ impl ClusterView for NodeView {
         let others =
             |peer: &PeerHealth| peer.node != status.node && status.members.contains_key(&peer.node);
         let links = self.parts.links.health().into_iter().filter(others);
-        let links = links.map(reported_link).collect();
+        let book = self.parts.links.book();
+        let links = links.map(|peer| reported_link(peer, &book)).collect();
         let view = self.parts.replica.raft.state().view();
         let applied = view.applied().ok().flatten();
         let chain_hash = view
@@ -207,13 +208,15 @@ fn reported_transfer(transfer: &SnapshotTransfer) -> ReportedTransfer {
     }
 }
 
-fn reported_link(peer: PeerHealth) -> ReportedLink {
+fn reported_link(peer: PeerHealth, book: &PeerBook) -> ReportedLink {
     let heard = peer.last_heard.is_some_and(|age| age <= REACHED_WITHIN);
-    let reached = peer.dialled > 0 && heard;
+    // One open connection must not hide that another one cannot be dialled.
+    let dial_failure = book.dial_failure(peer.node);
+    let reached = peer.dialled > 0 && heard && dial_failure.is_none();
     ReportedLink {
         peer: peer.node.get(),
         reached,
-        error: peer.last_error.filter(|_| !reached),
+        error: dial_failure.or(peer.last_error).filter(|_| !reached),
     }
 }
 

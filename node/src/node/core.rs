@@ -318,7 +318,8 @@ impl Core {
         let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
         let port = self.port_context(&options, &seams, &stopping, (&observer, &history), access);
         let port = Arc::new(port);
-        let readiness = Readiness::new(Arc::clone(&self.replica), Arc::clone(&stopping));
+        let peers = self.links.book();
+        let readiness = Readiness::new(Arc::clone(&self.replica), peers, Arc::clone(&stopping));
         let readiness: Arc<dyn ReadinessSource> = Arc::new(readiness);
         let http = HttpPort {
             tls: options.http_tls,

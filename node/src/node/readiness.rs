@@ -1,10 +1,13 @@
 //! Whether a node should get traffic.
 
+mod links;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kelp_raft::LogIndex;
 
+use crate::peer::PeerBook;
 use crate::ports::http::{ReadinessCheck, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::leadership::Route;
@@ -12,15 +15,21 @@ use crate::replica::leadership::Route;
 /// A node is ready if it knows a leader, has applied its startup commit index and is not stopping.
 pub(super) struct Readiness {
     replica: Arc<Replica>,
+    peers: Arc<PeerBook>,
     stopping: Arc<AtomicBool>,
     committed_at_start: Option<LogIndex>,
 }
 
 impl Readiness {
-    pub(super) fn new(replica: Arc<Replica>, stopping: Arc<AtomicBool>) -> Self {
+    pub(super) fn new(
+        replica: Arc<Replica>,
+        peers: Arc<PeerBook>,
+        stopping: Arc<AtomicBool>,
+    ) -> Self {
         let committed_at_start = replica.raft.status().committed;
         Self {
             replica,
+            peers,
             stopping,
             committed_at_start,
         }
@@ -52,6 +61,9 @@ impl ReadinessSource for Readiness {
                     index(self.committed_at_start),
                 ),
             },
+            links::check(self.replica.leadership.route(), &status, |node| {
+                self.peers.dial_failure(node)
+            }),
             running(self.stopping.load(Ordering::Relaxed)),
         ]
     }

@@ -111,7 +111,8 @@ pub struct ReportedTransfer {
 pub struct ReportedLink {
     /// The other member.
     pub peer: u16,
-    /// Whether an outbound connection is alive, to carry log entries, votes and forwarded writes.
+    /// Whether an outbound connection is alive and new ones open, to carry log entries, votes and
+    /// forwarded writes.
     pub reached: bool,
     /// Why the last attempt or connection failed; null since the last success.
     pub error: Option<String>,

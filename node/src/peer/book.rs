@@ -4,15 +4,19 @@
 
 use crate::base::lock::lock;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use kelp_raft::{NodeId, PeerClass};
 use kelp_seams::{Clock, Monotonic};
 use kelp_wire::HeartbeatKeyId;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
+use super::addresses::PeerAddresses;
+use super::dial::Lookups;
 use crate::security::link_secret::{HeldSecret, LinkSecret, SecretSlot};
 
 /// Maximum peer records. Ids come from certificates, so only a rogue CA could exceed it.
@@ -23,6 +27,9 @@ const NEVER: u64 = u64::MAX;
 
 /// A peer that was heard of over TCP within this time is reachable: links ping every second.
 const REACHABLE_WITHIN: Duration = Duration::from_millis(2_500);
+
+/// Dials that fail for this long are reported. A restart of the peer or an election is shorter.
+pub(super) const UNDIALLED_AFTER: Duration = Duration::from_secs(2);
 
 /// The health of a peer, as seen by this node.
 #[derive(Clone, Debug)]
@@ -191,16 +198,37 @@ impl PeerBook {
         self.known(node)?.address()
     }
 
-    fn known(&self, node: NodeId) -> Option<Arc<PeerRecord>> {
+    /// Where the last successful dial has found `node`.
+    pub(crate) fn last_good_address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.known(node)?.addresses().last_good()
+    }
+
+    /// Why no new connection to `node` has opened for a while, even if older ones still work.
+    pub(crate) fn dial_failure(&self, node: NodeId) -> Option<String> {
+        let record = self.known(node)?;
+        let failing = lock(&record.failing);
+        let failing = failing.as_ref()?;
+        (failing.since.elapsed() >= UNDIALLED_AFTER).then(|| failing.reason.clone())
+    }
+
+    pub(super) fn known(&self, node: NodeId) -> Option<Arc<PeerRecord>> {
         lock(&self.peers).get(&node).cloned()
     }
 }
 
+/// The dials that have failed since the last successful one.
+struct FailingDials {
+    since: Instant,
+    /// The link and the reason of the latest.
+    class: PeerClass,
+    reason: String,
+}
+
 pub(super) struct PeerRecord {
     clock: Arc<dyn Clock>,
-    address: Mutex<Option<String>>,
-    /// The previous address, kept while alternatives are tried.
-    address_before: Mutex<Option<String>>,
+    addresses: Mutex<PeerAddresses>,
+    pub(super) lookups: Lookups,
+    failing: Mutex<Option<FailingDials>>,
     last_error: Mutex<Option<String>>,
     heard_nanos: AtomicU64,
     round_trip_nanos: AtomicU64,
@@ -221,8 +249,9 @@ impl PeerRecord {
     fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
-            address: Mutex::default(),
-            address_before: Mutex::default(),
+            addresses: Mutex::default(),
+            lookups: Lookups::default(),
+            failing: Mutex::default(),
             last_error: Mutex::default(),
             heard_nanos: AtomicU64::new(NEVER),
             round_trip_nanos: AtomicU64::new(NEVER),
@@ -255,31 +284,16 @@ impl PeerRecord {
     }
 
     pub(super) fn address(&self) -> Option<String> {
-        lock(&self.address).clone()
+        self.addresses().text()
     }
 
-    /// Sets the address and returns whether it changed.
-    pub(super) fn set_address(&self, address: String) -> bool {
-        let mut held = lock(&self.address);
-        let changed = held.as_ref() != Some(&address);
-        *held = Some(address);
-        changed
+    pub(super) fn addresses(&self) -> MutexGuard<'_, PeerAddresses> {
+        lock(&self.addresses)
     }
 
-    /// Alternates between `suggested` and the previous address. Returns `None` while connected.
-    pub(super) fn next_address(&self, suggested: &str) -> Option<String> {
-        if self.dialled.load(Ordering::Relaxed) > 0 {
-            return None;
-        }
-        let known = self.address();
-        let mut before = lock(&self.address_before);
-        let next = if known.as_deref() == Some(suggested) {
-            before.clone()?
-        } else {
-            suggested.to_owned()
-        };
-        *before = known;
-        Some(next)
+    /// The link whose dial failed last, unless a dial has succeeded since.
+    pub(super) fn failing_class(&self) -> Option<PeerClass> {
+        lock(&self.failing).as_ref().map(|failing| failing.class)
     }
 
     /// Whether a connection that the peer dialled is open.
@@ -298,7 +312,14 @@ impl PeerRecord {
         self.round_trip_nanos.store(nanos, Ordering::Relaxed);
     }
 
-    pub(super) fn dial_failed(&self, reason: &str) {
+    pub(super) fn dial_failed(&self, class: PeerClass, reason: &str) {
+        self.addresses().dial_failed();
+        let mut failing = lock(&self.failing);
+        *failing = Some(FailingDials {
+            since: failing.take().map_or_else(Instant::now, |old| old.since),
+            class,
+            reason: reason.to_owned(),
+        });
         self.dial_failures.fetch_add(1, Ordering::Relaxed);
         *lock(&self.last_error) = Some(reason.to_owned());
     }
@@ -307,6 +328,7 @@ impl PeerRecord {
     pub(super) fn dialled(self: &Arc<Self>, class: PeerClass) -> OpenConnection {
         self.dials.fetch_add(1, Ordering::Relaxed);
         *lock(&self.last_error) = None;
+        *lock(&self.failing) = None;
         self.heard();
         OpenConnection::new(self, Direction::Dialled, class)
     }

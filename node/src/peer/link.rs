@@ -23,20 +23,18 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::task::AtomicWaker;
-use kelp_client::BoxStream;
 use kelp_raft::{BusError, NodeId, PeerClass, SendPermit};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout, timeout_at};
-use tokio_rustls::TlsStream;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout_at};
 
 use super::book::PeerRecord;
 use super::context::LinkContext;
+use super::dial::{Dial, PeerStream, TOO_LONG};
 use super::frame::{Frame, FrameError, FrameKind, Hello, Refusal, VERSION, Welcome, payload_fits};
 use super::pipe::{FramePipe, invalid};
 use super::silence_timeout::SilenceTimeout;
 use crate::base::lock::lock;
 use crate::security::link_secret::HeldSecret;
-use crate::security::tls::Sniffed;
 use calls::Calls;
 
 /// Limits the output buffer, so that calls that are still queued can expire unsent.
@@ -78,8 +76,6 @@ enum Phase {
     /// The links were stopped.
     Stopped,
 }
-
-type PeerStream = TlsStream<Sniffed<BoxStream>>;
 
 /// A connection after the handshake.
 struct Dialled {
@@ -187,7 +183,7 @@ impl Link {
             let lived_from;
             let reason = match self.dial().await {
                 Err(reason) => {
-                    self.record.dial_failed(&reason);
+                    self.record.dial_failed(self.class, &reason);
                     lived_from = None;
                     reason
                 }
@@ -240,24 +236,20 @@ impl Link {
     }
 
     async fn dial(&self) -> Result<Dialled, String> {
-        match timeout(self.context.limits.dial, self.try_dial()).await {
-            Ok(dialled) => dialled,
-            Err(_) => Err("dialling took too long".to_owned()),
-        }
-    }
-
-    async fn try_dial(&self) -> Result<Dialled, String> {
-        let Some(address) = self.record.address() else {
-            return Err("no address is known".to_owned());
+        let deadline = Instant::now() + self.context.limits.dial;
+        let dial = Dial {
+            peer: self.peer,
+            context: &self.context,
+            lookups: &self.record.lookups,
         };
-        let context = &self.context;
-        let stream = context.transport.connect(&address).await;
-        let stream = stream.map_err(|error| format!("cannot connect to {address}: {error}"))?;
-        let stream = context.tls.connect_link(self.peer, stream).await;
-        let stream = stream.map_err(|error| format!("tls with {address} failed: {error}"))?;
+        let candidates = self.record.addresses().candidates();
+        let (found, stream) = dial.first_of(candidates, deadline).await?;
         let mut pipe = FramePipe::new(stream);
-        let greeted = self.greet(&mut pipe).await;
-        let features = greeted.map_err(|error| format!("greeting of {address} failed: {error}"))?;
+        let greeted = timeout_at(deadline, self.greet(&mut pipe)).await;
+        let features = greeted
+            .map_err(|_| TOO_LONG.to_owned())?
+            .map_err(|error| format!("greeting of {} failed: {error}", found.text))?;
+        self.record.addresses().reached(found);
         pipe.lift_limit();
         Ok(Dialled { pipe, features })
     }

@@ -103,27 +103,27 @@ impl PeerLinks {
             tracing::warn!(peer = peer.get(), "too many peers, address is ignored");
             return;
         };
-        if record.set_address(address) {
-            let links = self
-                .inner
-                .links
-                .read()
-                .unwrap_or_else(PoisonError::into_inner);
-            for ((node, _), running) in links.iter() {
-                if *node == peer {
-                    running.link.forget_failures();
-                }
-            }
+        let is_changed = record.addresses().set_member(address);
+        if is_changed {
+            self.forget_failures(peer);
         }
     }
 
-    /// While `peer` is unreachable, alternates between `address` and the previous address.
+    /// Lets dials try `address` too, if `peer` is not at its known addresses.
     pub(crate) fn suggest_address(&self, peer: NodeId, address: &str) {
-        let is_own = peer == self.inner.context.tls.node();
-        let record = (!is_own).then(|| self.inner.book.record(peer)).flatten();
-        if let Some(next) = record.and_then(|record| record.next_address(address)) {
-            tracing::debug!(%peer, address = next, "trying another address for an unreachable peer");
-            self.set_peer_address(peer, next);
+        let is_useful = peer != self.node() && !address.is_empty();
+        let record = is_useful.then(|| self.inner.book.record(peer)).flatten();
+        if record.is_some_and(|record| record.addresses().suggest(address)) {
+            self.forget_failures(peer);
+        }
+    }
+
+    fn forget_failures(&self, peer: NodeId) {
+        let links = self.inner.links.read();
+        for ((node, _), running) in &*links.unwrap_or_else(PoisonError::into_inner) {
+            if *node == peer {
+                running.link.forget_failures();
+            }
         }
     }
 
@@ -207,10 +207,24 @@ impl PeerLinks {
 
     /// Dials the control connection to `peer` unless it is open, in backoff or has no address.
     pub(crate) fn want_control(&self, peer: NodeId) {
+        self.want(peer, PeerClass::Control);
+    }
+
+    /// Dials the control connection, so that a good address is known before it is needed. Also
+    /// repeats a failed dial, which no call may do: a node that reports one gets no traffic.
+    pub(crate) fn keep_open(&self, peer: NodeId) {
+        self.want_control(peer);
+        let record = self.inner.book.known(peer);
+        if let Some(class) = record.and_then(|record| record.failing_class()) {
+            self.want(peer, class);
+        }
+    }
+
+    fn want(&self, peer: NodeId, class: PeerClass) {
         if self.inner.mesh.get().is_some() {
             return;
         }
-        if let Ok(link) = self.link(peer, PeerClass::Control) {
+        if let Ok(link) = self.link(peer, class) {
             link.want();
         }
     }

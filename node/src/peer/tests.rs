@@ -30,6 +30,7 @@ use crate::security::tls::{PeerTls, TlsMaterial, default_provider};
 mod calls;
 mod directories;
 mod frames;
+mod names;
 mod secrets;
 mod security;
 

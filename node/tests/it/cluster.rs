@@ -389,6 +389,17 @@ impl TestCluster {
         restored.map(drop)
     }
 
+    /// The names of the readiness checks that fail on a running node.
+    pub(crate) fn failed_checks(&self, at: usize) -> Vec<&'static str> {
+        let node = self.nodes[at].node.as_ref().expect("the node runs");
+        let failed = node
+            .readiness()
+            .checks()
+            .into_iter()
+            .filter(|check| !check.ready);
+        failed.map(|check| check.name).collect()
+    }
+
     /// The file in which a running node has found damage.
     pub(crate) fn damaged_file(&self, at: usize) -> Option<String> {
         let node = self.nodes[at].node.as_ref().expect("the node runs");

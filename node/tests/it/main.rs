@@ -35,5 +35,6 @@ mod serving;
 mod shell;
 mod stopping;
 mod terminal;
+mod undialled;
 mod watching;
 mod withdrawn;

@@ -167,6 +167,14 @@ impl<'a> Checker<'a> {
             && !has_expired(report)
             && report.no_room.is_none()
             && self.leader.is_some_and(|leader| reaches(report, leader))
+            && self.unreached_member(report).is_none()
+    }
+
+    /// A member that runs and that this node does not reach, with the reason.
+    pub(super) fn unreached_member<'r>(&self, report: &'r StatusReport) -> Option<(u16, &'r str)> {
+        let running = self.answers.iter().filter(|answer| self.follows(answer));
+        let mut ids = running.map(|answer| answer.member.id);
+        ids.find_map(|id| Some((id, unreached(report, id)?)))
     }
 }
 

@@ -65,6 +65,9 @@ pub(super) fn problem(answer: &Answer, checker: &Checker<'_>) -> Option<String> 
             "does not reach node {leader}, which leads: {reason}"
         ));
     }
+    if let Some((other, reason)) = checker.unreached_member(report) {
+        return Some(format!("does not reach node {other}: {reason}"));
+    }
     report
         .disk_full
         .then(|| "has a full disk; the cluster takes data while a majority has space".to_owned())

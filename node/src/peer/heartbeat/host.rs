@@ -45,8 +45,8 @@ pub(crate) trait HeartbeatHost: Send + Sync + 'static {
     /// The peers that are reached over TCP.
     fn reachable(&self) -> BTreeSet<NodeId>;
 
-    /// The address of a peer's peer port, as "host:port".
-    fn address(&self, peer: NodeId) -> Option<String>;
+    /// The address of a peer's peer port, as "host:port". An IPv4 socket reaches only IPv4.
+    fn address(&self, peer: NodeId, is_own_ipv4: bool) -> Option<String>;
 
     /// The signing secret for `peer`. Without a connection, starts dialling; may return `None`.
     fn dialled_secret(&self, peer: NodeId) -> Option<Arc<LinkSecret>>;
@@ -133,8 +133,13 @@ impl HeartbeatHost for NodeHost {
         reachable.map(|peer| peer.node).collect()
     }
 
-    fn address(&self, peer: NodeId) -> Option<String> {
-        self.links.book().address(peer)
+    fn address(&self, peer: NodeId, is_own_ipv4: bool) -> Option<String> {
+        // The links notice within a dial that a peer has moved; a name may follow much later.
+        let book = self.links.book();
+        match book.last_good_address(peer) {
+            Some(address) if address.is_ipv4() || !is_own_ipv4 => Some(address.to_string()),
+            _ => book.address(peer),
+        }
     }
 
     fn dialled_secret(&self, peer: NodeId) -> Option<Arc<LinkSecret>> {

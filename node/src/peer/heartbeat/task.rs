@@ -105,7 +105,7 @@ impl Heartbeats {
         targets: &mut Targets,
         buffer: &mut BytesMut,
     ) {
-        let Some(text) = self.host.address(peer) else {
+        let Some(text) = self.host.address(peer, self.address.is_ipv4()) else {
             return;
         };
         let Some(address) = targets.address(peer, &text, Instant::now()) else {

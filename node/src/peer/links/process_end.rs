@@ -24,7 +24,10 @@ pub(super) async fn wait(links: PeerLinks, peer: NodeId) {
         // Created before the check, so that it misses no close.
         let closed = record.connection_closed.notified();
         for pause in PROBE_PAUSES {
-            let Some(address) = record.address().filter(|_| !record.has_accepted()) else {
+            // The name service may be down too.
+            let last_good = record.addresses().last_good();
+            let address = last_good.map_or_else(|| record.address(), |at| Some(at.to_string()));
+            let Some(address) = address.filter(|_| !record.has_accepted()) else {
                 break;
             };
             match links.identify(&address).await {

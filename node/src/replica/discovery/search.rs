@@ -1,4 +1,4 @@
-//! The discovery loop, active while no leader is known.
+//! The discovery loop, active while no leader is known or the leader cannot be dialled.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use super::Addresses;
 use super::message::{self, DiscoveryReply, MemberStatus};
 use crate::peer::PeerLinks;
 use crate::replica::Replica;
+use crate::replica::leadership::Route;
 use crate::security::tls::ForeignNode;
 
 /// Interval between discovery rounds. A normal election is shorter.
@@ -57,12 +58,16 @@ pub enum Refusal {
     },
 }
 
-/// Queries the peers whenever there is no leader. Returns if the cluster rejects this node.
+/// Queries the peers whenever no leader is reached. Returns if the cluster rejects this node.
 pub(crate) async fn search(parts: SearchParts) {
     let mut warned_at = Instant::now();
     loop {
         sleep(ASK_EVERY).await;
-        if parts.replica.leadership.route().is_some() {
+        let reaches_leader = match parts.replica.leadership.route() {
+            Some(Route::Peer(leader)) => parts.links.book().dial_failure(leader).is_none(),
+            route => route.is_some(),
+        };
+        if reaches_leader {
             continue;
         }
         let has_log = parts.replica.raft.status().last_log.is_some();

@@ -139,3 +139,17 @@ fn a_member_that_only_the_leader_reaches_is_up_and_nobody_knows_what_it_serves()
     );
     assert_eq!(Checker::new(&answers).state(&answers[2]), "down");
 }
+
+#[test]
+fn a_link_that_cannot_be_dialled_is_named_unless_its_member_is_down() {
+    let problem = |answers: &[Answer]| {
+        crate::observe::cluster_view::explain::problem(&answers[0], &Checker::new(answers))
+    };
+    let mut answers = nodes(2);
+    cut(&mut answers, 1, 2);
+    assert_eq!(Checker::new(&answers).health(), Health::Degraded);
+    assert_eq!(problem(&answers).unwrap(), "does not reach node 2: refused");
+    answers[1] = down(2);
+    report(&mut answers, 1).answering = Some(vec![1]);
+    assert_eq!(problem(&answers), None);
+}

@@ -51,7 +51,7 @@ impl HeartbeatHost for Scripted {
         lock(&self.reachable).clone()
     }
 
-    fn address(&self, peer: NodeId) -> Option<String> {
+    fn address(&self, peer: NodeId, _: bool) -> Option<String> {
         Some((self.name_of)(peer.get()))
     }
 
