@@ -78,6 +78,7 @@ struct Inner {
     known: KnownFeatures,
     /// Held while the membership or the sync mode is being changed by this node.
     changing_members: tokio::sync::Mutex<()>,
+    log_ends: members::lag::RecentLogEnds,
 }
 
 impl Raft {

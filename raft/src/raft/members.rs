@@ -23,14 +23,12 @@ use crate::payload;
 use crate::sync_mode::SyncMode;
 use crate::type_config::{LogId, MemberNode, TypeConfig, node_of, raft_node};
 
+pub(super) mod lag;
 mod renewal;
 pub(super) mod upkeep;
 
 /// Members of a group, learners included: each is linked with every other.
 const MEMBERS_MAX: usize = 64;
-
-/// A learner this close counts as caught up: a leader has only a few entries in flight.
-const CAUGHT_UP_ENTRIES: u64 = 16;
 
 /// A voter is responsive if it answered a heartbeat within this many election timeouts.
 const ANSWERS_WITHIN_ELECTIONS: u32 = 2;
@@ -233,7 +231,8 @@ impl Raft {
                 if member.voter {
                     return Err(MemberError::VotesAlready(node));
                 }
-                if let Err(behind) = caught_up(status, node) {
+                let required = self.inner.log_ends.required(status.last_log);
+                if let Err(behind) = lag::caught_up(status, node, required) {
                     return Err(MemberError::Lagging { node, behind });
                 }
                 let promoted = BTreeSet::from([raft_node(node)]);
@@ -428,19 +427,6 @@ fn free_id(wanted: Option<NodeId>, newest: NodeId) -> Result<NodeId, MemberError
     match wanted {
         Some(node) if node < next => Err(MemberError::IdUsed { node, next }),
         wanted => Ok(wanted.unwrap_or(next)),
-    }
-}
-
-/// Checks that `node` has nearly the entire log; the error is the number of missing entries.
-fn caught_up(status: &RaftStatus, node: NodeId) -> Result<(), u64> {
-    let count = |index: Option<LogIndex>| index.map_or(0, |index| index.get() + 1);
-    let matched = status.replication.get(&node).copied().flatten();
-    let behind = count(status.last_log).saturating_sub(count(matched));
-    // With a short log, even a node that has never replied would be within the limit.
-    if matched.is_some() && behind <= CAUGHT_UP_ENTRIES {
-        Ok(())
-    } else {
-        Err(behind)
     }
 }
 

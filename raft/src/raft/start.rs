@@ -143,6 +143,7 @@ impl Raft {
             known: options.features,
             reads_waited: AtomicU64::new(0),
             changing_members: tokio::sync::Mutex::new(()),
+            log_ends: super::members::lag::RecentLogEnds::default(),
         };
         let raft = Self {
             inner: Arc::new(inner),

@@ -1,6 +1,7 @@
 //! Groups that grow, shrink and lose their leader while they do.
 
 mod cut_off;
+mod late_learner;
 
 use super::*;
 use crate::testing::{Cluster, ClusterOptions, eventually, member};

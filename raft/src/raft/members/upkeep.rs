@@ -7,13 +7,14 @@ use std::time::Duration;
 use kelp_seams::mutant;
 use openraft::ChangeMembers;
 
-use super::caught_up;
+use super::lag::caught_up;
 use crate::membership::{MemberChange, MemberError};
 use crate::model::{LogIndex, NodeId, StampMillis};
 use crate::raft::{Raft, RaftStatus, Role};
 
-/// The poll interval, which bounds the delay before a caught-up learner is promoted.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The poll interval, which bounds the delay before a caught-up learner is promoted. Each poll
+/// records the end of the log, so it is also the precision with which lag is measured.
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// The timeout for one change. A slower change continues and is checked again.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -56,17 +57,24 @@ fn find_due(raft: &Raft, status: &RaftStatus) -> Option<Due> {
         // A node that cannot read its state exits soon, and must not remove a member.
         Err(_) => true,
     };
-    due(status, raft.now_stamp(), has_joined)
+    let required = raft.inner.log_ends.required(status.last_log);
+    due(status, required, raft.now_stamp(), has_joined)
 }
 
-fn due(status: &RaftStatus, now: StampMillis, has_joined: impl Fn(NodeId) -> bool) -> Option<Due> {
+/// `required` is the entry that a learner needs for its promotion.
+fn due(
+    status: &RaftStatus,
+    required: Option<LogIndex>,
+    now: StampMillis,
+    has_joined: impl Fn(NodeId) -> bool,
+) -> Option<Due> {
     if status.members_are_changing {
         let since = status.members_since?;
         return (!mutant!("leave_joint")).then_some(Due::Finish { since });
     }
     let mut learners = status.members.iter().filter(|(_, member)| !member.voter);
     learners.find_map(|(node, member)| {
-        if !member.stays_learner && caught_up(status, *node).is_ok() {
+        if !member.stays_learner && caught_up(status, *node, required).is_ok() {
             return Some(Due::Promote(*node));
         }
         let is_late = member.join_by.is_some_and(|join_by| join_by <= now);

@@ -32,7 +32,8 @@ fn status(learner: Member, matched: Option<u64>) -> RaftStatus {
 
 fn due_for(learner: Member, matched: Option<u64>, has_joined: bool) -> Option<Due> {
     let now = StampMillis::new(1_000);
-    due(&status(learner, matched), now, |_| has_joined)
+    let required = Some(LogIndex::new(84));
+    due(&status(learner, matched), required, now, |_| has_joined)
 }
 
 #[test]
@@ -68,6 +69,6 @@ fn a_change_in_progress_is_finished_first() {
         ..status(Member::default(), Some(100))
     };
     let since = LogIndex::new(9);
-    let found = due(&joint, StampMillis::new(0), |_| true);
+    let found = due(&joint, None, StampMillis::new(0), |_| true);
     assert_eq!(found, Some(Due::Finish { since }));
 }
