@@ -241,6 +241,13 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "feature-version-max",
+        value: "VERSION",
+        help: "Keep the cluster at or below this feature version, so that an upgrade can be undone",
+        default: Some("newest"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "disk-free",
         value: "BYTES",
         help: "Refuse writes that add data when free disk space is below this, so that deletes \

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kelp_raft::SyncMode;
+use kelp_raft::{KnownFeatures, SyncMode};
 
 use super::layers::Merged;
 use super::members::{self, MemberSettings};
@@ -16,6 +16,7 @@ use crate::observe::logs::{self, LogFormat};
 use crate::security::tls::CertificateFiles;
 
 mod certificates;
+mod features;
 mod http_names;
 mod relations;
 
@@ -96,6 +97,8 @@ pub struct StartSettings {
     pub health: Option<SocketAddr>,
     /// The listener for clients of Redis Cluster.
     pub resp_cluster: Option<SocketAddr>,
+    /// The feature versions that the node offers.
+    pub features: KnownFeatures,
     /// The sync mode at the start.
     pub sync: SyncMode,
     /// The number of worker threads; `None` derives it from the cores.
@@ -214,6 +217,7 @@ impl Reader<'_> {
         let log_format = self.log_format();
         let (sync, workers) = (self.sync(), self.workers());
         let (auth, max_clients) = (self.switch("auth"), self.max_clients());
+        let features = self.features(auth == Some(true));
         let http_names = self.http_names();
         let node = NodeSettings {
             directory: directory?.into(),
@@ -244,6 +248,7 @@ impl Reader<'_> {
         Some(StartSettings {
             node,
             resp_cluster,
+            features: features?,
             sync: sync?,
             workers,
             certificates: certificates?,

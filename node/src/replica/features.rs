@@ -7,7 +7,7 @@
 mod message;
 mod raise;
 
-use kelp_raft::{KnownFeatures, sstable_format};
+use kelp_raft::{KnownFeatures, RELEASE_0_3_FEATURES, sstable_format};
 use kelp_storage::DatabaseOptions;
 
 pub(crate) use message::{FEATURES, encode_reply};
@@ -16,7 +16,7 @@ pub(crate) use raise::{RaiseParts, members_below, raise};
 /// The feature versions that this binary supports.
 pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
-    newest: newest(),
+    newest: RELEASE_0_3_FEATURES,
 };
 
 /// `options` with formats that every binary reads, until the cluster's feature version is known.
@@ -32,15 +32,6 @@ pub const FIRST_RELEASE_FEATURES: KnownFeatures = KnownFeatures {
     oldest: 1,
     newest: 3,
 };
-
-/// Upgrade tests build a binary with only the features of the first release.
-const fn newest() -> u32 {
-    const NEWEST: u32 = 9;
-    match option_env!("KELP_BUILD_WITHOUT_NEWEST_FEATURES") {
-        Some(_) => FIRST_RELEASE_FEATURES.newest,
-        None => NEWEST,
-    }
-}
 
 #[cfg(test)]
 mod tests;

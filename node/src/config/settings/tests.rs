@@ -36,6 +36,27 @@ fn defaults_are_loopback_and_the_documented_ports() {
 }
 
 #[test]
+fn the_feature_version_can_be_limited_to_one_that_was_released() {
+    let newest = |given: &[(&'static str, &str)]| {
+        let flags = BASE.iter().chain(given);
+        let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
+        let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge()).unwrap();
+        settings.features.newest
+    };
+    let known = crate::replica::features::KNOWN_FEATURES.newest;
+    assert_eq!(newest(&[]), known);
+    assert_eq!(newest(&[("feature-version-max", "3")]), 3);
+    for text in ["2", "1000", "old"] {
+        let problem = format!(
+            "feature-version-max: '{text}' is neither newest nor a number from 3 to {known}"
+        );
+        check_problem(&[("feature-version-max", text)], &problem);
+    }
+    let without_users = [("feature-version-max", "7"), ("auth", "true")];
+    check_problem(&without_users, "feature-version-max: auth needs at least 8");
+}
+
+#[test]
 fn auth_and_the_client_limit_are_read_and_checked() {
     let check = |given: &[(&'static str, &str)]| {
         let flags = BASE.iter().chain(given);

@@ -62,6 +62,7 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
         node: settings.clone(),
         health: None,
         resp_cluster: None,
+        features: KNOWN_FEATURES,
         sync: SyncMode::Always,
         workers: None,
         certificates: CertificateFiles::new(&settings.certs),
@@ -80,6 +81,13 @@ pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Resu
     }
     logs::init(settings.log_format, &settings.log)
         .map_err(|error| Failure::caused(Exit::Usage, &error))?;
+    if process.features != KNOWN_FEATURES {
+        tracing::warn!(
+            limit = process.features.newest,
+            supported = KNOWN_FEATURES.newest,
+            "feature_version_max is set: the node refuses a cluster above it, as an older program does"
+        );
+    }
     let runtime = Builder::new_multi_thread()
         .worker_threads(process.workers.unwrap_or(workers_per_node(1)))
         .thread_stack_size(THREAD_STACK_BYTES)
@@ -333,7 +341,7 @@ fn node_options(process: &StartSettings, clock: Arc<dyn Clock>) -> Result<NodeOp
         disk_free_min: settings.disk_free,
         retention: LogRetention::default(),
         snapshot_bytes_per_second: settings.snapshot_rate,
-        features: KNOWN_FEATURES,
+        features: process.features,
         entries: EntryLimits::default(),
         memory: resident_memory,
         material,
