@@ -1,10 +1,25 @@
-//! Helpers for the fuzz targets: memory bounds and input preparation.
+//! The fuzz targets, with their memory bounds and input preparation.
 //!
 //! A target passes its input to a public decoder, which must not panic or allocate out of
 //! proportion, and checks that the result round-trips. Checksums would stop the fuzzer early, so
 //! file targets also try each input with them recomputed, and histories are renumbered.
+//!
+//! `cargo test` gives each target seeded mutations of its golden files. The program in the folder
+//! `libfuzzer` runs the same targets guided by coverage.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the seeds are files of the repository; no seam of Kelp stands around them"
+)]
+
+#[cfg(test)]
+mod mutation;
 pub mod redis;
+mod seeds;
+mod targets;
+
+pub use seeds::Seeds;
+pub use targets::{TARGETS, Target};
 
 /// Memory that a decoder may hold for each byte of its input: the smallest sub-batch outcome is one
 /// byte long and decodes to a few words, and a list may grow by doubling.

@@ -2,20 +2,17 @@
 //!
 //! Without renumbering, the parser would reject every copied, moved or deleted line at once.
 
-#![no_main]
-
 use kelp_history::History;
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+pub(super) fn run(bytes: &[u8]) {
     if let Ok(text) = std::str::from_utf8(bytes) {
         check(text);
-        check(&kelp_fuzz::renumbered(text));
+        check(&crate::renumbered(text));
     }
-});
+}
 
 fn check(text: &str) {
-    let Ok(read) = kelp_fuzz::bounded(text.as_bytes(), || History::from_jsonl(text)) else {
+    let Ok(read) = crate::bounded(text.as_bytes(), || History::from_jsonl(text)) else {
         return;
     };
     let printed = read.to_jsonl();

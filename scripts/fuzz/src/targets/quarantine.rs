@@ -1,10 +1,6 @@
 //! QUARANTINE, raw and with its checksum recomputed.
 
-#![no_main]
-
-use libfuzzer_sys::fuzz_target;
-
-fuzz_target!(|bytes: &[u8]| {
-    kelp_fuzz::bounded(bytes, || kelp_storage::fuzzing::quarantine(bytes));
-    kelp_fuzz::bounded(bytes, || kelp_storage::fuzzing::quarantine_resealed(bytes));
-});
+pub(super) fn run(bytes: &[u8]) {
+    crate::bounded(bytes, || kelp_storage::fuzzing::quarantine(bytes));
+    crate::bounded(bytes, || kelp_storage::fuzzing::quarantine_resealed(bytes));
+}

@@ -1,7 +1,5 @@
 //! Applies a log payload to an empty state twice, the second time as a duplicate.
 
-#![no_main]
-
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
@@ -12,7 +10,6 @@ use kelp_storage::{
     Database, DatabaseOptions, EntryTerm, IndexedBatch, Keyspace, LogIndex, LogPosition, MemFs,
     Seams,
 };
-use libfuzzer_sys::fuzz_target;
 
 /// The database is kept because the keyspace lives in it.
 static EMPTY_STATE: LazyLock<(Database, Keyspace)> = LazyLock::new(|| {
@@ -31,9 +28,9 @@ static EMPTY_STATE: LazyLock<(Database, Keyspace)> = LazyLock::new(|| {
     (database, state)
 });
 
-fuzz_target!(|bytes: &[u8]| {
+pub(super) fn run(bytes: &[u8]) {
     let _ = apply_twice(&Bytes::copy_from_slice(bytes));
-});
+}
 
 fn apply_twice(payload: &Bytes) -> Result<(), ApplyError> {
     let view = EMPTY_STATE.1.view();

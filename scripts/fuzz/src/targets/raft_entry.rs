@@ -1,26 +1,23 @@
 //! Entries of the log, with the sub-batches, commands and operations in them.
 
-#![no_main]
-
 use bytes::{Bytes, BytesMut};
 use kelp_raft::access::Credential;
 use kelp_raft::{Command, CommandRef, Entry, Operation, SubBatch};
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+pub(super) fn run(bytes: &[u8]) {
     let input = Bytes::copy_from_slice(bytes);
-    if let Ok(entry) = kelp_fuzz::bounded(bytes, || Entry::decode(&input)) {
+    if let Ok(entry) = crate::bounded(bytes, || Entry::decode(&input)) {
         assert_eq!(entry.encode(), input);
         entry.sub_batches.iter().for_each(check_sub_batch);
     }
-    if let Ok(sub_batch) = kelp_fuzz::bounded(bytes, || SubBatch::decode(&input)) {
+    if let Ok(sub_batch) = crate::bounded(bytes, || SubBatch::decode(&input)) {
         assert_eq!(sub_batch.encode(), input);
         check_sub_batch(&sub_batch);
     }
-    if let Ok(command) = kelp_fuzz::bounded(bytes, || Command::decode(&input)) {
+    if let Ok(command) = crate::bounded(bytes, || Command::decode(&input)) {
         check_command(&command, bytes);
     }
-});
+}
 
 fn check_sub_batch(sub_batch: &SubBatch) {
     let sound = sub_batch.check_commands().is_ok();

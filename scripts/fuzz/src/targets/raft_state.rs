@@ -1,14 +1,11 @@
 //! Keys and records of the `state` keyspace, length-prefixed as in the golden files.
 
-#![no_main]
-
 use std::sync::LazyLock;
 
 use bytes::Bytes;
 use kelp_raft::{
     AppliedRecord, ChainRecord, Limits, MembershipRecord, NodeProgress, Record, StateKey, fuzzing,
 };
-use libfuzzer_sys::fuzz_target;
 
 /// The memory of an empty access table, which has the built-in users.
 static TABLE_BYTES: LazyLock<usize> = LazyLock::new(|| {
@@ -18,13 +15,13 @@ static TABLE_BYTES: LazyLock<usize> = LazyLock::new(|| {
     usize::try_from(used.bytes_max).expect("it is small")
 });
 
-fuzz_target!(|bytes: &[u8]| {
-    for part in kelp_fuzz::parts(bytes) {
+pub(super) fn run(bytes: &[u8]) {
+    for part in crate::parts(bytes) {
         let part = Bytes::copy_from_slice(part);
-        kelp_fuzz::bounded(&part, || check(&part));
-        kelp_fuzz::bounded_beyond(*TABLE_BYTES, &part, || fuzzing::state_records(&part));
+        crate::bounded(&part, || check(&part));
+        crate::bounded_beyond(*TABLE_BYTES, &part, || fuzzing::state_records(&part));
     }
-});
+}
 
 fn check(part: &Bytes) {
     if let Ok(key) = StateKey::decode(part) {

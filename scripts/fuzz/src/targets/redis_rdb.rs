@@ -1,13 +1,11 @@
 //! Reads the input as an RDB file, and with a valid checksum as a payload of RESTORE.
 
-#![no_main]
-
 use bytes::Bytes;
-use kelp_fuzz::redis::Server;
 use kelp_redis::rdb::{RdbError, RdbFile, Section, seal};
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+use crate::redis::Server;
+
+pub(super) fn run(bytes: &[u8]) {
     let _ = read_file(bytes);
     let mut server = Server::filled(bytes.len().is_multiple_of(2));
     let payload = seal(bytes.to_vec());
@@ -26,7 +24,7 @@ fuzz_target!(|bytes: &[u8]| {
         server.call(arguments.collect());
     }
     server.assert_no_orphans();
-});
+}
 
 fn read_file(bytes: &[u8]) -> Result<(), RdbError> {
     let mut file = RdbFile::open(bytes)?;

@@ -1,14 +1,12 @@
 //! Decodes a Redis reply, whose encoding in each protocol must decode to the same bytes again.
 
-#![no_main]
-
 use bytes::Bytes;
-use kelp_fuzz::bounded;
 use kelp_redis::Reply;
 use kelp_wire::RespVersion;
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+use crate::bounded;
+
+pub(super) fn run(bytes: &[u8]) {
     let Some(reply) = bounded(bytes, || Reply::decode(&mut Bytes::copy_from_slice(bytes))) else {
         return;
     };
@@ -17,4 +15,4 @@ fuzz_target!(|bytes: &[u8]| {
         let again = Reply::decode(&mut encoded.clone().freeze());
         assert_eq!(again.map(|again| again.encode(version)), Some(encoded));
     }
-});
+}

@@ -1,14 +1,12 @@
 //! Executes the input as an encoded Redis request, and as command lines.
 
-#![no_main]
-
 use bytes::Bytes;
-use kelp_fuzz::bounded;
-use kelp_fuzz::redis::{Server, commands};
 use kelp_redis::Request;
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+use crate::bounded;
+use crate::redis::{Server, commands};
+
+pub(super) fn run(bytes: &[u8]) {
     let mut server = Server::filled(bytes.len().is_multiple_of(2));
     if let Ok(request) = bounded(bytes, || Request::decode(Bytes::copy_from_slice(bytes))) {
         assert_eq!(Request::decode(request.encode()).as_ref(), Ok(&request));
@@ -18,4 +16,4 @@ fuzz_target!(|bytes: &[u8]| {
         server.call(command);
     }
     server.assert_no_orphans();
-});
+}

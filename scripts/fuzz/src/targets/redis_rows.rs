@@ -1,15 +1,13 @@
 //! Damages stored records and rows, then runs a command. The input chooses the command and the damage.
 
-#![no_main]
-
 use bytes::Bytes;
-use kelp_fuzz::redis::{EXAMPLES, Server, commands};
 use kelp_redis::layout::owner_of;
 use kelp_redis::{Error, Request, Value};
 use kelp_wire::RespVersion;
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+use crate::redis::{EXAMPLES, Server, commands};
+
+pub(super) fn run(bytes: &[u8]) {
     let _ = (
         Value::decode(Bytes::copy_from_slice(bytes)),
         owner_of(bytes),
@@ -35,4 +33,4 @@ fuzz_target!(|bytes: &[u8]| {
         let result = server.execute(&Request::command(command, RespVersion::V2));
         assert!(matches!(result, Ok(_) | Err(Error::Corrupt(_))));
     }
-});
+}

@@ -1,13 +1,11 @@
 //! Runs the input as a Lua script and as a library. A second run must give the same result.
 
-#![no_main]
-
 use bytes::Bytes;
-use kelp_fuzz::redis::Server;
 use kelp_wire::RespVersion;
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+use crate::redis::Server;
+
+pub(super) fn run(bytes: &[u8]) {
     let [one, other] = [(); 2].map(|()| {
         let library = [b"#!lua name=fuzz\n", bytes].concat();
         let commands: [&[&[u8]]; 2] = [
@@ -22,4 +20,4 @@ fuzz_target!(|bytes: &[u8]| {
         (replies, server.store)
     });
     assert_eq!(one, other);
-});
+}

@@ -1,20 +1,17 @@
 //! Untrusted heartbeat and telemetry datagrams, raw and with a valid header added.
 
-#![no_main]
-
 use bytes::BytesMut;
 use kelp_wire::{
     DATAGRAM_BYTES_MAX, Datagram, DatagramHeader, DatagramOpcode, HEARTBEAT_VERSION, MAGIC,
     SealedHeartbeat, Telemetry, encode_telemetry,
 };
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+pub(super) fn run(bytes: &[u8]) {
     check(bytes);
     let heartbeat = [&[HEARTBEAT_VERSION], bytes].concat();
     check_body(DatagramOpcode::Heartbeat, &heartbeat);
     check_body(DatagramOpcode::Telemetry, bytes);
-});
+}
 
 fn check_body(opcode: DatagramOpcode, body: &[u8]) {
     let header = DatagramHeader {
@@ -26,7 +23,7 @@ fn check_body(opcode: DatagramOpcode, body: &[u8]) {
 }
 
 fn check(bytes: &[u8]) {
-    let Ok(datagram) = kelp_fuzz::unallocated(|| Datagram::decode(bytes)) else {
+    let Ok(datagram) = crate::unallocated(|| Datagram::decode(bytes)) else {
         return;
     };
     assert!(bytes.len() <= DATAGRAM_BYTES_MAX, "the limit was passed");
@@ -38,7 +35,7 @@ fn check(bytes: &[u8]) {
 
 fn check_heartbeat(datagram: &Datagram<'_>) {
     let decode = || SealedHeartbeat::decode(datagram).map(|sealed| sealed.open(|_, _| true));
-    let Ok(Some(heartbeat)) = kelp_fuzz::unallocated(decode) else {
+    let Ok(Some(heartbeat)) = crate::unallocated(decode) else {
         return;
     };
     let mut bytes = BytesMut::new();
@@ -50,7 +47,7 @@ fn check_heartbeat(datagram: &Datagram<'_>) {
 
 fn check_telemetry(datagram: &Datagram<'_>) {
     let telemetry = Telemetry::decode(datagram);
-    kelp_fuzz::unallocated(|| telemetry.readings().count());
+    crate::unallocated(|| telemetry.readings().count());
     for reading in telemetry.readings().flatten() {
         let mut bytes = BytesMut::new();
         encode_telemetry(&mut bytes, &[reading]).expect("it follows the syntax");

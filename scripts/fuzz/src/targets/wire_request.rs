@@ -1,23 +1,20 @@
 //! Requests of clients, before and after hello.
 
-#![no_main]
-
 use bytes::BytesMut;
 use kelp_wire::{Decode, FrameError, FrameLimits, decode_request, encode_request};
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+pub(super) fn run(bytes: &[u8]) {
     for limits in [FrameLimits::BEFORE_HELLO, FrameLimits::FULL] {
         let mut rest = bytes;
         while let Some(consumed) = check_frame(rest, &limits) {
             rest = &rest[consumed..];
         }
     }
-});
+}
 
 /// Checks the first frame of a stream and returns its length.
 fn check_frame(stream: &[u8], limits: &FrameLimits) -> Option<usize> {
-    match kelp_fuzz::unallocated(|| decode_request(stream, limits)) {
+    match crate::unallocated(|| decode_request(stream, limits)) {
         Err(error) => {
             check_error_frame(&error);
             None

@@ -1,20 +1,17 @@
 //! Streams of Redis clients, whole and cut in two.
 
-#![no_main]
-
 use kelp_wire::{RespError, RespLimits, RespParser, RespStep};
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+pub(super) fn run(bytes: &[u8]) {
     // The first bytes say where the rest of the stream is cut.
     let Some((cut, stream)) = bytes.split_first_chunk::<2>() else {
         return;
     };
     let cut = usize::from(u16::from_le_bytes(*cut)) % (stream.len() + 1);
-    let whole = kelp_fuzz::bounded(stream, || parse(stream, &[stream.len()]));
-    let halves = kelp_fuzz::bounded(stream, || parse(stream, &[cut, stream.len()]));
+    let whole = crate::bounded(stream, || parse(stream, &[stream.len()]));
+    let halves = crate::bounded(stream, || parse(stream, &[cut, stream.len()]));
     assert_eq!(whole, halves, "cut at {cut}");
-});
+}
 
 /// Parses a stream that arrives in chunks ending at `ends`. Returns the byte and argument count of
 /// each command, and the error that stopped the parser.

@@ -1,19 +1,16 @@
 //! Responses of nodes, the entries of scan pages in them, and replies to hello.
 
-#![no_main]
-
 use bytes::BytesMut;
 use kelp_wire::{
     DecodeResponse, FrameLimits, HelloReply, Opcode, Response, ScanEntries, ScanEntry,
     decode_response, encode_response,
 };
-use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| {
+pub(super) fn run(bytes: &[u8]) {
     let limits = FrameLimits::FULL;
     check_scan_page(bytes);
     check_hello_reply(bytes);
-    match kelp_fuzz::bounded(bytes, || decode_response(bytes, &limits)) {
+    match crate::bounded(bytes, || decode_response(bytes, &limits)) {
         Err(_) => {}
         Ok(DecodeResponse::Incomplete { needed }) => {
             assert!(needed > bytes.len(), "what is there is enough");
@@ -36,7 +33,7 @@ fuzz_target!(|bytes: &[u8]| {
             assert_eq!(decode_response(&frame, &limits), Ok(again));
         }
     }
-});
+}
 
 fn check_scan_page(page: &[u8]) {
     let entries: Result<Vec<ScanEntry<'_>>, _> = ScanEntries::new(page).collect();
