@@ -1,5 +1,7 @@
-//! Every check that a change must pass, as one command; CI runs the same stages one by one.
+//! Every check that a change must pass, as one command; CI runs the same stages one by one,
+//! except `package`, which is among the checks before a release.
 
+use std::fmt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
@@ -14,6 +16,16 @@ pub(crate) const HELP: &str = "every check of a change, or only the stages named
 struct Stage {
     name: &'static str,
     run: fn(&Path) -> Result<()>,
+}
+
+/// A stage cannot run, because this machine lacks something. It has neither passed nor failed.
+#[derive(Debug)]
+struct Skipped(&'static str);
+
+impl fmt::Display for Skipped {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.0)
+    }
 }
 
 /// Cheap and informative stages first.
@@ -58,17 +70,28 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         );
     }
     let root = repository::root()?;
+    let mut skipped = Vec::new();
     for stage in STAGES {
         if !arguments.is_empty() && !arguments.iter().any(|name| name == stage.name) {
             continue;
         }
         let start = Instant::now();
-        (stage.run)(&root).with_context(|| format!("stage {} failed", stage.name))?;
+        match (stage.run)(&root) {
+            // A stage that was asked for by name must run.
+            Err(error) if error.is::<Skipped>() && arguments.is_empty() => {
+                skipped.push(format!("{} ({error})", stage.name));
+                continue;
+            }
+            result => result.with_context(|| format!("stage {} failed", stage.name))?,
+        }
         eprintln!(
             "check: {} passed in {} s",
             stage.name,
             start.elapsed().as_secs()
         );
+    }
+    if !skipped.is_empty() {
+        eprintln!("check: skipped {}", skipped.join(", "));
     }
     Ok(())
 }
@@ -107,12 +130,11 @@ fn docs(root: &Path) -> Result<()> {
     succeed(cargo_command(root, &arguments).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-/// Checks the dependency tree without the network; says so when the tool is not there.
+/// Checks the dependency tree without the network.
 fn deny(root: &Path) -> Result<()> {
     let tool = Command::new("cargo-deny").arg("--version").output();
     if !tool.is_ok_and(|output| output.status.success()) {
-        eprintln!("check: deny left out, cargo-deny is not installed");
-        return Ok(());
+        bail!(Skipped("cargo-deny is not installed"));
     }
     let arguments = [
         "--offline",
