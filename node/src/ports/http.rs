@@ -26,7 +26,7 @@ pub(crate) use api::sessions::{SESSION_TIME, Sessions};
 pub(crate) use api::{Api, ApiOptions};
 use client::Client;
 pub(crate) use client::{CHALLENGE, basic_login};
-pub(crate) use error::{ApiError, json_response};
+pub(crate) use error::{ApiError, json_response, wrong_method};
 pub(crate) use files::console_file;
 pub(crate) use health::HealthPort;
 pub(crate) use query::Query;

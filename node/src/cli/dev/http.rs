@@ -36,7 +36,9 @@ use crate::base::accept::AcceptLoop;
 use crate::cli::base::failure::plain;
 use crate::cli::base::{Exit, Failure, console};
 use crate::ports::http::guard::{self, Guarded, KELP_REQUEST, Site};
-use crate::ports::http::{ApiError, CHALLENGE, connections, console_file, json_response};
+use crate::ports::http::{
+    ApiError, CHALLENGE, connections, console_file, json_response, wrong_method,
+};
 use callers::{Callers, Identity, Right};
 use exchange::NodeRequest;
 use forward::Forwarder;
@@ -151,7 +153,7 @@ async fn answer(State(server): State<Arc<Server>>, request: Request) -> Response
 impl Server {
     async fn route(&self, request: Guarded) -> Answer {
         if let Some(file) = console_file(&request.head) {
-            return file;
+            return Ok(file);
         }
         let path = request.head.uri.path().strip_prefix("/api/v1/");
         let path = path.ok_or_else(ApiError::not_found)?;
@@ -162,8 +164,9 @@ impl Server {
         };
         if let Some(route) = Route::parse(path) {
             let is_read = matches!(route, Route::State);
-            if method != if is_read { Method::GET } else { Method::POST } {
-                return Err(ApiError::wrong_method());
+            let allowed = if is_read { Method::GET } else { Method::POST };
+            if method != allowed {
+                return Ok(wrong_method([&allowed]));
             }
             request.query()?.finish()?;
             self.control(route, &identity).await?;

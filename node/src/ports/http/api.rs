@@ -30,7 +30,7 @@ use kelp_seams::Rng;
 use super::client::{CHALLENGE, Client};
 use super::guard::{self, Guarded, KELP_REQUEST, Site};
 use super::routes::ENDPOINTS;
-use super::{ApiError, console_file};
+use super::{ApiError, console_file, wrong_method};
 use crate::access::{Checked, Gate, Refusal};
 use crate::observe::history::History;
 use crate::peer::heartbeat::Heartbeats;
@@ -178,9 +178,16 @@ impl Api {
         request: Guarded,
     ) -> Result<Response, ApiError> {
         if let Some(file) = console_file(&request.head) {
-            return file;
+            return Ok(file);
         }
-        let endpoint = find(&request.head.method, request.head.uri.path())?;
+        let (method, path) = (&request.head.method, request.head.uri.path());
+        endpoints_of(path).next().ok_or_else(ApiError::not_found)?;
+        let fits = |own: &Method| own == method || (own == Method::GET && method == Method::HEAD);
+        let Some(endpoint) = endpoints_of(path).find(|endpoint| fits(&endpoint.method)) else {
+            return Ok(wrong_method(
+                endpoints_of(path).map(|endpoint| &endpoint.method),
+            ));
+        };
         let mut call = Call {
             request,
             gate: Gate::new(&self.node.access, client.peer.clone()),
@@ -200,15 +207,10 @@ impl Api {
     }
 }
 
-fn find(method: &Method, path: &str) -> Result<&'static Endpoint, ApiError> {
-    let mut of_path = ENDPOINTS
+fn endpoints_of(path: &str) -> impl Iterator<Item = &'static Endpoint> {
+    ENDPOINTS
         .iter()
-        .filter(|endpoint| endpoint.path == path)
-        .peekable();
-    of_path.peek().ok_or_else(ApiError::not_found)?;
-    let fits = |own: &Method| own == method || (own == Method::GET && method == Method::HEAD);
-    let found = of_path.find(|endpoint| fits(&endpoint.method));
-    found.ok_or_else(ApiError::wrong_method)
+        .filter(move |endpoint| endpoint.path == path)
 }
 
 fn refusal(error: ApiError) -> Response {

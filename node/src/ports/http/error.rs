@@ -1,7 +1,7 @@
 //! The error object of the HTTP API. Format: docs/operations/http.md.
 
-use axum::http::StatusCode;
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kelp_wire::Executed;
 use serde::Serialize;
@@ -46,11 +46,6 @@ impl ApiError {
         Self::new(StatusCode::NOT_FOUND, "not_found", message)
     }
 
-    pub(crate) fn wrong_method() -> Self {
-        let message = "this path does not take that method";
-        Self::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", message)
-    }
-
     pub(crate) fn unavailable(message: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
     }
@@ -86,6 +81,18 @@ impl IntoResponse for ApiError {
         let retry = is_passing.then_some([(RETRY_AFTER, "1")]);
         (self.status, retry, json_response(&body)).into_response()
     }
+}
+
+/// The 405 answer of a path that takes only the `allowed` methods. GET includes HEAD.
+pub(crate) fn wrong_method<'a>(allowed: impl IntoIterator<Item = &'a Method>) -> Response {
+    let names = allowed.into_iter().map(|method| match method.as_str() {
+        "GET" => "GET, HEAD",
+        name => name,
+    });
+    let allow = [(ALLOW, names.collect::<Vec<_>>().join(", "))];
+    let message = "this path does not take that method";
+    let error = ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", message);
+    (allow, error).into_response()
 }
 
 /// A 200 answer with one line of JSON.

@@ -1,11 +1,12 @@
 //! The files of the console, embedded from `node/console`.
 
+use axum::http::Method;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 
-use super::ApiError;
 use super::guard::is_read;
+use super::wrong_method;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -33,11 +34,11 @@ const FILES: &[(&str, &str, &str)] = &[
 ];
 
 /// The answer if the request's path is that of a file. The files hold no data and need no login.
-pub(crate) fn console_file(head: &Parts) -> Option<Result<Response, ApiError>> {
+pub(crate) fn console_file(head: &Parts) -> Option<Response> {
     let (_, kind, text) = FILES.iter().find(|(path, ..)| *path == head.uri.path())?;
     Some(if is_read(&head.method) {
-        Ok(([(CONTENT_TYPE, *kind)], *text).into_response())
+        ([(CONTENT_TYPE, *kind)], *text).into_response()
     } else {
-        Err(ApiError::wrong_method())
+        wrong_method([&Method::GET])
     })
 }

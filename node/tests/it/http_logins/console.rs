@@ -119,6 +119,17 @@ fn only_own_hosts_and_origins_get_the_page_and_the_api() {
             assert_eq!(answer.outcome(), outcome, "{request} {answer:?}");
             assert!(!answer.head.contains("access-control"), "{answer:?}");
         }
+        for (request, allowed) in [
+            ("GET /api/v1/login", "POST"),
+            ("POST /api/v1/key", "GET, HEAD, PUT, DELETE"),
+            ("POST /", "GET, HEAD"),
+        ] {
+            let answer = send(request, PAGE).await;
+            assert_eq!(
+                (answer.status, answer.header("allow")),
+                (405, Some(allowed))
+            );
+        }
     });
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A new connection tells a request that was never sent from one whose answer is missing.
 
-use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{ALLOW, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -19,7 +19,7 @@ const ANSWER_BYTES_MAX: u64 = 16 << 20;
 const HEADERS_MAX: usize = 32;
 
 /// The headers of a node's answer that the browser gets. The guard adds its own.
-const PASSED: [HeaderName; 3] = [CONTENT_DISPOSITION, CONTENT_TYPE, RETRY_AFTER];
+const PASSED: [HeaderName; 4] = [ALLOW, CONTENT_DISPOSITION, CONTENT_TYPE, RETRY_AFTER];
 
 /// The codes of the errors that a read without keys can have, beside `bad_request`.
 const READ_CODES: [&str; 5] = [

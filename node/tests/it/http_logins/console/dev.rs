@@ -202,6 +202,13 @@ async fn the_buttons_work_without_a_node_and_a_taken_port_stops_nothing() {
         assert_eq!(answer.outcome(), outcome, "{request} {answer:?}");
         assert!(answer.header("content-security-policy").is_some());
     }
+    for (request, allowed) in [("GET dev/nodes", "POST"), ("POST keys", "GET, HEAD")] {
+        let answer = dev.send_as(PAGE, request, "").await;
+        assert_eq!(
+            (answer.status, answer.header("allow")),
+            (405, Some(allowed))
+        );
+    }
     dev.send_as(PAGE, "PUT key?key=a", r#"{"value":"v","absent":true}"#)
         .await;
     dev.done("POST dev/test-writes/start").await;
