@@ -147,7 +147,11 @@ impl ClusterView for NodeView {
             relaxed_sync: (sync != SyncMode::Always).then(|| sync.to_string()),
         };
         let access = Some(self.parts.access.report());
-        FullStatus { report, access }
+        FullStatus {
+            report,
+            access,
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        }
     }
 }
 

@@ -12,8 +12,8 @@ use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use crate::observe::status_report::{
-    ReportedAccess, ReportedHeartbeat, ReportedMember, ReportedQuarantine, ReportedRole,
-    StatusReport,
+    FullStatus, ReportedAccess, ReportedHeartbeat, ReportedMember, ReportedQuarantine,
+    ReportedRole, StatusReport,
 };
 
 use checker::{Checker, behind};
@@ -26,6 +26,8 @@ pub(crate) struct Answer {
     pub(crate) report: Option<StatusReport>,
     /// `None` also if the member is too old to have users.
     pub(crate) access: Option<ReportedAccess>,
+    /// The release that the member runs; `None` if it did not answer.
+    pub(crate) version: Option<String>,
     /// Why there is no answer.
     pub(crate) failure: Option<String>,
     /// The additional reports or their errors, in request order.
@@ -40,11 +42,12 @@ pub(crate) fn states(answers: &[Answer]) -> Vec<&'static str> {
 
 impl Answer {
     /// A member that answered.
-    pub(crate) fn heard(member: ReportedMember, report: StatusReport) -> Self {
+    pub(crate) fn heard(member: ReportedMember, status: FullStatus) -> Self {
         Self {
             member,
-            report: Some(report),
-            access: None,
+            version: Some(status.release().to_owned()),
+            report: Some(status.report),
+            access: status.access,
             failure: None,
             reported: Vec::new(),
         }
@@ -56,6 +59,7 @@ impl Answer {
             member,
             report: None,
             access: None,
+            version: None,
             failure: Some(failure),
             reported: Vec::new(),
         }
@@ -121,6 +125,8 @@ struct NodeView {
     writes: Option<bool>,
     /// A description of the node's problem, if any.
     problem: Option<String>,
+    /// The release that the node runs; null if unknown.
+    version: Option<String>,
 }
 
 /// A direction in which UDP does not get through though TCP does.
@@ -205,6 +211,7 @@ impl ClusterView {
             "LOST",
             "CLOCK",
             "SERVES",
+            "VERSION",
         ]);
         for node in &self.nodes {
             table.add_row([
@@ -220,6 +227,7 @@ impl ClusterView {
                 text_or_dash(node.lost_permille.map(percent)),
                 text_or_dash(node.clock_offset_ms.map(|offset| format!("{offset:+} ms"))),
                 node.serves().to_owned(),
+                text_or_dash(node.version.clone()),
             ]);
         }
         let lines: Vec<String> = table
@@ -319,6 +327,10 @@ impl NodeView {
             reads: checker.serves_reads(answer),
             writes: checker.serves_writes(answer),
             problem: explain::problem(answer, checker),
+            version: answer.version.clone().or_else(|| {
+                let sent = heartbeat?.version.clone();
+                sent.filter(|version| version != AMBIGUOUS_VERSION)
+            }),
         }
     }
 
@@ -340,6 +352,9 @@ impl NodeView {
         text_or_dash(age.map(|age| format!("{age} ms ago")))
     }
 }
+
+/// What the heartbeats of both 0.1.0 and 0.2.0 give as their version.
+const AMBIGUOUS_VERSION: &str = "0.1.0";
 
 /// The reported state of heartbeats that do not arrive.
 const BLOCKED: &str = "blocked";

@@ -208,9 +208,22 @@ pub(crate) struct FullStatus {
     /// Absent in reports of older nodes.
     #[serde(default)]
     pub(crate) access: Option<ReportedAccess>,
+    /// The version of the node's program. Absent before 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) version: Option<String>,
 }
 
 impl FullStatus {
+    /// The release that the node runs. Both earlier ones call themselves 0.1.0, but only 0.2.0
+    /// reports `access`.
+    pub(crate) fn release(&self) -> &str {
+        match (&self.version, &self.access) {
+            (Some(version), _) => version,
+            (None, Some(_)) => "0.2.0",
+            (None, None) => "0.1.0",
+        }
+    }
+
     pub(crate) fn to_json(&self) -> String {
         serde_json::to_string(self).expect("numbers and texts always encode")
     }

@@ -107,6 +107,8 @@ fn a_member_whose_address_is_not_reached_from_here_is_seen_through_another_one()
             "{line}: {reported}"
         );
     }
+    let version = concat!(r#""version":""#, env!("CARGO_PKG_VERSION"), '"');
+    assert_eq!(sees("status -o json").matches(version).count(), 3);
     let top = sees("top --times 1 --every 300ms");
     let nodes: Vec<&str> = top
         .lines()

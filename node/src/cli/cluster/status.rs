@@ -26,6 +26,7 @@ pub(crate) struct StatusArgs {
 const EXAMPLES: &str = "\
 Discovers all nodes from any endpoint and queries each, directly or through another node. LAG is
 the number of log entries not yet applied. SERVES shows which requests the node can serve.
+VERSION is the release that it runs.
 `can lose N more` is the number of nodes that can fail without stopping writes.
 Exit codes: 0 healthy; 1 degraded but serving; 2 no quorum, writes are refused; 3 no node
 answered.

@@ -214,6 +214,7 @@ mod tests {
     fn counters_become_rates() {
         let answer = Answer {
             access: None,
+            version: None,
             member: ReportedMember {
                 id: 2,
                 name: "n2".to_owned(),

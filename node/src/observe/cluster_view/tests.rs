@@ -71,6 +71,7 @@ pub(crate) fn up(id: u16, leader: Option<u16>) -> Answer {
             relaxed_sync: None,
         }),
         access: None,
+        version: None,
         failure: None,
         reported: Vec::new(),
     }
@@ -81,6 +82,7 @@ pub(super) fn down(id: u16) -> Answer {
         member: member(id),
         report: None,
         access: None,
+        version: None,
         failure: None,
         reported: Vec::new(),
     }
@@ -100,15 +102,16 @@ fn the_json_is_the_fixed_one() {
             r#"{"id":1,"role":"leader","state":"up","client":"127.0.0.1:4800","#,
             r#""last_log":12,"applied":11,"lag":1,"heartbeat_age_ms":31,"heartbeat_state":"arriving","#,
             r#""round_trip_us":185,"lost_permille":12,"clock_offset_ms":1,"#,
-            r#""reads":true,"writes":true,"problem":null},"#,
+            r#""reads":true,"writes":true,"problem":null,"version":null},"#,
             r#"{"id":2,"role":"follower","state":"up","client":"127.0.0.1:4810","#,
             r#""last_log":12,"applied":10,"lag":2,"heartbeat_age_ms":32,"heartbeat_state":"arriving","#,
             r#""round_trip_us":185,"lost_permille":12,"clock_offset_ms":1,"#,
-            r#""reads":true,"writes":true,"problem":null},"#,
+            r#""reads":true,"writes":true,"problem":null,"version":null},"#,
             r#"{"id":3,"role":"unknown","state":"down","client":"127.0.0.1:4820","#,
             r#""last_log":null,"applied":null,"lag":null,"heartbeat_age_ms":33,"#,
             r#""heartbeat_state":"arriving","round_trip_us":185,"lost_permille":12,"#,
-            r#""clock_offset_ms":1,"reads":false,"writes":false,"problem":"does not answer"}],"#,
+            r#""clock_offset_ms":1,"reads":false,"writes":false,"problem":"does not answer","#,
+            r#""version":null}],"#,
             r#""heartbeats_blocked":[],"quarantined":[],"can_lose":0}"#,
             "\n"
         )
@@ -242,4 +245,35 @@ fn the_heartbeat_of_a_node_is_that_which_the_leader_hears() {
     let age = |at: usize| json["nodes"][at]["heartbeat_age_ms"].as_u64();
     // Node 1 as the leader hears it, the leader as node 1 does, node 3 of which only node 1 knows.
     assert_eq!([age(0), age(1), age(2)], [Some(900), Some(32), Some(33)]);
+}
+
+#[test]
+fn each_node_shows_its_release_although_two_releases_call_themselves_alike() {
+    let heard = |id, fields: &str| {
+        let mut report = up(id, Some(1)).report.unwrap();
+        report.heartbeats = [(4, "0.1.0"), (5, "0.4.0")]
+            .map(|(peer, version)| ReportedHeartbeat {
+                version: Some(version.to_owned()),
+                ..heard(peer)
+            })
+            .into();
+        let json = String::from_utf8(report.encode()).unwrap();
+        let json = json.replacen('{', &format!("{{{fields}"), 1);
+        Answer::heard(member(id), serde_json::from_str(&json).unwrap())
+    };
+    let access = r#""access":{"open_users":[],"exposed":false,"open_clients":[]},"#;
+    let newest = format!(r#"{access}"version":"0.3.0","#);
+    let view = view(&[
+        heard(1, &newest),
+        heard(2, access),
+        heard(3, ""),
+        down(4),
+        down(5),
+    ]);
+    let json: serde_json::Value = serde_json::from_str(&view.json()).unwrap();
+    assert_eq!(json["nodes"][1]["version"], "0.2.0");
+    let table = view.table();
+    let rows = table.lines().skip_while(|line| !line.contains("SERVES"));
+    let last: Vec<_> = rows.filter_map(|row| row.rsplit(' ').next()).collect();
+    assert_eq!(last, ["VERSION", "0.3.0", "0.2.0", "0.1.0", "-", "0.4.0"]);
 }

@@ -82,7 +82,7 @@ pub(crate) async fn ask_members_for(
     let found = &found;
     let answers = join_all(members.into_iter().map(|member| async move {
         let answer = ask_member(target, times, found, cluster, &member).await;
-        let (FullStatus { report, access }, route) = match answer {
+        let (status, route) = match answer {
             Ok(answer) => answer,
             Err(failure) => return Answer::silent(member, failure.message),
         };
@@ -91,9 +91,8 @@ pub(crate) async fn ask_members_for(
             async move { reported.await.map_err(|failure| failure.message) }
         });
         Answer {
-            access,
             reported: join_all(reported).await,
-            ..Answer::heard(member, report)
+            ..Answer::heard(member, status)
         }
     }));
     let answers = answers.await;

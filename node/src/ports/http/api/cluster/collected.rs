@@ -78,10 +78,7 @@ impl Collected {
             mirror.has_missed_round = status.is_err();
             self.mirrors.insert(member.id, mirror);
             self.answers.push(match status {
-                Ok(FullStatus { report, access }) => Answer {
-                    access,
-                    ..Answer::heard(member, report)
-                },
+                Ok(status) => Answer::heard(member, status),
                 Err(reason) => Answer::silent(member, reason),
             });
         }

@@ -25,6 +25,7 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
         status: FullStatus {
             report: up(node, Some(1)).report.unwrap(),
             access: None,
+            version: None,
         },
         disk: DiskFigures {
             log_bytes: 64 << 20,
@@ -121,7 +122,7 @@ fn figures_need_the_right_to_metrics() {
     };
     assert_eq!(
         [figures("+@metrics"), figures("+@operate")],
-        [(true, 24), (false, 0)]
+        [(true, SERIES.len()), (false, 0)]
     );
 }
 
