@@ -1,4 +1,4 @@
-// The four charts of the overview: keeps 15 minutes of samples and draws them as SVG and as tables.
+// The charts of the overview: keeps 15 minutes of samples and draws them as SVG and as tables.
 
 import { $, clock, count, el, micros, nameOf, render, table, updates } from "./console.js";
 
@@ -35,13 +35,24 @@ const perNode = (series) => members.map(({ id }) => ({
   at: (second) => samples.get(second)?.get(id)?.[series] ?? null,
 }));
 
+const latency = (kind) => [
+  combined("p50", "s0", `${kind}_p50_us`, highest),
+  combined("p99", "s1", `${kind}_p99_us`, highest),
+];
+
 // `floor` is the lowest top of the axis, so that noise does not fill an idle chart.
 const charts = () => [
   { title: "Requests per second", format: count, axis: short, floor: 10, lines: [
-    combined("all", "s0", "requests", sum), combined("errors", "bad", "errors", sum)] },
-  { title: "Latency, slowest node", format: micros, floor: 1000, lines: [
-    combined("p50", "s0", "latency_p50_us", highest),
-    combined("p99", "s1", "latency_p99_us", highest)] },
+    combined("all", "s0", "requests", sum), combined("reads", "s1", "reads", sum),
+    combined("writes", "s3", "writes", sum)] },
+  { title: "Read latency, slowest node", format: micros, floor: 1000, lines: latency("read") },
+  { title: "Write latency, slowest node", format: micros, floor: 1000, lines: latency("write") },
+  { title: "Errors per second", format: count, axis: short, floor: 10, lines: [
+    combined("no leader", "bad", "errors_no_leader", sum),
+    combined("overloaded", "s2", "errors_overloaded", sum),
+    combined("unavailable", "s3", "errors_unavailable", sum),
+    combined("in doubt", "s1", "errors_outcome_unknown", sum),
+    combined("other", "plain", "errors_other", sum)] },
   { title: "Log sync, p99", format: micros, floor: 1000, lines: perNode("sync_p99_us") },
   { title: "Lag in log entries", format: count, axis: short, floor: 10, lines: perNode("lag") },
 ];

@@ -9,7 +9,9 @@ const READ_TIMEOUT_MS = 8000;
 const CHANGE_TIMEOUT_MS = 60000;
 const TOAST_MS = 10000;
 const EVENTS_MAX = 256;
-const SERIES = "requests,errors,latency_p50_us,latency_p99_us,sync_p99_us,lag";
+const SERIES = "requests,reads,writes,read_p50_us,read_p99_us,write_p50_us,write_p99_us,"
+  + "errors_no_leader,errors_overloaded,errors_unavailable,errors_outcome_unknown,errors_other,"
+  + "sync_p99_us,lag";
 
 /** Emits "cluster" with each answer of that path, and "view" with the view's name and rights. */
 export const updates = new EventTarget();

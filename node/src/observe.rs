@@ -37,6 +37,7 @@ mod samples;
 pub mod status_report;
 #[cfg(test)]
 mod tests;
+mod traffic;
 
 pub use crate::replica::proposer::metrics::OutboxMetrics;
 pub use crate::security::handshake_refusal::HandshakeRefusal;
@@ -50,6 +51,7 @@ pub use ports::ConnectionMetrics;
 pub use requests::RequestMetrics;
 pub use resp::RespMetrics;
 pub(crate) use resp::{CommandResult, ReadAhead};
+pub(crate) use traffic::{FAILURES, RequestKind};
 
 /// The metrics of one node. Cheap to clone.
 #[derive(Clone)]

@@ -51,8 +51,11 @@ exports["a failover loses no acknowledged write"] = async (cluster, browser) => 
   await until("the writes in the chart's table", async () =>
     (await tab.rows("#charts section:first-child")).some(([, all]) => parseInt(all) > 0));
   await tab.page.keyboard.press("Enter");
-  await until("lines in all charts", async () =>
-    (await tab.page.locator('#charts svg:has(.line[d*="L"])').count()) === 4);
+  await until("lines in all charts", async () => {
+    // The test writes read too rarely for a line of read latency.
+    await cluster.redis("GET absent");
+    return (await tab.page.locator('#charts svg:has(.line[d*="L"])').count()) === 6;
+  });
   await tab.audit("failover");
 
   await tab.press(`Start ${killed}`);

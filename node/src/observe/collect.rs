@@ -14,7 +14,8 @@ use prometheus::proto::MetricFamily;
 use super::metrics::{self, Family};
 use super::requests::{BUCKETS, EXPONENT_MAX, EXPONENT_MIN, OPERATIONS};
 use super::samples::{Samples, count, flag, number};
-use super::{ConnectionMetrics, HandshakeRefusal, RequestMetrics, RespMetrics, Sources};
+use super::traffic::{Durations, RequestKind};
+use super::{ConnectionMetrics, HandshakeRefusal, PortKind, RequestMetrics, RespMetrics, Sources};
 use crate::peer::{PeerHealth, RefusalReason};
 use crate::replica::integrity::Compared;
 
@@ -103,12 +104,27 @@ impl NodeCollector {
             for (status, total) in Status::ALL.iter().zip(totals.statuses) {
                 counts.add(&[operation, status.name()], number(total));
             }
-            let bounds = EXPONENT_MIN..=EXPONENT_MAX;
-            let buckets = bounds.map(seconds_of_exponent).zip(totals.buckets);
-            let sum = Duration::from_nanos(totals.sum_nanos).as_secs_f64();
-            durations.add_histogram(&[operation], buckets, totals.buckets[BUCKETS - 1], sum);
+            add_durations(&mut durations, &[operation], &totals.durations);
         }
         vec![counts, durations]
+    }
+
+    fn both_ports(&self) -> [Samples; 2] {
+        let mut counts = Samples::new(metrics::REQUESTS);
+        let mut durations = Samples::new(metrics::REQUEST_DURATION);
+        for (port, traffic) in [
+            (PortKind::Client, self.requests.traffic()),
+            (PortKind::Redis, self.resp.traffic()),
+        ] {
+            for kind in RequestKind::ALL {
+                let labels = [port.label(), kind.label()];
+                counts.add(&labels, number(traffic.count(&[kind])));
+                if RequestKind::TIMED.contains(&kind) {
+                    add_durations(&mut durations, &labels, &traffic.durations(&[kind]));
+                }
+            }
+        }
+        [counts, durations]
     }
 
     fn connections(&self) -> Vec<Samples> {
@@ -135,15 +151,17 @@ impl NodeCollector {
         for (name, total) in self.resp.by_command() {
             commands.add(&[name], number(total));
         }
-        let (totals, sum_nanos) = self.resp.durations();
-        let bounds = EXPONENT_MIN..=EXPONENT_MAX;
-        let buckets = bounds.map(seconds_of_exponent).zip(totals);
-        let sum = Duration::from_nanos(sum_nanos).as_secs_f64();
+        let mut failures = Samples::new(metrics::RESP_FAILURES);
+        for (status, total) in self.resp.by_status() {
+            failures.add(&[status.name()], number(total));
+        }
+        let totals = self.resp.traffic().durations(&RequestKind::ALL);
         let mut durations = Samples::new(metrics::RESP_COMMAND_DURATION);
-        durations.add_histogram(&[], buckets, totals[BUCKETS - 1], sum);
+        add_durations(&mut durations, &[], &totals);
         vec![
             Samples::single(metrics::RESP_CONNECTIONS, count(self.resp.connections())),
             commands,
+            failures,
             Samples::single(metrics::RESP_ERRORS, number(self.resp.errors())),
             Samples::single(
                 metrics::RESP_READ_AHEAD,
@@ -197,6 +215,7 @@ impl Collector for NodeCollector {
         let status = self.sources.raft();
         let mut samples = self.node(&status);
         samples.extend(self.client());
+        samples.extend(self.both_ports());
         samples.extend(self.connections());
         samples.extend(self.connections.access().samples());
         samples.extend(self.resp());
@@ -344,6 +363,13 @@ fn peers(peers: &[PeerHealth]) -> Vec<Samples> {
         received,
         dials,
     ]
+}
+
+fn add_durations(samples: &mut Samples, labels: &[&str], durations: &Durations) {
+    let bounds = EXPONENT_MIN..=EXPONENT_MAX;
+    let buckets = bounds.map(seconds_of_exponent).zip(durations.buckets);
+    let sum = Duration::from_nanos(durations.sum_nanos).as_secs_f64();
+    samples.add_histogram(labels, buckets, durations.buckets[BUCKETS - 1], sum);
 }
 
 fn seconds_of_exponent(exponent: u32) -> f64 {

@@ -60,6 +60,11 @@ families! {
     CLIENT_HELD_BYTES = Gauge "kelp_client_held_bytes" []
         "Bytes that client connections hold for requests, replies and half-read frames.";
 
+    REQUESTS = Counter "kelp_node_requests_total" ["port", "kind"]
+        "Requests answered on the client and Redis ports, by kind: read, write, wait or other.";
+    REQUEST_DURATION = Histogram "kelp_node_request_duration_seconds" ["port", "kind"]
+        "Latency of reads and writes on the client and Redis ports, without refused ones.";
+
     LOGINS = Counter "kelp_logins_total" ["port", "method", "result"]
         "Logins by password, by certificate or anonymous. On the HTTP port each request is one.";
     ACCESS_DENIED = Counter "kelp_access_denied_requests_total" ["port"]
@@ -77,6 +82,8 @@ families! {
         "Commands answered on the Redis port, by name; unknown ones together.";
     RESP_ERRORS = Counter "kelp_resp_errors_total" []
         "Error replies on the Redis port.";
+    RESP_FAILURES = Counter "kelp_resp_failures_total" ["status"]
+        "Errors on the Redis port, by the status that the client port has for their cause.";
     RESP_COMMAND_DURATION = Histogram "kelp_resp_command_duration_seconds" []
         "Time from reading a command to queuing its reply, without commands that were refused.";
     RESP_READ_AHEAD = Gauge "kelp_resp_read_ahead_bytes" []

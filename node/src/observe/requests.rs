@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use kelp_wire::{Executed, Opcode, Status};
 
+use super::traffic::{Durations, RequestKind, Traffic};
+
 /// Only a few cores count at the same instant, so more stripes would not help.
 const STRIPES: usize = 8;
 
@@ -17,6 +19,9 @@ pub(super) const OPERATIONS: usize = Opcode::ALL.len() + 1;
 
 /// The row for unknown opcodes.
 const UNKNOWN: usize = Opcode::ALL.len();
+
+/// An additional row for transactions that only read. By operation they count as `txn`.
+const READING_TXN: usize = OPERATIONS;
 
 pub(super) const STATUSES: usize = Status::ALL.len();
 
@@ -58,36 +63,69 @@ pub struct RequestMetrics {
 #[derive(Default)]
 #[repr(align(128))]
 struct Stripe {
-    operations: [Operation; OPERATIONS],
+    operations: [Operation; OPERATIONS + 1],
 }
 
 #[derive(Default)]
 struct Operation {
     statuses: [AtomicU64; STATUSES],
+    durations: Histogram,
+}
+
+/// The counters behind [`Durations`].
+#[derive(Default)]
+pub(super) struct Histogram {
     buckets: [AtomicU64; BUCKETS],
     sum_nanos: AtomicU64,
+}
+
+impl Histogram {
+    /// Counts `count` requests that each took `elapsed`.
+    pub(super) fn record(&self, elapsed: Duration, count: u64) {
+        let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
+        add(&self.buckets[bucket_of(nanos)], count);
+        add(&self.sum_nanos, nanos.saturating_mul(count));
+    }
+
+    pub(super) fn load(&self) -> Durations {
+        Durations {
+            buckets: std::array::from_fn(|bucket| self.buckets[bucket].load(Ordering::Relaxed)),
+            sum_nanos: self.sum_nanos.load(Ordering::Relaxed),
+        }
+    }
 }
 
 /// The counts of one operation, summed over all stripes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct OperationTotals {
     pub(super) statuses: [u64; STATUSES],
-    pub(super) buckets: [u64; BUCKETS],
-    pub(super) sum_nanos: u64,
+    pub(super) durations: Durations,
 }
 
 impl RequestMetrics {
     /// Counts a finished request. Refusals are not timed: they would hide the latency in overload.
     pub fn request_finished(&self, opcode: Opcode, status: Status, elapsed: Duration) {
-        let row = ROW_OF_OPCODE[usize::from(opcode.to_byte())];
+        self.finished(opcode, RequestKind::of(opcode), status, elapsed);
+    }
+
+    /// Like `request_finished`. Only for a transaction does `kind` add to the opcode.
+    pub(crate) fn finished(
+        &self,
+        opcode: Opcode,
+        kind: RequestKind,
+        status: Status,
+        elapsed: Duration,
+    ) {
+        let row = if kind == RequestKind::Read && opcode == Opcode::Txn {
+            READING_TXN
+        } else {
+            ROW_OF_OPCODE[usize::from(opcode.to_byte())]
+        };
         let operation = &self.stripe().operations[row];
         add(&operation.statuses[column_of(status)], 1);
-        if status.executed() == Executed::No {
-            return;
+        if status.executed() != Executed::No {
+            operation.durations.record(elapsed, 1);
         }
-        let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
-        add(&operation.buckets[bucket_of(nanos)], 1);
-        add(&operation.sum_nanos, nanos);
     }
 
     /// Counts a request that was refused before its opcode was known.
@@ -103,17 +141,47 @@ impl RequestMetrics {
             .map_or("unknown", |opcode| opcode.name())
     }
 
-    /// The totals of one row.
+    /// The totals of one operation.
     pub(super) fn totals(&self, row: usize) -> OperationTotals {
         let mut totals = OperationTotals::default();
+        self.add_row(row, &mut totals);
+        if Opcode::ALL.get(row) == Some(&Opcode::Txn) {
+            self.add_row(READING_TXN, &mut totals);
+        }
+        totals
+    }
+
+    /// The totals by kind of request.
+    pub(super) fn traffic(&self) -> Traffic {
+        let mut traffic = Traffic::default();
+        for row in 0..=READING_TXN {
+            let kind = match row {
+                UNKNOWN => RequestKind::Other,
+                READING_TXN => RequestKind::Read,
+                _ => RequestKind::of(Opcode::ALL[row]),
+            };
+            let mut totals = OperationTotals::default();
+            self.add_row(row, &mut totals);
+            traffic.add(kind, totals.statuses.iter().sum(), &totals.durations);
+        }
+        traffic
+    }
+
+    /// Each status with its count over all operations.
+    pub(super) fn by_status(&self) -> impl Iterator<Item = (Status, u64)> {
+        let mut counts = [0; STATUSES];
+        for operation in self.stripes.iter().flat_map(|stripe| &stripe.operations) {
+            add_all(&mut counts, &operation.statuses);
+        }
+        Status::ALL.into_iter().zip(counts)
+    }
+
+    fn add_row(&self, row: usize, totals: &mut OperationTotals) {
         for stripe in &self.stripes {
             let operation = &stripe.operations[row];
             add_all(&mut totals.statuses, &operation.statuses);
-            add_all(&mut totals.buckets, &operation.buckets);
-            let sum = operation.sum_nanos.load(Ordering::Relaxed);
-            totals.sum_nanos = totals.sum_nanos.wrapping_add(sum);
+            totals.durations.add(&operation.durations.load());
         }
-        totals
     }
 
     fn stripe(&self) -> &Stripe {

@@ -4,17 +4,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::requests::{BUCKETS, bucket_of};
+use kelp_wire::Status;
+
+use super::requests::Histogram;
+use super::traffic::{RequestKind, Traffic};
+
+const KINDS: usize = RequestKind::ALL.len();
 
 /// The metrics of the Redis port.
 pub struct RespMetrics {
     connections: AtomicUsize,
     names: &'static [&'static str],
-    /// One per name, and one for unknown commands.
-    commands: Box<[AtomicU64]>,
+    /// One row per name, and one for unknown commands. The kind of EXEC, for one, varies.
+    commands: Box<[[AtomicU64; KINDS]]>,
     errors: AtomicU64,
-    buckets: [AtomicU64; BUCKETS],
-    sum_nanos: AtomicU64,
+    causes: [AtomicU64; RespMetrics::CAUSES.len()],
+    durations: [Histogram; KINDS],
     read_ahead: ReadAhead,
 }
 
@@ -62,14 +67,24 @@ impl Drop for Connected {
 }
 
 impl RespMetrics {
+    /// The statuses under which errors are counted.
+    pub(crate) const CAUSES: [Status; 6] = [
+        Status::NoLeader,
+        Status::Overloaded,
+        Status::Unavailable,
+        Status::OutcomeUnknown,
+        Status::BadRequest,
+        Status::Refused,
+    ];
+
     pub(crate) fn new(names: &'static [&'static str]) -> Self {
         Self {
             connections: AtomicUsize::new(0),
             names,
-            commands: (0..=names.len()).map(|_| AtomicU64::new(0)).collect(),
+            commands: (0..=names.len()).map(|_| Default::default()).collect(),
             errors: AtomicU64::new(0),
-            buckets: std::array::from_fn(|_| AtomicU64::new(0)),
-            sum_nanos: AtomicU64::new(0),
+            causes: Default::default(),
+            durations: Default::default(),
             read_ahead: ReadAhead::default(),
         }
     }
@@ -85,27 +100,32 @@ impl RespMetrics {
     /// Counts finished commands by index; out of range means unknown. Refusals are not timed.
     pub(crate) fn finished(
         &self,
-        command: usize,
+        (command, kind): (usize, RequestKind),
         result: CommandResult,
         elapsed: Duration,
         count: u64,
     ) {
-        self.commands[command.min(self.names.len())].fetch_add(count, Ordering::Relaxed);
+        let row = &self.commands[command.min(self.names.len())];
+        row[kind as usize].fetch_add(count, Ordering::Relaxed);
         if result != CommandResult::Success {
             self.errors.fetch_add(count, Ordering::Relaxed);
         }
-        if result == CommandResult::Refusal {
-            return;
+        if result != CommandResult::Refusal {
+            self.durations[kind as usize].record(elapsed, count);
         }
-        let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
-        self.buckets[bucket_of(nanos)].fetch_add(count, Ordering::Relaxed);
-        self.sum_nanos
-            .fetch_add(nanos.saturating_mul(count), Ordering::Relaxed);
+    }
+
+    /// Counts why a command failed. `status` is one of [`Self::CAUSES`].
+    pub(crate) fn count_cause(&self, status: Status) {
+        let column = Self::CAUSES.iter().position(|cause| *cause == status);
+        let column = column.expect("only these causes are counted");
+        self.causes[column].fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts an error reply that answers no command.
-    pub(crate) fn failed(&self) {
+    pub(crate) fn failed(&self, cause: Status) {
         self.errors.fetch_add(1, Ordering::Relaxed);
+        self.count_cause(cause);
     }
 
     pub(crate) fn read_ahead(&self) -> &ReadAhead {
@@ -120,17 +140,29 @@ impl RespMetrics {
     /// Commands with a reply, by name.
     pub(super) fn by_command(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let names = self.names.iter().copied().chain(["unknown"]);
-        let counts = self.commands.iter();
-        names.zip(counts.map(|count| count.load(Ordering::Relaxed)))
+        names.zip(self.commands.iter().map(|row| row.iter().map(load).sum()))
     }
 
     pub(super) fn errors(&self) -> u64 {
         self.errors.load(Ordering::Relaxed)
     }
 
-    /// The durations by bucket, and their sum.
-    pub(super) fn durations(&self) -> ([u64; BUCKETS], u64) {
-        let buckets = std::array::from_fn(|bucket| self.buckets[bucket].load(Ordering::Relaxed));
-        (buckets, self.sum_nanos.load(Ordering::Relaxed))
+    /// Each cause of errors with its count.
+    pub(super) fn by_status(&self) -> impl Iterator<Item = (Status, u64)> {
+        Self::CAUSES.into_iter().zip(self.causes.iter().map(load))
     }
+
+    /// The totals by kind of command.
+    pub(super) fn traffic(&self) -> Traffic {
+        let mut traffic = Traffic::default();
+        for (kind, durations) in RequestKind::ALL.into_iter().zip(&self.durations) {
+            let counts = self.commands.iter().map(|row| load(&row[kind as usize]));
+            traffic.add(kind, counts.sum(), &durations.load());
+        }
+        traffic
+    }
+}
+
+fn load(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
 }

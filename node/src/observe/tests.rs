@@ -261,8 +261,18 @@ fn refusals_have_no_duration() {
         requests.request_finished(Opcode::Put, status, Duration::ZERO);
     }
     let resp = observer.resp();
-    resp.finished(0, CommandResult::Failure, Duration::from_secs(1), 1);
-    resp.finished(0, CommandResult::Refusal, Duration::ZERO, 1);
+    resp.finished(
+        (0, RequestKind::Write),
+        CommandResult::Failure,
+        Duration::from_secs(1),
+        1,
+    );
+    resp.finished(
+        (0, RequestKind::Write),
+        CommandResult::Refusal,
+        Duration::ZERO,
+        1,
+    );
     let text = observer.render();
     assert_line(
         &text,
@@ -270,6 +280,12 @@ fn refusals_have_no_duration() {
     );
     assert_line(&text, "kelp_resp_command_duration_seconds_count 1");
     assert_line(&text, "kelp_resp_errors_total 2");
+    for (port, count) in [("client", 4), ("redis", 2)] {
+        let labels = format!("{{port=\"{port}\",kind=\"write\"}}");
+        assert_line(&text, &format!("kelp_node_requests_total{labels} {count}"));
+        let timed = format!("kelp_node_request_duration_seconds_count{labels} 1");
+        assert_line(&text, &timed);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -504,6 +520,9 @@ fn series_are_bounded_however_many_peers_there_are() {
     let series = text.lines().filter(|line| !line.starts_with('#')).count();
     // Each operation has its statuses and its histogram.
     let of_operations = OPERATIONS * (STATUSES + BUCKETS + 2);
+    // Each of two ports has its kinds and their histograms.
+    let of_kinds = 2 * (RequestKind::ALL.len() + RequestKind::TIMED.len() * (BUCKETS + 2));
+    let of_operations = of_operations + of_kinds + RespMetrics::CAUSES.len();
     assert!(
         series < 1_362 + of_operations + command_names().len(),
         "{series} series"

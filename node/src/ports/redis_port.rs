@@ -14,6 +14,7 @@
 mod acl;
 mod answer;
 mod blocking;
+mod causes;
 mod clients;
 mod cluster;
 mod commands;

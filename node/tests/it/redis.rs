@@ -9,6 +9,7 @@ mod commands;
 mod connect;
 mod eviction;
 mod memory;
+mod metrics;
 mod order;
 mod outcomes;
 mod peer_message;

@@ -28,8 +28,8 @@ impl Samples {
         let series = self.series(family);
         series
             .filter(|(labels, _)| wanted(labels))
-            .map(|(_, value)| value)
-            .sum()
+            // `sum` of no numbers is -0, which would be printed so.
+            .fold(0.0, |sum, (_, value)| sum + value)
     }
 
     /// The one value of a family without labels; `None` when it is absent.
@@ -53,11 +53,26 @@ impl Samples {
         }
     }
 
-    /// The upper bound of the bucket that holds quantile `part`: infinity for the last bucket,
-    /// `None` for an empty histogram.
-    pub(crate) fn quantile(&self, family: &str, part: f64) -> Option<f64> {
+    /// Whether the node exports this family.
+    pub(crate) fn has(&self, family: &str) -> bool {
+        self.series(family).next().is_some()
+    }
+
+    /// The upper bound of the bucket that holds quantile `part` of the series whose labels match
+    /// `wanted`: infinity for the last bucket, `None` for an empty histogram.
+    pub(crate) fn quantile(
+        &self,
+        families: &[&str],
+        wanted: impl Fn(&str) -> bool,
+        part: f64,
+    ) -> Option<f64> {
         let mut buckets: BTreeMap<u64, f64> = BTreeMap::new();
-        for (labels, count) in self.series(&format!("{family}_bucket")) {
+        let names: Vec<_> = families
+            .iter()
+            .map(|name| format!("{name}_bucket"))
+            .collect();
+        let series = names.iter().flat_map(|name| self.series(name));
+        for (labels, count) in series.filter(|(labels, _)| wanted(labels)) {
             let bound = label(labels, "le")?;
             let bound: f64 = bound.parse().ok()?;
             // Positive floats sort in the same order as their bits.
@@ -129,10 +144,10 @@ took_bucket{op=\"get\",le=\"+Inf\"} 0
     #[test]
     fn a_quantile_is_the_bound_that_it_lies_below() {
         let samples = Samples::parse(BEFORE);
-        assert_eq!(samples.quantile("took", 0.5), Some(0.001));
-        assert_eq!(samples.quantile("took", 0.99), Some(0.01));
+        assert_eq!(samples.quantile(&["took"], |_| true, 0.5), Some(0.001));
+        assert_eq!(samples.quantile(&["took"], |_| true, 0.99), Some(0.01));
         let nothing = samples.since(&samples);
-        assert_eq!(nothing.quantile("took", 0.99), None);
-        assert_eq!(samples.quantile("else", 0.99), None);
+        assert_eq!(nothing.quantile(&["took"], |_| true, 0.99), None);
+        assert_eq!(samples.quantile(&["else"], |_| true, 0.99), None);
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{Table, presets};
 use indicatif::HumanBytes;
+use kelp_wire::{Opcode, Status};
 use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -18,16 +19,22 @@ use crate::cli::base::{
 };
 use crate::config::quantity::parse_duration;
 use crate::observe::cluster_view::Answer;
+use crate::observe::metrics::{
+    CLIENT_REQUEST_DURATION, CLIENT_REQUESTS, Family, REQUEST_DURATION, REQUESTS,
+    RESP_COMMAND_DURATION, RESP_COMMANDS, RESP_FAILURES, WAL_SYNC_DURATION, WAL_WRITTEN_BYTES,
+};
 use crate::observe::reports::ReportKind;
+use crate::observe::{FAILURES, RequestKind};
 
 /// Faster polling loads the nodes for little benefit.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Shows each reachable node's activity per interval, until Ctrl-C. P99 is the 99th percentile of
-request latency, and SYNC that of log syncs. Redis commands count in REDIS/S, not in WRITES/S or
-READS/S.
+Shows each reachable node's activity per interval, until Ctrl-C. Reads, writes and errors are
+those of both ports; REDIS/S counts all Redis commands. P99 is the 99th percentile of the latency
+of reads and writes, and SYNC that of log syncs. Watches and blocking commands have no latency.
+FAILED/S counts the errors that are the cluster's fault, and ERRORS/S all errors by cause.
 
 Examples:
   kelp top
@@ -51,10 +58,16 @@ struct Activity {
     writes_per_second: f64,
     reads_per_second: f64,
     redis_commands_per_second: f64,
-    p99_ms: Option<f64>,
+    /// 0 without reads and writes, because scripts expect a number.
+    p99_ms: f64,
     sync_p99_ms: Option<f64>,
     log_bytes_per_second: f64,
     disk_free_bytes: Option<f64>,
+    read_p99_ms: Option<f64>,
+    write_p99_ms: Option<f64>,
+    failures_per_second: f64,
+    /// By status; only those that occurred.
+    errors_per_second: BTreeMap<&'static str, f64>,
 }
 
 pub(crate) fn run(
@@ -117,32 +130,58 @@ async fn query(target: &Target) -> Result<Scraped, Failure> {
 impl Activity {
     fn of(answer: &Answer, gained: &Samples, now: &Samples, passed: Duration) -> Self {
         let per_second = |count: f64| count / passed.as_secs_f64();
-        let requests = |is_wanted: fn(&str) -> bool| {
-            let wanted = |labels: &str| label(labels, "op").is_some_and(is_wanted);
-            per_second(gained.sum("kelp_client_requests_total", wanted))
+        let all = |family: Family| per_second(gained.sum(family.name, |_| true));
+        // A node of an earlier release has no kinds. Its Redis commands count only in P99.
+        let (counts, durations) = if gained.has(REQUESTS.name) {
+            (REQUESTS, &[REQUEST_DURATION.name][..])
+        } else {
+            let durations = &[CLIENT_REQUEST_DURATION.name, RESP_COMMAND_DURATION.name];
+            (CLIENT_REQUESTS, &durations[..])
         };
-        let p99 = |family| gained.quantile(family, 0.99).map(|seconds| seconds * 1e3);
+        let rate = |kind| per_second(gained.sum(counts.name, |labels| is_of(labels, &[kind])));
+        let p99 = |families: &[&str], wanted: &dyn Fn(&str) -> bool| {
+            let seconds = gained.quantile(families, wanted, 0.99);
+            seconds.map(|seconds| seconds * 1e3)
+        };
+        let is_timed =
+            |labels: &str| is_of(labels, &RequestKind::TIMED) || kind_label(labels).is_none();
+        let errors = |status: Status| {
+            let wanted = |labels: &str| label(labels, "status") == Some(status.name());
+            let families = [CLIENT_REQUESTS, RESP_FAILURES].into_iter();
+            per_second(families.map(|family| gained.sum(family.name, wanted)).sum())
+        };
+        let statuses = Status::ALL.into_iter().filter(|status| status.is_error());
+        let by_status = statuses.map(|status| (status.name(), errors(status)));
         Self {
             node: answer.member.id,
             role: answer.role(),
-            writes_per_second: requests(is_write),
-            reads_per_second: requests(|op| matches!(op, "get" | "scan")),
-            redis_commands_per_second: per_second(gained.sum("kelp_resp_commands_total", |_| true)),
-            p99_ms: p99("kelp_client_request_duration_seconds"),
-            sync_p99_ms: p99("kelp_storage_wal_sync_duration_seconds"),
-            log_bytes_per_second: per_second(
-                gained.sum("kelp_storage_wal_written_bytes_total", |_| true),
-            ),
+            writes_per_second: rate(RequestKind::Write),
+            reads_per_second: rate(RequestKind::Read),
+            redis_commands_per_second: all(RESP_COMMANDS),
+            p99_ms: p99(durations, &is_timed).unwrap_or(0.0),
+            sync_p99_ms: p99(&[WAL_SYNC_DURATION.name], &|_| true),
+            log_bytes_per_second: all(WAL_WRITTEN_BYTES),
             disk_free_bytes: now.value("kelp_storage_disk_free_bytes"),
+            read_p99_ms: p99(durations, &|labels| is_of(labels, &[RequestKind::Read])),
+            write_p99_ms: p99(durations, &|labels| is_of(labels, &[RequestKind::Write])),
+            failures_per_second: FAILURES.into_iter().map(errors).sum(),
+            errors_per_second: by_status.filter(|(_, rate)| *rate > 0.0).collect(),
         }
     }
 }
 
-fn is_write(op: &str) -> bool {
-    matches!(
-        op,
-        "put" | "delete" | "cas" | "incr" | "batch" | "txn" | "expire"
-    )
+/// The kind of the requests in a series, by its label `kind` or `op`.
+fn kind_label(labels: &str) -> Option<&str> {
+    label(labels, "kind").or_else(|| {
+        let name = label(labels, "op")?;
+        let opcode = Opcode::ALL.into_iter().find(|opcode| opcode.name() == name);
+        Some(opcode.map_or(RequestKind::Other, RequestKind::of).label())
+    })
+}
+
+fn is_of(labels: &str, kinds: &[RequestKind]) -> bool {
+    let found = kind_label(labels);
+    kinds.iter().any(|kind| found == Some(kind.label()))
 }
 
 fn show(output: OutputFormat, activities: &[Activity]) -> Result<(), Failure> {
@@ -171,6 +210,10 @@ fn table(activities: &[Activity]) -> String {
         "SYNC",
         "LOG/S",
         "DISK FREE",
+        "READ P99",
+        "WRITE P99",
+        "FAILED/S",
+        "ERRORS/S",
     ]);
     for activity in activities {
         let time = |ms: Option<f64>| ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"));
@@ -180,10 +223,14 @@ fn table(activities: &[Activity]) -> String {
             format!("{:.0}", activity.writes_per_second),
             format!("{:.0}", activity.reads_per_second),
             format!("{:.0}", activity.redis_commands_per_second),
-            time(activity.p99_ms),
+            time(Some(activity.p99_ms).filter(|ms| *ms > 0.0)),
             time(activity.sync_p99_ms),
             bytes(Some(activity.log_bytes_per_second)),
             bytes(activity.disk_free_bytes),
+            time(activity.read_p99_ms),
+            time(activity.write_p99_ms),
+            format!("{:.0}", activity.failures_per_second.ceil()),
+            causes(&activity.errors_per_second),
         ]);
     }
     let lines: Vec<String> = table
@@ -191,6 +238,17 @@ fn table(activities: &[Activity]) -> String {
         .map(|line| line.trim_end().to_owned())
         .collect();
     format!("{}\n", lines.join("\n"))
+}
+
+/// Rounds up, so that a rare error is not shown as none.
+fn causes(rates: &BTreeMap<&str, f64>) -> String {
+    if rates.is_empty() {
+        return "-".to_owned();
+    }
+    let rates = rates
+        .iter()
+        .map(|(status, rate)| format!("{status} {:.0}", rate.ceil()));
+    rates.collect::<Vec<_>>().join(", ")
 }
 
 #[expect(
@@ -207,36 +265,65 @@ fn bytes(count: Option<f64>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
-    use crate::observe::status_report::ReportedMember;
+    use crate::observe::cluster_view::tests::up;
+
+    /// The series that every release has.
+    const RELEASED: &str = r#"
+kelp_client_requests_total{op="put",status="ok"} 10
+kelp_client_requests_total{op="txn",status="no_leader"} 10
+kelp_client_requests_total{op="get",status="ok"} 6
+kelp_client_requests_total{op="status",status="ok"} 99
+kelp_client_request_duration_seconds_bucket{op="watch",le="0.25"} 0
+kelp_client_request_duration_seconds_bucket{op="watch",le="2"} 50
+kelp_resp_command_duration_seconds_bucket{le="0.25"} 8
+kelp_resp_command_duration_seconds_bucket{le="2"} 8
+"#;
+
+    const BY_KIND: &str = r#"
+kelp_node_requests_total{port="client",kind="write"} 20
+kelp_node_requests_total{port="redis",kind="write"} 4
+kelp_node_requests_total{port="redis",kind="read"} 8
+kelp_node_requests_total{port="redis",kind="wait"} 70
+kelp_node_request_duration_seconds_bucket{port="redis",kind="read",le="0.125"} 8
+kelp_node_request_duration_seconds_bucket{port="redis",kind="read",le="0.5"} 8
+kelp_node_request_duration_seconds_bucket{port="client",kind="write",le="0.125"} 0
+kelp_node_request_duration_seconds_bucket{port="client",kind="write",le="0.5"} 9
+kelp_resp_failures_total{status="no_leader"} 2
+kelp_resp_failures_total{status="bad_request"} 4
+"#;
+
+    fn activity(text: &str) -> Activity {
+        let gained = Samples::parse(text);
+        Activity::of(&up(2, None), &gained, &gained, Duration::from_secs(2))
+    }
+
+    fn fields(activity: &Activity, names: &str) -> Value {
+        let json = serde_json::to_value(activity).unwrap();
+        names.split(' ').map(|name| json[name].clone()).collect()
+    }
 
     #[test]
-    fn counters_become_rates() {
-        let answer = Answer {
-            access: None,
-            version: None,
-            member: ReportedMember {
-                id: 2,
-                name: "n2".to_owned(),
-                voter: true,
-                client: String::new(),
-                peer: String::new(),
-                http: String::new(),
-            },
-            report: None,
-            failure: None,
-            reported: Vec::new(),
-        };
-        let gained = Samples::parse(
-            "kelp_client_requests_total{op=\"put\",status=\"ok\"} 10\n\
-             kelp_client_requests_total{op=\"txn\",status=\"ok\"} 10\n\
-             kelp_client_requests_total{op=\"get\",status=\"ok\"} 6\n\
-             kelp_client_requests_total{op=\"status\",status=\"ok\"} 99\n",
-        );
-        let activity = Activity::of(&answer, &gained, &gained, Duration::from_secs(2));
-        assert!((activity.writes_per_second - 10.0).abs() < 1e-9);
-        assert!((activity.reads_per_second - 3.0).abs() < 1e-9);
+    fn rates_latencies_and_errors_cover_both_ports() {
+        let activity = activity(&format!("{RELEASED}{BY_KIND}"));
+        let rates = "writes_per_second reads_per_second failures_per_second errors_per_second";
+        let errors = json!({"no_leader": 6.0, "bad_request": 2.0});
+        assert_eq!(fields(&activity, rates), json!([12.0, 4.0, 6.0, errors]));
+        let latencies = fields(&activity, "p99_ms read_p99_ms write_p99_ms");
+        assert_eq!(latencies, json!([500.0, 125.0, 500.0]));
         let table = table(&[activity]);
         assert_eq!(table.lines().count(), 2, "{table}");
+        assert!(table.ends_with("bad_request 2, no_leader 6\n"), "{table}");
+    }
+
+    #[test]
+    fn a_watch_is_no_latency_on_a_node_of_an_earlier_release() {
+        let found = fields(
+            &activity(RELEASED),
+            "writes_per_second reads_per_second p99_ms",
+        );
+        assert_eq!(found, json!([10.0, 3.0, 250.0]));
     }
 }

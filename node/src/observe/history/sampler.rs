@@ -10,14 +10,15 @@ use kelp_wire::Status;
 use super::quantile::quantile_us;
 use super::ring::Row;
 use crate::observe::Observer;
-use crate::observe::requests::{BUCKETS, EXPONENT_MIN, OPERATIONS};
+use crate::observe::requests::EXPONENT_MIN;
+use crate::observe::traffic::{FAILURES, RequestKind, Traffic};
 use crate::peer::heartbeat::PeerLiveness;
 
 /// Defines the names and the values of the series together, so that their orders agree.
 macro_rules! series {
     (|$now:ident, $between:ident| $($name:ident: $value:expr,)*) => {
         /// The names of all series. Format: docs/operations/http.md.
-        pub(crate) const SERIES: [&str; 24] = [$(stringify!($name)),*];
+        pub(crate) const SERIES: [&str; 35] = [$(stringify!($name)),*];
 
         fn row($now: &Reading, $between: &Between<'_>) -> Row {
             [$($value.into()),*]
@@ -26,11 +27,22 @@ macro_rules! series {
 }
 
 series! { |now, between|
-    requests: between.rate(|at| at.requests),
+    requests: between.rate(|at| at.traffic.count(&RequestKind::ALL)),
     redis_requests: between.rate(|at| at.redis_requests),
     errors: between.rate(|at| at.errors),
-    latency_p50_us: between.latency(50),
-    latency_p99_us: between.latency(99),
+    reads: between.rate(|at| at.traffic.count(&[RequestKind::Read])),
+    writes: between.rate(|at| at.traffic.count(&[RequestKind::Write])),
+    errors_no_leader: between.errors(|status| status == Status::NoLeader),
+    errors_overloaded: between.errors(|status| status == Status::Overloaded),
+    errors_unavailable: between.errors(|status| status == Status::Unavailable),
+    errors_outcome_unknown: between.errors(|status| status == Status::OutcomeUnknown),
+    errors_other: between.errors(|status| status.is_error() && !FAILURES.contains(&status)),
+    latency_p50_us: between.latency(&RequestKind::TIMED, 50),
+    latency_p99_us: between.latency(&RequestKind::TIMED, 99),
+    read_p50_us: between.latency(&[RequestKind::Read], 50),
+    read_p99_us: between.latency(&[RequestKind::Read], 99),
+    write_p50_us: between.latency(&[RequestKind::Write], 50),
+    write_p99_us: between.latency(&[RequestKind::Write], 99),
     syncs: between.rate(|at| at.storage.wal_syncs),
     sync_p50_us: between.sync(50),
     sync_p99_us: between.sync(99),
@@ -61,10 +73,12 @@ pub(super) struct Reading {
     pub(super) heartbeats: Vec<PeerLiveness>,
     /// The peers that answer over TCP.
     pub(super) reachable: Vec<NodeId>,
-    requests: u64,
+    /// Of both ports.
+    traffic: Traffic,
     redis_requests: u64,
     errors: u64,
-    durations: [u64; BUCKETS],
+    /// The counts of the client port, then those of the Redis port.
+    statuses: Vec<(Status, u64)>,
     connections: usize,
     memory_bytes: Option<u64>,
     disk_free_bytes: Option<u64>,
@@ -76,35 +90,28 @@ impl Reading {
     pub(super) fn of(observer: &Observer) -> Self {
         let inner = &*observer.inner;
         let (sources, peers) = (&inner.sources, inner.sources.peers());
-        let redis_requests = inner.resp.by_command().map(|(_, count)| count).sum();
+        let redis = inner.resp.traffic();
+        let mut statuses: Vec<_> = inner.requests.by_status().collect();
+        let errors = inner.resp.errors() + sum_of(&statuses, Status::is_error);
+        statuses.extend(inner.resp.by_status());
         let reachable = peers.iter().filter(|peer| peer.is_reachable());
-        let mut reading = Self {
+        Self {
             wall_ms: sources.wall().get(),
             at: sources.now(),
             raft: sources.raft(),
             storage: sources.storage(),
             heartbeats: sources.heartbeats().peers,
             reachable: reachable.map(|peer| peer.node).collect(),
-            requests: redis_requests,
-            redis_requests,
-            errors: inner.resp.errors(),
-            durations: inner.resp.durations().0,
+            traffic: inner.requests.traffic().and(&redis),
+            redis_requests: redis.count(&RequestKind::ALL),
+            errors,
+            statuses,
             connections: inner.connections.greeted().load(Ordering::Relaxed),
             memory_bytes: sources.memory(),
             disk_free_bytes: sources.disk_free(),
             peer_sent_bytes: peers.iter().map(|peer| peer.sent_bytes).sum(),
             peer_received_bytes: peers.iter().map(|peer| peer.received_bytes).sum(),
-        };
-        for totals in (0..OPERATIONS).map(|row| inner.requests.totals(row)) {
-            for (status, count) in Status::ALL.iter().zip(totals.statuses) {
-                reading.requests += count;
-                reading.errors += if status.is_error() { count } else { 0 };
-            }
-            for (sum, count) in reading.durations.iter_mut().zip(totals.buckets) {
-                *sum += count;
-            }
         }
-        reading
     }
 
     /// The Unix second that ended last.
@@ -144,15 +151,24 @@ impl Between<'_> {
         count.div_ceil(seconds.max(1))
     }
 
-    fn latency(&self, percent: u8) -> Option<u64> {
-        let counts = (&self.before.durations[..], &self.now.durations[..]);
-        quantile_us(counts, EXPONENT_MIN, percent)
+    fn errors(&self, is_wanted: fn(Status) -> bool) -> u64 {
+        self.rate(|at| sum_of(&at.statuses, is_wanted))
+    }
+
+    fn latency(&self, kinds: &[RequestKind], percent: u8) -> Option<u64> {
+        let [before, now] = [self.before, self.now].map(|at| at.traffic.durations(kinds).buckets);
+        quantile_us((&before, &now), EXPONENT_MIN, percent)
     }
 
     fn sync(&self, percent: u8) -> Option<u64> {
         let [before, now] = [self.before, self.now].map(|at| &at.storage.wal_sync_histogram[..]);
         quantile_us((before, now), 0, percent)
     }
+}
+
+fn sum_of(statuses: &[(Status, u64)], is_wanted: fn(Status) -> bool) -> u64 {
+    let wanted = statuses.iter().filter(|(status, _)| is_wanted(*status));
+    wanted.map(|(_, count)| count).sum()
 }
 
 /// Rounds up, so that a little is not shown as nothing.
@@ -192,8 +208,9 @@ mod tests {
         ] {
             finish(status);
         }
-        observer.resp().finished(0, CommandResult::Success, took, 4);
-        observer.resp().finished(0, CommandResult::Refusal, took, 2);
+        let (resp, read) = (observer.resp(), (0, RequestKind::Read));
+        resp.finished(read, CommandResult::Success, took, 4);
+        resp.finished(read, CommandResult::Refusal, took, 2);
         let mut now = Reading::of(&observer);
         for (millis, expected) in [(1_030, [10, 6, 4]), (1_990, [5, 3, 2])] {
             now.at = before.at + Duration::from_millis(millis);
@@ -203,6 +220,40 @@ mod tests {
             assert_eq!(counts, expected.map(Some));
             let times = ["latency_p50_us", "latency_p99_us", "sync_p99_us"].map(value);
             assert_eq!(times, [Some(1_573), Some(2_087), None]);
+        }
+    }
+
+    #[test]
+    fn waits_are_no_latency_and_errors_have_their_cause() {
+        let observer = observer(1);
+        let (requests, resp) = (observer.requests(), observer.resp());
+        let before = Reading::of(&observer);
+        let [short, medium, long] = [1, 100, 5_000].map(Duration::from_millis);
+        requests.request_finished(Opcode::Get, Status::Ok, short);
+        requests.request_finished(Opcode::Put, Status::NoLeader, long);
+        requests.request_finished(Opcode::Put, Status::TooLarge, long);
+        for opcode in [Opcode::Watch, Opcode::Backup, Opcode::Members] {
+            requests.request_finished(opcode, Status::Ok, long);
+        }
+        resp.finished((0, RequestKind::Write), CommandResult::Success, medium, 1);
+        resp.finished((0, RequestKind::Wait), CommandResult::Success, long, 1);
+        for status in [Status::NoLeader, Status::OutcomeUnknown, Status::BadRequest] {
+            resp.count_cause(status);
+        }
+        let row = Reading::of(&observer).since(&before);
+        for (name, expected) in [
+            ("reads", 1),
+            ("writes", 3),
+            ("errors_no_leader", 2),
+            ("errors_unavailable", 0),
+            ("errors_outcome_unknown", 1),
+            ("errors_other", 2),
+            ("read_p99_us", 1_044),
+            ("write_p99_us", 133_547),
+            ("latency_p99_us", 132_876),
+        ] {
+            let value = row[SERIES.iter().position(|own| *own == name).unwrap()];
+            assert_eq!(value, Some(expected), "{name}");
         }
     }
 

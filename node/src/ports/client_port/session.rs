@@ -28,6 +28,7 @@ use super::PORT;
 use super::answer;
 use super::read::Read;
 use crate::access::{Gate, Refusal};
+use crate::observe::RequestKind;
 use crate::ports::administration::status_of;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::caller::Caller;
@@ -63,6 +64,8 @@ pub(crate) struct RequestMark {
     pub(crate) waits: bool,
     /// Whether it has the option `redis`: a scan or watch with types, or Redis commands.
     pub(crate) is_redis: bool,
+    /// The opcode of a transaction does not say whether it writes.
+    pub(crate) kind: RequestKind,
 }
 
 pub(crate) struct Session {
@@ -352,6 +355,6 @@ impl Session {
         }
         self.port
             .metrics
-            .request_finished(mark.opcode, status, elapsed);
+            .finished(mark.opcode, mark.kind, status, elapsed);
     }
 }

@@ -52,7 +52,7 @@ use super::listener::PortMode;
 use super::read::Read;
 use super::slots::Slots;
 use crate::access::Gate;
-use crate::observe::ReadAhead;
+use crate::observe::{ReadAhead, RequestKind};
 use crate::ports::connections::KeyStart;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
@@ -106,6 +106,7 @@ enum Wait {
 struct Mark {
     slot: u64,
     spec: Option<&'static Spec>,
+    kind: RequestKind,
     version: RespVersion,
     wait: Wait,
     started: Monotonic,
@@ -208,7 +209,7 @@ impl ProtocolSession for Session {
     fn ran_ahead(&mut self, bytes: usize) {
         let address = self.caller.address();
         tracing::warn!(%address, bytes, "a Redis client is cut off: it sent too much ahead");
-        self.context.metrics.failed();
+        self.context.metrics.failed(kelp_wire::Status::BadRequest);
     }
 
     fn is_idle(&self) -> bool {

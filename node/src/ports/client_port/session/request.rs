@@ -12,6 +12,7 @@ use kelp_wire::{
 
 use super::{RequestMark, Session, translate};
 use crate::access::Verdict;
+use crate::observe::RequestKind;
 use crate::observe::reports::ReportKind;
 use crate::ports::client_port::needs;
 use crate::ports::client_port::read::{EPOCH, Read, ScanFault, ScanJob};
@@ -60,6 +61,7 @@ impl Session {
             is_major: false,
             waits: opcode == Opcode::Watch.to_byte(),
             is_redis: !matches!(request, ExtendedRequest::Plain(_)),
+            kind: RequestKind::of(request.opcode()),
         };
         if let Some(Request::Hello(hello)) = plain {
             return self.hello(mark, &hello);
@@ -324,6 +326,7 @@ impl Session {
     }
 
     pub(super) fn read(&mut self, mut mark: RequestMark, read: Read, options: ReadOptions) {
+        mark.kind = RequestKind::Read;
         if !self.admits(mark) {
             return;
         }

@@ -20,6 +20,7 @@ use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
 use super::audit::deletes_much;
 use super::client::ReplyMode;
 use super::{Call, Flow, KeyStart, Mark, Read, Session, Wait, guard};
+use crate::observe::RequestKind;
 
 impl Session {
     /// Handles one command of length `bytes`. `None`: nothing has happened, and it must be presented
@@ -101,6 +102,7 @@ impl Session {
         let mark = Mark {
             slot: self.slots.open(),
             spec,
+            kind: spec.map_or(RequestKind::Other, |spec| self.kind_of(spec)),
             version: self.version,
             wait: Wait::Read,
             started: self.now(),
@@ -121,6 +123,23 @@ impl Session {
             }
         }
         mark
+    }
+
+    /// The commands of a transaction count as one read or write, at EXEC.
+    fn kind_of(&self, spec: &Spec) -> RequestKind {
+        if self.transaction.is_open() {
+            match spec.name {
+                "exec" if self.transaction.may_write() => RequestKind::Write,
+                "exec" => RequestKind::Read,
+                _ => RequestKind::Other,
+            }
+        } else if may_write(spec) {
+            RequestKind::Write
+        } else if spec.has(Flag::ReadOnly) {
+            RequestKind::Read
+        } else {
+            RequestKind::Other
+        }
     }
 
     /// Refuses, delays, queues or runs a command.
@@ -253,6 +272,8 @@ impl Session {
                 .map_or_else(Reply::from, |outcome| outcome.reply);
             self.answer_read(mark, reply.encode(mark.version));
         } else if spec.has(Flag::Blocking) && may_block(spec, &call.request.commands[0]) {
+            let kind = RequestKind::Wait;
+            let mark = Mark { kind, ..mark };
             self.after_earlier(mark, move |session| session.block(mark, call));
         } else if matches!(spec.group, "set" | "sorted-set") && spec.name.ends_with("store") {
             let context = Arc::clone(&self.context);

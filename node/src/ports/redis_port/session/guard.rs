@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use kelp_wire::MAGIC;
+use kelp_wire::{MAGIC, Status};
 
 use super::{Flow, Session};
 use crate::ports::redis_port::PORT;
@@ -23,7 +23,7 @@ impl Session {
     /// Closes an HTTP connection without a reply that a web page could read.
     pub(super) fn reject_http(&mut self) -> Flow {
         self.note_wrong_protocol(&"it sent an HTTP request");
-        self.context.metrics.failed();
+        self.context.metrics.failed(Status::BadRequest);
         Flow::Close
     }
 

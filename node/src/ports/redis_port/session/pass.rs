@@ -10,7 +10,7 @@ use kelp_seams::Monotonic;
 use kelp_wire::RespArguments;
 
 use super::Session;
-use crate::observe::CommandResult;
+use crate::observe::{CommandResult, RequestKind};
 use crate::ports::redis_port::commands::label_of;
 use crate::ports::redis_port::read::cached_value;
 
@@ -29,6 +29,7 @@ pub(super) struct Pass {
 pub(super) struct Finished {
     /// The index in the command table.
     pub(super) command: Option<usize>,
+    pub(super) kind: RequestKind,
     pub(super) result: CommandResult,
     pub(super) started: Monotonic,
 }
@@ -87,6 +88,7 @@ impl Session {
         let result = CommandResult::Success;
         self.count(Finished {
             command: Some(spec.index),
+            kind: RequestKind::Read,
             result,
             started,
         });
@@ -118,9 +120,12 @@ impl Session {
                     .statistics
                     .finished(spec, finished.result, elapsed, count);
             }
-            self.context
-                .metrics
-                .finished(label_of(spec), finished.result, elapsed, count);
+            self.context.metrics.finished(
+                (label_of(spec), finished.kind),
+                finished.result,
+                elapsed,
+                count,
+            );
         }
     }
 

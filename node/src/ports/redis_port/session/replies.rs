@@ -10,6 +10,7 @@ use crate::observe::CommandResult;
 use crate::ports::connections::Answered;
 use crate::ports::connections::lane::RequestOutcome;
 use crate::ports::redis_port::answer::{self, Answer};
+use crate::ports::redis_port::causes;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// A connection may always hold this many bytes of replies: enough for the largest string.
@@ -64,11 +65,13 @@ impl Session {
 
     /// Replies to a command that was executed.
     pub(super) fn answer(&mut self, mark: Mark, result: Result<Reply>) {
+        let (reply, result) = match result {
+            Ok(reply) => (reply, CommandResult::Success),
+            Err(error) => (error.into(), CommandResult::Failure),
+        };
         self.append(mark, |out, _| {
+            reply.encode_into(mark.version, out);
             result
-                .unwrap_or_else(Reply::from)
-                .encode_into(mark.version, out);
-            CommandResult::Success
         });
     }
 
@@ -136,6 +139,13 @@ impl Session {
                 let start = out.len();
                 let result = encode(out, &self.context);
                 let is_error = self.context.statistics.count_error(&out[start..]);
+                if is_error {
+                    // An error that the node has not made is the command's own reply.
+                    let is_of_script = result == CommandResult::Success
+                        && mark.spec.is_some_and(|spec| spec.group == "scripting");
+                    let cause = causes::cause(&out[start..], is_of_script);
+                    self.context.metrics.count_cause(cause);
+                }
                 Some(if is_error && result == CommandResult::Success {
                     CommandResult::Failure
                 } else {
@@ -154,7 +164,9 @@ impl Session {
             Some(())
         });
         self.memory_use.waiting_bytes = self.slots.bytes();
-        self.context.metrics.failed();
+        self.context
+            .metrics
+            .failed(causes::cause(text.as_bytes(), false));
     }
 
     fn finished(&mut self, mark: Mark, result: CommandResult) {
@@ -171,6 +183,7 @@ impl Session {
         let Mark { spec, started, .. } = mark;
         self.count(Finished {
             command: spec.map(|spec| spec.index),
+            kind: mark.kind,
             result,
             started,
         });
