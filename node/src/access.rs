@@ -31,7 +31,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User, UserId};
 use kelp_raft::{ClusterId, ReadError};
-use kelp_redis::acl::Denial;
+use kelp_redis::acl::MissingRight;
 use kelp_seams::{Clock, Executor, Rng};
 use tokio::sync::watch;
 
@@ -75,7 +75,7 @@ pub(crate) enum Refusal {
     /// The user is unknown or off, or the password is wrong. Clients must not learn which.
     WrongLogin,
     /// The user lacks a right.
-    Denied(Denial),
+    Denied(MissingRight),
     /// This node's table refuses it, but may be outdated.
     Unconfirmed,
     /// Too many logins wait for their hash.

@@ -13,6 +13,7 @@ pub(crate) mod quarantine;
 pub(crate) mod ranges;
 pub(crate) mod reclaim;
 pub(crate) mod rollback;
+pub(crate) mod subscribers;
 
 use std::sync::Arc;
 use std::time::Duration;

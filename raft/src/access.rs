@@ -28,4 +28,5 @@ pub use user::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User, Us
 
 pub(crate) use audit::{AuditCounts, AuditKind};
 pub(crate) use credential::FLAG_CREDENTIAL;
+pub(crate) use needs::is_allowed;
 pub(crate) use stored::{ACCESS, trust_range, users_range};

@@ -14,7 +14,7 @@
 //! | 6 | the peer message about durable log ends; sent to any peer that supports it |
 //! | 7 | the opcode `redis`, collections, and the peer message of the Redis port |
 //! | 8 | the opcode `access`, credentials in commands, owners of sessions, and audit records |
-//! | 9 | the changes of Redis commands that `docs/formats/redis.md` lists for it |
+//! | 9 | the changes of Redis commands that `docs/formats/redis.md` lists for it; users with channels and databases |
 
 use kelp_storage::SstableFormat;
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use kelp_raft::access::{AccessChange, AccessCommand, AccessTable, Credential, User, UserId};
 use kelp_raft::{ACCESS_FEATURES, Command, Operation, ReplyStatus};
-use kelp_redis::acl::{Action, Denial, Rights};
+use kelp_redis::acl::{Action, Denial, MissingRight, Rights};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::edit::keep_password_numbers;
@@ -73,14 +73,15 @@ impl Access {
     }
 
     /// Checks a right of `actor` on `table`.
-    pub(crate) fn check(
+    pub(crate) fn check<E: Into<MissingRight>>(
         &self,
         table: &AccessTable,
         actor: Actor,
-        check: impl FnOnce(&Rights) -> Result<(), Denial>,
+        check: impl FnOnce(&Rights) -> Result<(), E>,
     ) -> Result<(), Refusal> {
         let user = self.user_of(table, &actor.credential);
-        check(&user.ok_or(Refusal::NoLogin)?.rights).map_err(Refusal::Denied)
+        let checked = check(&user.ok_or(Refusal::NoLogin)?.rights);
+        checked.map_err(|missing| Refusal::Denied(missing.into()))
     }
 
     /// Makes the change that `derive` returns for the newest table, and records `description`.
@@ -106,13 +107,14 @@ impl Access {
     ) -> Result<Arc<AccessTable>, AccessError> {
         let until = Instant::now() + CHANGE_TIME_MAX;
         let late = || AccessError::Unavailable("other changes took too long; try again".into());
-        self.wait_for_features().await?;
+        self.wait_for_features(ACCESS_FEATURES).await?;
         let _turn = timeout_at(until, self.changing.lock())
             .await
             .map_err(|_| late())?;
         while Instant::now() < until {
             let table = self.authorize(actor, &check).await?;
             let change = derive(&table)?;
+            self.wait_for_features(change.needed_features()).await?;
             let now = self.parts.replica.raft.now();
             let now = now.clock.get().saturating_add_signed(now.unix_offset);
             let checked = table.check(&change, now);
@@ -298,24 +300,28 @@ impl Access {
         bytes
     }
 
-    async fn wait_for_features(&self) -> Result<(), AccessError> {
+    async fn wait_for_features(&self, version: u32) -> Result<(), AccessError> {
         let replica = &self.parts.replica;
         if replica
             .raft
-            .wait_for_features(ACCESS_FEATURES, FEATURES_TIME_MAX)
+            .wait_for_features(version, FEATURES_TIME_MAX)
             .await
         {
             return Ok(());
         }
-        let members = members_below(replica, &self.parts.links, ACCESS_FEATURES).await;
+        let members = members_below(replica, &self.parts.links, version).await;
         if members.is_empty() {
             return Err(AccessError::Unavailable(format!(
-                "this node has not reached feature version {ACCESS_FEATURES} yet; try again"
+                "this node has not reached feature version {version} yet; try again"
             )));
         }
+        let subject = match version {
+            ACCESS_FEATURES => "users and revocations",
+            _ => "rules that limit channels or databases",
+        };
         Err(AccessError::Unavailable(format!(
-            "users and revocations need feature version {ACCESS_FEATURES}, which starts once all \
-             members are upgraded and reachable: {}",
+            "{subject} need feature version {version}, which starts once all members are upgraded \
+             and reachable: {}",
             members.join(", ")
         )))
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::access::{CERTIFICATES_MAX, PASSWORDS_MAX, Password, PasswordKind, User};
-use kelp_redis::acl::{COMMAND_RULES_MAX, KEY_RULES_MAX, Rights};
+use kelp_redis::acl::{CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, Rights};
 use kelp_redis::arguments::shown;
 
 use super::gate::is_whole_name;
@@ -21,7 +21,8 @@ const NAME_BYTES_MAX: usize = 255;
 const CERTIFICATE_BYTES_MAX: usize = 1_024;
 
 /// The most rules of one change: all that a user can have, twice.
-const RULES_MAX: usize = 2 * (COMMAND_RULES_MAX + KEY_RULES_MAX + CERTIFICATES_MAX);
+const RULES_MAX: usize =
+    2 * (COMMAND_RULES_MAX + KEY_RULES_MAX + CHANNEL_RULES_MAX + CERTIFICATES_MAX);
 
 /// The most passwords that one change may add or remove. Each takes a slow hash.
 const HASHES_MAX: usize = 2 * PASSWORDS_MAX;
@@ -141,7 +142,8 @@ impl Step {
                 let step = Self::Right(Bytes::copy_from_slice(rule));
                 let valid = Rights::none("").apply(rule);
                 // A word without a sign may be a password that lacks its `>`.
-                let has_sign = rule.first().is_some_and(|sign| b"+-~%(".contains(sign));
+                let has_sign = rule.first().is_some_and(|sign| b"+-~%(&".contains(sign))
+                    || lower.starts_with("db=");
                 let name = if has_sign {
                     step.describe()
                 } else {

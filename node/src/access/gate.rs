@@ -14,7 +14,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_raft::ACCESS_FEATURES;
 use kelp_raft::access::{AccessTable, CertificateId, Credential, SerialId, User, UserId};
-use kelp_redis::acl::{Denial, Rights};
+use kelp_redis::acl::{MissingRight, Rights};
 use tokio::sync::watch;
 
 use super::when_woken::WhenWoken;
@@ -176,7 +176,10 @@ impl Gate {
 
     /// Decides on a request. `check` is the port's one function that knows its right and keys.
     #[inline]
-    pub(crate) fn decide(&mut self, check: impl Fn(&Rights) -> Result<Checked, Denial>) -> Verdict {
+    pub(crate) fn decide(
+        &mut self,
+        check: impl Fn(&Rights) -> Result<Checked, MissingRight>,
+    ) -> Verdict {
         if self.is_starting
             && let Some(verdict) = self.hold_back(&check)
         {
@@ -198,12 +201,12 @@ impl Gate {
     }
 
     /// Checks a read again whose view has arrived. The table is then at least as new as the view.
-    pub(crate) fn check_again(
+    pub(crate) fn check_again<E: Into<MissingRight>>(
         &self,
-        check: impl FnOnce(&Rights) -> Result<(), Denial>,
+        check: impl FnOnce(&Rights) -> Result<(), E>,
     ) -> Result<(), Refusal> {
         let user = self.user.as_ref().ok_or(Refusal::NoLogin)?;
-        let checked = check(&user.rights).map_err(Refusal::Denied);
+        let checked = check(&user.rights).map_err(|missing| Refusal::Denied(missing.into()));
         checked.inspect_err(|refusal| {
             self.access
                 .log_refusal(&self.peer, user.name().as_bytes(), refusal);

@@ -4,9 +4,6 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use kelp_redis::acl::Denial;
-use kelp_redis::arguments::shown;
-
 use super::{Access, Peer, PortKind, Refusal};
 use crate::base::lock::lock;
 
@@ -53,9 +50,7 @@ impl Access {
     pub(super) fn log_refusal(&self, peer: &Peer, user: &[u8], refusal: &Refusal) {
         let (reason, object) = match refusal {
             Refusal::WrongLogin => ("auth", "AUTH".to_owned()),
-            Refusal::Denied(Denial::Command(name)) => ("command", (*name).to_owned()),
-            Refusal::Denied(Denial::Key(key)) => ("key", shown(key).into_owned()),
-            Refusal::Denied(Denial::Range) => ("key", "*".to_owned()),
+            Refusal::Denied(missing) => missing.log_fields(),
             _ => return,
         };
         let user = str::from_utf8(user).ok();

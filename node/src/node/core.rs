@@ -56,6 +56,7 @@ use crate::replica::proposer::{Proposer, announce, clock_notes, sender, sweep};
 use crate::replica::quarantine::{Alarms, Fence};
 use crate::replica::ranges::Ranges;
 use crate::replica::rollback::{Gate, GatedBus};
+use crate::replica::subscribers::SubscriberParts;
 use crate::replica::{eviction, reclaim};
 use crate::security::tls::PeerTls;
 
@@ -226,6 +227,13 @@ impl Core {
             Arc::clone(&self.redis.usage),
         );
         let reclaim = reclaim::run(replica(), Arc::clone(&executor));
+        let subscribers = self.redis.count_subscribers(SubscriberParts {
+            node,
+            replica: replica(),
+            bus: Arc::new(self.links.clone()),
+            executor: Arc::clone(&executor),
+            counts: Arc::clone(&self.redis.subscriber_counts),
+        });
         let announcement = announce::run(replica(), node, self.database.id());
         vec![
             self.vitals.spawn("announcement", announcement),
@@ -237,6 +245,7 @@ impl Core {
                 .spawn("sweeper", sweep::run(replica(), executor)),
             self.vitals.spawn("eviction", eviction),
             self.vitals.spawn("reclaim", reclaim),
+            self.vitals.spawn("subscriber counts", subscribers),
         ]
     }
 

@@ -44,7 +44,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kelp_client::BoxStream;
-use kelp_raft::{GroupId, NodeId};
+use kelp_raft::{GroupId, NodeId, RELEASE_0_3_FEATURES};
 use kelp_seams::Monotonic;
 use kelp_storage::Database;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -83,6 +83,9 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Maximum concurrent rejections. Further connections are closed without a message.
 const REJECTING_COUNT_MAX: usize = 64;
+
+/// How long a stopping node waits until its closed subscribers no longer count: several commits.
+const UNCOUNT_TIME_MAX: Duration = Duration::from_millis(250);
 
 const FULL: &str = "ERR max number of clients reached";
 
@@ -182,6 +185,12 @@ impl RedisContext {
         Ok(Slot::Unauthenticated(slots.unauthenticated(permit)))
     }
 
+    /// Ready when the log has the present counts of subscribers; `None` while it takes none.
+    fn subscriptions_logged(&self) -> Option<impl Future<Output = ()> + use<>> {
+        let has_counts = self.replica().raft.features() >= RELEASE_0_3_FEATURES;
+        has_counts.then(|| self.registry().subscriber_counts.logged())
+    }
+
     fn next_seed(&self) -> u64 {
         self.seed.fetch_add(1, Ordering::Relaxed)
     }
@@ -221,6 +230,9 @@ pub(crate) async fn run(
         biased;
         Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
         _ = join_all(ports) => {}
+    }
+    if let Some(logged) = context.subscriptions_logged() {
+        let _logged_or_left_to_the_leader = tokio::time::timeout(UNCOUNT_TIME_MAX, logged).await;
     }
 }
 

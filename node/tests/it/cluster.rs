@@ -454,6 +454,17 @@ impl TestCluster {
         keyspace.write(batch).expect("it is written");
     }
 
+    /// Removes all counts of subscribers from the only replica, as a leader does with those of a node
+    /// that it cannot reach.
+    pub(crate) fn remove_subscriber_counts(&self, at: usize) {
+        let node = self.nodes[at].node.as_ref().expect("it runs");
+        let keyspace = node.database().unlogged_keyspace("state.0");
+        let (mut batch, span) = (WriteBatch::new(), kelp_redis::subscribers::span());
+        batch.delete_range(span.start, span.end);
+        let written = keyspace.expect("it is there").write(batch);
+        written.expect("it is written");
+    }
+
     /// Prepares to reset the directory of a quarantined node.
     pub(crate) fn renewal(&self, at: usize) -> Renewal {
         let directory = self.directory.path().join(&self.nodes[at].member.name);

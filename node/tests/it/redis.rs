@@ -17,6 +17,7 @@ mod pipelines;
 mod pubsub;
 mod replicated;
 mod scan;
+mod subscriber_counts;
 mod sync_modes;
 mod transactions;
 mod users;

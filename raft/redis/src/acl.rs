@@ -6,17 +6,23 @@
 //! Apply checks rights too, so the categories and the key access of data commands are part of the
 //! log format. `testdata/rights.txt` records them.
 
+mod absent;
 mod action;
 mod key_rules;
 mod key_use;
+mod missing;
 mod rights;
+mod scope;
 mod targets;
 #[cfg(test)]
 mod tests;
 
 pub use action::Action;
 pub use key_rules::{KEY_RULES_MAX, KeyAccess, KeyRule};
+pub use missing::MissingRight;
 pub use rights::{COMMAND_RULES_MAX, Denial, Rights, RuleError};
+pub use scope::CHANNEL_RULES_MAX;
+pub(crate) use scope::CHECK_STEPS_MAX;
 pub use targets::{CATEGORIES, in_category, is_free};
 
 use crate::table::commands;

@@ -11,7 +11,7 @@ use kelp_seams::mutant;
 use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::acl::{Denial, Rights};
+use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights};
 use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
@@ -255,6 +255,20 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// The right that the user lacks for a command of a script. Matching channels is charged.
+    pub(crate) fn missing_right(
+        &self,
+        spec: &Spec,
+        arguments: &[Bytes],
+    ) -> Result<Option<MissingRight>> {
+        let (Some(rights), mut steps) = (self.rights, CHECK_STEPS_MAX) else {
+            return Ok(None);
+        };
+        let checked = rights.check_within(self.database, spec, arguments, &mut steps);
+        self.charge(CHECK_STEPS_MAX - steps)?;
+        Ok(checked.err())
+    }
+
     /// Charges work that is not a read or write of rows. Call it before allocating or looping.
     pub(crate) fn charge(&self, work: u64) -> Result<()> {
         self.work.set(self.work.get().saturating_add(work));
@@ -348,10 +362,14 @@ impl<'a> Context<'a> {
     }
 
     fn run_request(&mut self, request: &Request) -> Result<Reply> {
-        if let Some(rights) = self.rights
-            && let Err(denial) = rights.check_request(request)
-        {
-            return Err(self.denial.insert(denial).error(rights.user()));
+        if let Some(rights) = self.rights {
+            let mut steps = CHECK_STEPS_MAX;
+            let checked = rights.check_request_within(self.database, request, &mut steps);
+            self.charge(CHECK_STEPS_MAX - steps)?;
+            if let Err(missing) = checked {
+                self.denial = Some(missing.to_denial());
+                return Err(missing.error(rights.user()));
+            }
         }
         self.version = request.version;
         self.is_nested = request.is_transaction;

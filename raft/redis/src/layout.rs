@@ -134,6 +134,8 @@ pub(crate) enum Global {
     Cursor = 2,
     Script = 3,
     Function = 4,
+    /// The counts of subscribers.
+    Subscribers = 0x20,
 }
 
 impl Global {

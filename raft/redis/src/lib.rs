@@ -40,6 +40,7 @@ mod server;
 pub mod settings;
 mod sort;
 mod store;
+pub mod subscribers;
 pub mod table;
 #[cfg(test)]
 mod testing;

@@ -4,10 +4,12 @@ use bytes::Bytes;
 
 use crate::arguments::is;
 use crate::table::{commands, help};
-use crate::{Context, Event, Reply, Result};
+use crate::{Context, Event, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
 
 commands! {
     "pubsub":
+    "kelp.subscribers" -3 [Write Internal] NoKey, Data(subscribers::write), "7.4.0"
+        "Writes or removes one node's counts of subscribers.";
     "pubsub|help" 2 [Loading] NoKey, Data(help), "5.0.0"
         "Lists the subcommands.";
     "psubscribe" -2 [PubSub NoScript Loading] NoKey, Node, "2.0.0"
@@ -40,15 +42,20 @@ commands! {
         "Ends channel subscriptions.";
 }
 
-/// The count is 0, because subscribers are not part of the state.
 fn publish(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     // Copies, so that a queued message does not retain the whole request.
     let [channel, payload] = [1, 2].map(|at| Bytes::copy_from_slice(&arguments[at]));
     context.charge(3 * (channel.len() + payload.len()) as u64)?;
+    let is_sharded = is(&arguments[0], "spublish");
+    let count = if context.has_features(RELEASE_0_3_FEATURES) {
+        subscribers::receivers(context, &channel, is_sharded)?
+    } else {
+        0
+    };
     context.emit(Event::Message {
         channel,
         payload,
-        is_sharded: is(&arguments[0], "spublish"),
+        is_sharded,
     })?;
-    Ok(Reply::Integer(0))
+    Ok(Reply::count(count))
 }

@@ -10,6 +10,7 @@ use super::{
     AUTHORITIES_MAX, AccessTable, Authority, CertificateId, REVOCATIONS_MAX, Revocation, SerialId,
     USERS_MAX, User, UserId,
 };
+use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{DecodeError, SliceReader};
 
 /// The body of the log command `access`. It writes an audit record, and may change the table.
@@ -49,6 +50,14 @@ pub enum AccessChange {
 }
 
 impl AccessChange {
+    /// The feature version from which members can read it.
+    pub fn needed_features(&self) -> u32 {
+        match self {
+            Self::SetUser(user) if !user.rights.scope_rules().is_empty() => RELEASE_0_3_FEATURES,
+            _ => ACCESS_FEATURES,
+        }
+    }
+
     /// Whether it leaves the table as it is.
     pub(crate) fn is_only_record(&self) -> bool {
         matches!(self, Self::Nothing | Self::NoteDeletion)

@@ -5,6 +5,39 @@ use kelp_redis::acl::{Action, Denial, Rights};
 
 use crate::model::{ConditionRef, OperationRef};
 
+/// Whether the user may run an operation in `database`.
+#[inline]
+pub(crate) fn is_allowed(rights: &Rights, database: u8, operation: &OperationRef<'_>) -> bool {
+    check_operation(rights, operation).is_ok()
+        && (rights.check_database(database).is_ok() || !names_keys(operation))
+}
+
+/// Whether `check_operation` checks keys of it. A Redis request may select another database.
+fn names_keys(operation: &OperationRef<'_>) -> bool {
+    match operation {
+        OperationRef::Get { .. }
+        | OperationRef::Put { .. }
+        | OperationRef::Delete { .. }
+        | OperationRef::Append { .. }
+        | OperationRef::Expire { .. }
+        | OperationRef::Increment { .. }
+        | OperationRef::CompareAndSwap { .. }
+        | OperationRef::DeleteRange { .. }
+        | OperationRef::Batch(_)
+        | OperationRef::Transaction(_) => true,
+        OperationRef::Redis { .. }
+        | OperationRef::Access { .. }
+        | OperationRef::OpenSession
+        | OperationRef::CloseSession { .. }
+        | OperationRef::Sweep { .. }
+        | OperationRef::HashAt { .. }
+        | OperationRef::RaiseFeatures { .. }
+        | OperationRef::Announce { .. }
+        | OperationRef::SetUnixOffset { .. }
+        | OperationRef::NoteMachine { .. } => false,
+    }
+}
+
 /// Checks an operation. A transaction needs the rights of both branches.
 ///
 /// A Redis request passes: `kelp-redis` checks it once it is decoded. So do the operations that no

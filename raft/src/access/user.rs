@@ -4,7 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kelp_redis::acl::{COMMAND_RULES_MAX, KEY_RULES_MAX, KeyAccess, KeyRule, Rights};
+use kelp_redis::acl::{
+    CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, KeyAccess, KeyRule, Rights,
+};
 
 use super::stored::{put_list, put_short, read_flag, read_list, read_short, read_text};
 use crate::model::{DecodeError, SliceReader};
@@ -14,6 +16,9 @@ pub const PASSWORDS_MAX: usize = 8;
 
 /// The most certificate names of a user: one for each host of a large application.
 pub const CERTIFICATES_MAX: usize = 64;
+
+/// The most rules about channels and databases: the patterns, `resetchannels` and `db=`.
+const SCOPE_RULES_MAX: usize = CHANNEL_RULES_MAX + 2;
 
 /// The number of a user. It is never reused, so a new user of an old name inherits nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -148,8 +153,16 @@ impl User {
             out.put_slice(&[rule.access as u8, rule.is_prefix.into()]);
             put_short(&rule.key, out);
         });
+        // Without such rules, release 0.2.0 can read the user.
+        let scope_rules = self.rights.scope_rules();
+        if !scope_rules.is_empty() {
+            put_list(&scope_rules, out, |rule, out| {
+                put_short(rule.as_bytes(), out);
+            });
+        }
     }
 
+    /// Reads a user, which must be the last field.
     pub(super) fn read(reader: &mut SliceReader<'_>) -> Result<Self, DecodeError> {
         let (id, name) = (UserId(reader.u32()?), read_text(reader)?);
         let (is_on, needs_no_password) = (read_flag(reader)?, read_flag(reader)?);
@@ -164,7 +177,14 @@ impl User {
                 key: Bytes::copy_from_slice(read_short(reader)?),
             })
         })?;
-        let rights = Rights::from_rules(&name, command_rules, key_rules);
+        let mut rights = Rights::from_rules(&name, command_rules, key_rules);
+        if !reader.is_empty() {
+            let rules = read_list(reader, SCOPE_RULES_MAX, read_text)?;
+            rights = rights.and_then(|rights| rights.with_scope_rules(&rules));
+            if rules.is_empty() || !rights.as_ref().is_ok_and(|own| own.scope_rules() == rules) {
+                return Err(reader.malformed());
+            }
+        }
         Ok(Self {
             id,
             is_on,

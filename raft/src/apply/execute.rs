@@ -22,7 +22,7 @@ use kelp_storage::{Cached, DatabaseId, IndexedBatch, ReadView};
 
 use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
-use crate::access::check_operation;
+use crate::access::is_allowed;
 use crate::changes::Change;
 use crate::features::{REDIS_FEATURES, needed_by};
 use crate::model::{
@@ -135,7 +135,7 @@ impl Execution<'_> {
             Err(error) => return Ok(CommandReply::of(refusal(error))),
         };
         if let Some(user) = self.access.restricted_user()
-            && check_operation(&user.rights, &operation).is_err()
+            && !is_allowed(&user.rights, command.head.database, &operation)
         {
             return Ok(CommandReply::of(ReplyStatus::Forbidden));
         }

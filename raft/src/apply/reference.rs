@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::execute::access::needs_user;
-use crate::access::{AccessCommand, AccessTable, Credential, UserId, check_operation};
+use crate::access::{AccessCommand, AccessTable, Credential, UserId, is_allowed};
 use crate::model::{
     BatchNumber, Boot, CommandRef, CommandReply, DatabaseId, Deadline, KEY_BYTES_MAX, NodeId,
     OperationRef, ReplyStatus, Revision, SessionId, StampMillis, SubBatch, SubBatchOutcome,
@@ -167,8 +167,9 @@ impl ReferenceModel {
         }
         let id = user.as_ref().map_or(UserId::DEFAULT, |user| user.id);
         let is_forbidden = user.zip(OperationRef::decode(&command).ok());
-        let is_forbidden = is_forbidden
-            .is_some_and(|(user, operation)| check_operation(&user.rights, &operation).is_err());
+        let is_forbidden = is_forbidden.is_some_and(|(user, operation)| {
+            !is_allowed(&user.rights, command.head.database, &operation)
+        });
         let mut run = |model: &mut Self| {
             if is_forbidden {
                 return CommandReply::of(ReplyStatus::Forbidden);

@@ -76,8 +76,9 @@ impl MetaKey {
     }
 }
 
-/// The half-open key ranges of the records about nodes and client sessions.
-pub(crate) fn cluster_ranges() -> [(Bytes, Bytes); 3] {
+/// The half-open key ranges of the records about nodes, client sessions and subscribers.
+pub(crate) fn cluster_ranges() -> [(Bytes, Bytes); 4] {
+    let subscribers = kelp_redis::subscribers::span();
     let range = |start: &'static [u8], end: &'static [u8]| (start.into(), end.into());
     [
         range(
@@ -86,6 +87,7 @@ pub(crate) fn cluster_ranges() -> [(Bytes, Bytes); 3] {
         ),
         range(&[META, META_MACHINE_CLOCK], &[META, META_MACHINE_CLOCK + 1]),
         range(&[EXECUTED], &[EXECUTED + 1]),
+        (subscribers.start, subscribers.end),
     ]
 }
 

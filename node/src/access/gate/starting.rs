@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_raft::access::{Credential, UserId};
-use kelp_redis::acl::{Denial, Rights};
+use kelp_redis::acl::{MissingRight, Rights};
 use tokio::time::Instant;
 
 use super::{Checked, Gate, Verdict, Waited};
@@ -29,7 +29,7 @@ impl Gate {
     #[cold]
     pub(super) fn hold_back(
         &mut self,
-        check: &dyn Fn(&Rights) -> Result<Checked, Denial>,
+        check: &dyn Fn(&Rights) -> Result<Checked, MissingRight>,
     ) -> Option<Verdict> {
         if self.access.has_confirmed() {
             (self.is_starting, self.asked) = (false, None);

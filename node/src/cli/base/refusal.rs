@@ -10,7 +10,10 @@ const ROLES: [(&str, &str); 9] = [
     ("'kelp.metrics'", "it needs the role metrics"),
     ("'kelp.slowlog'", "it needs the role metrics"),
     ("'kelp.members'", "it needs the role operate"),
-    ("'kelp.backup'", "it needs the roles operate and read"),
+    (
+        "'kelp.backup'",
+        "it needs the role backup, or the roles operate and read",
+    ),
     ("'kelp.auth'", "it needs the role admin"),
     ("'kelp.certs'", "it needs the role admin"),
     ("'kelp.audit'", "it needs the role admin"),
@@ -22,6 +25,11 @@ pub(crate) fn is_denial(message: &str) -> bool {
     DENIALS.iter().any(|denial| message.contains(denial))
 }
 
+/// Whether the message refuses a login, or a connection without one.
+pub(crate) fn is_login_refusal(message: &str) -> bool {
+    message.contains("login refused")
+}
+
 /// Whether a node has read a request about users or certificates as a change of members.
 pub(crate) fn is_of_older_node(message: &str) -> bool {
     message.starts_with("not a change of members") || message.starts_with("a change of over")
@@ -29,7 +37,7 @@ pub(crate) fn is_of_older_node(message: &str) -> bool {
 
 /// The advice if the message is about a login or a right.
 pub(crate) fn hint(message: &str) -> Option<&'static str> {
-    if message.contains("login refused") {
+    if is_login_refusal(message) {
         return Some("see --user, --password-file, --certs and `kelp login`");
     }
     let role = ROLES.iter().find(|(name, _)| message.contains(name));
@@ -46,7 +54,7 @@ mod tests {
 
     #[test]
     fn the_messages_of_a_node_are_recognized() {
-        let advice = |denial| hint(&Refusal::Denied(denial).text("ann")).unwrap();
+        let advice = |denial: Denial| hint(&Refusal::Denied(denial.into()).text("ann")).unwrap();
         for action in Action::ALL.iter().skip(Action::Status as usize) {
             assert!(advice(Denial::Command(action.name())).contains("role"));
         }

@@ -94,6 +94,12 @@ pub struct UserInfo {
     pub keys: Vec<String>,
     /// Its rules about commands, separated by spaces.
     pub commands: String,
+    /// Its rules about channels; absent if it has all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub channels: Option<Vec<String>>,
+    /// Its rule about databases; absent if it has all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub databases: Option<String>,
 }
 
 impl UserInfo {
@@ -107,6 +113,8 @@ impl UserInfo {
             certificates: user.certificates.clone(),
             keys: keys.map(ToString::to_string).collect(),
             commands: user.rights.describe_commands(),
+            channels: user.rights.channel_rules(),
+            databases: user.rights.database_rule(),
         }
     }
 }

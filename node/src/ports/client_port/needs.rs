@@ -4,9 +4,8 @@
 
 use kelp_raft::OperationRef;
 use kelp_raft::access::check_operation;
-use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
-use kelp_redis::table;
-use kelp_wire::{ExtendedRequest, Operations, Request, Watch, key_after_prefix};
+use kelp_redis::acl::{Action, Denial, KeyAccess, MissingRight, Rights};
+use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_after_prefix};
 
 use super::read::check_scan;
 use super::session::translate;
@@ -16,14 +15,23 @@ use crate::ports::administration::AccessRequest;
 
 /// Checks a request. One that is invalid passes, and is refused by the code that reads it.
 #[inline]
-pub(super) fn check(rights: &Rights, request: &ExtendedRequest<'_>) -> Result<Checked, Denial> {
+pub(super) fn check(
+    rights: &Rights,
+    request: &ExtendedRequest<'_>,
+) -> Result<Checked, MissingRight> {
     match request {
         ExtendedRequest::Plain(request) => check_plain(rights, request),
-        ExtendedRequest::Redis { commands, .. } => {
-            for command in commands.to_vec() {
-                if let Ok(spec) = table::resolve(&command) {
-                    rights.check_command(spec, &command)?;
-                }
+        ExtendedRequest::Redis {
+            database, commands, ..
+        } => {
+            let request = kelp_redis::Request {
+                is_transaction: true,
+                commands: commands.to_vec(),
+                ..kelp_redis::Request::command(Vec::new(), RespVersion::V2)
+            };
+            rights.check_request_in(*database, &request)?;
+            if *database != 0 {
+                rights.check_named_database(*database)?;
             }
             Ok(Checked::Again)
         }
@@ -35,7 +43,40 @@ pub(super) fn check(rights: &Rights, request: &ExtendedRequest<'_>) -> Result<Ch
 }
 
 #[inline]
-fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<Checked, Denial> {
+fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<Checked, MissingRight> {
+    let checked = check_action(rights, request)?;
+    if let Some(database) = database_of(request) {
+        rights.check_named_database(database)?;
+    }
+    Ok(checked)
+}
+
+#[inline]
+fn database_of(request: &Request<'_>) -> Option<u8> {
+    match *request {
+        Request::Get { database, .. }
+        | Request::Put { database, .. }
+        | Request::Delete { database, .. }
+        | Request::Expire { database, .. }
+        | Request::Incr { database, .. }
+        | Request::Cas { database, .. }
+        | Request::Batch { database, .. }
+        | Request::Txn { database, .. } => Some(database),
+        Request::Scan(scan) => Some(scan.database),
+        Request::Watch(watch) => Some(watch.database),
+        Request::Hello(_)
+        | Request::Echo { .. }
+        | Request::Session { .. }
+        | Request::Status
+        | Request::Metrics
+        | Request::SlowLog
+        | Request::Backup { .. }
+        | Request::Members { .. } => None,
+    }
+}
+
+#[inline]
+fn check_action(rights: &Rights, request: &Request<'_>) -> Result<Checked, Denial> {
     let finally = |action| rights.check(action).map(|()| Checked::Finally);
     let again = match *request {
         Request::Hello(_) | Request::Echo { .. } | Request::Session { .. } => Ok(()),
@@ -86,9 +127,11 @@ pub(super) fn check_watch(rights: &Rights, watch: &Watch<'_>) -> Result<(), Deni
     rights.check_range(Action::Watch, (watch.key, end.as_deref()), KeyAccess::Read)
 }
 
-/// A backup holds all values.
+/// A backup holds all values of all databases.
 pub(super) fn check_backup(rights: &Rights) -> Result<(), Denial> {
-    rights.check_range(Action::Backup, (&[], None), KeyAccess::Read)
+    rights.check_range(Action::Backup, (&[], None), KeyAccess::Read)?;
+    let has_all = rights.allow_all_databases();
+    has_all.then_some(()).ok_or(Denial::Range)
 }
 
 fn check_steps(rights: &Rights, steps: Operations<'_>) -> Result<(), Denial> {

@@ -14,7 +14,7 @@ use kelp_raft::{
     CachedRecord, NodeId, OperationRef, Record, ReplyStatus, ScanRange, ScanStep, ScanSteps,
     StateError, StateView, Transaction,
 };
-use kelp_redis::acl::{Action, Denial, KeyAccess, Rights};
+use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_seams::Monotonic;
 use kelp_wire::{
     CollectionType, Response, ResponseFields, Revision, SCAN_ENTRY_HEADER_BYTES, Scan, ScanEntry,
@@ -112,15 +112,31 @@ impl Read {
     }
 
     /// Checks it again, against rights that have changed since it arrived.
-    pub(super) fn check(&self, rights: &Rights) -> Result<(), Denial> {
-        match self {
-            Self::Get { key, .. } => rights.check_key(Action::Get, key, KeyAccess::Read),
-            Self::Scan(job) => check_range(rights, &job.range.start, &job.range.end),
-            Self::Transaction { transaction, .. } => {
-                check_operation(rights, &OperationRef::Transaction(transaction.borrow()))
+    pub(super) fn check(&self, rights: &Rights) -> Result<(), MissingRight> {
+        let database = match self {
+            Self::Get { database, key, .. } => {
+                rights.check_key(Action::Get, key, KeyAccess::Read)?;
+                database
             }
-            Self::Redis { request, .. } => rights.check_request(request),
-        }
+            Self::Scan(job) => {
+                check_range(rights, &job.range.start, &job.range.end)?;
+                &job.range.database
+            }
+            Self::Transaction {
+                database,
+                transaction,
+            } => {
+                check_operation(rights, &OperationRef::Transaction(transaction.borrow()))?;
+                database
+            }
+            Self::Redis {
+                database, request, ..
+            } => {
+                rights.check_request(request)?;
+                database
+            }
+        };
+        rights.check_named_database(*database)
     }
 
     /// Appends the reply to `out` if it needs no disk access. Otherwise appends nothing and returns

@@ -143,7 +143,10 @@ impl WatchJob {
             ..Watch::default()
         };
         let access = &self.port.access;
-        let checked = access.check(&access.table(), actor, |rights| check_watch(rights, &watch));
+        let checked = access.check(&access.table(), actor, |rights| {
+            check_watch(rights, &watch)?;
+            rights.check_named_database(self.watched.database)
+        });
         checked.map_err(Fault::Refused)
     }
 

@@ -87,7 +87,10 @@ impl Call {
         &mut self,
         check: impl Fn(&Rights) -> Result<Checked, Denial>,
     ) -> Result<(), ApiError> {
-        let verdict = self.gate.settle(|gate| gate.decide(&check)).await;
+        let verdict = self
+            .gate
+            .settle(|gate| gate.decide(|rights| Ok(check(rights)?)))
+            .await;
         verdict.map_err(|refusal| self.refused(&refusal))
     }
 

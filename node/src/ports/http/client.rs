@@ -98,7 +98,7 @@ pub(super) async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), R
 }
 
 async fn decide(gate: &mut Gate, action: Action) -> Result<(), Refusal> {
-    gate.settle(|gate| gate.decide(|rights| rights.check(action).map(|()| Checked::Finally)))
+    gate.settle(|gate| gate.decide(|own| Ok(own.check(action).map(|()| Checked::Finally)?)))
         .await
 }
 

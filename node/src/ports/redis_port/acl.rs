@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User};
-use kelp_redis::acl::{Action, CATEGORIES, Denial, Rights, in_category};
+use kelp_redis::acl::{Action, CATEGORIES, MissingRight, Rights, in_category};
 use kelp_redis::arguments::{integer, is, shown};
 use kelp_redis::table::{self, Flag, Spec};
-use kelp_redis::{Error, Reply, Result};
+use kelp_redis::{DATABASE_COUNT, Error, Reply, Result};
 
 use super::RedisContext;
 use super::answer::{NO_LOGIN, refusal_error};
@@ -179,8 +179,12 @@ fn dry_run(table: &AccessTable, name: &[u8], command: &[Bytes]) -> Result<Reply>
     table::find(&command[0])
         .filter(|spec| !spec.has(Flag::Internal))
         .ok_or_else(|| not_found("Command", &command[0]))?;
-    let checked = user.rights.check_command(table::resolve(command)?, command);
-    let refused = |denial: Denial| Reply::bulk(denial.detailed_text(user.name()));
+    // The command has no connection, so it runs in the first database that the user has.
+    let mut databases = 0..DATABASE_COUNT;
+    let database = databases.find(|database| user.rights.check_database(*database).is_ok());
+    let (database, spec) = (database.unwrap_or(0), table::resolve(command)?);
+    let checked = user.rights.check_in(database, spec, command);
+    let refused = |missing: MissingRight| Reply::bulk(missing.detailed_text(user.name()));
     Ok(checked.map_or_else(refused, |()| Reply::ok()))
 }
 
@@ -200,7 +204,13 @@ fn rules(user: &User) -> String {
     for rule in user.rights.key_rules() {
         write!(line, " {rule}").expect("a string takes all writes");
     }
-    format!("{line} &* {}", user.rights.describe_commands())
+    if user.rights.channel_rules().is_none() {
+        line.push_str(" &*");
+    }
+    for rule in user.rights.scope_rules() {
+        write!(line, " {rule}").expect("a string takes all writes");
+    }
+    format!("{line} {}", user.rights.describe_commands())
 }
 
 /// The reply of ACL GETUSER.
@@ -209,7 +219,10 @@ fn describe(user: &User) -> Reply {
     let numbers = numbers.map(|password| password.number.to_string().into());
     let keys = user.rights.key_rules().iter().map(ToString::to_string);
     let certificates = user.certificates.iter().map(|name| bytes(name));
-    Reply::fields([
+    let channels = user.rights.channel_rules();
+    let channels = channels.map_or_else(|| "&*".to_owned(), |rules| rules.join(" "));
+    let databases = user.rights.database_rule();
+    let fields = [
         (
             "flags",
             Reply::Set(flags(user).into_iter().map(Reply::bulk).collect()),
@@ -217,10 +230,12 @@ fn describe(user: &User) -> Reply {
         ("passwords", Reply::bulks(numbers)),
         ("commands", Reply::bulk(user.rights.describe_commands())),
         ("keys", Reply::bulk(keys.collect::<Vec<_>>().join(" "))),
-        ("channels", Reply::bulk("&*")),
+        ("channels", Reply::bulk(channels)),
         ("selectors", Reply::Array(Vec::new())),
         ("certificates", Reply::bulks(certificates)),
-    ])
+    ];
+    let databases = databases.map(|rule| ("databases", Reply::bulk(rule)));
+    Reply::fields(fields.into_iter().chain(databases))
 }
 
 fn flags(user: &User) -> Vec<&'static str> {

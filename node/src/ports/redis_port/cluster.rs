@@ -32,7 +32,7 @@ impl RedisContext {
         spec: &Spec,
         arguments: Vec<Bytes>,
     ) -> Result<Reply> {
-        let view = async || self.view_for(credential, spec, &arguments).await;
+        let view = async || self.view_for((credential, 0), spec, &arguments).await;
         match spec.name {
             "asking" | "readonly" | "readwrite" => Ok(Reply::ok()),
             "info" => Ok(self.with_cluster_mode(self.info(credential, &arguments[1..]).await?)),

@@ -129,12 +129,12 @@ impl RedisContext {
     /// Like `view`, for a command that is checked again on it.
     pub(super) async fn view_for(
         &self,
-        credential: Credential,
+        (credential, database): (Credential, u8),
         spec: &Spec,
         arguments: &[Bytes],
     ) -> Result<UserView> {
         let (view, rights) = (self.view().await?, self.rights_of(credential)?);
-        let checked = rights.check_command(spec, arguments);
+        let checked = rights.check_in(database, spec, arguments);
         checked.map_err(|denial| denial.error(rights.user()))?;
         Ok((view, rights))
     }

@@ -226,14 +226,17 @@ fn kelp(context: &RedisContext) -> Vec<String> {
     )
 }
 
-/// Empty for a user who may not read all keys.
+/// The databases in which the user may read all keys.
 fn keyspace(
     view: &StateView,
     rights: &Rights,
     storage_bytes: usize,
 ) -> std::result::Result<Vec<String>, StateError> {
     let mut lines = Vec::new();
-    for database in (0..DATABASE_COUNT).filter(|_| rights.allow_all_keys(KeyAccess::Read)) {
+    let is_readable = |database: &u8| {
+        rights.allow_all_keys(KeyAccess::Read) && rights.check_database(*database).is_ok()
+    };
+    for database in (0..DATABASE_COUNT).filter(is_readable) {
         let Size {
             keys,
             expiring,

@@ -23,6 +23,7 @@ use super::tracking::TrackingTable;
 use super::watches::Watches;
 use crate::base::lock::lock;
 use crate::replica::eviction::Usage;
+use crate::replica::subscribers::{self, SubscriberCounts, SubscriberParts};
 
 /// Without a leader for this many seconds, a node closes the clients that wait for messages, so that
 /// they move to another node. An election takes under a second.
@@ -38,6 +39,7 @@ pub(crate) struct Registry {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) clients: Clients,
     pub(super) subscriptions: Mutex<Subscriptions>,
+    pub(crate) subscriber_counts: Arc<SubscriberCounts>,
     pub(super) received: Mutex<Received>,
     pub(super) tracking: Mutex<TrackingTable>,
     pub(super) watches: Mutex<Watches>,
@@ -58,6 +60,7 @@ impl Registry {
             clock,
             clients: Clients::default(),
             subscriptions: Mutex::default(),
+            subscriber_counts: Arc::default(),
             received: Mutex::default(),
             tracking: Mutex::default(),
             watches: Mutex::default(),
@@ -120,6 +123,17 @@ impl Registry {
                 "closing Redis subscribers, which may miss messages"
             );
         }
+    }
+
+    /// Keeps the replicated counts of subscribers right, until the node stops.
+    pub(crate) fn count_subscribers(
+        self: &Arc<Self>,
+        parts: SubscriberParts,
+    ) -> impl Future<Output = ()> + use<> {
+        let registry = Arc::clone(self);
+        subscribers::run(parts, move || {
+            registry.close_subscribers("the leader could not reach this node");
+        })
     }
 
     fn pause(&self, arguments: &[Bytes]) -> Result<Reply> {

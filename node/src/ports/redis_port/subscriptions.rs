@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kelp_redis::subscribers::Topic;
 use kelp_redis::{Error, Glob, Reply, Result};
 use kelp_seams::Monotonic;
 
@@ -21,6 +22,16 @@ pub(super) enum Scope {
     Channel,
     Pattern,
     Shard,
+}
+
+impl Scope {
+    pub(super) fn topic(self) -> Topic {
+        match self {
+            Self::Channel => Topic::Channel,
+            Self::Pattern => Topic::Pattern,
+            Self::Shard => Topic::Shard,
+        }
+    }
 }
 
 #[derive(Clone)]

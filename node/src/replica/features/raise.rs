@@ -103,6 +103,11 @@ pub(crate) async fn members_below(
     join_all(reasons).await.into_iter().flatten().collect()
 }
 
+/// Whether a member runs and can be reached.
+pub(crate) async fn answers(replica: &Replica, bus: &dyn PeerBus, node: NodeId) -> bool {
+    ask(replica, bus, node).await.is_some()
+}
+
 async fn ask(replica: &Replica, bus: &dyn PeerBus, node: NodeId) -> Option<KnownFeatures> {
     let request = message::encode_request(replica.group);
     let answer = bus.call(node, PeerClass::Control, request, ANSWER_TIME_MAX);

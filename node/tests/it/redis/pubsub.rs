@@ -25,7 +25,7 @@ fn subscribers_on_all_nodes_get_each_message_once_and_in_order() {
             .check(&lines.join("; "), &[":2"; 200].join("; "))
             .await;
         publisher
-            .check("MULTI; PUBLISH news 200; EXEC", "OK; QUEUED; [:0]")
+            .check("MULTI; PUBLISH news 200; EXEC", "OK; QUEUED; [:2]")
             .await;
         for number in 0..=200 {
             one.expect(&format!("[message news {number}]")).await;

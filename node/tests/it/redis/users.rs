@@ -5,6 +5,7 @@ mod commands;
 mod listings;
 mod logins;
 mod revocation;
+mod scope;
 
 use super::*;
 use crate::cluster::{ClusterOptions, runtime};

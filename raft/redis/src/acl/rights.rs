@@ -1,11 +1,15 @@
 //! The rights of one user: parsing rules, describing them, and checking requests.
 
+mod scoped;
+
 use std::fmt;
 
 use bytes::Bytes;
 
+use super::absent::is_absent;
 use super::key_rules::KeyRules;
 use super::key_use::{KeyUse, reads_by_pattern};
+use super::scope::Scope;
 use super::targets::CommandSet;
 use super::{Action, KeyAccess, KeyRule};
 use crate::arguments::shown;
@@ -19,11 +23,14 @@ const ALL_COMMANDS: [&str; 3] = ["+@all", "+@admin", "+@operate"];
 
 /// What a user may do. It is displayed as rules that give the same rights.
 ///
-/// Invariant: `commands` is the result of `command_rules` in order, plus the free commands.
+/// Invariant: `commands` is the result of `command_rules` in order, from the free commands on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rights {
     commands: CommandSet,
+    /// The same as release 0.2.0 has it, where no rule forbids a free command.
+    older_commands: CommandSet,
     keys: KeyRules,
+    scope: Scope,
     /// In lower case, each with its sign.
     command_rules: Vec<String>,
     user: String,
@@ -51,6 +58,17 @@ pub enum RuleError {
     /// The user already has this many rules of its kind.
     #[error("A user has at most {0} rules of this kind")]
     TooMany(usize),
+    /// Its channel pattern is no printable text of at most this many bytes.
+    #[error(
+        "A channel pattern is at most {0} bytes of UTF-8, without spaces or control characters"
+    )]
+    Channel(usize),
+    /// Its list of databases is malformed.
+    #[error("Databases are numbers from 0 to 255, separated by commas")]
+    Database,
+    /// It forbids a command that works without a user.
+    #[error("AUTH, HELLO, QUIT and RESET need no login, so they cannot be forbidden")]
+    Unenforceable,
 }
 
 /// The right that a user lacks.
@@ -98,7 +116,9 @@ impl Rights {
     pub fn none(user: &str) -> Self {
         Self {
             commands: CommandSet::free(),
+            older_commands: CommandSet::free(),
             keys: KeyRules::default(),
+            scope: Scope::default(),
             command_rules: Vec::new(),
             user: user.to_owned(),
         }
@@ -124,12 +144,18 @@ impl Rights {
         for rule in key_rules {
             rights.keys.add(rule)?;
         }
-        for (commands, is_granted) in command_rules.iter().filter_map(|rule| commands_of(rule)) {
-            rights.commands.set(&commands, is_granted);
-        }
-        rights.commands.set(&CommandSet::free(), true);
+        (rights.commands, rights.older_commands) = allowed_by(&command_rules);
         rights.command_rules = command_rules;
         Ok(rights)
+    }
+
+    /// These rights as release 0.2.0 enforces them; `None` if they are the same there. Apply uses
+    /// them below feature version 9, where no user has rules about channels or databases.
+    pub fn as_in_release_0_2(&self) -> Option<Self> {
+        (self.commands != self.older_commands).then(|| Self {
+            commands: self.older_commands,
+            ..self.clone()
+        })
     }
 
     /// The name of the user, for error texts.
@@ -162,8 +188,11 @@ impl Rights {
         rules.join(" ")
     }
 
-    /// Applies one rule about commands, keys or channels. Rules about channels have no effect.
+    /// Applies one rule about commands, keys, channels or databases.
     pub fn apply(&mut self, rule: &[u8]) -> Result<(), RuleError> {
+        if let Some(applied) = self.scope.apply(rule) {
+            return applied;
+        }
         let lower = String::from_utf8_lossy(rule).to_ascii_lowercase();
         match (lower.as_str(), rule.first()) {
             ("allkeys", _) => self.apply(b"~*"),
@@ -173,15 +202,8 @@ impl Rights {
                 self.keys = KeyRules::default();
                 Ok(())
             }
-            (
-                "allchannels"
-                | "resetchannels"
-                | "clearselectors"
-                | "sanitize-payload"
-                | "skip-sanitize-payload",
-                _,
-            )
-            | (_, Some(b'&')) => Ok(()),
+            // No user has selectors, and RESTORE checks every payload.
+            ("clearselectors" | "sanitize-payload" | "skip-sanitize-payload", _) => Ok(()),
             (_, Some(b'~' | b'%')) => self.keys.add(KeyRule::parse(rule)?),
             (_, Some(b'+' | b'-')) => self.add_command_rule(lower),
             (_, Some(b'(')) => Err(RuleError::Selector),
@@ -195,6 +217,7 @@ impl Rights {
         let last = self.command_rules.iter().rev();
         let grants = last.take_while(|rule| rule.starts_with('+'));
         self.keys.allow_all(KeyAccess::ReadWrite)
+            && self.scope.is_all()
             && ALL_COMMANDS
                 .iter()
                 .all(|all| grants.clone().any(|rule| rule == all))
@@ -252,7 +275,8 @@ impl Rights {
         is_allowed.then_some(()).ok_or(Denial::Range)
     }
 
-    /// Checks a Redis command whose arity is right. The commands of a script are checked as it runs.
+    /// Checks the name and the keys of a Redis command whose arity is right; `check_in` checks all.
+    /// The commands of a script are checked as it runs.
     pub fn check_command(&self, spec: &Spec, arguments: &[Bytes]) -> Result<(), Denial> {
         if !self.commands.has_row(spec) {
             return Err(Denial::Command(spec.name));
@@ -331,25 +355,35 @@ impl Rights {
 
     /// Appends the rule, and drops the earlier ones that it overrides.
     fn add_command_rule(&mut self, rule: String) -> Result<(), RuleError> {
-        let (commands, is_granted) = commands_of(&rule).ok_or(RuleError::Unknown)?;
-        let name = &rule[1..];
+        let (name, is_denial) = (&rule[1..], rule.starts_with('-'));
+        let commands = match commands_of(&rule) {
+            Some(_) if is_denial && needs_no_login(name) => return Err(RuleError::Unenforceable),
+            Some((commands, _)) => commands,
+            None if is_denial && is_absent(name) => CommandSet::default(),
+            None => return Err(RuleError::Unknown),
+        };
         // Only by name: two categories that are nested today may differ in a later version.
         let is_overridden = |earlier: &String| {
             let parent = earlier.get(1..).and_then(|name| name.split('|').next());
             (name == "@all" || earlier.get(1..) == Some(name) || parent == Some(name))
                 && commands_of(earlier).is_none_or(|(earlier, _)| commands.includes(&earlier))
+                && !(rule == "-@all" && self.commands.lacks_free_command_by(earlier))
         };
         let mut rules = self.command_rules.clone();
         rules.retain(|earlier| !is_overridden(earlier));
         rules.push(rule);
-        let denials = rules.iter().take_while(|rule| rule.starts_with('-'));
-        rules.drain(..denials.count());
+        let (commands, older_commands) = allowed_by(&rules);
+        // Before the first grant, only a free command can be forbidden.
+        let mut has_grant = false;
+        rules.retain(|rule| {
+            has_grant |= rule.starts_with('+');
+            has_grant || commands.lacks_free_command_by(rule)
+        });
         if rules.len() > COMMAND_RULES_MAX {
             return Err(RuleError::TooMany(COMMAND_RULES_MAX));
         }
         self.command_rules = rules;
-        self.commands.set(&commands, is_granted);
-        self.commands.set(&CommandSet::free(), true);
+        (self.commands, self.older_commands) = (commands, older_commands);
         Ok(())
     }
 }
@@ -359,8 +393,33 @@ impl fmt::Display for Rights {
         for rule in self.key_rules() {
             write!(formatter, "{rule} ")?;
         }
+        for rule in self.scope_rules() {
+            write!(formatter, "{rule} ")?;
+        }
         formatter.write_str(&self.describe_commands())
     }
+}
+
+/// The commands that these rules allow, and those that they allow in release 0.2.0.
+fn allowed_by(rules: &[String]) -> (CommandSet, CommandSet) {
+    let (mut allowed, mut older) = (CommandSet::free(), CommandSet::default());
+    for rule in rules {
+        let Some((commands, is_granted)) = commands_of(rule) else {
+            continue;
+        };
+        older.set(&commands, is_granted);
+        if is_granted {
+            allowed.set(&commands, true);
+        } else {
+            allowed.set(&CommandSet::forbidden_by(&rule[1..]), false);
+        }
+    }
+    older.set(&CommandSet::free(), true);
+    (allowed, older)
+}
+
+fn needs_no_login(name: &str) -> bool {
+    table::find(name.as_bytes()).is_some_and(|spec| spec.has(Flag::NoAuth))
 }
 
 /// The commands of a rule, and whether it grants them.

@@ -45,7 +45,7 @@ const _: () = assert!(Action::ALL.len() <= ROW_FIRST);
 pub(super) struct CommandSet([u64; WORD_COUNT]);
 
 impl CommandSet {
-    /// The commands that every user may run.
+    /// The commands that need no rule.
     pub(super) fn free() -> Self {
         Self::of(|target| target.is_free)
     }
@@ -56,9 +56,7 @@ impl CommandSet {
     /// usually given `+@all` or `+@slow`, and must not become administrators by that.
     pub(super) fn named(name: &str, is_granted: bool) -> Option<Self> {
         let Some(category) = name.strip_prefix('@') else {
-            let set = Self::of(|target| {
-                target.name == name || target.name.split('|').next() == Some(name)
-            });
+            let set = Self::of(|target| target.is_named(name));
             return (set != Self::default()).then_some(set);
         };
         let may_be_privileged = !is_granted || matches!(category, "admin" | "operate");
@@ -67,6 +65,30 @@ impl CommandSet {
                 (category == "all" || target.categories.contains(&category))
                     && (may_be_privileged || !target.is_privileged)
             })
+        })
+    }
+
+    /// The commands that the rule `-NAME` forbids. Only its name forbids a free command.
+    pub(super) fn forbidden_by(name: &str) -> Self {
+        let Some(category) = name.strip_prefix('@') else {
+            return Self::of(|target| target.is_named(name) && !target.needs_no_login);
+        };
+        let in_redis: &[&str] = match category {
+            // They are not granted by these categories: a stored user must not gain rights.
+            "keyspace" => &["dbsize", "flushall", "flushdb", "swapdb"],
+            "list" | "set" | "sortedset" => &["sort", "sort_ro"],
+            _ => &[],
+        };
+        let mut set = Self::named(name, false).unwrap_or_default();
+        set.set(&Self::of(|target| in_redis.contains(&target.name)), true);
+        set.set(&Self::free(), false);
+        set
+    }
+
+    /// Whether `rule` forbids a free command that is not in this set.
+    pub(super) fn lacks_free_command_by(&self, rule: &str) -> bool {
+        rule.strip_prefix('-').is_some_and(|name| {
+            !self.includes(&Self::of(|target| target.is_free && target.is_named(name)))
         })
     }
 
@@ -119,7 +141,8 @@ pub fn in_category(category: &str) -> Option<Vec<&'static str>> {
     CATEGORIES.contains(&category).then_some(names)
 }
 
-/// Whether every user may run the command. Client libraries need these to connect.
+/// Whether a user may run the command unless a rule forbids it by name. Client libraries need these
+/// to connect.
 pub fn is_free(spec: &Spec) -> bool {
     match spec.group {
         "connection" => !spec.has(Flag::Admin),
@@ -139,6 +162,15 @@ struct Target {
     categories: Vec<&'static str>,
     is_privileged: bool,
     is_free: bool,
+    needs_no_login: bool,
+}
+
+impl Target {
+    /// Whether it has this name, or is a subcommand of it.
+    fn is_named(&self, name: &str) -> bool {
+        let rest = self.name.strip_prefix(name);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('|'))
+    }
 }
 
 fn targets() -> &'static [Target] {
@@ -150,6 +182,7 @@ fn targets() -> &'static [Target] {
             name,
             categories,
             is_free,
+            needs_no_login: false,
         };
         let actions = Action::ALL.iter().map(|action| {
             let categories = match table::find(action.name().as_bytes()) {
@@ -166,7 +199,10 @@ fn targets() -> &'static [Target] {
         let rows = rows.map(|spec| {
             let number = ROW_FIRST + spec.index;
             assert!(number < WORD_COUNT * 64, "the table outgrew the set");
-            target(number, spec.name, spec.categories(), is_free(spec))
+            Target {
+                needs_no_login: spec.has(Flag::NoAuth),
+                ..target(number, spec.name, spec.categories(), is_free(spec))
+            }
         });
         actions.chain(rows).collect()
     });

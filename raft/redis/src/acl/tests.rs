@@ -1,5 +1,7 @@
 //! Rules, their descriptions, and the checks that follow from them.
 
+mod restrictions;
+
 use std::fmt::Write;
 
 use bytes::Bytes;
@@ -205,7 +207,8 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
 }
 
 fn rule() -> impl Strategy<Value = String> {
-    let names = "@all @read @write @admin @dangerous @operate get config config|set kelp.scan";
+    let names = "@all @read @write @admin @dangerous @operate get config config|set kelp.scan \
+                 select @keyspace";
     let names: Vec<_> = names.split(' ').collect();
     let command = ("[+-]", prop::sample::select(names)).prop_map(|(sign, name)| sign + name);
     let keys = (1..4_u8, key(), any::<bool>()).prop_map(|(access, key, is_prefix)| KeyRule {
@@ -213,12 +216,13 @@ fn rule() -> impl Strategy<Value = String> {
         key: key.into(),
         is_prefix,
     });
-    prop_oneof![command, keys.prop_map(|rule| rule.to_string())]
+    let scope = "resetchannels|allchannels|resetdbs|alldbs|&[ab*]{0,2}|db=[0-3](,[0-3])?";
+    prop_oneof![3 => command, 2 => keys.prop_map(|rule| rule.to_string()), 1 => scope]
 }
 
 proptest! {
     #[test]
-    fn any_bytes_are_a_rule_or_an_error(sign in "[~%+(&-]?", rest in any::<Vec<u8>>()) {
+    fn any_bytes_are_a_rule_or_an_error(sign in "[~%+(&-]?|db=", rest in any::<Vec<u8>>()) {
         let mut rights = Rights::none("u");
         if rights.apply(&[sign.as_bytes(), &rest].concat()).is_err() {
             prop_assert_eq!(rights, Rights::none("u"));
@@ -232,7 +236,7 @@ proptest! {
         let own = rights(&rules.join(" "));
         prop_assert_eq!(&rights(&own.to_string()), &own);
         let stored = Rights::from_rules("u", own.command_rules().to_vec(), own.key_rules().to_vec());
-        prop_assert_eq!(stored, Ok(own));
+        prop_assert_eq!(stored.unwrap().with_scope_rules(&own.scope_rules()), Ok(own));
     }
 
     #[test]

@@ -9,11 +9,11 @@ use kelp_wire::RespVersion;
 use super::cache::Digest;
 use super::convert::{error_table, record, to_argument, to_value};
 use super::register::{self, Registry};
-use super::visible::{asks_for_help, find, is_refused};
+use super::visible::{asks_for_help, find, find_numsub, is_refused};
 use crate::arguments::is;
 use crate::context::caught;
-use crate::table::Flag;
-use crate::{Context, Error, Reply, Result};
+use crate::table::{Flag, Spec};
+use crate::{Context, Error, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
 
 /// The steps of `redis.call`, besides the work that the command charges.
 const CALL_STEPS: usize = 20;
@@ -156,9 +156,14 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         lua::Error::Host
     }
 
+    fn find(&self, arguments: &[Bytes]) -> Option<&'static Spec> {
+        let has_counts = self.context.borrow().has_features(RELEASE_0_3_FEATURES);
+        find(arguments).or_else(|| find_numsub(arguments).filter(|_| has_counts))
+    }
+
     fn execute(&self, arguments: &[Bytes]) -> Result<Reply> {
         let refusal = || Error::of("ERR This Redis command is not allowed from script");
-        let spec = match find(arguments) {
+        let spec = match self.find(arguments) {
             Some(spec) => spec,
             None if is_refused(&arguments[0]) || asks_for_help(arguments) => return Err(refusal()),
             None => return Err(Error::of("ERR Unknown Redis command called from script")),
@@ -172,9 +177,9 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             return Err(refusal());
         }
         if let Some(rights) = self.context.borrow().rights
-            && let Err(denial) = rights.check_command(spec, arguments)
+            && let Some(missing) = self.context.borrow().missing_right(spec, arguments)?
         {
-            let text = denial.text(rights.user());
+            let text = missing.text(rights.user());
             return Err(Error::new(format!("ERR ACL failure in script: {text}")));
         }
         match self.access.get() {
@@ -193,6 +198,9 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         match spec.name {
             // The script's own writes are not acknowledged before it ends.
             "wait" => Ok(Reply::Integer(0)),
+            "pubsub|numsub" | "pubsub|shardnumsub" => {
+                subscribers::numsub(&self.context.borrow(), arguments)
+            }
             name @ ("xread" | "xreadgroup") if has_block_option(&arguments[1..]) => {
                 Err(Error::new(format!(
                     "ERR {name} command is not allowed with BLOCK option from scripts"
@@ -334,10 +342,12 @@ fn check_command(host: &ScriptHost<'_, '_>, vm: &mut Vm<'_>) -> lua::Result {
     };
     let rights = host.context.borrow().rights;
     let rights = rights.filter(|rights| !rights.are_all());
-    match find(&arguments) {
-        Some(spec) => vm.push(rights.is_none_or(|rights| {
-            spec.takes(arguments.len()) && rights.check_command(spec, &arguments).is_ok()
-        })),
+    match host.find(&arguments) {
+        Some(spec) if rights.is_some() && spec.takes(arguments.len()) => {
+            let missing = host.context.borrow().missing_right(spec, &arguments);
+            vm.push(missing.map_err(|error| host.fail(error))?.is_none())
+        }
+        Some(_) => vm.push(rights.is_none()),
         None if is_refused(&arguments[0]) => vm.push(rights.is_none()),
         None => raise(vm, "Invalid command passed to redis.acl_check_cmd()"),
     }

@@ -35,6 +35,19 @@ pub(super) fn find(arguments: &[Bytes]) -> Option<&'static Spec> {
     (is_data || spec.name == "wait").then_some(spec)
 }
 
+/// Finds PUBSUB NUMSUB or SHARDNUMSUB. In a script they read the replicated counts of subscribers.
+pub(super) fn find_numsub(arguments: &[Bytes]) -> Option<&'static Spec> {
+    match arguments {
+        [name, child, ..] if is(name, "pubsub") && is(child, "numsub") => {
+            table::find(b"pubsub|numsub")
+        }
+        [name, child, ..] if is(name, "pubsub") && is(child, "shardnumsub") => {
+            table::find(b"pubsub|shardnumsub")
+        }
+        _ => None,
+    }
+}
+
 /// Whether a command that `find` does not find counts as known.
 pub(super) fn is_refused(name: &[u8]) -> bool {
     REFUSED.split(' ').any(|refused| is(name, refused))

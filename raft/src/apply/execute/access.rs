@@ -66,7 +66,10 @@ impl Execution<'_> {
 
     /// Executes an `AccessCommand`. The status is `ConditionFalse` if the table has changed.
     pub(super) fn change_access(&mut self, node: NodeId, body: &[u8]) -> CommandReply {
-        let Ok(command) = AccessCommand::decode(body) else {
+        // An older binary cannot decode what a later feature version adds.
+        let command = AccessCommand::decode(body).ok();
+        let Some(command) = command.filter(|own| own.change.needed_features() <= self.features)
+        else {
             return CommandReply::of(ReplyStatus::Malformed);
         };
         let (table, now) = (&self.access.table, self.unix_millis());

@@ -6,6 +6,7 @@
 use std::cell::OnceCell;
 
 use bytes::Bytes;
+use kelp_redis::acl::Rights;
 use kelp_redis::{
     Class, Context, Environment, Event, Kind, Outcome, Overlay, Reply, Request, Settings, Value,
     WORK_MAX, Write,
@@ -17,7 +18,7 @@ use super::Execution;
 use super::pending::{PendingStore, SortedBatch};
 use crate::access::AuditKind;
 use crate::changes::Change;
-use crate::features::ACCESS_FEATURES;
+use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::state::{EngineStore, Record, StateError, run_contained};
 
@@ -119,6 +120,9 @@ impl Execution<'_> {
         }
         let user = self.access.restricted_user().cloned();
         let rights = user.as_ref().map(|user| &*user.rights);
+        let older = rights.filter(|_| self.features < RELEASE_0_3_FEATURES);
+        let older = older.and_then(Rights::as_in_release_0_2);
+        let rights = older.as_ref().or(rights);
         let outcome = self.run_redis(database, |context| context.execute_as(&request, rights))?;
         if outcome.has_script_flushed && self.features >= ACCESS_FEATURES {
             self.audit(

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::access::*;
-use crate::features::ACCESS_FEATURES;
+use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
 
 const APP: Credential = Credential::Password {
     user: UserId(3),
@@ -127,6 +127,47 @@ fn redis(arguments: &[&'static str]) -> Command {
     let arguments = arguments.iter().map(|word| Bytes::from(*word)).collect();
     let request = Request::command(arguments, RespVersion::V2).encode();
     Operation::Redis { request }.command(0)
+}
+
+#[test]
+fn rules_of_release_0_3_wait_for_its_feature_version() {
+    let mut cluster = Cluster::at(ACCESS_FEATURES);
+    let scoped = || set_user("app", "+@all ~* &a:* db=1");
+    assert_eq!(cluster.change(scoped()), ReplyStatus::Malformed);
+    let unscoped = set_user("app", "+@all ~* -select");
+    assert_eq!(cluster.change(unscoped), ReplyStatus::Ok);
+    let select = redis(&["select", "1"]);
+    assert_eq!(cluster.run(APP, &select), ReplyStatus::Ok);
+
+    let version = RELEASE_0_3_FEATURES;
+    let raise = Operation::RaiseFeatures { version }.command(0);
+    cluster.run(Credential::Anonymous, &raise);
+    assert_eq!(cluster.run(APP, &select), ReplyStatus::Forbidden);
+    assert_eq!(cluster.change(scoped()), ReplyStatus::Ok);
+    let delete = Operation::Delete { key: "k".into() };
+    for (command, expected) in [
+        (delete.command(0), ReplyStatus::Forbidden),
+        (delete.command(1), ReplyStatus::NotFound),
+        (Operation::OpenSession.command(0), ReplyStatus::Ok),
+        (redis(&["del", "k"]), ReplyStatus::Forbidden),
+        (redis(&["publish", "b:1", "m"]), ReplyStatus::Forbidden),
+        (redis(&["publish", "a:1", "m"]), ReplyStatus::Ok),
+    ] {
+        assert_eq!(cluster.run(APP, &command), expected, "{command:?}");
+    }
+}
+
+#[test]
+fn a_user_with_channels_and_databases_has_its_golden_encoding() {
+    let scoped = user("app", "+@all -select ~a* &a:* &b db=1,200");
+    // The value of its row after its length, as the fuzzer takes its seeds.
+    let length = u32::try_from(1 + scoped.encode().len()).unwrap();
+    let seed = [&length.to_be_bytes()[..], &[1], &scoped.encode()].concat();
+    crate::golden::check("state_scoped_user.bin", &seed);
+    assert_eq!(User::decode(&scoped.encode()).unwrap(), scoped);
+    // Release 0.2.0 refuses any bytes after a user.
+    let empty_list = [&user("app", "").encode()[..], &[0, 0]].concat();
+    assert!(User::decode(&empty_list).is_err());
 }
 
 #[test]

@@ -100,7 +100,13 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
 
 /// The examples, except those that are slow, never logged, or would leave no state to compare.
 fn logged_examples() -> impl Iterator<Item = Operation> {
-    let skipped = ["pfselftest", "command", "flush", "swapdb"];
+    let skipped = [
+        "pfselftest",
+        "command",
+        "flush",
+        "swapdb",
+        "kelp.subscribers",
+    ];
     EXAMPLES
         .lines()
         .filter(move |line| !skipped.iter().any(|name| line.starts_with(name)))

@@ -76,25 +76,30 @@ impl Session {
     /// Whether a message is a keyspace notification that another node delivers, or that names a key
     /// which the user may not read.
     pub(super) fn is_for_others(&self, message: &Reply) -> bool {
-        notified_key(message).is_some_and(|key| {
+        notified_key(message).is_some_and(|(database, key)| {
             !self.may_read(key)
+                || database.is_some_and(|database| !self.may_use(database))
                 || (self.is_cluster && !self.context.own_slots().contains(&slot_of(key)))
         })
     }
 }
 
-fn notified_key(message: &Reply) -> Option<&[u8]> {
+/// The key of a keyspace notification, with its database if the channel names one.
+fn notified_key(message: &Reply) -> Option<(Option<u8>, &[u8])> {
     let Reply::Push(items) = message else {
         return None;
     };
     let [.., Reply::Bulk(channel), Reply::Bulk(payload)] = &items[..] else {
         return None;
     };
-    if channel.starts_with(b"__keyevent@") {
-        return Some(payload);
+    let database = |rest: &[u8]| {
+        let number = rest.split(|byte| *byte == b'_').next()?;
+        u8::try_from(integer(number).ok()?).ok()
+    };
+    if let Some(rest) = channel.strip_prefix(b"__keyevent@") {
+        return Some((database(rest), payload));
     }
-    channel
-        .strip_prefix(b"__keyspace@")?
-        .splitn(2, |byte| *byte == b':')
-        .nth(1)
+    let rest = channel.strip_prefix(b"__keyspace@")?;
+    let key = rest.splitn(2, |byte| *byte == b':').nth(1)?;
+    Some((database(rest), key))
 }

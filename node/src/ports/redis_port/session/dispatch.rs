@@ -215,6 +215,9 @@ impl Session {
             }
             "watch" => self.watch(mark, spec, &arguments),
             "publish" | "spublish" => self.publish(mark, spec, &arguments),
+            "subscribe" | "psubscribe" | "ssubscribe" => {
+                self.start_subscribing(mark, spec, arguments);
+            }
             "scan" => self.scan(mark, &arguments),
             "dbsize" => self.read(mark, Read::Size(self.database)),
             "select" => {

@@ -69,7 +69,10 @@ impl Session {
     /// Returns false if there is none.
     fn send_next(&mut self, goes_first: bool) -> bool {
         let delivery = self.client.next_delivery();
-        self.follow_table();
+        if self.follow_table() && self.client.is_quitting() {
+            // The user may just have lost the right to this message.
+            return false;
+        }
         let made = match delivery {
             None => return false,
             Some(Delivery::Message(message)) if self.is_for_others(&message) => None,

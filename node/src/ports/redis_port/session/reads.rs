@@ -66,9 +66,15 @@ impl Session {
     fn serve(&mut self, mark: Mark, read: Read, view: StateView) {
         // A request checks itself when it is executed.
         let allowed = self.check_again(|rights| match (&read, mark.spec) {
-            (Read::Get(_, key), _) => rights.check_key(Action::Get, key, KeyAccess::Read),
+            (Read::Get(database, key), _) => {
+                rights.check_key(Action::Get, key, KeyAccess::Read)?;
+                rights.check_database(*database)
+            }
             (Read::Request(_), _) | (_, None) => Ok(()),
-            (_, Some(spec)) => rights.check_command(spec, &[]),
+            (
+                Read::Keys(database, _) | Read::Size(database) | Read::Scan(database, _),
+                Some(spec),
+            ) => rights.check_in(*database, spec, &[]),
         });
         if let Err(error) = allowed {
             return self.refuse(mark, error);

@@ -7,12 +7,13 @@
 use bytes::Bytes;
 use kelp_raft::OperationRef;
 use kelp_raft::access::check_operation;
-use kelp_redis::acl::{Action, Denial, KeyAccess, Rights, is_free};
+use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights, is_free};
 use kelp_redis::table::{self, Flag, Handler, Spec};
 use kelp_redis::{Error, Result};
 
 use super::Session;
 use super::audit::affects_node;
+use super::transaction::selected_by;
 use crate::access::{Checked, Verdict};
 use crate::ports::redis_port::FULL;
 use crate::ports::redis_port::answer::{NO_LOGIN, refusal_error};
@@ -23,10 +24,10 @@ impl Session {
     #[inline]
     pub(super) fn is_surely_allowed(&self, spec: &Spec, first_argument: &[u8]) -> bool {
         !runs_on_node(spec)
-            && self
-                .gate
-                .counted_user()
-                .is_some_and(|user| user.rights.surely_allow(spec, first_argument))
+            && self.gate.counted_user().is_some_and(|user| {
+                user.rights
+                    .surely_allow_in(self.database, spec, first_argument)
+            })
     }
 
     /// Decides on a command of the right arity, and logs in if it says so. `None`: it must be
@@ -38,17 +39,19 @@ impl Session {
             _ if spec.has(Flag::NoAuth) => return Some(Ok(())),
             _ => {}
         }
-        let transaction = &self.transaction;
+        let (transaction, database) = (&self.transaction, self.database);
         let verdict = self.gate.decide(|rights| {
-            rights.check_command(spec, arguments)?;
+            rights.check_in(transaction.selected.unwrap_or(database), spec, arguments)?;
             let mut checked = if transaction.is_open() {
                 Checked::Again
             } else {
                 last_check(spec)
             };
             if spec.name == "exec" {
+                let mut database = database;
                 for (spec, arguments) in transaction.queued() {
-                    rights.check_command(spec, arguments)?;
+                    rights.check_in(database, spec, arguments)?;
+                    database = selected_by(spec, arguments).unwrap_or(database);
                     checked = checked.max(last_check(spec));
                 }
             }
@@ -66,9 +69,9 @@ impl Session {
     }
 
     /// Checks a command that has waited since `check`.
-    pub(super) fn check_again(
+    pub(super) fn check_again<E: Into<MissingRight>>(
         &self,
-        check: impl FnOnce(&Rights) -> std::result::Result<(), Denial>,
+        check: impl FnOnce(&Rights) -> std::result::Result<(), E>,
     ) -> Result<()> {
         let checked = self.gate.check_again(check);
         checked.map_err(|refusal| refusal_error(&refusal, self.gate.user_name()))
@@ -93,9 +96,16 @@ impl Session {
         user.is_some_and(|user| user.rights.allow_key(key, KeyAccess::Read))
     }
 
-    pub(super) fn may_read_all(&self) -> bool {
+    /// Whether a message may name the keys of this database.
+    pub(super) fn may_use(&self, database: u8) -> bool {
         let user = self.gate.user();
-        user.is_some_and(|user| user.rights.allow_all_keys(KeyAccess::Read))
+        user.is_some_and(|user| user.rights.check_database(database).is_ok())
+    }
+
+    pub(super) fn may_read_all(&self) -> bool {
+        self.gate.user().is_some_and(|user| {
+            user.rights.allow_all_keys(KeyAccess::Read) && user.rights.allow_all_databases()
+        })
     }
 
     /// Takes a table that has changed within this pass. Call it between taking a view or a message
@@ -131,7 +141,8 @@ impl Session {
             self.invalidate_all();
         }
         if let Some(call) = &self.tasks.blocked
-            && let Err(error) = self.check_again(|rights| rights.check_request(&call.request))
+            && let Err(error) =
+                self.check_again(|rights| rights.check_request_in(call.database, &call.request))
         {
             self.interrupt(Some(error));
         }
@@ -157,12 +168,18 @@ impl Session {
         self.slot.is_some()
     }
 
-    /// Whether the user may run the commands by which the connection has subscribed or monitors.
+    /// Whether the user may run the commands by which the connection has subscribed, monitors or tracks.
     fn may_still_receive(&self) -> bool {
-        let monitor = self.client.details().is_monitor.then_some("monitor");
-        let names = self.subscribed.commands().chain(monitor);
-        let mut specs = names.filter_map(|name| table::find(name.as_bytes()));
-        let check = |rights: &Rights| specs.try_for_each(|spec| rights.check_command(spec, &[]));
+        let monitor = self.client.details().is_monitor;
+        let monitor = monitor.then(|| vec!["monitor".into()]);
+        let others = monitor.into_iter().chain(self.tracking_command());
+        let mut commands = self.subscribed.commands().chain(others);
+        let check = |rights: &Rights| {
+            commands.try_for_each(|command| match table::resolve(&command) {
+                Ok(spec) => rights.check_in(self.database, spec, &command),
+                Err(_) => unreachable!("the connection has run this command"),
+            })
+        };
         self.gate.check_again(check).is_ok()
     }
 

@@ -30,7 +30,8 @@ impl Session {
         self.update_metrics();
         self.update_details();
         if !spec.has(Flag::NoAuth)
-            && let Err(error) = self.check_again(|rights| rights.check_command(spec, &arguments))
+            && let Err(error) =
+                self.check_again(|own| own.check_in(self.database, spec, &arguments))
         {
             return std::future::ready(Reply::from(error).encode(self.version)).boxed();
         }
@@ -72,7 +73,7 @@ impl Session {
                 match self.change_subscriptions(name, &arguments[1..]) {
                     Ok(replies) => {
                         self.slots.set_silent(mark.slot, false);
-                        return std::future::ready(replies).boxed();
+                        return self.once_counted(name, replies);
                     }
                     Err(error) => Err(error),
                 }

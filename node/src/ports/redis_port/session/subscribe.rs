@@ -1,20 +1,25 @@
 //! A connection's subscriptions, and PUBLISH.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use kelp_redis::arguments::is;
 use kelp_redis::table::Spec;
-use kelp_redis::{Reply, Result};
+use kelp_redis::{Error, Reply, Result};
 
-use super::{Mark, Session};
+use super::{Mark, REPLY_TIME_MAX, Session};
 use crate::base::lock::lock;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
 use crate::ports::redis_port::subscriptions::{Message, Scope};
 
 /// The memory of a subscription besides its name.
 const SUBSCRIPTION_BYTES: usize = 512;
+
+const NOT_COUNTED: &str =
+    "TRYAGAIN no leader has recorded the subscription; connect and subscribe again";
 
 #[derive(Default)]
 pub(super) struct Subscribed {
@@ -24,13 +29,16 @@ pub(super) struct Subscribed {
 }
 
 impl Subscribed {
-    /// The commands by which the connection has subscribed.
-    pub(super) fn commands(&self) -> impl Iterator<Item = &'static str> {
+    /// The commands that make these subscriptions.
+    pub(super) fn commands(&self) -> impl Iterator<Item = Vec<Bytes>> {
         let commands = ["subscribe", "psubscribe", "ssubscribe"].into_iter();
         let used = commands
             .zip(&self.names)
             .filter(|(_, names)| !names.is_empty());
-        used.map(|(command, _)| command)
+        used.map(|(command, names)| {
+            let name = std::iter::once(command.into());
+            name.chain(names.iter().cloned()).collect()
+        })
     }
 }
 
@@ -47,7 +55,8 @@ impl Session {
             is(&arguments[0], "spublish"),
         );
         let send = move |session: &mut Self| {
-            if let Err(error) = session.check_again(|rights| rights.check_command(spec, &[])) {
+            let (database, command) = (session.database, [spec.name.into(), channel.clone()]);
+            if let Err(error) = session.check_again(|own| own.check_in(database, spec, &command)) {
                 return session.refuse(mark, error);
             }
             let sent = session.context.port.clock.monotonic();
@@ -66,6 +75,49 @@ impl Session {
         } else {
             self.after_earlier(mark, send);
         }
+    }
+
+    /// SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. Later commands do not wait, so a pipeline of these needs
+    /// few log entries. Messages still follow the reply.
+    pub(super) fn start_subscribing(
+        &mut self,
+        mark: Mark,
+        spec: &'static Spec,
+        arguments: Vec<Bytes>,
+    ) {
+        let start = move |session: &mut Self| {
+            let reply = session.node_command(mark, spec, arguments);
+            session.spawn(reply, move |session, reply| {
+                session.answer_encoded(mark, reply);
+            });
+        };
+        if self.lane.in_flight_count() == 0 {
+            start(self);
+        } else {
+            self.after_earlier(mark, start);
+        }
+    }
+
+    /// Delays the replies to new subscriptions until scripts count them. If that takes too long, the
+    /// connection is closed after the error, because it may already have received messages.
+    pub(super) fn once_counted(
+        &self,
+        command: &str,
+        replies: BytesMut,
+    ) -> BoxFuture<'static, BytesMut> {
+        let logged = self.context.subscriptions_logged();
+        let Some(logged) = logged.filter(|_| !command.ends_with("unsubscribe")) else {
+            return std::future::ready(replies).boxed();
+        };
+        let (client, version) = (Arc::clone(&self.client), self.version);
+        async move {
+            if tokio::time::timeout(REPLY_TIME_MAX, logged).await.is_ok() {
+                return replies;
+            }
+            client.quit();
+            Reply::from(Error::of(NOT_COUNTED)).encode(version)
+        }
+        .boxed()
     }
 
     /// Runs one of the six commands that start or end subscriptions. It has a reply for each name.
@@ -140,15 +192,18 @@ impl Session {
     fn subscribe(&mut self, scope: Scope, name: Bytes) {
         if self.subscribed.names[scope as usize].insert(name.clone()) {
             self.subscribed.bytes += SUBSCRIPTION_BYTES + name.len();
-            let now = self.now();
-            lock(&self.context.registry().subscriptions).add(scope, name, &self.client, now);
+            let (now, registry) = (self.now(), self.context.registry());
+            registry.subscriber_counts.add(scope.topic(), &name);
+            lock(&registry.subscriptions).add(scope, name, &self.client, now);
         }
     }
 
-    fn unsubscribe(&mut self, scope: Scope, name: &[u8]) {
+    fn unsubscribe(&mut self, scope: Scope, name: &Bytes) {
         if self.subscribed.names[scope as usize].remove(name) {
             self.subscribed.bytes -= SUBSCRIPTION_BYTES + name.len();
-            lock(&self.context.registry().subscriptions).remove(scope, name, self.client.id);
+            let registry = self.context.registry();
+            lock(&registry.subscriptions).remove(scope, name, self.client.id);
+            registry.subscriber_counts.remove(scope.topic(), name);
         }
     }
 }

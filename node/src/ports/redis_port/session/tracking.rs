@@ -216,6 +216,13 @@ impl Session {
         }
     }
 
+    /// The command that turns tracking on, with the option that needs more rights.
+    pub(super) fn tracking_command(&self) -> Option<Vec<Bytes>> {
+        let mode = self.tracking.as_ref()?.is_broadcast.then_some("bcast");
+        let words = ["client", "tracking", "on"].into_iter().chain(mode);
+        Some(words.map(Bytes::from).collect())
+    }
+
     /// With NOLOOP, invalidations wait until the revisions of the connection's writes are known.
     pub(super) fn holds_invalidations(&self) -> bool {
         self.messages.are_waiting

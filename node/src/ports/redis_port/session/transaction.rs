@@ -38,6 +38,8 @@ pub(super) struct Transaction {
     /// Set from MULTI on.
     queue: Option<Queue>,
     queue_bytes: usize,
+    /// The database of the last queued SELECT.
+    pub(super) selected: Option<u8>,
     /// A command was refused, so EXEC must not run the others.
     has_failed: bool,
     watched: Option<Watched>,
@@ -132,6 +134,7 @@ impl Session {
             return self.reject(mark, error);
         }
         self.transaction.queue_bytes += bytes;
+        self.transaction.selected = selected_by(spec, &arguments).or(self.transaction.selected);
         self.transaction
             .queue
             .get_or_insert_default()
@@ -161,7 +164,9 @@ impl Session {
         self.alone(
             mark,
             async move {
-                let (view, _) = context.view_for(credential, spec, &arguments).await?;
+                let (view, _) = context
+                    .view_for((credential, database), spec, &arguments)
+                    .await?;
                 read_revisions(&context, view, keys).await
             },
             move |session, found| {
@@ -398,6 +403,11 @@ async fn read_revisions(
             .collect()
     };
     context.on_disk(read).await
+}
+
+/// The database that a valid SELECT chooses.
+pub(super) fn selected_by(spec: &Spec, arguments: &[Bytes]) -> Option<u8> {
+    (spec.name == "select").then(|| arguments::database(&arguments[1]).ok())?
 }
 
 fn is_of_node(spec: &Spec) -> bool {

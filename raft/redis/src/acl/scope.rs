@@ -1,0 +1,182 @@
+//! The channels and the databases of a user. A user without a rule about them has all.
+//!
+//! Channel rules are those of Redis 7, and database rules those of Valkey 9.1.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::key_use::KeyUse;
+use super::{MissingRight, RuleError};
+use crate::arguments::{self, is};
+use crate::table::{Flag, Spec};
+use crate::{DATABASE_COUNT, Glob};
+
+/// The most channel patterns of a user. Each channel of a command is compared with them in turn.
+pub const CHANNEL_RULES_MAX: usize = 256;
+
+/// The longest channel pattern, as for keys.
+const PATTERN_BYTES_MAX: usize = 1_024;
+
+/// The matching steps of one check: a tenth of a second. Channels beyond them are refused.
+pub(crate) const CHECK_STEPS_MAX: u64 = 64 << 20;
+
+/// `None` stands for all channels, or all databases.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Scope {
+    /// Glob patterns in UTF-8, each once.
+    channels: Option<Vec<Bytes>>,
+    databases: Option<BTreeSet<u8>>,
+}
+
+impl Scope {
+    /// Applies a rule. `None` if it is neither about channels nor about databases.
+    pub(super) fn apply(&mut self, rule: &[u8]) -> Option<Result<(), RuleError>> {
+        match (&rule.to_ascii_lowercase()[..], rule) {
+            (b"allchannels" | b"&*", _) => self.channels = None,
+            (b"resetchannels", _) => self.channels = Some(Vec::new()),
+            (b"alldbs", _) => self.databases = None,
+            (b"resetdbs", _) => self.databases = Some(BTreeSet::new()),
+            (_, [b'&', pattern @ ..]) => return Some(self.add_channel(pattern)),
+            ([b'd', b'b', b'=', list @ ..], _) => return Some(self.set_databases(list)),
+            _ => return None,
+        }
+        Some(Ok(()))
+    }
+
+    /// The rules with `&`; `None` for all channels.
+    pub(super) fn channel_rules(&self) -> Option<Vec<String>> {
+        let patterns = self.channels.as_ref()?.iter();
+        let rules = patterns.map(|pattern| format!("&{}", String::from_utf8_lossy(pattern)));
+        Some(rules.collect())
+    }
+
+    /// The rule that gives these databases; `None` for all.
+    pub(super) fn database_rule(&self) -> Option<String> {
+        let numbers: Vec<_> = self.databases()?.iter().map(u8::to_string).collect();
+        Some(match &numbers[..] {
+            [] => "resetdbs".to_owned(),
+            _ => format!("db={}", numbers.join(",")),
+        })
+    }
+
+    #[inline]
+    pub(super) fn databases(&self) -> Option<&BTreeSet<u8>> {
+        self.databases.as_ref()
+    }
+
+    #[inline]
+    pub(super) fn is_all(&self) -> bool {
+        self.channels.is_none() && self.databases.is_none()
+    }
+
+    #[inline]
+    pub(super) fn check_database(&self, database: u8) -> Result<(), MissingRight> {
+        if self.databases().is_none_or(|own| own.contains(&database)) {
+            Ok(())
+        } else {
+            Err(MissingRight::Database(database))
+        }
+    }
+
+    /// Checks a command that runs in `database`, and takes the work of matching from `steps`.
+    pub(super) fn check(
+        &self,
+        database: u8,
+        spec: &Spec,
+        arguments: &[Bytes],
+        steps: &mut u64,
+    ) -> Result<(), MissingRight> {
+        if spec.has(Flag::PubSub) {
+            return self.check_channels(spec, arguments, steps);
+        }
+        if self.databases.is_none() {
+            return Ok(());
+        }
+        let mut used = used_databases(database, spec, arguments).into_iter();
+        used.try_for_each(|database| self.check_database(database))
+    }
+
+    /// A pattern must equal a rule, as in Redis: to compare what two patterns match is too costly.
+    fn check_channels(
+        &self,
+        spec: &Spec,
+        arguments: &[Bytes],
+        steps: &mut u64,
+    ) -> Result<(), MissingRight> {
+        let Some(rules) = &self.channels else {
+            return Ok(());
+        };
+        let count = match spec.name {
+            "publish" | "spublish" => 1,
+            "subscribe" | "ssubscribe" | "psubscribe" => usize::MAX,
+            _ => 0,
+        };
+        let mut allows = |rule: &Bytes, name: &Bytes| match spec.name {
+            "psubscribe" => rule == name,
+            _ => Glob::from(rule.clone()).matches_within(name, steps) == Some(true),
+        };
+        let mut names = arguments.iter().skip(1).take(count);
+        match names.find(|name| !rules.iter().any(|rule| allows(rule, name))) {
+            Some(name) => Err(MissingRight::Channel(Bytes::copy_from_slice(name))),
+            None => Ok(()),
+        }
+    }
+
+    /// The first pattern ends the access to all channels.
+    fn add_channel(&mut self, pattern: &[u8]) -> Result<(), RuleError> {
+        let is_blank = |character: char| character.is_whitespace() || character.is_control();
+        if !str::from_utf8(pattern).is_ok_and(|text| !text.contains(is_blank))
+            || pattern.len() > PATTERN_BYTES_MAX
+        {
+            return Err(RuleError::Channel(PATTERN_BYTES_MAX));
+        }
+        let rules = self.channels.get_or_insert_default();
+        if !rules.iter().any(|rule| rule == pattern) {
+            if rules.len() >= CHANNEL_RULES_MAX {
+                return Err(RuleError::TooMany(CHANNEL_RULES_MAX));
+            }
+            rules.push(Bytes::copy_from_slice(pattern));
+        }
+        Ok(())
+    }
+
+    fn set_databases(&mut self, list: &[u8]) -> Result<(), RuleError> {
+        let numbers = list.split(|byte| *byte == b',');
+        let numbers = numbers.map(|number| u8::try_from(arguments::integer(number).ok()?).ok());
+        self.databases = Some(numbers.collect::<Option<_>>().ok_or(RuleError::Database)?);
+        Ok(())
+    }
+}
+
+/// The databases that a command selects, reads or writes. An invalid number fails the command later.
+fn used_databases(current: u8, spec: &Spec, arguments: &[Bytes]) -> Vec<u8> {
+    let number = |argument: &Bytes| arguments::database(argument).ok();
+    let from = |first: usize| arguments.get(first..).unwrap_or_default();
+    let all = || (0..DATABASE_COUNT).collect();
+    match spec.name {
+        "select" | "swapdb" => from(1).iter().filter_map(number).collect(),
+        "move" => {
+            let target = from(2).iter().filter_map(number);
+            [current].into_iter().chain(target).collect()
+        }
+        "copy" => {
+            let options = from(3).windows(2).filter(|pair| is(&pair[0], "db"));
+            let targets = options.filter_map(|pair| number(&pair[1]));
+            [current].into_iter().chain(targets).collect()
+        }
+        "flushdb" | "cluster|countkeysinslot" | "cluster|getkeysinslot" => vec![current],
+        // Its messages name the changed keys of all databases.
+        "client|tracking" if from(3).iter().any(|option| is(option, "bcast")) => all(),
+        _ if matches!(KeyUse::of(spec, arguments), KeyUse::All(_)) => all(),
+        // A script may select its database first, and each of its commands is checked.
+        _ if spec.group == "scripting" => Vec::new(),
+        _ if spec.has(Flag::ReadOnly)
+            || spec.has(Flag::Write)
+            || !spec.keys_of(arguments).is_empty() =>
+        {
+            vec![current]
+        }
+        _ => Vec::new(),
+    }
+}
