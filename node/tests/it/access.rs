@@ -3,6 +3,8 @@
 
 mod catching_up;
 mod changes;
+mod command_line;
+mod databases;
 mod matrix;
 mod mixed;
 mod recovery;

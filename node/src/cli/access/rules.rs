@@ -9,6 +9,9 @@ use kelp_redis::acl::{KeyAccess, KeyRule};
 
 use crate::cli::base::Failure;
 
+/// Release 0.2.0 does not know this rule.
+pub(super) const ALL_DATABASES: &str = "alldbs";
+
 /// A fixed set of rules. They are applied in this order, so that no role takes a right of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum Role {
@@ -20,6 +23,8 @@ enum Role {
     Metrics,
     /// See status, and change the members and the leader; with read on all keys, take backups
     Operate,
+    /// Take backups, and nothing else
+    Backup,
     /// Everything, including users and the audit records
     Admin,
 }
@@ -31,6 +36,7 @@ impl Role {
             Self::Write => "+@all -@metrics",
             Self::Metrics => "+@metrics",
             Self::Operate => "+@operate",
+            Self::Backup => "%R~* +kelp.backup",
             Self::Admin => "~* +@all +@admin +@operate",
         }
     }
@@ -48,6 +54,12 @@ pub(super) struct RightsArgs {
     /// Limit the role read or write to this key; may be repeated
     #[arg(long = "single-key", value_name = "KEY")]
     keys: Vec<OsString>,
+    /// Limit the user to the channels that match this glob pattern; may be repeated
+    #[arg(long = "channel", value_name = "PATTERN")]
+    channels: Vec<String>,
+    /// Limit the user to these databases, separated by commas
+    #[arg(long = "database", value_name = "N", value_delimiter = ',')]
+    databases: Vec<u8>,
     /// Let this certificate log in as the user: the name from `kelp certs issue --client`, or a
     /// whole DNS name, URI or email address in it; may be repeated
     #[arg(long = "certificate", value_name = "NAME")]
@@ -58,7 +70,15 @@ pub(super) struct RightsArgs {
 }
 
 impl RightsArgs {
-    /// The rules for these flags. Roles replace all former rights.
+    /// The rules that end the limits which an existing user would keep beside new roles. `+@all`
+    /// ends those on the commands that need no right.
+    pub(super) fn resets(&self) -> Vec<String> {
+        let resets = [ALL_DATABASES, "allchannels", "+@all"].into_iter();
+        let resets = resets.filter(|_| !self.roles.is_empty());
+        resets.map(str::to_owned).collect()
+    }
+
+    /// The rules for these flags. Roles replace all former rights on commands and keys.
     pub(super) fn rules(&self) -> Result<Vec<String>, Failure> {
         let mut ordered = self.roles.clone();
         ordered.sort_unstable();
@@ -69,6 +89,7 @@ impl RightsArgs {
         rules.extend(self.key_rules()?);
         let of_roles = ordered.iter().flat_map(|role| role.rules().split(' '));
         rules.extend(of_roles.map(str::to_owned));
+        rules.extend(self.scope_rules()?);
         rules.extend(self.certificates.iter().map(|name| format!("cert={name}")));
         for rule in self.raw.iter().flat_map(|text| text.split_whitespace()) {
             let is_number = |text: &str| text.parse::<u32>().is_ok() && text.len() <= 10;
@@ -84,6 +105,24 @@ impl RightsArgs {
         Ok(rules)
     }
 
+    fn scope_rules(&self) -> Result<Vec<String>, Failure> {
+        let has_all = |role: &Role| matches!(role, Role::Backup | Role::Admin);
+        if !self.databases.is_empty() && self.roles.iter().any(has_all) {
+            let text = "the roles backup and admin need all databases: leave out --database";
+            return Err(Failure::usage(text));
+        }
+        let mut rules = Vec::new();
+        if !self.channels.is_empty() {
+            rules.push("resetchannels".to_owned());
+            rules.extend(self.channels.iter().map(|pattern| format!("&{pattern}")));
+        }
+        if !self.databases.is_empty() {
+            let numbers: Vec<_> = self.databases.iter().map(u8::to_string).collect();
+            rules.push(format!("db={}", numbers.join(",")));
+        }
+        Ok(rules)
+    }
+
     fn key_rules(&self) -> Result<Vec<String>, Failure> {
         let has = |role| self.roles.contains(&role);
         let prefixes = self.prefixes.iter().map(|text| (text.as_bytes(), true));
@@ -91,6 +130,11 @@ impl RightsArgs {
         let mut limits: Vec<_> = prefixes.chain(keys).collect();
         let has_keys = (has(Role::Read) || has(Role::Write)) && !has(Role::Admin);
         match (has_keys, limits.is_empty()) {
+            (_, false) if has(Role::Backup) => {
+                return Err(Failure::usage(
+                    "the role backup reads all keys: leave out --prefix and --single-key",
+                ));
+            }
             (false, true) => return Ok(Vec::new()),
             (false, false) => {
                 return Err(Failure::usage(

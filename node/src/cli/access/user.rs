@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::output::{print, printable, table};
 use super::request::send;
-use super::rules::RightsArgs;
+use super::rules::{ALL_DATABASES, RightsArgs};
 use crate::cli::base::connection::Target;
 use crate::cli::base::login::{ask_password, read_password};
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, OutputFormat, console};
@@ -59,9 +59,10 @@ write cover all keys unless you limit them. Exit code 1: the user exists.
 
 Examples:
   kelp user add app --role write --prefix app: > app.password
+  kelp user add shop --role write --database 1 --channel 'shop:*'
   kelp user add ann --role admin --ask-password
   kelp user add prometheus --role metrics
-  kelp user add backup --role operate,read --certificate backup")]
+  kelp user add backup --role backup --certificate backup")]
 struct AddArgs {
     #[command(flatten)]
     rights: RightsArgs,
@@ -73,8 +74,8 @@ struct AddArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---role replaces all rights of the user, including its limits on keys. --rules alone changes the
-rights that it has. New rights hold for the next request on every node.
+--role replaces all rights of the user, including its limits on keys, channels and databases.
+--rules alone changes the rights that it has. New rights hold for the next request on every node.
 
 Examples:
   kelp user set app --role read --prefix app:
@@ -168,15 +169,26 @@ pub(crate) fn run(
             return show(&target, &send(&target, &AccessRequest::WhoAmI)?);
         }
     };
-    let request = AccessRequest::SetUser {
+    let request = |rules: &[String]| AccessRequest::SetUser {
         name: user.name.clone(),
-        rules: edit.rules,
+        rules: rules.to_vec(),
         exists: Some(edit.exists),
         generate_password: edit.generate_password,
     };
     let done = if edit.exists { "changed" } else { "added" };
     let target = user.client.resolve(above, environment)?;
-    change(&target, &user.name, &request, done)
+    let changed = change(&target, &user.name, &request(&edit.rules), done);
+    match (changed, edit.rules.split_first()) {
+        // A node of release 0.2.0 refuses this reset, and has no limits on databases to end.
+        (Err(failure), Some((first, others)))
+            if first == ALL_DATABASES
+                && failure.message.ends_with("Syntax error")
+                && !others.iter().any(|rule| rule == "resetchannels") =>
+        {
+            change(&target, &user.name, &request(others), done)
+        }
+        (changed, _) => changed,
+    }
 }
 
 impl AddArgs {
@@ -201,7 +213,8 @@ impl AddArgs {
 impl SetArgs {
     fn edit(&self) -> Result<Edit, Failure> {
         let removed = self.remove_certificate.iter();
-        let mut rules: Vec<_> = removed.map(|name| format!("nocert={name}")).collect();
+        let mut rules = self.rights.resets();
+        rules.extend(removed.map(|name| format!("nocert={name}")));
         rules.extend(self.rights.rules()?);
         rules.extend(self.on.then(|| "on".to_owned()));
         rules.extend(self.off.then(|| "off".to_owned()));
@@ -319,16 +332,18 @@ fn show(target: &Target, user: &UserInfo) -> Result<Exit, Failure> {
     })
 }
 
-const FIELDS: [&str; 6] = [
+const FIELDS: [&str; 8] = [
     "name",
     "state",
     "passwords",
     "certificates",
     "keys",
+    "channels",
+    "databases",
     "commands",
 ];
 
-fn cells(user: &UserInfo) -> [String; 6] {
+fn cells(user: &UserInfo) -> [String; 8] {
     let words = |words: &[String]| match words {
         [] => "-".to_owned(),
         _ => words.join(" "),
@@ -344,6 +359,11 @@ fn cells(user: &UserInfo) -> [String; 6] {
         },
         words(&user.certificates),
         words(&user.keys),
+        user.channels.as_deref().map_or("&*".to_owned(), words),
+        user.databases
+            .as_deref()
+            .unwrap_or(ALL_DATABASES)
+            .to_owned(),
         user.commands.clone(),
     ]
 }

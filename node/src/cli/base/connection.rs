@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Environment;
 use super::Exit;
 use super::Failure;
-use super::login::LoginOptions;
+use super::login::{self, LoginOptions};
 use super::mode::Mode;
 use super::refusal;
 use super::saved_logins::SavedLogins;
@@ -421,6 +421,9 @@ impl From<&ClientError> for Failure {
                 format!("{error}; read before you write again: it may have been executed"),
             ),
             ClientError::Refused { status, message } => {
+                if let Some(failure) = login::wrong_password(message) {
+                    return failure;
+                }
                 if let Some(hint) = refusal::hint(message).filter(|_| *status == Status::Refused) {
                     return Self::new(Exit::Refused, message).hint(hint);
                 }

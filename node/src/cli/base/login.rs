@@ -4,19 +4,24 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use kelp_client::Login;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
 use super::failure::plain;
 use super::saved_logins::SavedLogin;
-use super::{Environment, Exit, Failure, text};
+use super::{Environment, Exit, Failure, refusal, text};
 
 /// Far above any password, and far below what a node buffers before a login.
 const PASSWORD_BYTES_MAX: u64 = 4_096;
 
 /// The longest line of a Linux terminal.
 const LINE_BYTES_MAX: usize = 4_096;
+
+/// The user whose password this process sends, and where that came from. A process has one login,
+/// also as a shell, and its refusal arrives in many places that have only the node's message.
+static SENT: OnceLock<(String, String)> = OnceLock::new();
 
 /// The options that name a user and its password.
 #[derive(Default)]
@@ -26,7 +31,8 @@ pub(crate) struct LoginOptions {
 }
 
 enum Source {
-    File(PathBuf),
+    /// With the flag or the variable that names it.
+    File(PathBuf, &'static str),
     Variable(String),
 }
 
@@ -44,12 +50,12 @@ impl LoginOptions {
         let variable = |name: &str| environment(name).filter(|text| !text.is_empty());
         let variables = (variable("KELP_PASSWORD_FILE"), variable("KELP_PASSWORD"));
         let source = match (password_file, variables) {
-            (Some(path), _) => Some(Source::File(path)),
+            (Some(path), _) => Some(Source::File(path, "--password-file")),
             (None, (Some(_), Some(_))) => {
                 let text = "set KELP_PASSWORD or KELP_PASSWORD_FILE, not both";
                 return Err(Failure::usage(text));
             }
-            (None, (Some(path), None)) => Some(Source::File(path.into())),
+            (None, (Some(path), None)) => Some(Source::File(path.into(), "KELP_PASSWORD_FILE")),
             (None, (None, password)) => password.map(Source::Variable),
         };
         let user = user.or_else(|| variable("KELP_USER"));
@@ -66,6 +72,10 @@ impl LoginOptions {
 
     /// The login to send. Asks on the terminal for a password that is neither given nor saved.
     pub(crate) fn resolve(self, saved: Option<&SavedLogin>) -> Result<Option<Login>, Failure> {
+        let origin = self.origin(saved.is_some());
+        if let Some(user) = saved.map(|saved| &saved.user).or(self.user.as_ref()) {
+            SENT.get_or_init(|| (user.clone(), origin));
+        }
         if let Some(saved) = saved {
             return Ok(Some(Login {
                 user: saved.user.clone(),
@@ -76,7 +86,7 @@ impl LoginOptions {
             return Ok(None);
         };
         let password = match self.source {
-            Some(Source::File(path)) => read_password(&path)?,
+            Some(Source::File(path, _)) => read_password(&path)?,
             Some(Source::Variable(password)) => password,
             None if has_terminal() => ask_password(&format!("password of {user}"))?,
             None => {
@@ -88,6 +98,31 @@ impl LoginOptions {
         };
         Ok(Some(Login { user, password }))
     }
+
+    /// Where the password comes from.
+    fn origin(&self, is_saved: bool) -> String {
+        match &self.source {
+            _ if is_saved => "the saved login, which `kelp login` replaces".to_owned(),
+            Some(Source::File(path, name)) if path.as_os_str() == "-" => {
+                format!("standard input ({name})")
+            }
+            Some(Source::File(path, name)) => format!("the file {} ({name})", path.display()),
+            Some(Source::Variable(_)) => "the variable KELP_PASSWORD".to_owned(),
+            None => "the prompt".to_owned(),
+        }
+    }
+}
+
+/// The failure for a node's message, if that refuses the password which this process has sent. A node
+/// does not say whether the user exists.
+pub(crate) fn wrong_password(message: &str) -> Option<Failure> {
+    let (user, origin) = SENT.get().filter(|_| refusal::is_login_refusal(message))?;
+    let text = format!(
+        "login refused: wrong password for the user '{}', or that user is unknown or off; the \
+         password came from {origin}",
+        user.escape_debug()
+    );
+    Some(Failure::new(Exit::Refused, text))
 }
 
 /// Reads a password from a file; `-` is standard input.

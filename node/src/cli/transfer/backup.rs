@@ -25,7 +25,7 @@ use crate::ports::backup::{TakeError, Taken, take_with_progress};
 Copies the data of one running node, including every write acknowledged before the command
 started. A later backup to the same directory is incremental and replaces the previous one
 atomically. It copies the least if it uses the same node: select that node with --endpoints.
-The user needs the roles operate and read, on all keys.
+The user needs the role backup.
 
 Examples:
   kelp backup backup               create or update a backup
@@ -109,7 +109,10 @@ async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, 
             Err(TakeError::Client(ClientError::Refused { message, .. }))
                 if refusal::hint(&message).is_some() =>
             {
-                let needs = "a backup needs a user with the roles operate and read, on all keys";
+                if let Some(failure) = crate::cli::base::login::wrong_password(&message) {
+                    return Err(failure);
+                }
+                let needs = "it needs the role backup, or the roles operate and read on all keys";
                 return Err(Failure::new(Exit::Refused, message).hint(needs));
             }
             Err(TakeError::Client(error)) => last = Failure::from(&error),

@@ -14,10 +14,13 @@ fn of_roles(roles: &[Role]) -> RightsArgs {
     }
 }
 
-/// The rights of a former administrator after these flags.
+/// The rights of a former administrator with some limits, after these flags.
 fn rights(args: &RightsArgs) -> Rights {
     let mut rights = Rights::all("ann");
-    for rule in args.rules().unwrap() {
+    for limit in ["-select", "db=1", "resetchannels"] {
+        rights.apply(limit.as_bytes()).unwrap();
+    }
+    for rule in args.resets().into_iter().chain(args.rules().unwrap()) {
         rights.apply(rule.as_bytes()).unwrap();
     }
     rights
@@ -25,13 +28,14 @@ fn rights(args: &RightsArgs) -> Rights {
 
 #[test]
 fn each_role_replaces_the_rights_with_its_own() {
-    use Action::{Get, Members, Metrics, Set, SetUser, Status};
-    let all = [Get, Set, Status, Metrics, Members, SetUser];
+    use Action::{Backup, Get, Members, Metrics, Set, SetUser, Status};
+    let all = [Get, Set, Status, Metrics, Members, Backup, SetUser];
     for (role, expected) in [
         (Role::Read, &[Get][..]),
         (Role::Write, &[Get, Set]),
         (Role::Metrics, &[Status, Metrics]),
-        (Role::Operate, &[Status, Members]),
+        (Role::Operate, &[Status, Members, Backup]),
+        (Role::Backup, &[Backup]),
         (Role::Admin, &all),
     ] {
         let rights = rights(&of_roles(&[role]));
@@ -39,6 +43,7 @@ fn each_role_replaces_the_rights_with_its_own() {
         assert_eq!(allowed.collect::<Vec<_>>(), expected, "{role:?}");
         let writes = rights.allow_all_keys(KeyAccess::Write);
         assert_eq!(writes, expected.contains(&Set), "{role:?}");
+        assert!(rights.scope_rules().is_empty() && rights.check_named_database(1).is_ok());
     }
 }
 
@@ -77,13 +82,30 @@ fn passwords_and_limits_without_effect_are_refused() {
         let message = args.rules().unwrap_err().message;
         assert!(message.starts_with("--rules takes no password"), "{raw}");
     }
-    for (role, prefix) in [(Role::Admin, "a"), (Role::Metrics, "a"), (Role::Read, "")] {
+    for (role, prefix) in [
+        (Role::Admin, "a"),
+        (Role::Backup, "a"),
+        (Role::Metrics, "a"),
+        (Role::Read, ""),
+    ] {
         let args = RightsArgs {
             prefixes: vec![prefix.into()],
             ..of_roles(&[role])
         };
         assert!(args.rules().is_err(), "{role:?}");
     }
+}
+
+#[test]
+fn channels_and_databases_replace_the_former_ones() {
+    let limited = |role| RightsArgs {
+        channels: vec!["a:*".into(), "b".into()],
+        databases: vec![2, 0],
+        ..of_roles(&[role])
+    };
+    let expected = ["resetchannels", "&a:*", "&b", "db=0,2"];
+    assert_eq!(rights(&limited(Role::Write)).scope_rules(), expected);
+    assert!(limited(Role::Backup).rules().is_err());
 }
 
 proptest! {

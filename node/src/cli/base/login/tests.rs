@@ -40,6 +40,17 @@ fn a_password_without_a_user_and_two_passwords_are_refused() {
 }
 
 #[test]
+fn standard_input_and_the_prompt_are_named_as_origins() {
+    let origin = |file: Option<&str>| {
+        let options =
+            LoginOptions::merge(Some("ann".into()), file.map(Into::into), false, &|_| None);
+        options.unwrap().origin(false)
+    };
+    assert_eq!(origin(Some("-")), "standard input (--password-file)");
+    assert_eq!(origin(None), "the prompt");
+}
+
+#[test]
 fn a_password_file_is_read_as_editors_save_it() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("password");
