@@ -2,10 +2,13 @@
 
 use std::process::ExitCode;
 
+use kelp_allocator::Releasing;
+use mimalloc::MiMalloc;
+
 /// Buffers are often freed by another thread than the one that allocated them, which is slow in the
 /// allocator of the C library.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Releasing<MiMalloc> = Releasing(MiMalloc);
 
 fn main() -> ExitCode {
     kelp_node::cli::main()
