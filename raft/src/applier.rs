@@ -290,6 +290,10 @@ impl Applier {
         self.mailbox.throttle.take()
     }
 
+    pub(crate) fn drop_unclaimed_replies(&self) {
+        self.mailbox.lock().large_replies.drop_unclaimed();
+    }
+
     pub(crate) fn take_large_reply(&self, revision: Revision) -> Option<bytes::Bytes> {
         self.mailbox.lock().large_replies.take(revision)
     }

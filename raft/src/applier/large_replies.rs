@@ -16,6 +16,8 @@ const AGE_MAX: u64 = 1 << 30;
 pub(super) struct LargeReplies {
     replies: BTreeMap<Revision, Bytes>,
     bytes: usize,
+    /// The newest reply at the last call of `drop_unclaimed`.
+    seen: Option<Revision>,
 }
 
 impl LargeReplies {
@@ -29,9 +31,36 @@ impl LargeReplies {
         }
     }
 
+    /// Drops the replies that were already here at the last call.
+    pub(super) fn drop_unclaimed(&mut self) {
+        while let Some((&oldest, _)) = self.replies.first_key_value()
+            && Some(oldest) <= self.seen
+        {
+            self.take(oldest);
+        }
+        self.seen = self.replies.last_key_value().map(|(newest, _)| *newest);
+    }
+
     pub(super) fn take(&mut self, revision: Revision) -> Option<Bytes> {
         self.replies
             .remove(&revision)
             .inspect(|reply| self.bytes -= reply.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unclaimed_reply_is_dropped_at_the_second_call() {
+        let mut replies = LargeReplies::default();
+        for revision in [1, 2] {
+            replies.keep(Revision::new(revision), Bytes::from("reply"));
+            replies.drop_unclaimed();
+        }
+        assert_eq!(replies.take(Revision::new(1)), None);
+        assert!(replies.take(Revision::new(2)).is_some());
+        assert_eq!(replies.bytes, 0);
     }
 }

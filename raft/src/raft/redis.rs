@@ -42,6 +42,12 @@ impl Raft {
         self.inner.applier.write_volume()
     }
 
+    /// Drops the large replies that have waited for [`Raft::whole_reply`] since the last call, such as
+    /// those of closed connections. Apply and its outcomes do not depend on it.
+    pub fn drop_unclaimed_replies(&self) {
+        self.inner.applier.drop_unclaimed_replies();
+    }
+
     /// The RESP reply to a Redis request that this node sent and the entry at `index` answered.
     /// A large one can be taken once, and is `None` if this node did not apply the entry in time.
     pub async fn whole_reply(&self, reply: &CommandReply, index: LogIndex) -> Option<Bytes> {

@@ -83,6 +83,13 @@ impl<'a> RedisView<'a> {
         self
     }
 
+    /// Lowers the work budget of each request, which also bounds its memory.
+    #[must_use]
+    pub fn with_work_max(mut self, work_max: u64) -> Self {
+        self.environment.work_max = self.environment.work_max.min(work_max);
+        self
+    }
+
     /// Runs requests as apply would. The caller must propose each one that needs the log.
     #[must_use]
     pub fn for_trials(mut self, settings: Settings) -> Self {
