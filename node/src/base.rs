@@ -5,4 +5,5 @@ pub(crate) mod closing;
 pub(crate) mod descriptors;
 pub(crate) mod json_bytes;
 pub(crate) mod lock;
+pub(crate) mod memory_plan;
 pub(crate) mod progress;

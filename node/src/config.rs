@@ -8,6 +8,7 @@
 
 pub mod layers;
 pub mod members;
+pub(crate) mod memory;
 pub mod options;
 pub mod quantity;
 pub mod settings;

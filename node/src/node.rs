@@ -124,6 +124,9 @@ pub struct NodeExtras {
     pub is_auth_required: bool,
     /// Hosts by which browsers reach the HTTP port, beside loopback and the member addresses.
     pub http_names: Vec<String>,
+    /// The memory ceiling of the process in bytes. Below 1 GiB it also scales down
+    /// [`NodeOptions::database`]. With `None`, only [`NodeLimits`] apply.
+    pub memory_bytes: Option<u64>,
 }
 
 /// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous
@@ -146,7 +149,7 @@ pub struct NodeLimits {
     /// Client connections at once; more are refused as overloaded. Default 10,000.
     pub connection_count_max: usize,
     /// Bytes that all client connections may hold for requests, replies and half-read frames;
-    /// beyond it requests are refused as overloaded. Default 256 MiB.
+    /// beyond it requests are refused as overloaded. Default 256 MiB; a memory ceiling may lower it.
     pub held_bytes_max: usize,
 }
 
@@ -265,12 +268,13 @@ impl Node {
     /// # Errors
     /// Those of [`Node::start`].
     pub async fn start_with(
-        options: NodeOptions,
+        mut options: NodeOptions,
         seams: Seams,
         network: NodeNetwork,
         extras: NodeExtras,
     ) -> Result<Self, StartError> {
-        let core = Core::start(&options, &seams, network).await?;
+        let memory = startup::memory::plan(&mut options, extras.memory_bytes);
+        let core = Core::start(&options, &seams, network, memory).await?;
         let mut writers = core.start_writes(options.node, &seams);
         writers.extend(startup::integrity::start(&core, &options));
         let refusal = core.start_search(&options);

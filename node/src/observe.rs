@@ -28,6 +28,7 @@ mod collect;
 pub(crate) mod history;
 mod leader;
 pub mod logs;
+mod memory;
 pub mod metrics;
 mod ports;
 pub mod reports;
@@ -47,6 +48,7 @@ pub use HandshakeRefusal as DoorReason;
 pub(crate) use access::{AccessMetrics, LoginOutcome, OpenUser, PortKind};
 pub(crate) use certificate::watch_certificate;
 pub(crate) use leader::log_leaders;
+pub(crate) use memory::MemoryMetrics;
 pub use ports::ConnectionMetrics;
 pub use requests::RequestMetrics;
 pub use resp::RespMetrics;
@@ -99,6 +101,10 @@ pub(crate) trait Sources: Send + Sync + 'static {
     fn memory(&self) -> Option<u64> {
         None
     }
+    /// The memory shares and their use.
+    fn memory_use(&self) -> Arc<MemoryMetrics> {
+        Arc::default()
+    }
     /// The node's certificates and CAs.
     fn material(&self) -> Option<&TlsMaterial> {
         None
@@ -145,6 +151,7 @@ pub(crate) struct NodeSources {
     pub(crate) outbox: Arc<OutboxMetrics>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) comparison: Arc<Comparison>,
+    pub(crate) memory: Arc<MemoryMetrics>,
     pub(crate) material: TlsMaterial,
     pub(crate) clock: Arc<dyn Clock>,
 }
@@ -200,6 +207,10 @@ impl Sources for NodeSources {
 
     fn memory(&self) -> Option<u64> {
         self.heartbeats.memory_bytes()
+    }
+
+    fn memory_use(&self) -> Arc<MemoryMetrics> {
+        Arc::clone(&self.memory)
     }
 
     fn now(&self) -> Monotonic {

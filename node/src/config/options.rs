@@ -188,6 +188,14 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "memory",
+        value: "BYTES",
+        help: "Ceiling for the memory of the process, best 512MiB or more; auto is nine tenths of \
+               the cgroup's limit, or without one a quarter of the machine",
+        default: Some("auto"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "heartbeat",
         value: "DURATION",
         help: "The leader's heartbeat interval; use the same value on all nodes",

@@ -109,6 +109,8 @@ pub struct StartSettings {
     pub auth: bool,
     /// The most client connections.
     pub max_clients: usize,
+    /// The memory ceiling in bytes; `None` derives it from the cgroup or the machine.
+    pub memory: Option<u64>,
     /// Further hosts by which browsers reach the HTTP port.
     pub http_names: Vec<String>,
 }
@@ -218,7 +220,7 @@ impl Reader<'_> {
         let (sync, workers) = (self.sync(), self.workers());
         let (auth, max_clients) = (self.switch("auth"), self.max_clients());
         let features = self.features(auth == Some(true));
-        let http_names = self.http_names();
+        let (http_names, memory) = (self.http_names(), self.memory());
         let node = NodeSettings {
             directory: directory?.into(),
             certs: certificates.as_ref()?.certs.clone(),
@@ -254,6 +256,7 @@ impl Reader<'_> {
             certificates: certificates?,
             auth: auth?,
             max_clients: max_clients?,
+            memory,
             http_names,
             health: match health {
                 Some(address) => Some(address?),
@@ -396,6 +399,11 @@ impl Reader<'_> {
             self.problem("max-clients", message);
         }
         count
+    }
+
+    fn memory(&mut self) -> Option<u64> {
+        let bytes = super::memory::parse(self.text("memory")?);
+        bytes.map_err(|text| self.problem("memory", text)).ok()?
     }
 
     fn log_filter(&mut self) -> Option<String> {

@@ -21,7 +21,7 @@ use super::readiness::Readiness;
 use super::startup::client_ports::ClientPorts;
 use super::startup::disk::DiskWatch;
 use super::startup::ports::Ports;
-use super::startup::{bootstrap, certificates, disk, quarantine, replica};
+use super::startup::{bootstrap, certificates, disk, memory, quarantine, replica};
 use super::vital::VitalTasks;
 use super::write_failure::WriteFailure;
 use super::{
@@ -31,7 +31,7 @@ use crate::access::Access;
 use crate::base::descriptors::unauthenticated_max;
 use crate::observe::history::History;
 use crate::observe::reports::Reports;
-use crate::observe::{Observer, log_leaders};
+use crate::observe::{MemoryMetrics, Observer, log_leaders};
 use crate::peer::heartbeat::{HeartbeatParts, Heartbeats, NodeHost, watch_clocks};
 use crate::peer::{PeerLimits, PeerLinks, PeerMesh, PeerOptions, PeerServer};
 use crate::ports::backup::{BackupParts, BackupService};
@@ -42,6 +42,7 @@ use crate::ports::connections::ConnectionSlots;
 use crate::ports::connections::NodeReports;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::SlowLog;
+use crate::ports::connections::disk_read::DiskReads;
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
 use crate::ports::redis_port::Registry;
@@ -81,6 +82,7 @@ pub(super) struct Core {
     pub(super) members: MemberService,
     pub(super) disk: DiskWatch,
     pub(super) comparison: Arc<Comparison>,
+    memory: Arc<MemoryMetrics>,
     /// Opens once the boot number is durable and the node takes part in Raft.
     pub(super) gate: Arc<Gate>,
 }
@@ -90,6 +92,7 @@ impl Core {
         options: &NodeOptions,
         seams: &Seams,
         network: NodeNetwork,
+        memory: Arc<MemoryMetrics>,
     ) -> Result<Self, StartError> {
         let NodeNetwork {
             transport,
@@ -118,7 +121,7 @@ impl Core {
         let proposer = Arc::new(Proposer::new(options.node, boot, OutboxLimits::default()));
         let gate = Arc::new(Gate::new());
         let parts = (&database, &links, &gate, &proposer);
-        let raft = replica::start(options, seams, parts, watcher).await?;
+        let raft = replica::start(options, seams, parts, watcher, &memory.plan).await?;
         let vitals = VitalTasks::new();
         let disks = replica::exchange(options, seams, &database, &raft, &links, &gate, &vitals)?;
         vitals.spawn("leader log", log_leaders(raft.clone(), options.timing));
@@ -126,7 +129,8 @@ impl Core {
         let clock = Arc::clone(&seams.clock);
         let members = addresses::start_member_service(options, &raft, &links, &vitals);
         let disk = DiskWatch::start(options, seams, &raft, &links, reserve, &database, &vitals);
-        let redis = Arc::new(Registry::new(options.node, boot, Arc::clone(&clock)));
+        let redis = Registry::new(options.node, boot, Arc::clone(&clock));
+        let redis = Arc::new(redis.with_memory(&memory));
         let alarms = Arc::new(Alarms::new(options.node));
         let fence = quarantine::start(
             (options.node, boot),
@@ -187,6 +191,7 @@ impl Core {
             members,
             disk,
             comparison: Arc::default(),
+            memory,
             gate,
         })
     }
@@ -281,6 +286,8 @@ impl Core {
         self.members.set_reports(&reports);
         let connections = observer.connections();
         let limits = options.limits;
+        let memory = Arc::clone(&self.memory);
+        let budget = Budget::new(limits.held_bytes_max, Arc::clone(&connections), memory);
         PortContext {
             node: options.node,
             cluster: options.cluster,
@@ -304,9 +311,10 @@ impl Core {
             slots: ConnectionSlots::new(
                 limits.connection_count_max,
                 unauthenticated_max(limits.connection_count_max),
-                Arc::clone(&connections),
+                connections,
             ),
-            budget: Budget::new(limits.held_bytes_max, connections),
+            disk_reads: DiskReads::new(&seams.executor, &budget),
+            budget,
             scan_snapshots: Arc::new(ScanSnapshots::new(self.boot)),
             slow_log,
         }
@@ -327,6 +335,7 @@ impl Core {
         let access = self.start_access(&options, &seams, &extras, &observer, &mut writers);
         let port = self.port_context(&options, &seams, &stopping, (&observer, &history), access);
         let port = Arc::new(port);
+        writers.extend(memory::reclaim(&port, &options, &self.vitals));
         let peers = self.links.book();
         let readiness = Readiness::new(Arc::clone(&self.replica), peers, Arc::clone(&stopping));
         let readiness: Arc<dyn ReadinessSource> = Arc::new(readiness);

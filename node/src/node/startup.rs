@@ -5,6 +5,7 @@ pub(super) mod certificates;
 pub(super) mod client_ports;
 pub(super) mod disk;
 pub(super) mod integrity;
+pub(super) mod memory;
 pub(super) mod ports;
 pub(super) mod quarantine;
 pub(super) mod replica;

@@ -138,7 +138,7 @@ impl NodeCollector {
             let refusals = connections.refused_count(reason);
             refused.add(&[reason.label()], number(refusals));
         }
-        let held = gauge(connections.held_bytes());
+        let held = gauge(connections.held_bytes()) + gauge(&self.sources.memory_use().frames);
         vec![
             open,
             refused,
@@ -221,7 +221,10 @@ impl Collector for NodeCollector {
         samples.extend(self.resp());
         samples.extend(self.outbox());
         let disk_free = self.sources.disk_free();
-        samples.extend(storage::samples(&self.sources.storage(), disk_free));
+        let engine = self.sources.storage();
+        samples.extend(storage::samples(&engine, disk_free));
+        let held = self.connections.held_bytes().load(Ordering::Relaxed);
+        samples.extend(self.sources.memory_use().samples(held, &engine));
         samples.extend(raft(&status));
         samples.extend(snapshots(&status.snapshots));
         samples.extend(compared(self.sources.compared()));

@@ -59,6 +59,14 @@ families! {
         "Client connections that were rejected, on all ports, by reason.";
     CLIENT_HELD_BYTES = Gauge "kelp_client_held_bytes" []
         "Bytes that client connections hold for requests, replies and half-read frames.";
+    MEMORY_LIMIT = Gauge "kelp_memory_limit_bytes" []
+        "The memory ceiling of the process: the option memory.";
+    MEMORY_USED = Gauge "kelp_memory_used_bytes" ["use"]
+        "Memory by use: caches, memtables, replies, input, subscribers and tracking.";
+    MEMORY_SHARE = Gauge "kelp_memory_share_bytes" ["use"]
+        "The share of the ceiling for each use by clients.";
+    MEMORY_SHORTAGES = Counter "kelp_memory_shortages_total" ["action"]
+        "Requests that were refused and connections that were closed for lack of memory.";
 
     REQUESTS = Counter "kelp_node_requests_total" ["port", "kind"]
         "Requests answered on the client and Redis ports, by kind: read, write, wait or other.";

@@ -34,9 +34,9 @@ impl ReadAhead {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Adds bytes and returns the previous sum.
-    pub(crate) fn add(&self, bytes: usize) -> usize {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed)
+    /// Adds bytes.
+    pub(crate) fn add(&self, bytes: usize) {
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Subtracts bytes.

@@ -158,6 +158,11 @@ impl Sources for Busy {
         BTreeSet::from([NodeId::new(3)])
     }
 
+    fn memory_use(&self) -> Arc<MemoryMetrics> {
+        let plan = crate::base::memory_plan::MemoryPlan::new(1 << 30, 1);
+        Arc::new(MemoryMetrics::new(plan))
+    }
+
     fn outbox(&self) -> &OutboxMetrics {
         &self.outbox
     }
@@ -447,6 +452,7 @@ fn names_follow_the_rules() {
         "peer",
         "heartbeat",
         "telemetry",
+        "memory",
         "node",
     ];
     let units = [
@@ -524,7 +530,7 @@ fn series_are_bounded_however_many_peers_there_are() {
     let of_kinds = 2 * (RequestKind::ALL.len() + RequestKind::TIMED.len() * (BUCKETS + 2));
     let of_operations = of_operations + of_kinds + RespMetrics::CAUSES.len();
     assert!(
-        series < 1_362 + of_operations + command_names().len(),
+        series < 1_375 + of_operations + command_names().len(),
         "{series} series"
     );
     assert!(

@@ -34,7 +34,7 @@ const COPIES_MAX: usize = 4;
 const SILENCE_MAX: Duration = Duration::from_mins(1);
 
 /// Maximum bytes per reply.
-const PIECE_BYTES_MAX: usize = 1 << 20;
+pub(crate) const PIECE_BYTES_MAX: usize = 1 << 20;
 
 /// One request of the backup protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

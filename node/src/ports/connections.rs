@@ -7,15 +7,19 @@ pub(crate) mod client_timeouts;
 pub(crate) mod connection;
 pub(crate) mod connection_slots;
 mod context;
+pub(crate) mod disk_read;
+mod disk_read_queue;
+mod input_share;
 pub(crate) mod lane;
 pub(crate) mod mailbox;
 pub(crate) mod memory_use;
 pub(crate) mod output;
+pub(crate) mod reclaim;
 mod slow_log;
 
 use tokio::task::JoinError;
 
-pub(crate) use budget::Budget;
+pub(crate) use budget::{Budget, SMALL_REPLY_BYTES, SMALL_REQUEST_BYTES, Share};
 pub(crate) use connection_slots::ConnectionSlots;
 pub(crate) use context::{ClusterView, Hints, NodeReports, PortContext};
 pub(crate) use slow_log::{Answered, KeyStart, SlowLog};

@@ -22,6 +22,7 @@ mod cursors;
 mod execute;
 mod info;
 mod listener;
+mod long_trial;
 mod parameters;
 mod peers;
 mod publish;

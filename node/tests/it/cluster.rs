@@ -81,6 +81,8 @@ pub(crate) struct TestCluster {
 #[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub(crate) struct ClusterOptions {
     pub(crate) limits: NodeLimits,
+    /// The memory ceiling of each node.
+    pub(crate) memory_bytes: Option<u64>,
     /// The client ports speak nothing but TLS.
     pub(crate) tls_only: bool,
     /// The HTTP port follows the rules for an address that other hosts can reach.
@@ -567,6 +569,7 @@ impl TestCluster {
         let seams = seams(test_node.disk.clone());
         let mut extras = NodeExtras::default();
         extras.resp_cluster = resp_cluster;
+        extras.memory_bytes = self.options.memory_bytes;
         extras.http_names = vec!["console.example".to_owned()];
         let node = runtime.block_on(Node::start_with(options, seams, network, extras));
         match node {

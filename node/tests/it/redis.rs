@@ -2,6 +2,7 @@
 
 mod admission;
 mod blocking;
+mod ceiling;
 mod clients;
 mod cluster_mode;
 mod collections;

@@ -1,6 +1,7 @@
 //! Creates or resumes a development cluster (directory, certificates, ports) and supervises it.
 
 mod banner;
+mod memory;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -468,6 +469,9 @@ pub(crate) fn arguments(
     }
     if cluster.nodes.len() > 1 {
         add("workers", workers_per_node(cluster.nodes.len()).to_string());
+    }
+    if let Some(part) = memory::part_of_each(cluster.nodes.len()) {
+        add("memory", part);
     }
     for member in &cluster.nodes {
         add(

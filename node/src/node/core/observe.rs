@@ -31,6 +31,7 @@ impl Core {
                 outbox: self.replica.proposer.metrics(),
                 disk_space: Arc::clone(&self.disk.disk_space),
                 comparison: Arc::clone(&self.comparison),
+                memory: Arc::clone(&self.memory),
                 material: options.material.clone(),
                 clock: Arc::clone(&seams.clock),
             },

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kelp_raft::{ApplyObserver, CHANGES_BYTES_MAX, Raft, RaftOptions, RaftParts};
 use kelp_storage::{Database, Seams};
 
+use crate::base::memory_plan::MemoryPlan;
 use crate::node::vital::VitalTasks;
 use crate::node::{GROUP, NodeOptions, ReplicaWatcher, StartError};
 use crate::peer::PeerLinks;
@@ -17,6 +18,7 @@ pub(crate) async fn start(
     seams: &Seams,
     (database, links, gate, proposer): (&Database, &PeerLinks, &Arc<Gate>, &Arc<Proposer>),
     watcher: Option<ReplicaWatcher>,
+    plan: &MemoryPlan,
 ) -> Result<Raft, StartError> {
     let bus = GatedBus::new(Arc::new(links.clone()), Arc::clone(gate));
     let parts = RaftParts {
@@ -25,7 +27,7 @@ pub(crate) async fn start(
         bus: Arc::new(bus),
         observer: Arc::clone(proposer) as Arc<dyn ApplyObserver>,
     };
-    let raft = Raft::start(raft_options(options), parts).await?;
+    let raft = Raft::start(raft_options(options, plan), parts).await?;
     if let Some(watcher) = watcher {
         watcher(&raft);
     }
@@ -62,14 +64,14 @@ pub(crate) fn exchange(
     Ok(exchange)
 }
 
-fn raft_options(options: &NodeOptions) -> RaftOptions {
+fn raft_options(options: &NodeOptions, plan: &MemoryPlan) -> RaftOptions {
     RaftOptions {
         node: options.node,
         cluster: options.cluster,
         group: GROUP,
         timing: options.timing,
         retention: options.retention,
-        changes_bytes_max: CHANGES_BYTES_MAX,
+        changes_bytes_max: plan.storage(CHANGES_BYTES_MAX),
         append_entries_max: options.entries.per_append_max,
         snapshot_bytes_per_second: options.snapshot_bytes_per_second,
         features: options.features,

@@ -18,13 +18,14 @@ use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights};
 use kelp_seams::Monotonic;
 use kelp_wire::{
     CollectionType, Response, ResponseFields, Revision, SCAN_ENTRY_HEADER_BYTES, Scan, ScanEntry,
-    SessionToken, Status, encode_response,
+    SessionToken, Status, VALUE_BYTES_MAX, encode_response,
 };
 
 use super::answer;
 use super::scan_snapshots::{ScanSnapshots, TooMany};
 use super::session::RequestMark;
 use crate::ports::connections::PortContext;
+use crate::ports::connections::disk_read::{ReadLimit, Tried};
 use crate::ports::connections::lane::footprint::Footprint;
 
 pub(super) use bounds::check_scan;
@@ -139,8 +140,8 @@ impl Read {
         rights.check_named_database(*database)
     }
 
-    /// Appends the reply to `out` if it needs no disk access. Otherwise appends nothing and returns
-    /// `None`: [`Read::serve`] must then run on a blocking thread.
+    /// Appends the reply to `out` if it needs no disk access and surely fits `bytes_max`. Otherwise
+    /// appends nothing and returns `None`: [`Read::serve`] must then run on a blocking thread.
     ///
     /// # Errors
     /// The storage engine failed, or a key has the wrong type; nothing was appended.
@@ -148,14 +149,16 @@ impl Read {
         &self,
         view: &StateView,
         mark: RequestMark,
+        bytes_max: usize,
         out: &mut BytesMut,
-    ) -> Result<Option<Status>, StateError> {
+    ) -> Tried {
         match self {
             Self::Get {
                 database,
                 key,
                 without_value,
             } => match view.get_cached(*database, key) {
+                Ok(CachedRecord::Hit(Some(record))) if record.value.len() > bytes_max => Ok(None),
                 Ok(CachedRecord::Hit(record)) => {
                     get(view, record, *without_value, mark, out).map(Some)
                 }
@@ -163,15 +166,17 @@ impl Read {
                 Err(StateError::WrongType(_)) if *without_value => Ok(None),
                 Err(error) => Err(error),
             },
-            Self::Scan(job) if view.is_in_memory() => job.serve_quickly(view, mark, out),
-            Self::Transaction { .. } if view.is_in_memory() => {
-                self.serve(view, mark, out).map(Some)
+            Self::Scan(job) if view.is_in_memory() && job.bytes_max <= bytes_max => {
+                job.serve_quickly(view, mark, out)
+            }
+            Self::Transaction { .. } if view.is_in_memory() && VALUE_BYTES_MAX <= bytes_max => {
+                self.serve(view, mark, ReadLimit::NONE, out)
             }
             Self::Scan(_) | Self::Transaction { .. } | Self::Redis { .. } => Ok(None),
         }
     }
 
-    /// Appends the reply to `out`; may read the disk.
+    /// Appends the reply to `out`; may read the disk. Returns `None` if it exceeds `limit`.
     ///
     /// # Errors
     /// The storage engine failed, or a key has the wrong type; nothing was appended.
@@ -179,8 +184,9 @@ impl Read {
         &self,
         view: &StateView,
         mark: RequestMark,
+        limit: ReadLimit,
         out: &mut BytesMut,
-    ) -> Result<Status, StateError> {
+    ) -> Tried {
         match self {
             Self::Get {
                 database,
@@ -192,18 +198,19 @@ impl Read {
                 } else {
                     view.get(*database, key)?
                 };
-                get(view, record, *without_value, mark, out)
+                let bytes = record.as_ref().map_or(0, |record| record.value.len());
+                if bytes > limit.reply_bytes_max && !without_value {
+                    return Ok(None);
+                }
+                get(view, record, *without_value, mark, out).map(Some)
             }
-            Self::Scan(job) => {
-                let served = job.serve(view, mark, out, SKIPPED_MAX, true)?;
-                Ok(served.expect("a page that may be empty is always served"))
-            }
+            Self::Scan(job) => job.serve(view, mark, out, SKIPPED_MAX, true),
             Self::Transaction {
                 database,
                 transaction,
             } => {
                 let answer = view.transaction(*database, transaction.borrow())?;
-                Ok(answered(answer.as_deref(), mark, out))
+                Ok(Some(answered(answer.as_deref(), mark, out)))
             }
             Self::Redis {
                 database,
@@ -211,12 +218,12 @@ impl Read {
                 rights,
             } => {
                 let seed = mark.started.as_nanos();
-                let outcome = view
-                    .redis(seed)?
-                    .with_rights(rights)
-                    .execute(*database, request)?;
+                let redis = view.redis(seed)?.with_rights(rights);
+                let Some(outcome) = limit.execute(redis, *database, request)? else {
+                    return Ok(None);
+                };
                 let reply = outcome.reply.encode(request.version);
-                Ok(answer::redis_read(out, mark, &reply, token(view)?))
+                Ok(Some(answer::redis_read(out, mark, &reply, token(view)?)))
             }
         }
     }

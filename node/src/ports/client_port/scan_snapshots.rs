@@ -68,11 +68,15 @@ impl ScanSnapshots {
 
     /// Releases expired views.
     pub(crate) fn expire(&self, now: Monotonic) {
+        self.release_older_than(AGE_MAX, now);
+    }
+
+    pub(crate) fn release_older_than(&self, age: Duration, now: Monotonic) {
         // Views are dropped without the lock: that may delete files.
         let mut expired = Vec::new();
         let mut state = self.lock();
         while let Some(oldest) = state.held.first_entry()
-            && now.saturating_duration_since(oldest.get().0) > AGE_MAX
+            && now.saturating_duration_since(oldest.get().0) > age
         {
             expired.push(oldest.remove());
         }

@@ -19,8 +19,8 @@ use std::sync::Arc;
 use kelp_raft::{LogIndex, ReadError, ReplyStatus, StateError, StateView};
 use kelp_seams::Monotonic;
 use kelp_wire::{
-    Decode, FrameError, FrameFault, FrameLimits, Opcode, RequestId, Status, decode_extended,
-    decode_request,
+    Decode, FrameError, FrameFault, FrameLimits, Opcode, RequestHeader, RequestId, Status,
+    decode_extended, decode_request,
 };
 use tokio::sync::watch;
 
@@ -35,6 +35,7 @@ use crate::ports::connections::caller::Caller;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::connection::{Frame, ProtocolSession};
 use crate::ports::connections::connection_slots::ClientSlot;
+use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::{Lane, LaneRefusal, RequestOutcome};
 use crate::ports::connections::mailbox::{Mailbox, ServedRead};
 use crate::ports::connections::memory_use::MemoryUse;
@@ -85,8 +86,12 @@ pub(crate) struct Session {
 }
 
 impl ProtocolSession for Session {
-    fn mailbox(&self) -> &Mailbox {
+    fn mailbox(&self) -> &Arc<Mailbox> {
         self.lane.mailbox()
+    }
+
+    fn caller(&self) -> &Caller {
+        &self.caller
     }
 
     fn user_changed(&mut self) {
@@ -134,11 +139,22 @@ impl ProtocolSession for Session {
     }
 
     fn report_held(&mut self, input_bytes: usize) {
-        self.memory_use.report(input_bytes);
+        self.memory_use.report(input_bytes + self.lane.allocated());
     }
 
-    fn has_budget(&self) -> bool {
-        self.memory_use.has_budget()
+    fn memory_use(&self) -> &MemoryUse {
+        &self.memory_use
+    }
+
+    fn release_queues(&mut self) {
+        self.lane.release_queues();
+    }
+
+    fn out_of_memory(&mut self, input: &[u8], text: &str) {
+        if let Some(header) = input.first_chunk() {
+            let header = RequestHeader::decode(header);
+            self.fault(header.id, header.opcode, Status::Overloaded, text);
+        }
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
@@ -276,20 +292,24 @@ impl Session {
             }
             Err(error) => return self.refuse_read(mark, &error),
         }
-        match read.serve_cached(&view, mark, &mut self.memory_use.output.bytes) {
+        let bytes_max = self.memory_use.reply_bytes_free();
+        match read.serve_cached(&view, mark, bytes_max, &mut self.memory_use.output.bytes) {
             Ok(Some(status)) => self.finished(mark, status),
-            Ok(None) => self
-                .lane
-                .read_from_disk(mark, move |reply| read.serve(&view, mark, reply)),
+            Ok(None) => self.lane.read_from_disk(mark, move |reply, limit| {
+                read.serve(&view, mark, limit, reply)
+            }),
             Err(error) => self.refuse_read(mark, &error),
         }
     }
 
     fn served(&mut self, mark: RequestMark, result: Result<ServedRead, StateError>) {
         match result {
-            Ok(ServedRead { status, reply }) => {
-                self.memory_use.output.append(reply);
-                self.finished(mark, status);
+            Ok(served) => {
+                if let Some(shortage) = Shortage::of(&served) {
+                    return self.refuse(mark, served.status, shortage.text());
+                }
+                self.memory_use.output.append(served.reply);
+                self.finished(mark, served.status);
             }
             Err(error) => self.refuse_read(mark, &error),
         }

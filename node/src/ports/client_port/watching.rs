@@ -21,8 +21,9 @@ use super::read::FRAME_BYTES_TARGET;
 use super::session::RequestMark;
 use crate::access::{Actor, Refusal};
 use crate::ports::administration::answer_of;
-use crate::ports::connections::PortContext;
+use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
+use crate::ports::connections::{PortContext, Share};
 use crate::ports::members::Answer;
 use crate::replica::Replica;
 
@@ -31,6 +32,9 @@ const WAIT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// Time reserved before the deadline for the ReadIndex round.
 const CONFIRM_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A longer reply needs a reservation. It is small, because one change may wake thousands of watches.
+const UNRESERVED_BYTES_MAX: usize = 1 << 10;
 
 /// An owned watch request.
 pub(super) struct WatchJob {
@@ -47,6 +51,9 @@ enum Fault {
     Trimmed(Trimmed),
     NoMajority(ReadError),
     Refused(Refusal),
+    NoMemory,
+    /// The connection has ended.
+    Abandoned,
 }
 
 impl From<Trimmed> for Fault {
@@ -82,17 +89,22 @@ impl WatchJob {
         }
     }
 
-    /// The reply, once there is one or `actor` has lost the right to it.
-    pub(super) async fn serve(self, actor: Actor, mut user_changes: Receiver<()>) -> ServedRead {
+    /// The reply, once there is one or `actor` has lost the right to it, and its reservation.
+    pub(super) async fn serve(
+        self,
+        actor: Actor,
+        mut user_changes: Receiver<()>,
+    ) -> (ServedRead, Option<Share>) {
         let denied = async {
             while user_changes.changed().await.is_ok() {
                 self.check(actor)?;
             }
-            std::future::pending().await
+            Err(Fault::Abandoned)
         };
+        let mut share = None;
         let changed = tokio::select! {
             biased;
-            changed = self.changed() => changed,
+            changed = self.reserved_changes(&mut share) => changed,
             denied = denied => denied,
         };
         let mut reply = BytesMut::new();
@@ -103,6 +115,7 @@ impl WatchJob {
                 answer::refusal(&mut reply, self.mark, status, &text, &self.port);
                 status
             }
+            Err(Fault::NoMemory | Fault::Abandoned) => return (Shortage::Busy.served(), None),
             Ok((changed, through)) => {
                 put_changed(&mut reply, self.mark, &changed, through);
                 Status::Ok
@@ -133,7 +146,30 @@ impl WatchJob {
                 Status::Unavailable
             }
         };
-        ServedRead { status, reply }
+        (ServedRead { status, reply }, share)
+    }
+
+    /// Like `changed`, and sets `share` to the reservation for the reply.
+    async fn reserved_changes(
+        &self,
+        share: &mut Option<Share>,
+    ) -> Result<(Vec<TypedChange>, Revision), Fault> {
+        let (changes, through) = self.changed().await?;
+        let sizes = changes.iter().map(|(change, _)| watch_change(change));
+        let bytes: usize = sizes.map(|change| change.encoded_bytes()).sum();
+        let Some(after) = self.after.filter(|_| bytes > UNRESERVED_BYTES_MAX) else {
+            return Ok((changes, through));
+        };
+        *share = self.port.budget.try_reserve(bytes);
+        if share.is_some() {
+            return Ok((changes, through));
+        }
+        // The list may be larger than the reply, so a watch does not keep it while it waits.
+        drop(changes);
+        let reserved = self.port.budget.reserve(bytes).await;
+        *share = Some(reserved.ok_or(Fault::NoMemory)?);
+        let changes = self.replica().raft.changes();
+        Ok(changes.read_typed(&self.watched, after, bytes)?)
     }
 
     fn check(&self, actor: Actor) -> Result<(), Fault> {

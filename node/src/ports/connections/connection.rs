@@ -4,6 +4,7 @@
 //! input, the client gets backpressure: the socket is not read, or, if the protocol lets clients
 //! send everything before they read, input waits in a [`Backlog`].
 
+mod memory;
 mod task;
 
 use std::sync::Arc;
@@ -14,22 +15,21 @@ use kelp_seams::Monotonic;
 
 use super::PortContext;
 use super::backlog::Backlog;
+use super::caller::Caller;
 use super::client_timeouts::ClientTimeouts;
 use super::client_timeouts::Overdue;
 use super::connection_slots::UnauthenticatedSlot;
+use super::input_share::InputShare;
 use super::mailbox::Mailbox;
-use super::output::BYTES_KEPT;
+use super::memory_use::MemoryUse;
 use super::output::Output;
+use super::reclaim::Account;
 use crate::access::Gate;
 use crate::observe::ReadAhead;
 pub(crate) use task::{serve, start_round};
 
-/// First size of the input buffer, and its least growth. A length in a header alone allocates
-/// nothing: the buffer at most doubles with the bytes that have come.
+/// First size of the input buffer, and its least growth. A longer request needs a reservation.
 const INPUT_BYTES: usize = 16 << 10;
-
-/// Input that is read even when the budget is exhausted, so that small requests get an error.
-const INPUT_BYTES_FREE: usize = 64 << 10;
 
 /// Whether the connection stays open after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +56,9 @@ pub(crate) enum Frame {
 /// messages and ReadIndex results, and sends its output.
 pub(crate) trait ProtocolSession {
     /// Receives the results of pending requests.
-    fn mailbox(&self) -> &Mailbox;
+    fn mailbox(&self) -> &Arc<Mailbox>;
+    /// The client, for logs.
+    fn caller(&self) -> &Caller;
     /// The connection's user.
     fn gate(&self) -> &Gate;
     fn gate_mut(&mut self) -> &mut Gate;
@@ -73,8 +75,8 @@ pub(crate) trait ProtocolSession {
     fn read_ahead(&self) -> Option<ReadAhead> {
         None
     }
-    /// Called before closing when the client exceeds the read-ahead limit.
-    fn ran_ahead(&mut self, _bytes: usize) {}
+    /// Writes the closing message for a client whose next frame, in `input`, gets no memory.
+    fn out_of_memory(&mut self, input: &[u8], text: &str);
     /// Called when the client has closed its side, or with `is_stopping` when the node stops.
     fn input_ends(&mut self, _is_stopping: bool) {}
     /// Writes the closing message of a node that stops. Every consumed frame has its reply, and no
@@ -92,8 +94,9 @@ pub(crate) trait ProtocolSession {
     fn is_timed(&self) -> bool;
     /// Reports the connection's memory use, including its input buffer, to the budget.
     fn report_held(&mut self, input_bytes: usize);
-    /// True while the node's memory budget is not exhausted.
-    fn has_budget(&self) -> bool;
+    fn memory_use(&self) -> &MemoryUse;
+    /// Frees the queues of an idle connection.
+    fn release_queues(&mut self);
     /// Consumes one frame. After `Incomplete`, the next call gets the same bytes plus more.
     fn frame(&mut self, input: &[u8]) -> Frame;
     /// Writes the closing message for a client that closed in the middle of this frame.
@@ -121,7 +124,7 @@ pub(crate) enum End {
     Refused,
     TooSlow,
     NotReading,
-    TooFarAhead,
+    NoMemory,
     Drained,
     Killed,
     UserGone,
@@ -158,6 +161,12 @@ struct Connection<D> {
     /// Held until the hello.
     unauthenticated: Option<UnauthenticatedSlot>,
     input: BytesMut,
+    /// The allocation of `input` if it counts towards `input_share`, otherwise 0.
+    large_input_bytes: usize,
+    input_share: InputShare,
+    /// Which input waits for memory, and since when.
+    starved: Option<(memory::Starved, Monotonic)>,
+    account: Account,
     /// The bytes that follow `input`.
     backlog: Backlog,
     /// Bytes that the first frame of `input` needs; 0 before it is parsed.
@@ -179,10 +188,14 @@ impl<D: ProtocolSession> Connection<D> {
     ) -> Self {
         let backlog = Backlog::new(session.read_ahead());
         let mut connection = Self {
+            large_input_bytes: 0,
+            input_share: InputShare::new(&port.budget, !backlog.is_allowed()),
+            starved: None,
+            account: Account::open(&port.budget, session.mailbox()),
             session,
             port,
             unauthenticated,
-            input: BytesMut::with_capacity(INPUT_BYTES),
+            input: BytesMut::new(),
             backlog,
             needed: 0,
             input_ended: false,
@@ -225,10 +238,7 @@ impl<D: ProtocolSession> Connection<D> {
         if self.session.gate().is_ended() && self.ending.is_none() {
             self.ending = Some(End::UserGone);
         }
-        if let Some(bytes) = self.backlog.excess(self.input.len()) {
-            self.session.ran_ahead(bytes);
-            self.break_off(End::TooFarAhead);
-        }
+        self.check_memory();
         self.session.advance();
         while self.session.wants_round()
             && let Some(view) = self.port.ranges.first().raft.view_alone()
@@ -253,6 +263,7 @@ impl<D: ProtocolSession> Connection<D> {
 
     /// Input resets the output timeout: a pipelining client reads only after it has sent all.
     fn input_came(&mut self) {
+        self.account.moved();
         if self.backlog.is_allowed() {
             self.timeouts.output_was_taken();
         }
@@ -266,6 +277,7 @@ impl<D: ProtocolSession> Connection<D> {
             if !continues || !self.accepts_input() || !self.backlog.move_into(&mut self.input) {
                 break;
             }
+            self.note_input_capacity();
             self.session.gate_mut().input_came();
         }
         let has_ended = self.input_ended && self.backlog.is_empty();
@@ -275,20 +287,6 @@ impl<D: ProtocolSession> Connection<D> {
             }
             self.ending = Some(End::ClientClosed);
         }
-        if self.input.is_empty() && self.input.capacity() > BYTES_KEPT {
-            self.input = BytesMut::with_capacity(INPUT_BYTES);
-        }
-    }
-
-    /// Frees empty buffers, so that thousands of idle connections do not use up the budget.
-    fn release_buffers(&mut self) {
-        if self.input.is_empty() {
-            self.input = BytesMut::new();
-        }
-        if self.session.output().is_empty() {
-            self.session.output_mut().clear();
-        }
-        self.session.report_held(self.input.capacity());
     }
 
     fn parse_input(&mut self) {
@@ -317,10 +315,15 @@ impl<D: ProtocolSession> Connection<D> {
             self.timeouts.frame_came();
         }
         self.input.advance(consumed);
+        if consumed > 0 {
+            self.shrink_input();
+        }
     }
 
     fn accepts_input(&self) -> bool {
-        !self.session.gate().is_waiting() && self.session.accepts_input()
+        !self.session.gate().is_waiting()
+            && self.session.accepts_input()
+            && !self.lacks_budget_for_request()
     }
 
     /// True if parsing needs more input.
@@ -331,9 +334,8 @@ impl<D: ProtocolSession> Connection<D> {
     /// Runs the timers only while the node waits for the client.
     fn watch(&mut self) {
         let frame_begun = !self.input.is_empty() && self.input.len() < self.needed;
-        // Also runs when the budget is exhausted, or partial frames could hold it forever.
         let frame = if self.session.is_greeted() {
-            frame_begun && self.awaits_input()
+            frame_begun && self.awaits_input() && !self.is_request_starved()
         } else {
             self.ending.is_none()
         };
@@ -352,6 +354,7 @@ impl<D: ProtocolSession> Connection<D> {
             Some(Overdue::Output) => self.break_off(End::NotReading),
             _ => {}
         }
+        self.check_starved(now);
         self.session.expire(now);
     }
 
@@ -365,12 +368,12 @@ impl<D: ProtocolSession> Connection<D> {
 
     /// True while timeouts or the budget must be polled. False on an idle connection.
     fn is_timed(&self) -> bool {
-        self.timeouts.is_running() || self.session.is_timed() || !self.has_input_budget()
+        self.timeouts.is_running() || self.session.is_timed() || self.starved.is_some()
     }
 
     fn reading(&self) -> Reading {
         let is_open = self.ending.is_none() && !self.input_ended && !self.draining;
-        if self.backlog.is_empty() && self.awaits_input() && self.has_input_budget() {
+        if self.backlog.is_empty() && self.awaits_input() {
             Reading::Input
         } else if is_open && self.backlog.is_allowed() && self.session.is_greeted() {
             Reading::Backlog
@@ -382,12 +385,6 @@ impl<D: ProtocolSession> Connection<D> {
     /// True if the connection is ready for more requests.
     fn awaits_input(&self) -> bool {
         self.ending.is_none() && !self.input_ended && !self.draining && self.accepts_input()
-    }
-
-    fn has_input_budget(&self) -> bool {
-        self.backlog.is_allowed()
-            || self.input.len() < INPUT_BYTES_FREE
-            || self.session.has_budget()
     }
 
     fn wants_output(&self) -> bool {
@@ -408,7 +405,7 @@ impl<D: ProtocolSession> Connection<D> {
         if self.session.is_killed() {
             return Some(End::Killed);
         }
-        if matches!(self.ending, Some(End::NotReading | End::TooFarAhead)) {
+        if matches!(self.ending, Some(End::NotReading | End::NoMemory)) {
             return self.ending;
         }
         if self.wants_output() {

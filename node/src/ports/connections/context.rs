@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock, Executor};
 
+use super::disk_read::DiskReads;
 use super::{Budget, ConnectionSlots, SlowLog};
 use crate::access::Access;
 use crate::observe::history::{History, RecentRequest};
@@ -73,6 +74,7 @@ pub(crate) struct PortContext {
     pub(crate) reports: Arc<dyn Reports>,
     pub(crate) slots: ConnectionSlots,
     pub(crate) budget: Budget,
+    pub(crate) disk_reads: Arc<DiskReads>,
     pub(crate) scan_snapshots: Arc<ScanSnapshots>,
     pub(crate) slow_log: Arc<SlowLog>,
 }

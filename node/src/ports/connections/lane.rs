@@ -24,16 +24,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use kelp_raft::StateView;
 use kelp_raft::access::Credential;
-use kelp_raft::{StateError, StateView};
-use kelp_seams::{Executor, Monotonic, mutant};
-use kelp_wire::Status;
+use kelp_seams::{Monotonic, mutant};
 use slab::Slab;
 
 use super::PortContext;
+use super::disk_read::{DiskReads, ReadLimit, Tried};
 use super::mailbox::Completion;
 use super::mailbox::Mailbox;
-use super::mailbox::ServedRead;
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::{ConnectionOrder, Refusal, WriteOutcome};
 use crate::replica::proposer::{Ticket, Waiter};
@@ -42,14 +41,15 @@ use footprint::Footprint;
 pub(crate) use pending_request::PendingRequest;
 pub(crate) use request_outcome::{LaneRefusal, RequestOutcome};
 
+mod capacity;
 pub(crate) mod footprint;
 mod giving_up;
 mod pending_request;
 mod request_outcome;
 mod rounds;
 
-/// Concurrent disk reads per connection. Enough to keep a disk busy, but few, because the budget
-/// counts their possibly large replies only on completion.
+/// Concurrent disk reads per connection. Enough to keep a disk busy, but few, so that one
+/// connection does not take the threads or the budget of all.
 const AT_DISK_COUNT_MAX: usize = 8;
 
 /// A pending request whose reply another task will deliver.
@@ -90,7 +90,7 @@ enum Held<M, R> {
 pub(crate) struct Lane<M, R> {
     /// The only group. With several groups, a connection would have one lane for each.
     replica: Arc<Replica>,
-    executor: Arc<dyn Executor>,
+    disk_reads: Arc<DiskReads>,
     mailbox: Arc<Mailbox>,
     order: ConnectionOrder,
     writes: Slab<Submitted<M>>,
@@ -117,7 +117,7 @@ impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn new(port: &PortContext) -> Self {
         Self {
             replica: Arc::clone(port.ranges.first()),
-            executor: Arc::clone(&port.executor),
+            disk_reads: Arc::clone(&port.disk_reads),
             mailbox: Arc::default(),
             order: ConnectionOrder::default(),
             writes: Slab::new(),
@@ -277,18 +277,14 @@ impl<M: Copy, R> Lane<M, R> {
     pub(crate) fn read_from_disk(
         &mut self,
         mark: M,
-        serve: impl FnOnce(&mut BytesMut) -> Result<Status, StateError> + Send + 'static,
+        serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
     ) {
         self.at_disk_count += 1;
         let pending_request = self.send(Pending {
             mark,
             is_at_disk: true,
         });
-        self.executor.run_blocking(Box::new(move || {
-            let mut reply = BytesMut::new();
-            let result = serve(&mut reply).map(|status| ServedRead { status, reply });
-            Box::new(move || pending_request.finish(result))
-        }));
+        self.disk_reads.start(pending_request, Box::new(serve));
     }
 
     /// Registers a request that another task will finish.

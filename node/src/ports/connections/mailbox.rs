@@ -9,6 +9,8 @@ use bytes::BytesMut;
 use kelp_raft::{StateError, StateView};
 use kelp_wire::Status;
 
+use super::Share;
+use super::disk_read_queue::LastRead;
 use crate::base::lock::lock;
 use crate::replica::proposer::Waiter;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -48,6 +50,10 @@ struct State {
     completions: Vec<Completion>,
     /// The connection's task, which the first unread message wakes.
     reader: Option<Waker>,
+    /// The memory of the unread replies. The connection counts them once it has taken them.
+    reserved: Vec<Share>,
+    is_closed: bool,
+    last_read: LastRead,
 }
 
 impl Mailbox {
@@ -71,11 +77,43 @@ impl Mailbox {
             completions.is_empty(),
             "earlier messages must be handled first"
         );
-        std::mem::swap(&mut lock(&self.state).completions, completions);
+        let mut state = lock(&self.state);
+        std::mem::swap(&mut state.completions, completions);
+        state.reserved.clear();
+    }
+
+    /// Frees the unused capacity.
+    pub(super) fn shrink(&self) {
+        let mut state = lock(&self.state);
+        state.completions.shrink_to_fit();
+        state.reserved.shrink_to_fit();
+    }
+
+    pub(super) fn last_read(&self) -> LastRead {
+        lock(&self.state).last_read
+    }
+
+    pub(super) fn set_last_read(&self, last_read: LastRead) {
+        lock(&self.state).last_read = last_read;
+    }
+
+    /// Notes that the connection has ended.
+    pub(super) fn close(&self) {
+        lock(&self.state).is_closed = true;
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.state).is_closed
     }
 
     pub(crate) fn post(&self, completion: Completion) {
+        self.post_reserved(completion, None);
+    }
+
+    /// Posts a message, and keeps the reservation for its memory until it is taken.
+    pub(super) fn post_reserved(&self, completion: Completion, share: Option<Share>) {
         let mut state = lock(&self.state);
+        state.reserved.extend(share);
         state.completions.push(completion);
         let reader = state.reader.take();
         drop(state);

@@ -1,7 +1,7 @@
 //! The memory use of one connection, and its limits.
 
 use super::PortContext;
-use super::budget::Share;
+use super::budget::{SMALL_REQUEST_BYTES, Share};
 use super::output::Output;
 
 /// Requests in flight on one connection; far more than keeps two cores busy, and few enough that a
@@ -60,7 +60,28 @@ impl MemoryUse {
         self.share.has_budget(self.bytes())
     }
 
-    /// True while the node holds several times its budget.
+    /// The memory use that was reported last.
+    pub(crate) fn reported(&self) -> usize {
+        self.share.bytes()
+    }
+
+    /// The largest reply that may be produced now.
+    pub(crate) fn reply_bytes_free(&self) -> usize {
+        self.share.budget().reply_bytes_free()
+    }
+
+    /// Whether the requests in flight are so small that they are served without any budget.
+    pub(crate) fn is_small(&self) -> bool {
+        self.in_flight_bytes + self.output.len() <= SMALL_REQUEST_BYTES
+    }
+
+    /// Counts a refusal for lack of budget, and asks for stalled connections to be closed.
+    pub(crate) fn note_refusal(&self) {
+        self.share.budget().note_shortage(1);
+        self.share.budget().memory().count_refusal();
+    }
+
+    /// True while the node holds far more than its budget.
     pub(crate) fn is_overflowing(&self) -> bool {
         self.share.is_overflowing(self.bytes())
     }

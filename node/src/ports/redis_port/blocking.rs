@@ -115,7 +115,7 @@ pub(super) async fn dispatch(context: Arc<RedisContext>) {
             queues.wake(&waiter);
             queues.claim(waiter.id).then_some(())?;
             let result = match reply {
-                Some(reply) => Ok(waiter.call.answered(&reply)),
+                Some(reply) => context.answer_reserved(&waiter.call, &reply).await,
                 None => context.propose(&waiter.call).await,
             };
             let (position, is_blocked) = result

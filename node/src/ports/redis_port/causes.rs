@@ -8,7 +8,7 @@ use super::answer::BROKEN_READ;
 const DISCARDED: &[u8] = b"EXECABORT Transaction discarded because of: ";
 
 /// The first text that begins an error decides. Any other error is the client's mistake.
-const CAUSES: [(&str, Status); 15] = [
+const CAUSES: [(&str, Status); 17] = [
     ("CLUSTERDOWN ", Status::NoLeader),
     ("LOADING no leader:", Status::NoLeader),
     ("LOADING this node has ", Status::Overloaded),
@@ -19,6 +19,8 @@ const CAUSES: [(&str, Status); 15] = [
     ("TRYAGAIN this node is busy ", Status::Overloaded),
     ("TRYAGAIN ", Status::Unavailable),
     ("OOM too many queued commands", Status::BadRequest),
+    ("OOM the request needs more memory", Status::Overloaded),
+    ("OOM this node closes", Status::Overloaded),
     ("OOM ", Status::Unavailable),
     (BROKEN_READ, Status::Unavailable),
     ("NOAUTH ", Status::Refused),

@@ -1,6 +1,7 @@
 //! The connections of this node, as other tasks see them: their details and their inboxes.
 
 mod listing;
+mod shared_message;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -15,22 +16,24 @@ use kelp_wire::RespVersion;
 use tokio::sync::oneshot;
 
 use crate::base::lock::lock;
+use crate::observe::MemoryMetrics;
+use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::mailbox::{Completion, Mailbox};
+pub(super) use shared_message::SharedMessage;
 
 /// A client with this many bytes of unsent messages is closed, as in Redis.
 const INBOX_BYTES_MAX: usize = 32 << 20;
-/// While all inboxes together hold more than this, the limit of each is `CROWDED_BYTES_MAX`.
-const NODE_BYTES_MAX: usize = 512 << 20;
+/// While all inboxes together hold more than their share, this is the limit of each.
 const CROWDED_BYTES_MAX: usize = 256 << 10;
 /// The memory of a queued message besides its content.
 const MESSAGE_OVERHEAD_BYTES: usize = 64;
-/// The capacity that an empty inbox keeps, because no limit counts it: about 16 KiB.
-const INBOX_COUNT_KEPT: usize = 256;
+/// The capacity that an empty inbox keeps, because no limit counts it: about 2 KiB.
+const INBOX_COUNT_KEPT: usize = 32;
 
 #[derive(Default)]
 pub(super) struct Clients {
     by_id: Mutex<BTreeMap<u64, Arc<Client>>>,
-    inbox_bytes: Arc<AtomicUsize>,
+    pub(super) memory: Arc<MemoryMetrics>,
     pub(super) monitor_count: AtomicUsize,
 }
 
@@ -45,7 +48,7 @@ pub(super) struct Client {
     details: Mutex<Details>,
     /// The messages with their sizes, and the sum of those.
     inbox: Mutex<(VecDeque<(Delivery, usize)>, usize)>,
-    node_inbox_bytes: Arc<AtomicUsize>,
+    memory: Arc<MemoryMetrics>,
 }
 
 /// What CLIENT LIST shows.
@@ -87,13 +90,23 @@ pub(super) enum Interrupt {
 
 /// Output that answers no command.
 pub(super) enum Delivery {
-    Message(Arc<Reply>),
+    Message(Arc<SharedMessage>),
     /// These tracked keys, or all, have changed at this revision.
     Invalidation(Option<Vec<Bytes>>, Revision),
     /// This key has changed at this revision, and is still tracked.
     Change(Bytes, Revision),
     /// The keys of an invalidation that another connection has redirected.
     Redirected(Reply),
+}
+
+impl Delivery {
+    /// The part of its `bytes` that is not shared with other inboxes.
+    fn own_bytes(&self, bytes: usize) -> usize {
+        match self {
+            Self::Message(_) => MESSAGE_OVERHEAD_BYTES,
+            _ => bytes,
+        }
+    }
 }
 
 impl Details {
@@ -120,7 +133,7 @@ impl Clients {
             is_quitting: AtomicBool::new(false),
             details: Mutex::default(),
             inbox: Mutex::default(),
-            node_inbox_bytes: Arc::clone(&self.inbox_bytes),
+            memory: Arc::clone(&self.memory),
         });
         lock(&self.by_id).insert(id, Arc::clone(&client));
         client
@@ -200,18 +213,27 @@ impl Client {
         if self.is_killed() {
             return;
         }
-        let is_crowded = self.node_inbox_bytes.load(Ordering::Relaxed) > NODE_BYTES_MAX;
-        if *queued_bytes
-            > if is_crowded {
-                CROWDED_BYTES_MAX
-            } else {
-                INBOX_BYTES_MAX
-            }
-        {
+        let used = self.memory.subscribers.load(Ordering::Relaxed);
+        let share = self.memory.plan.subscribers;
+        let is_new = !matches!(&delivery, Delivery::Message(message) if message.is_counted());
+        let is_over = if used <= share {
+            *queued_bytes > INBOX_BYTES_MAX
+        } else if used <= 2 * share {
+            *queued_bytes > CROWDED_BYTES_MAX
+        } else {
+            // Many clients are behind, each by little.
+            *queued_bytes + usize::from(is_new) * bytes > SMALL_REPLY_BYTES
+        };
+        if is_over {
+            self.memory.count_closed();
             return self.kill_as_slow();
         }
         *queued_bytes += bytes;
-        self.node_inbox_bytes.fetch_add(bytes, Ordering::Relaxed);
+        if let Delivery::Message(message) = &delivery {
+            message.count(&self.memory);
+        }
+        let own = delivery.own_bytes(bytes);
+        self.memory.subscribers.fetch_add(own, Ordering::Relaxed);
         queue.push_back((delivery, bytes));
         if queue.len() == 1 {
             self.wake();
@@ -239,14 +261,14 @@ impl Client {
             queue.shrink_to(INBOX_COUNT_KEPT);
         }
         *queued_bytes -= bytes;
-        self.node_inbox_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let own = delivery.own_bytes(bytes);
+        self.memory.subscribers.fetch_sub(own, Ordering::Relaxed);
         Some(delivery)
     }
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
-        self.node_inbox_bytes
-            .fetch_sub(self.inbox_bytes(), Ordering::Relaxed);
+        while self.next_delivery().is_some() {}
     }
 }

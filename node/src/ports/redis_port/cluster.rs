@@ -58,14 +58,14 @@ impl RedisContext {
 
     async fn own_keys(&self, (view, rights): UserView, pattern: Glob) -> Result<Reply> {
         let slots = self.own_slots();
-        let filter = move || {
-            let mut reply = keys(&view, &rights, 0, &pattern)?;
-            if let Reply::Array(keys) = &mut reply {
+        let filter = move |limit| {
+            let mut reply = keys(&view, &rights, 0, &pattern, limit)?;
+            if let Some(Reply::Array(keys)) = &mut reply {
                 keys.retain(|key| matches!(key, Reply::Bulk(key) if slots.contains(&slot_of(key))));
             }
             Ok(reply)
         };
-        self.on_disk(filter).await
+        self.within_memory(|reply: &Reply| reply, filter).await
     }
 
     /// Like DBSIZE, this is an estimate in a large database.

@@ -22,9 +22,11 @@ use kelp_redis::{
 
 use super::RedisContext;
 use super::answer::{BROKEN_READ, lane_text, outcome_text, refusal_text};
+use super::long_trial::{shortage_error, without_dropped_results};
 use super::session::REPLY_TIME_MAX;
 use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
+use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
 use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 
@@ -189,12 +191,14 @@ impl RedisContext {
             })?)
         };
         let settings = self.replica().raft.redis_settings().unwrap_or_default();
-        self.on_disk(move || {
-            view.redis(seed)?
-                .for_trials(settings)
-                .with_rights(&rights)
-                .execute(call.database, &call.request)
-        })
+        self.within_memory(
+            |outcome: &Outcome| &outcome.reply,
+            move |limit| {
+                let view = view.redis(seed)?.for_trials(settings).with_rights(&rights);
+                let outcome = limit.execute(view, call.database, &call.request)?;
+                Ok(outcome.map(without_dropped_results))
+            },
+        )
         .await
     }
 
@@ -281,7 +285,11 @@ impl RedisContext {
 
     /// Runs a `*STORE` command, in steps if a trial shows that it would delay other writes for long.
     pub(super) async fn store(&self, call: &Arc<Call>) -> Result<Executed> {
-        if self.trial(call).await?.work > DIRECT_WORK_MAX
+        let work = match self.trial(call).await {
+            Err(error) if error == shortage_error(Shortage::TooLarge) => u64::MAX,
+            trial => trial?.work,
+        };
+        if work > DIRECT_WORK_MAX
             && let Some(executed) = self.stage(call).await?
         {
             return Ok(executed);

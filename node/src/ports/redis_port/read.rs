@@ -17,6 +17,7 @@ use super::Registry;
 use super::cursors::Position;
 use super::execute::Call;
 use super::subscriptions::MATCH_STEPS_MAX;
+use crate::ports::connections::disk_read::ReadLimit;
 
 /// Maximum key bytes that a scan page examines, regardless of COUNT.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -157,32 +158,40 @@ impl ScanJob {
     }
 }
 
-/// KEYS. Unlike in a script, its work is not limited: it delays no write.
+/// KEYS. Unlike in a script, its work is not limited: it delays no write. Returns `None` if its
+/// memory exceeds `limit`.
 pub(super) fn keys(
     view: &StateView,
     rights: &Rights,
     database: u8,
     pattern: &Glob,
-) -> Result<Reply, StateError> {
+    limit: ReadLimit,
+) -> Result<Option<Reply>, StateError> {
     let (mut found, mut bytes, mut steps) = (Vec::new(), 0, MATCH_STEPS_MAX);
     for record in records(view, rights, database, pattern.prefix()) {
         let (key, _) = record?;
         steps += 64 * key.len() as u64;
         match pattern.matches_within(&key, &mut steps) {
-            None => return Ok(Error::of("ERR the pattern takes too long to match").into()),
+            None => {
+                return Ok(Some(
+                    Error::of("ERR the pattern takes too long to match").into(),
+                ));
+            }
             Some(false) => continue,
             // A copy, so that the key does not retain its block.
             Some(true) => found.push(Reply::Bulk(Bytes::copy_from_slice(&key))),
         }
         bytes += key.len() + 16;
         if bytes > REPLY_BYTES_MAX {
-            return Ok(Error::new(format!(
-                "ERR the reply is over {REPLY_BYTES_MAX} bytes; use SCAN"
-            ))
-            .into());
+            let text = format!("ERR the reply is over {REPLY_BYTES_MAX} bytes; use SCAN");
+            return Ok(Some(Error::new(text).into()));
+        }
+        let held = bytes + found.capacity() * size_of::<Reply>();
+        if bytes > limit.reply_bytes_max || held as u64 > limit.work_max {
+            return Ok(None);
         }
     }
-    Ok(Reply::Array(found))
+    Ok(Some(Reply::Array(found)))
 }
 
 /// The readable records with a prefix, in order.

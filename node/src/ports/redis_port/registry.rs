@@ -22,6 +22,7 @@ use super::subscriptions::{MATCH_STEPS_MAX, Message, Subscriptions};
 use super::tracking::TrackingTable;
 use super::watches::Watches;
 use crate::base::lock::lock;
+use crate::observe::MemoryMetrics;
 use crate::replica::eviction::Usage;
 use crate::replica::subscribers::{self, SubscriberCounts, SubscriberParts};
 
@@ -71,6 +72,13 @@ impl Registry {
             pause: watch::Sender::new([Monotonic::from_nanos(0); 2]),
             may_be_paused: AtomicBool::new(false),
         }
+    }
+
+    /// Takes the limits of inboxes and tracked keys from `memory`, and counts their use there.
+    pub(crate) fn with_memory(mut self, memory: &Arc<MemoryMetrics>) -> Self {
+        self.clients.memory = Arc::clone(memory);
+        lock(&self.tracking).memory = Arc::clone(memory);
+        self
     }
 
     /// This node's part of a command that concerns all nodes. `sender` is a client id.

@@ -10,6 +10,7 @@
 mod audit;
 mod client;
 mod cluster_mode;
+mod command_memory;
 mod deletion;
 mod dispatch;
 mod expiry;
@@ -53,7 +54,6 @@ use super::read::Read;
 use super::slots::Slots;
 use crate::access::Gate;
 use crate::observe::{ReadAhead, RequestKind};
-use crate::ports::connections::KeyStart;
 use crate::ports::connections::caller::Caller;
 use crate::ports::connections::client_timeouts::FRAME_TIME_MAX;
 use crate::ports::connections::connection::{Flow, Frame, ProtocolSession};
@@ -62,6 +62,7 @@ use crate::ports::connections::lane::Lane;
 use crate::ports::connections::mailbox::Mailbox;
 use crate::ports::connections::memory_use::MemoryUse;
 use crate::ports::connections::output::Output;
+use crate::ports::connections::{KeyStart, SMALL_REQUEST_BYTES};
 
 use deletion::Deletion;
 use flush::Flush;
@@ -79,7 +80,7 @@ const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// Enough for the largest transaction, or for 100,000 subscriptions.
 const STATE_BYTES_MAX: usize = 96 << 20;
 
-/// State that a connection may hold even when the node's budget is exhausted.
+/// State that a connection may hold even beyond the soft limit of the node's budget.
 const STATE_BYTES_FREE: usize = 64 << 10;
 
 /// The longest command and the most unsent replies of a connection without a user: ample for a
@@ -111,6 +112,8 @@ struct Mark {
     wait: Wait,
     started: Monotonic,
     bytes: usize,
+    /// The memory of the command while it is in flight.
+    held_bytes: usize,
     key: KeyStart,
     /// Whether it is a bulk delete.
     is_major: bool,
@@ -154,8 +157,12 @@ pub(super) struct Session {
 }
 
 impl ProtocolSession for Session {
-    fn mailbox(&self) -> &Mailbox {
+    fn mailbox(&self) -> &Arc<Mailbox> {
         self.lane.mailbox()
+    }
+
+    fn caller(&self) -> &Caller {
+        &self.caller
     }
 
     fn gate(&self) -> &Gate {
@@ -206,10 +213,8 @@ impl ProtocolSession for Session {
         Some(self.context.metrics.read_ahead().clone())
     }
 
-    fn ran_ahead(&mut self, bytes: usize) {
-        let address = self.caller.address();
-        tracing::warn!(%address, bytes, "a Redis client is cut off: it sent too much ahead");
-        self.context.metrics.failed(kelp_wire::Status::BadRequest);
+    fn out_of_memory(&mut self, _input: &[u8], text: &str) {
+        self.closing_message(&format!("OOM {text}"));
     }
 
     fn is_idle(&self) -> bool {
@@ -231,15 +236,19 @@ impl ProtocolSession for Session {
             || (self.client.is_quitting() && self.is_idle() && self.output().is_empty())
     }
 
-    /// Input beyond 64 KiB counts only as read-ahead, so partial commands do not block others.
     fn report_held(&mut self, input_bytes: usize) {
-        let input_bytes = input_bytes.min(64 << 10);
+        let queues = self.lane.allocated() + self.slots.allocated();
         self.memory_use
-            .report(input_bytes + self.parser.allocated() + self.state_bytes());
+            .report(input_bytes + queues + self.parser.allocated() + self.state_bytes());
     }
 
-    fn has_budget(&self) -> bool {
-        self.memory_use.has_budget()
+    fn memory_use(&self) -> &MemoryUse {
+        &self.memory_use
+    }
+
+    fn release_queues(&mut self) {
+        self.lane.release_queues();
+        self.slots.release();
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
@@ -392,15 +401,23 @@ impl Session {
         session
     }
 
-    /// The memory of its queued commands, watched keys and subscriptions.
+    /// The memory of its queued commands, watched keys, subscriptions and tracked prefixes.
     fn state_bytes(&self) -> usize {
-        self.transaction.bytes() + self.subscribed.bytes + self.tasks.blocking_bytes
+        let prefixes = self.tracking.as_ref().map_or(0, |tracking| tracking.bytes);
+        self.transaction.bytes() + self.subscribed.bytes + self.tasks.blocking_bytes + prefixes
     }
 
-    /// Refuses to grow that state by `bytes` beyond the connection's limit or the node's budget.
-    fn may_hold(&self, bytes: usize) -> kelp_redis::Result<()> {
-        let bytes = self.state_bytes() + bytes;
-        if bytes > STATE_BYTES_MAX || (bytes > STATE_BYTES_FREE && !self.has_budget()) {
+    /// Refuses to grow that state by `more` bytes beyond the connection's limit or the node's budget.
+    fn may_hold(&self, more: usize) -> kelp_redis::Result<()> {
+        let bytes = self.state_bytes() + more;
+        let budget = &self.context.port.budget;
+        let has_memory = bytes <= SMALL_REQUEST_BYTES
+            || (bytes <= STATE_BYTES_FREE && !budget.is_full())
+            || (self.memory_use.has_budget() && more <= budget.reply_bytes_free());
+        if !has_memory {
+            self.memory_use.note_refusal();
+        }
+        if bytes > STATE_BYTES_MAX || !has_memory {
             return Err(kelp_redis::Error::of(
                 "OOM too many queued commands, watched keys or subscriptions on this connection",
             ));

@@ -62,6 +62,18 @@ impl Slots {
         self.bytes
     }
 
+    /// The memory of the queue, without the replies.
+    pub(super) fn allocated(&self) -> usize {
+        self.waiting.capacity() * size_of::<Option<BytesMut>>()
+    }
+
+    /// Frees the queue if it is empty.
+    pub(super) fn release(&mut self) {
+        if self.waiting.is_empty() {
+            self.waiting.shrink_to_fit();
+        }
+    }
+
     /// Encodes a reply into the output, or into its slot if earlier replies are missing. If
     /// `encode` returns `None` it has appended nothing, and the slot stays open.
     pub(super) fn answer<T>(

@@ -8,7 +8,7 @@ use kelp_redis::subscribers::Topic;
 use kelp_redis::{Error, Glob, Reply, Result};
 use kelp_seams::Monotonic;
 
-use super::clients::{Client, Delivery};
+use super::clients::{Client, Delivery, SharedMessage};
 
 /// Matching steps for one log entry, message or listing: about half a second.
 pub(super) const MATCH_STEPS_MAX: u64 = 256 << 20;
@@ -159,7 +159,7 @@ impl Subscriptions {
 /// through another node.
 fn send(subscribers: &Subscribers, mut items: Vec<Reply>, message: &Message) -> usize {
     items.extend([&message.channel, &message.payload].map(|part| Reply::Bulk(part.clone())));
-    let (push, mut count) = (Arc::new(Reply::Push(items)), 0);
+    let (push, mut count) = (SharedMessage::new(Reply::Push(items)), 0);
     for (client, _) in subscribers
         .values()
         .filter(|(_, since)| *since <= message.sent)

@@ -8,14 +8,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use kelp_raft::{Change, Revision};
 
 use super::clients::{Client, Delivery};
+use crate::observe::MemoryMetrics;
 
-/// The memory of a million short keys. Beyond it, keys are invalidated without a change.
-const BYTES_MAX: usize = 192 << 20;
+/// The memory of a tracked key besides its name.
 const KEY_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Default)]
@@ -29,6 +30,8 @@ pub(super) struct TrackingTable {
     keys: BTreeMap<Bytes, Vec<u64>>,
     item_count: usize,
     key_bytes: usize,
+    /// Beyond its share, keys are invalidated without a change.
+    pub(super) memory: Arc<MemoryMetrics>,
 }
 
 impl TrackingTable {
@@ -54,7 +57,7 @@ impl TrackingTable {
         self.prefixes.remove(&client);
         self.no_loop.remove(&client);
         if self.clients.is_empty() {
-            *self = Self::default();
+            self.invalidate_all();
         }
     }
 
@@ -89,12 +92,21 @@ impl TrackingTable {
 
     /// Invalidates keys until the table is within its limits. A `count_max` of 0 is none.
     pub(super) fn trim(&mut self, count_max: u64) {
-        while (self.key_bytes + 16 * self.item_count > BYTES_MAX
+        while (self.bytes() > self.memory.plan.tracking
             || (1..self.keys.len() as u64).contains(&count_max))
             && let Some(key) = self.keys.keys().next().cloned()
         {
             self.invalidate(&key, Revision::ABSENT);
         }
+        self.report();
+    }
+
+    fn bytes(&self) -> usize {
+        self.key_bytes + 16 * self.item_count
+    }
+
+    fn report(&self) {
+        self.memory.tracking.store(self.bytes(), Ordering::Relaxed);
     }
 
     /// Clients, keys, pairs of both, and prefixes.
@@ -114,6 +126,7 @@ impl TrackingTable {
         for change in changes {
             self.invalidate(&change.key, change.revision);
         }
+        self.report();
         for (id, prefixes) in &self.prefixes {
             for together in changes.chunk_by(|one, other| one.revision == other.revision) {
                 let mut by_prefix: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -139,6 +152,7 @@ impl TrackingTable {
         }
         self.keys.clear();
         (self.item_count, self.key_bytes) = (0, 0);
+        self.report();
     }
 
     fn invalidate(&mut self, key: &[u8], revision: Revision) {

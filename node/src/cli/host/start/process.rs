@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::base::{descriptors, progress};
 use crate::cli::base::failure::{Exit, Failure};
-use crate::config::{MemberSettings, NodeSettings, StartSettings};
+use crate::config::{MemberSettings, NodeSettings, StartSettings, memory};
 use crate::node::{
     EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
     database_options, resident_memory,
@@ -68,6 +68,7 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
         certificates: CertificateFiles::new(&settings.certs),
         auth: false,
         max_clients: NodeLimits::default().connection_count_max,
+        memory: None,
         http_names: Vec::new(),
     };
     run_process(&settings, parent)
@@ -142,6 +143,7 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
         resp_cluster: open_cluster_port(process, &options.material).await?,
         is_auth_required: process.auth,
         http_names: process.http_names.clone(),
+        memory_bytes: Some(memory_ceiling(process.memory)?),
     };
     let network = NodeNetwork::new(Arc::new(TokioTransport));
     let running = tokio::select! {
@@ -206,6 +208,17 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
             })
         }
     }
+}
+
+/// The value of the option `memory`, or what `auto` means here.
+fn memory_ceiling(given: Option<u64>) -> Result<u64, Failure> {
+    let found = given.map(|bytes| (bytes, "option"));
+    let Some((bytes, from)) = found.or_else(memory::automatic) else {
+        let text = "cannot read the size of the machine from /proc/meminfo: set --memory";
+        return Err(Failure::usage(text));
+    };
+    tracing::info!(mebibytes = bytes >> 20, from, "memory ceiling");
+    Ok(bytes)
 }
 
 /// On a terminal, shows how far a node without data has caught up.

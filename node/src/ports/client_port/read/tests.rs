@@ -95,9 +95,12 @@ fn a_page_ends_at_its_limit_of_deleted_keys_and_the_next_continues() {
     let view = state(removed);
     let mut reply = BytesMut::new();
     let first = job(Bound::Unbounded, 10);
-    let quick = first.serve_cached(&view, mark(), &mut reply).unwrap();
+    let quick = first
+        .serve_cached(&view, mark(), usize::MAX, &mut reply)
+        .unwrap();
     assert_eq!((quick, reply.len()), (None, 0), "that is no quick work");
-    assert_eq!(first.serve(&view, mark(), &mut reply).unwrap(), Status::Ok);
+    let served = first.serve(&view, mark(), ReadLimit::NONE, &mut reply);
+    assert_eq!(served.unwrap(), Some(Status::Ok));
     let (keys, cursor) = page(&reply);
     assert_eq!(keys, [user_key(0)]);
     let passed = cursor.expect("there is more");
@@ -105,7 +108,9 @@ fn a_page_ends_at_its_limit_of_deleted_keys_and_the_next_continues() {
 
     reply.clear();
     let second = job(Bound::Excluded(passed), 10);
-    let quick = second.serve_cached(&view, mark(), &mut reply).unwrap();
+    let quick = second
+        .serve_cached(&view, mark(), usize::MAX, &mut reply)
+        .unwrap();
     assert_eq!(quick, Some(Status::Ok));
     assert_eq!(page(&reply), (vec![user_key(removed + 1)], None));
 }
@@ -114,7 +119,7 @@ fn a_page_ends_at_its_limit_of_deleted_keys_and_the_next_continues() {
 fn a_full_page_does_not_look_for_the_next_key_behind_removed_ones() {
     let view = state(SKIPPED_MAX);
     let mut reply = BytesMut::new();
-    let quick = job(Bound::Unbounded, 1).serve_cached(&view, mark(), &mut reply);
+    let quick = job(Bound::Unbounded, 1).serve_cached(&view, mark(), usize::MAX, &mut reply);
     assert_eq!(quick.unwrap(), Some(Status::Ok));
     let (keys, cursor) = page(&reply);
     assert_eq!(keys, [user_key(0)]);

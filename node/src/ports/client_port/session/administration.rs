@@ -13,10 +13,11 @@ use crate::access::{AccessError, Actor};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::observe::reports::ReportRequest;
 use crate::ports::administration::{self, AccessRequest, answer_of};
-use crate::ports::backup::BackupStep;
+use crate::ports::backup::{BackupStep, PIECE_BYTES_MAX};
 use crate::ports::client_port::answer;
 use crate::ports::client_port::needs::check_backup;
 use crate::ports::connections::PortContext;
+use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::members::{Answer, ChangeRequest};
 
@@ -80,6 +81,13 @@ impl Session {
                 let recorded = port.access.record(actor, check_backup, "backup").await;
                 recorded.map_err(|error| unrecorded(&port, actor, error))?;
             }
+            // A client may ask for thousands of pieces at once.
+            let busy = || (Status::Overloaded, Shortage::Busy.text().to_owned());
+            let _reading = port
+                .budget
+                .reserve(PIECE_BYTES_MAX)
+                .await
+                .ok_or_else(busy)?;
             port.backups.serve(step, deadline_of(deadline)).await
         });
     }
@@ -102,7 +110,9 @@ impl Session {
                     status
                 }
             };
-            pending_request.finish(Ok(ServedRead { status, reply }));
+            let mut share = port.budget.share();
+            share.set(reply.len());
+            pending_request.finish_reserved(ServedRead { status, reply }, Some(share));
         });
     }
 }

@@ -86,11 +86,15 @@ impl Session {
         }
         let pending_request = self.lane.pending_request(mark);
         let replica = Arc::clone(self.port.ranges.first());
+        let budget = self.port.budget.clone();
         tokio::spawn(async move {
+            let mut share = budget.share();
             let value = replica.raft.whole_reply(&done, index).await;
+            let value = value.filter(|value| budget.may_keep_reply(value.len()));
             let mut reply = BytesMut::new();
             let status = answer::redis_written(&mut reply, mark, value.as_deref(), index);
-            pending_request.finish(Ok(ServedRead { status, reply }));
+            share.set(reply.len());
+            pending_request.finish_reserved(ServedRead { status, reply }, Some(share));
         });
     }
 }

@@ -27,6 +27,9 @@ const DEADLINE_DEFAULT: Duration = Duration::from_secs(5);
 /// Longest deadline a request can ask for, so that nothing waits for ever.
 const DEADLINE_MAX: Duration = Duration::from_mins(1);
 
+/// The task of a watch that waits.
+const WATCH_BYTES: usize = 2 << 10;
+
 impl Session {
     /// Takes one well-framed request of `bytes` length. `None`: it must be presented again.
     pub(super) fn request(
@@ -91,7 +94,7 @@ impl Session {
     }
 
     /// Replies to an invalid request.
-    fn fault(&mut self, id: RequestId, opcode: u8, status: Status, text: &str) {
+    pub(super) fn fault(&mut self, id: RequestId, opcode: u8, status: Status, text: &str) {
         self.port.metrics.refused(status);
         let fields = ResponseFields::default();
         encode_error(
@@ -216,12 +219,17 @@ impl Session {
         self.answer(mark, report.as_bytes());
     }
 
-    fn watch(&mut self, mark: RequestMark, watch: &Watch<'_>) {
+    fn watch(&mut self, mut mark: RequestMark, watch: &Watch<'_>) {
+        mark.bytes += WATCH_BYTES;
+        self.memory_use.in_flight_bytes += WATCH_BYTES;
         if self.admits(mark) {
             let pending_request = self.lane.pending_request(mark);
             let job = WatchJob::new(&self.port, mark, watch, DEADLINE_MAX);
             let served = job.serve(self.gate.actor(), self.user_changes.subscribe());
-            tokio::spawn(async move { pending_request.finish(Ok(served.await)) });
+            tokio::spawn(async move {
+                let (served, share) = served.await;
+                pending_request.finish_reserved(served, share);
+            });
         }
     }
 
@@ -281,10 +289,12 @@ impl Session {
         self.write(mark, database, operation, options);
     }
 
-    /// Refuses the request and returns false if the memory budget is exhausted.
+    /// Refuses the request and returns false if the memory budget is exhausted. A connection
+    /// that asks for little is always served.
     pub(super) fn admits(&mut self, mark: RequestMark) -> bool {
-        let has_budget = self.memory_use.has_budget();
+        let has_budget = self.memory_use.has_budget() || self.memory_use.is_small();
         if !has_budget {
+            self.memory_use.note_refusal();
             let text = "this node holds too many bytes of requests and replies; try again";
             self.refuse(mark, Status::Overloaded, text);
         }

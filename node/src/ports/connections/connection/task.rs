@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::{Interval, MissedTickBehavior};
 
-use super::{Connection, End, Event, INPUT_BYTES, ProtocolSession, Reading};
+use super::{Connection, End, Event, ProtocolSession, Reading};
 use crate::base::accept::asked_to_stop;
 use crate::base::closing;
 use crate::ports::connections::PortContext;
@@ -100,7 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
             if has_sent && connection.has_work_left() {
                 connection.handle(Event::Sent);
             }
-            connection.session.report_held(connection.input.capacity());
+            connection.report_memory();
             connection.watch();
             if let Some(end) = connection.end() {
                 if connection.add_closing_message(end) {
@@ -116,9 +116,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
                 Poll::Ready(event) => self.connection.handle(event),
                 Poll::Pending if has_sent && self.connection.wants_output() => {}
                 Poll::Pending => {
-                    if !self.connection.port.budget.allows_idle_buffers() {
-                        self.connection.release_buffers();
-                    }
+                    self.connection.rest();
                     return Poll::Pending;
                 }
             }
@@ -174,6 +172,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
                     Poll::Ready(bytes) => output.sent(bytes),
                 }
                 has_sent = true;
+                connection.account.moved();
             }
             connection.flush_due = !connection.flush_due;
             connection.timeouts.output_was_taken();
@@ -182,17 +181,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
     }
 
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Event>> {
-        let reading = self.connection.reading();
+        let was_timed = self.connection.is_timed();
+        let reading = self.connection.prepare_reading();
+        if !was_timed && self.connection.is_timed() {
+            // It has begun to wait for memory, and the next poll starts the timer for that.
+            context.waker().wake_by_ref();
+        }
         let Connection { input, backlog, .. } = &mut self.connection;
         let buffer = match reading {
             Reading::Not => return Poll::Pending,
             Reading::Backlog => backlog.end(),
-            Reading::Input => {
-                if input.capacity() - input.len() < INPUT_BYTES / 4 {
-                    input.reserve(input.len().max(INPUT_BYTES));
-                }
-                input
-            }
+            Reading::Input => input,
         };
         pin!(self.stream.read_buf(buffer))
             .poll(context)

@@ -55,8 +55,9 @@ pub(in crate::ports::http) async fn get(call: Call) -> Answer {
 /// `GET /api/v1/key/download`
 pub(in crate::ports::http) async fn download(call: Call) -> Answer {
     let (key, query) = key(&call)?;
+    let share = call.node.budget.share();
     as_caller(call, query, |database| async move {
-        read::download(&database, &key).await
+        read::download(&database, &key, share).await
     })
     .await
 }

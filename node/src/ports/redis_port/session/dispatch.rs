@@ -107,12 +107,13 @@ impl Session {
             wait: Wait::Read,
             started: self.now(),
             bytes,
+            held_bytes: self.memory_of(spec, arguments, bytes),
             key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
             is_major: spec.is_some_and(|spec| deletes_much(spec, arguments.len() - 1)),
         };
         (self.last_slot, self.repeatable) = (mark.slot, None);
         self.pass.last_command = spec;
-        self.memory_use.in_flight_bytes += bytes;
+        self.memory_use.in_flight_bytes += mark.held_bytes;
         if self.slots.len() == 1 {
             self.reply_clock.begin(mark.started);
         }

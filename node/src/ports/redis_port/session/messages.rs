@@ -9,6 +9,7 @@ use kelp_redis::Reply;
 use kelp_seams::Monotonic;
 
 use super::Session;
+use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::redis_port::clients::Delivery;
 
 /// A client that stays this far behind for this long is closed, as in Redis.
@@ -17,7 +18,7 @@ const BEHIND_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// A larger message waits while the node's memory overflows. In the inboxes, its subscribers share
 /// one copy.
-const SHORT_MESSAGE_BYTES: usize = 64 << 10;
+const SHORT_MESSAGE_BYTES: usize = SMALL_REPLY_BYTES;
 
 #[derive(Default)]
 pub(super) struct Messages {

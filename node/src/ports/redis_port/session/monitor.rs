@@ -12,7 +12,7 @@ use kelp_redis::table::{Flag, Spec};
 
 use super::{Mark, Session};
 use crate::observe::logs::AUDIT_TARGET;
-use crate::ports::redis_port::clients::Delivery;
+use crate::ports::redis_port::clients::{Delivery, SharedMessage};
 use crate::ports::redis_port::parameters::{Local, SLOW_MICROS};
 use crate::ports::redis_port::slow_commands::shortened;
 
@@ -59,7 +59,7 @@ impl Session {
             let escaped = argument.escape_ascii().to_string().replace("\\'", "'");
             write!(line, " \"{escaped}\"").expect("a string takes all writes");
         }
-        let line = Arc::new(Reply::Simple(line.into()));
+        let line = SharedMessage::new(Reply::Simple(line.into()));
         for monitor in self
             .context
             .registry()

@@ -82,6 +82,7 @@ impl Session {
             }
         }
         let reply = cached_value(self.pass.view.as_ref()?, self.database, key)?;
+        self.has_memory_for(&reply).then_some(())?;
         self.slots.skip();
         self.pass.last_command = Some(spec);
         reply.encode_into(self.version, &mut self.memory_use.output.bytes);

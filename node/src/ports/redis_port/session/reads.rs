@@ -8,14 +8,17 @@ use std::error::Error;
 use std::sync::Arc;
 
 use kelp_raft::{StateError, StateView};
-use kelp_redis::Request;
 use kelp_redis::acl::{Action, KeyAccess, Rights};
+use kelp_redis::{Reply, Request};
 use kelp_wire::{RespEncoder, Status};
 
 use super::{Call, DEADLINE, Mark, Read, Session, Wait};
+use crate::ports::connections::SMALL_REPLY_BYTES;
+use crate::ports::connections::disk_read::{ReadLimit, Shortage};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::BROKEN_READ;
+use crate::ports::redis_port::long_trial::shortage_error;
 use crate::ports::redis_port::read::{Access, SIZE_EXACT_MAX, cached_value, keys, size};
 
 /// The status of a read that met an overdue key.
@@ -40,7 +43,10 @@ impl Session {
 
     pub(super) fn served(&mut self, mark: Mark, result: Result<ServedRead, StateError>) {
         let ServedRead { status, reply } = match result {
-            Ok(served) => served,
+            Ok(served) => match Shortage::of(&served) {
+                Some(shortage) => return self.refuse(mark, shortage_error(shortage)),
+                None => served,
+            },
             Err(error) => {
                 tracing::error!(
                     error = &error as &dyn Error,
@@ -59,8 +65,14 @@ impl Session {
                 session.read(Mark { wait, ..mark }, Read::Request(call));
             });
         } else {
-            self.answer_read(mark, reply);
+            self.answer_reserved(mark, reply);
         }
+    }
+
+    /// Whether a reply from memory may be encoded now. Otherwise it must wait as a disk read does.
+    pub(super) fn has_memory_for(&self, reply: &Reply) -> bool {
+        let bytes = reply.bytes();
+        bytes <= SMALL_REPLY_BYTES || bytes <= self.memory_use.reply_bytes_free()
     }
 
     fn serve(&mut self, mark: Mark, read: Read, view: StateView) {
@@ -81,6 +93,7 @@ impl Session {
         }
         if let Read::Get(database, key) = &read
             && let Some(reply) = cached_value(&view, *database, key)
+            && self.has_memory_for(&reply)
         {
             return self.answer(mark, Ok(reply));
         }
@@ -96,16 +109,19 @@ impl Session {
                 self.serve_request(mark, Arc::new(call), view, rights);
             }
             Read::Request(call) => self.serve_request(mark, call, view, rights),
-            Read::Keys(database, pattern) => self.lane.read_from_disk(mark, move |out| {
-                *out = keys(&view, &rights, database, &pattern)?.encode(mark.version);
-                Ok(Status::Ok)
+            Read::Keys(database, pattern) => self.lane.read_from_disk(mark, move |out, limit| {
+                let found = keys(&view, &rights, database, &pattern, limit)?;
+                Ok(found.map(|found| {
+                    *out = found.encode(mark.version);
+                    Status::Ok
+                }))
             }),
             Read::Size(database) => {
                 let storage_bytes = self.context.storage_bytes();
-                self.lane.read_from_disk(mark, move |out| {
+                self.lane.read_from_disk(mark, move |out, _| {
                     RespEncoder::new(out, mark.version)
                         .count(size(&view, &rights, database, SIZE_EXACT_MAX, storage_bytes)?.keys);
-                    Ok(Status::Ok)
+                    Ok(Some(Status::Ok))
                 });
             }
             Read::Scan(database, job) => {
@@ -115,12 +131,12 @@ impl Session {
                 };
                 let mut reply = bytes::BytesMut::new();
                 match serve(Access::Memory, &mut reply).transpose() {
-                    Some(result) => {
+                    Some(result) if reply.len() <= self.memory_use.reply_bytes_free() => {
                         self.served(mark, result.map(|status| ServedRead { status, reply }));
                     }
-                    None => self.lane.read_from_disk(mark, move |out| {
-                        serve(Access::Disk, out).map(|_| Status::Ok)
-                    }),
+                    _ => self
+                        .lane
+                        .read_from_disk(mark, move |out, _| serve(Access::Disk, out)),
                 }
             }
         }
@@ -136,21 +152,29 @@ impl Session {
         if may_be_short
             && let Some(outcome) = view.redis_cached_as(seed, call.database, &call.request, limited)
             && !outcome.saw_overdue
+            && self.has_memory_for(&outcome.reply)
         {
             return self.answer(mark, Ok(outcome.reply));
         }
         if mark.slot == self.last_slot && mark.wait != Wait::SecondRead {
             self.repeatable = Some(Arc::clone(&call));
         }
-        self.lane.read_from_disk(mark, move |out| {
-            let mut view = view.redis(seed)?.with_rights(&rights);
-            let outcome = view.execute(call.database, &call.request)?;
+        let is_get = mark.spec.is_some_and(|spec| spec.name == "get");
+        self.lane.read_from_disk(mark, move |out, mut limit| {
+            if is_get {
+                // It reads one value, and a second try would read that again.
+                limit.work_max = ReadLimit::NONE.work_max;
+            }
+            let view = view.redis(seed)?.with_rights(&rights);
+            let Some(outcome) = limit.execute(view, call.database, &call.request)? else {
+                return Ok(None);
+            };
             *out = outcome.reply.encode(mark.version);
-            Ok(if outcome.saw_overdue {
+            Ok(Some(if outcome.saw_overdue {
                 OVERDUE
             } else {
                 Status::Ok
-            })
+            }))
         });
     }
 }

@@ -7,14 +7,16 @@ use kelp_wire::{RespEncoder, RespLimits};
 use super::pass::Finished;
 use super::{Mark, Session, Wait};
 use crate::observe::CommandResult;
-use crate::ports::connections::Answered;
+use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::RequestOutcome;
+use crate::ports::connections::{Answered, SMALL_REPLY_BYTES};
 use crate::ports::redis_port::answer::{self, Answer};
 use crate::ports::redis_port::causes;
+use crate::ports::redis_port::long_trial::shortage_error;
 use crate::replica::proposer::outbox::WriteOutcome;
 
-/// A connection may always hold this many bytes of replies: enough for the largest string.
-const UNSENT_BYTES_FREE: usize = RespLimits::NODE.bulk_bytes_max;
+/// A reply up to this size is refused only beyond the hard limit: enough for the largest string.
+const USUAL_REPLY_BYTES: usize = RespLimits::NODE.bulk_bytes_max;
 /// A reply up to this size is always kept. All commands in flight then have at most 4 MiB.
 const SHORT_REPLY_BYTES: usize = 1 << 10;
 
@@ -85,17 +87,23 @@ impl Session {
 
     /// Like `answer_copy`, for a reply that may be long.
     pub(super) fn answer_encoded(&mut self, mark: Mark, reply: BytesMut) {
-        if reply.starts_with(b"-") {
-            return self.answer_copy(mark, &reply);
-        }
         let unsent = self.memory_use.output.len() + self.slots.bytes() + reply.len();
         if reply.len() > SHORT_REPLY_BYTES
-            && unsent > UNSENT_BYTES_FREE
+            && unsent > SMALL_REPLY_BYTES
             && self.memory_use.is_overflowing()
         {
+            self.memory_use.note_refusal();
             let text =
                 "INDOUBT the command was executed, but this node has no memory for its reply";
             return self.answer(mark, Err(Error::of(text)));
+        }
+        self.answer_reserved(mark, reply);
+    }
+
+    /// Like `answer_copy`, for a reply whose memory was reserved.
+    pub(super) fn answer_reserved(&mut self, mark: Mark, reply: BytesMut) {
+        if reply.starts_with(b"-") {
+            return self.answer_copy(mark, &reply);
         }
         self.slots
             .answer_with(mark.slot, &mut self.memory_use.output, reply);
@@ -104,13 +112,12 @@ impl Session {
 
     /// Like `answer_encoded`, for a command that has changed nothing and can still be refused.
     pub(super) fn answer_read(&mut self, mark: Mark, reply: BytesMut) {
-        if reply.len() > UNSENT_BYTES_FREE && !self.memory_use.has_budget() {
-            self.error(
-                mark,
-                "TRYAGAIN this node has no memory for such a large reply now",
-            );
+        let is_short = reply.len() <= USUAL_REPLY_BYTES || self.memory_use.has_budget();
+        if is_short && reply.len() <= self.memory_use.reply_bytes_free() {
+            self.answer_reserved(mark, reply);
         } else {
-            self.answer_encoded(mark, reply);
+            self.memory_use.note_refusal();
+            self.refuse(mark, shortage_error(Shortage::Busy));
         }
     }
 
@@ -170,7 +177,7 @@ impl Session {
     }
 
     fn finished(&mut self, mark: Mark, result: CommandResult) {
-        self.memory_use.in_flight_bytes -= mark.bytes;
+        self.memory_use.in_flight_bytes -= mark.held_bytes;
         self.memory_use.waiting_bytes = self.slots.bytes();
         // A read is executed within the pass, and may be slow.
         let now = if mark.wait == Wait::Read {

@@ -36,6 +36,8 @@ pub(super) struct Tracking {
     is_inverted: bool,
     is_redirect_broken: bool,
     prefixes: BTreeSet<Bytes>,
+    /// Their memory, here and in the tracking table.
+    pub(super) bytes: usize,
     own_writes: VecDeque<Revision>,
 }
 
@@ -81,6 +83,12 @@ impl Session {
                 .map(|old| old.prefixes.clone())
                 .unwrap_or_default();
             new.add_prefixes(prefixes)?;
+            let sizes = new
+                .prefixes
+                .iter()
+                .map(|it| 2 * size_of::<Bytes>() + it.len());
+            new.bytes = sizes.sum();
+            self.may_hold(new.bytes)?;
             lock(&self.context.registry().tracking).enable(
                 &self.client,
                 new.prefixes.clone(),

@@ -8,6 +8,8 @@ use serde::Serialize;
 
 use super::rows::{self, Position, Rows};
 use super::{Answer, ApiError, Database, JsonBytes, Named};
+use crate::ports::connections::disk_read::Shortage;
+use crate::ports::connections::{SMALL_REPLY_BYTES, Share};
 
 /// A page cannot lay out much more in a text field without a noticeable delay.
 const VALUE_BYTES_MAX: usize = 64 << 10;
@@ -68,16 +70,24 @@ pub(super) async fn show(
     Err(ApiError::unavailable("the key keeps changing its type"))
 }
 
-/// A string as an attachment, which no browser renders.
-pub(super) async fn download(database: &Database, key: &[u8]) -> Answer {
+/// A string as an attachment, which no browser renders. `share` counts it until it is sent.
+pub(super) async fn download(database: &Database, key: &[u8], mut share: Share) -> Answer {
     let record = database.client.get_with(key, &database.options).await?;
     let record = record.ok_or_else(no_such_key)?;
+    let bytes = record.value.len();
+    // A download cannot be closed for others, so downloads stay within the soft limit.
+    if bytes > SMALL_REPLY_BYTES && !share.has_budget(bytes) {
+        share.budget().note_shortage(bytes);
+        share.budget().memory().count_refusal();
+        return Err(ApiError::unavailable(Shortage::Busy.text()));
+    }
+    share.set(bytes);
     let disposition = format!("attachment; filename=\"{}.bin\"", file_name(key));
     let headers = [
         (CONTENT_TYPE, "application/octet-stream".to_owned()),
         (CONTENT_DISPOSITION, disposition),
     ];
-    Ok((headers, record.value).into_response())
+    Ok((headers, share.attach(record.value)).into_response())
 }
 
 pub(super) fn no_such_key() -> ApiError {

@@ -1,0 +1,199 @@
+//! Divides the memory ceiling of a process among its uses (docs/adr/0040).
+//!
+//! ```text
+//! ceiling = process + storage + free
+//! free    = 45% clients (replies, input, subscribers, tracking) + 30% long reads + 25% unassigned
+//! ```
+//!
+//! The unassigned part is for what no limit of a node may decide, which is apply, and for what the
+//! allocator has not returned yet.
+
+use kelp_redis::{REPLY_BYTES_MAX, WORK_MAX};
+use kelp_wire::RespLimits;
+
+const MIB: usize = 1 << 20;
+
+/// From this ceiling on, the shares and the fixed parts of a node fit into it.
+const CEILING_BYTES_MIN: usize = 512 * MIB;
+
+/// Code, stacks, peer links, the write path, compaction, snapshots, one password hash, and
+/// [`CLIENT_COUNT_INCLUDED`] idle connections.
+const PROCESS_BYTES: usize = 128 * MIB;
+const CLIENT_COUNT_INCLUDED: usize = 10_000;
+
+/// An idle connection with TLS.
+const CLIENT_BYTES: usize = 16 << 10;
+
+/// Caches, memtables, the end of the log and the changes for watches, at their full sizes.
+const STORAGE_BYTES: usize = 208 * MIB;
+
+/// Below this ceiling the storage sizes shrink in proportion. They do not grow above it: the page
+/// cache makes better use of more memory.
+const STORAGE_FULL_FROM: usize = 1_024 * MIB;
+
+/// They shrink no further below this ceiling, or a node would do little but flush.
+const STORAGE_SMALLEST_AT: usize = 256 * MIB;
+
+/// However low the ceiling is, the largest value can be written and read.
+const FREE_BYTES_MIN: usize = 128 * MIB;
+
+/// The largest shares. Clients that need more are stuck, and would only hold it longer.
+const REPLIES_BYTES_MAX: usize = 768 * MIB;
+const INPUT_BYTES_MAX: usize = 4_096 * MIB;
+const SUBSCRIBERS_BYTES_MAX: usize = 512 * MIB;
+const TRACKING_BYTES_MAX: usize = 192 * MIB;
+
+/// Half of the threads for blocking work, so that short reads always find one.
+const LONG_READ_COUNT_MAX: usize = 2;
+
+/// The shares of one node, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MemoryPlan {
+    /// `None` for a node that shares its process, as in tests.
+    pub(crate) ceiling: Option<usize>,
+    /// The lowest ceiling that the node can keep with its number of clients.
+    pub(crate) ceiling_min: usize,
+    /// Requests in flight, unsent replies and the state of connections.
+    pub(crate) replies: usize,
+    /// Large requests that are still arriving, and pipelines that were read ahead.
+    pub(crate) input: usize,
+    /// Unsent messages of subscribers and monitors.
+    pub(crate) subscribers: usize,
+    /// The keys that clients cache.
+    pub(crate) tracking: usize,
+    /// Long reads and scripts while they run on a view.
+    pub(crate) long_reads: usize,
+}
+
+impl Default for MemoryPlan {
+    /// Without a ceiling.
+    fn default() -> Self {
+        Self {
+            ceiling: None,
+            ceiling_min: 0,
+            replies: usize::MAX,
+            input: INPUT_BYTES_MAX,
+            subscribers: SUBSCRIBERS_BYTES_MAX,
+            tracking: TRACKING_BYTES_MAX,
+            long_reads: usize::MAX,
+        }
+    }
+}
+
+impl MemoryPlan {
+    pub(crate) fn new(ceiling: u64, client_count_max: usize) -> Self {
+        let ceiling = usize::try_from(ceiling).unwrap_or(usize::MAX);
+        let more_clients = client_count_max.saturating_sub(CLIENT_COUNT_INCLUDED);
+        let more_clients = more_clients.saturating_mul(CLIENT_BYTES);
+        let free = ceiling
+            .saturating_sub(PROCESS_BYTES + scaled(STORAGE_BYTES, ceiling))
+            .saturating_sub(more_clients)
+            .max(FREE_BYTES_MIN);
+        let clients = free / 100 * 45;
+        let replies = REPLIES_BYTES_MAX.min(clients / 2);
+        let subscribers = SUBSCRIBERS_BYTES_MAX.min(clients / 8);
+        let tracking = TRACKING_BYTES_MAX.min(clients / 16);
+        Self {
+            ceiling: Some(ceiling),
+            ceiling_min: CEILING_BYTES_MIN.saturating_add(more_clients),
+            replies,
+            input: INPUT_BYTES_MAX.min(clients - replies - subscribers - tracking),
+            subscribers,
+            tracking,
+            long_reads: free / 100 * 30,
+        }
+    }
+
+    /// Whether there is a ceiling, and it is high enough to be kept.
+    pub(crate) fn is_sufficient(&self) -> bool {
+        self.ceiling >= Some(self.ceiling_min)
+    }
+
+    /// The size of a cache or buffer of the storage engine that has `bytes` on a large machine.
+    pub(crate) fn storage(&self, bytes: usize) -> usize {
+        self.ceiling.map_or(bytes, |ceiling| scaled(bytes, ceiling))
+    }
+
+    /// How many long reads run at once.
+    pub(crate) fn long_read_count(&self) -> usize {
+        let count = self.long_reads as u64 / WORK_MAX;
+        usize::try_from(count).map_or(LONG_READ_COUNT_MAX, |count| {
+            count.clamp(1, LONG_READ_COUNT_MAX)
+        })
+    }
+
+    /// The work budget of a long read. A unit of work is at most a byte of memory.
+    pub(crate) fn read_work_max(&self) -> u64 {
+        WORK_MAX.min(self.long_reads as u64)
+    }
+
+    /// Whether the unassigned memory is enough for an entry that uses all its work budget.
+    pub(crate) fn has_memory_for_any_entry(&self) -> bool {
+        self.long_reads as u64 >= 2 * WORK_MAX
+    }
+
+    /// The largest reply of a read. While it is encoded, the read holds it twice.
+    pub(crate) fn reply_bytes_max(&self) -> usize {
+        REPLY_BYTES_MAX.min(self.long_reads / 2).min(self.replies)
+    }
+
+    /// The longest request.
+    pub(crate) fn request_bytes_max(&self) -> usize {
+        let limits = RespLimits::NODE;
+        (self.input / 2).clamp(limits.bulk_bytes_max + MIB, limits.command_bytes_max)
+    }
+}
+
+fn scaled(bytes: usize, ceiling: usize) -> usize {
+    let mebibytes = ceiling.clamp(STORAGE_SMALLEST_AT, STORAGE_FULL_FROM) / MIB;
+    bytes.saturating_mul(mebibytes) / (STORAGE_FULL_FROM / MIB)
+}
+
+#[cfg(test)]
+mod tests {
+    use kelp_wire::FRAME_BYTES_MAX;
+
+    use super::*;
+
+    fn plan(mebibytes: u64) -> MemoryPlan {
+        MemoryPlan::new(mebibytes << 20, CLIENT_COUNT_INCLUDED)
+    }
+
+    #[test]
+    fn the_shares_leave_an_eighth_of_every_sufficient_ceiling() {
+        for mebibytes in (512..40_000).step_by(37) {
+            let plan = plan(mebibytes);
+            let clients = plan.replies + plan.input + plan.subscribers + plan.tracking;
+            let sum = PROCESS_BYTES + plan.storage(STORAGE_BYTES) + clients + plan.long_reads;
+            assert!(plan.is_sufficient());
+            assert!(sum <= plan.ceiling.unwrap() / 8 * 7, "{plan:?}");
+        }
+    }
+
+    #[test]
+    fn the_largest_value_passes_under_any_ceiling() {
+        let plan = plan(1);
+        assert!(!plan.is_sufficient());
+        assert!(plan.request_bytes_max() > FRAME_BYTES_MAX);
+        assert!(plan.reply_bytes_max().min(plan.replies / 2) > FRAME_BYTES_MAX);
+    }
+
+    #[test]
+    fn a_large_ceiling_leaves_the_limits_of_the_protocols() {
+        for plan in [plan(2_048), MemoryPlan::default()] {
+            assert_eq!(plan.storage(16 * MIB), 16 * MIB);
+            assert_eq!(plan.read_work_max(), WORK_MAX);
+            assert_eq!(plan.reply_bytes_max(), REPLY_BYTES_MAX);
+            assert_eq!(plan.request_bytes_max(), RespLimits::NODE.command_bytes_max);
+        }
+        assert_eq!(plan(512).storage(16 * MIB), 8 * MIB);
+    }
+
+    #[test]
+    fn more_clients_need_a_higher_ceiling() {
+        let many = MemoryPlan::new(1 << 30, 50_000);
+        assert!(!many.is_sufficient());
+        assert_eq!(many.ceiling_min, 1_137 * MIB);
+        assert!(many.replies < plan(1_024).replies);
+    }
+}

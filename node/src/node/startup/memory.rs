@@ -1,0 +1,48 @@
+//! Fits a node's options to its memory ceiling, and starts the task that keeps it.
+
+use std::sync::Arc;
+
+use tokio::task::JoinHandle;
+
+use crate::base::memory_plan::MemoryPlan;
+use crate::node::NodeOptions;
+use crate::node::vital::VitalTasks;
+use crate::observe::MemoryMetrics;
+use crate::ports::connections::{self, PortContext};
+
+/// Divides `ceiling` into shares, and lowers the sizes of the storage engine to theirs.
+pub(crate) fn plan(options: &mut NodeOptions, ceiling: Option<u64>) -> Arc<MemoryMetrics> {
+    let Some(ceiling) = ceiling else {
+        return Arc::default();
+    };
+    let client_count_max = options.limits.connection_count_max;
+    let plan = MemoryPlan::new(ceiling, client_count_max);
+    if !plan.is_sufficient() {
+        tracing::warn!(
+            mebibytes = ceiling >> 20,
+            mebibytes_min = plan.ceiling_min.div_ceil(1 << 20),
+            client_count_max,
+            "the memory ceiling is too low, and the node may exceed it under load; raise the \
+             option memory"
+        );
+    }
+    let scaled = |bytes: u64| usize::try_from(bytes).map_or(bytes, |it| plan.storage(it) as u64);
+    let database = &mut options.database;
+    database.memtable_bytes = plan.storage(database.memtable_bytes);
+    database.hot_tail_bytes = plan.storage(database.hot_tail_bytes);
+    database.block_cache_bytes = scaled(database.block_cache_bytes);
+    // The current file may be mapped.
+    database.wal_file_bytes = scaled(database.wal_file_bytes);
+    Arc::new(MemoryMetrics::new(plan))
+}
+
+/// Starts the task that closes stalled connections, if there is a ceiling.
+pub(crate) fn reclaim(
+    port: &Arc<PortContext>,
+    options: &NodeOptions,
+    vitals: &VitalTasks,
+) -> Option<JoinHandle<()>> {
+    port.budget.plan().ceiling?;
+    let reclaiming = connections::reclaim::run(Arc::clone(port), options.memory);
+    Some(vitals.spawn("memory", reclaiming))
+}

@@ -1,0 +1,74 @@
+//! Runs the trial of a request within the node's memory, in two tries as a disk read does.
+
+use std::sync::Arc;
+
+use kelp_raft::StateError;
+use kelp_redis::{Error, Outcome, Reply, Result};
+
+use super::RedisContext;
+use super::execute::{Call, Executed};
+use crate::ports::connections::SMALL_REPLY_BYTES;
+use crate::ports::connections::disk_read::{ReadLimit, Shortage};
+
+/// The work budget of the first try: enough to compile a large script and to read the largest value.
+const SHORT_WORK_MAX: u64 = 12 << 20;
+
+impl RedisContext {
+    /// Runs `trial` once or twice on a thread that may block. It returns `None` over its limit.
+    pub(super) async fn within_memory<T: Send + 'static>(
+        &self,
+        reply_of: fn(&T) -> &Reply,
+        trial: impl Fn(ReadLimit) -> std::result::Result<Option<T>, StateError> + Send + Sync + 'static,
+    ) -> Result<T> {
+        let (budget, trial) = (&self.port.budget, Arc::new(trial));
+        let (first, limit) = (Arc::clone(&trial), ReadLimit::short(budget, SHORT_WORK_MAX));
+        if let Some(outcome) = self.on_disk(move || first(limit)).await? {
+            return Ok(outcome);
+        }
+        let busy = || shortage_error(Shortage::Busy);
+        let _permit = budget.long_read_permit().await.ok_or_else(busy)?;
+        let limit = ReadLimit::long(budget);
+        let Some(outcome) = self.on_disk(move || trial(limit)).await? else {
+            budget.memory().count_refusal();
+            return Err(shortage_error(Shortage::TooLarge));
+        };
+        let bytes = reply_of(&outcome).bytes();
+        if bytes > SMALL_REPLY_BYTES {
+            // The session counts the reply when it has it. This only waits until it would fit.
+            drop(budget.reserve(bytes).await.ok_or_else(busy)?);
+        }
+        Ok(outcome)
+    }
+
+    /// Encodes a reply from a view once it has memory. One write may wake thousands of readers.
+    pub(super) async fn answer_reserved(&self, call: &Call, reply: &Reply) -> Result<Executed> {
+        let bytes = reply.bytes();
+        if bytes <= SMALL_REPLY_BYTES {
+            return Ok(call.answered(reply));
+        }
+        let share = self.port.budget.reserve(bytes).await;
+        let share = share.ok_or_else(|| shortage_error(Shortage::Busy))?;
+        let mut executed = call.answered(reply);
+        executed.reply = share.attach(executed.reply);
+        Ok(executed)
+    }
+}
+
+/// Frees what only the execution in the log will decide, because the caller holds the outcome of its
+/// trial while it waits for that.
+pub(super) fn without_dropped_results(mut outcome: Outcome) -> Outcome {
+    outcome.events = Vec::new();
+    if outcome.needs_log && outcome.blocked.is_none() {
+        outcome.reply = Reply::Null;
+    }
+    outcome
+}
+
+/// The error for a command that was not executed for lack of memory.
+pub(super) fn shortage_error(shortage: Shortage) -> Error {
+    let code = match shortage {
+        Shortage::Busy => "TRYAGAIN",
+        Shortage::TooLarge => "OOM",
+    };
+    Error::new(format!("{code} {}", shortage.text()))
+}

@@ -1,0 +1,198 @@
+//! Clients of both ports that together want more memory than the node's ceiling.
+
+use std::process::Stdio;
+
+use futures_util::future::join_all;
+use kelp_wire::Status;
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use super::wire::encode;
+use super::*;
+use crate::cluster::{ClusterOptions, eventually, runtime};
+use crate::raw::{RawConnection, get, hello, metric};
+
+const CLOSED: &str = "kelp_memory_shortages_total{action=\"closed\"}";
+const REPLIES: &str = "kelp_memory_used_bytes{use=\"replies\"}";
+
+/// The smallest shares: 29 MiB for replies, 18 MiB for input and 7 MiB for subscribers. Below
+/// 512 MiB a node ignores the resident memory, which here is that of all tests.
+fn small_node(test: impl AsyncFnOnce(Wire, &str, &TestCluster)) {
+    let options = ClusterOptions {
+        memory_bytes: Some(256 << 20),
+        ..ClusterOptions::default()
+    };
+    let cluster = TestCluster::start_with(1, options);
+    runtime().block_on(async {
+        let mut wire = Wire::open(&cluster.nodes[0].resp).await;
+        wire.until("SETRANGE big 8388607 v", ":8388608").await;
+        wire.check("SET small 1", "OK").await;
+        test(wire, &cluster.nodes[0].member.http, &cluster).await;
+    });
+}
+
+/// Connections that send `bytes` and read nothing.
+async fn silent(count: usize, address: &str, bytes: &[u8]) -> Vec<RawConnection> {
+    let mut connections = Vec::new();
+    for _ in 0..count {
+        let mut connection = RawConnection::open(address).await;
+        connection.send(bytes).await;
+        connections.push(connection);
+    }
+    connections
+}
+
+async fn wait_until_one_is_closed(http: &str) {
+    eventually(async || (metric(http, CLOSED).await > 0).then_some(())).await;
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "it measures a real process")]
+fn a_process_stays_below_its_ceiling_with_slow_readers() {
+    let folder = tempfile::tempdir().unwrap();
+    runtime().block_on(async {
+        let mut supervisor = tokio::process::Command::new(env!("CARGO_BIN_EXE_kelp"))
+            .args("dev --dir c --base-port 0 --nodes 2".split(' '))
+            .env("KELP_MEMORY", "1GiB")
+            .current_dir(&folder)
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        let mut lines = BufReader::new(supervisor.stdout.take().unwrap()).lines();
+        assert_eq!(lines.next_line().await.unwrap().unwrap(), "ready");
+        let file = std::fs::read_to_string(folder.path().join("c/cluster.json")).unwrap();
+        let node = &file.parse::<serde_json::Value>().unwrap()["nodes"][0];
+        let [http, resp] = ["http", "resp"].map(|port| node[port].as_str().unwrap());
+        assert_eq!(metric(http, "kelp_memory_limit_bytes").await, 512 << 20);
+
+        let mut wire = Wire::open(resp).await;
+        wire.until("SETRANGE big 8388607 v", ":8388608").await;
+        let _readers = silent(100, resp, b"MGET big big\r\n").await;
+        wait_until_one_is_closed(http).await;
+        wire.until("STRLEN big", ":8388608").await;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", node["pid"])).unwrap();
+        let peak = status
+            .split_once("VmHWM:")
+            .unwrap()
+            .1
+            .split_whitespace()
+            .next();
+        let kibibytes: u64 = peak.unwrap().parse().unwrap();
+        assert!(kibibytes < 512 << 10, "{kibibytes} KiB");
+    });
+}
+
+#[test]
+fn slow_readers_of_the_client_port_are_closed_and_small_gets_are_served() {
+    small_node(async |_, http, cluster| {
+        let address = &cluster.nodes[0].member.client;
+        let _readers = silent(12, address, &[hello(), get(2, b"big")].concat()).await;
+        let mut other = silent(1, address, &hello()).await.remove(0);
+        other.next().await.unwrap();
+        eventually(async || {
+            other.send(&get(2, b"small")).await;
+            assert_eq!(other.next().await.unwrap().status, Status::Ok);
+            assert!(metric(http, REPLIES).await < 40 << 20);
+            (metric(http, CLOSED).await > 0).then_some(())
+        })
+        .await;
+        eventually(async || cluster.client(0).get("big").await.ok()).await;
+    });
+}
+
+#[test]
+fn a_read_that_can_never_fit_is_refused_and_a_smaller_one_is_answered() {
+    small_node(async |mut wire, _, _| {
+        let script = "EVAL return(redis.call('mget','big','big','big')) 0";
+        for command in ["MGET big big big", script] {
+            let reply = wire.ask(command).await;
+            assert!(reply.starts_with("-OOM the request needs"), "{reply:.80}");
+        }
+        assert!(wire.ask("MGET big big").await.len() > 16 << 20);
+    });
+}
+
+#[test]
+fn large_requests_take_turns_and_all_succeed() {
+    small_node(async |_, _, cluster| {
+        // Its length is known only at its end.
+        let key = vec![b'k'; 30_000];
+        let words = [vec![&b"EXISTS"[..]], vec![&key[..]; 200]].concat();
+        let command = encode(&words);
+        let ask = async |_| {
+            let mut wire = Wire::open(&cluster.nodes[0].resp).await;
+            wire.send(&command).await;
+            wire.expect(":0").await;
+        };
+        join_all((0..8).map(ask)).await;
+    });
+}
+
+#[test]
+fn half_sent_requests_are_closed_with_a_reason_when_others_need_their_memory() {
+    small_node(async |mut wire, http, cluster| {
+        let command = encode(&[b"SET", b"k", &vec![b'v'; 8 << 20]]);
+        let address = &cluster.nodes[0].resp;
+        let mut stuck = [Wire::open(address).await, Wire::open(address).await];
+        for wire in &mut stuck {
+            wire.send(&command[..20_000]).await;
+        }
+        let input = "kelp_memory_used_bytes{use=\"input\"}";
+        eventually(async || (metric(http, input).await > 16 << 20).then_some(())).await;
+        wire.send(&command).await;
+        wire.expect("OK").await;
+        let [one, other] = &mut stuck;
+        let reply = tokio::select! {
+            reply = one.next() => reply.unwrap(),
+            reply = other.next() => reply.unwrap(),
+        };
+        assert!(reply.starts_with("-OOM this node closes"), "{reply}");
+    });
+}
+
+#[test]
+fn a_pipeline_that_is_larger_than_its_share_is_slowed_down() {
+    small_node(async |mut wire, http, _| {
+        let command = encode(&[b"EXISTS", &vec![b'k'; 30_000]]);
+        wire.start("BLPOP queue 2").await;
+        let mut most = 0;
+        for _ in 0..15 {
+            wire.send(&command.repeat(100)).await;
+            most = most.max(metric(http, "kelp_resp_read_ahead_bytes").await);
+        }
+        assert!(most < 18 << 20, "{most} bytes were read ahead");
+        wire.expect(&format!("nil{}", "; :0".repeat(1_500))).await;
+    });
+}
+
+#[test]
+fn a_message_counts_once_and_slow_subscribers_are_closed() {
+    small_node(async |mut wire, http, cluster| {
+        let _subscribers = silent(20, &cluster.nodes[0].resp, b"SUBSCRIBE c\r\n").await;
+        wire.until("PUBLISH c m", ":20").await;
+        let publish = encode(&[b"PUBLISH", b"c", &vec![b'm'; 200_000]]);
+        for sent in 0..100 {
+            wire.send(&publish).await;
+            let receivers = wire.next().await.unwrap();
+            assert!(sent > 32 || receivers == ":20", "{receivers} of {sent}");
+        }
+        assert!(metric(http, CLOSED).await > 0);
+        let used = "kelp_memory_used_bytes{use=\"subscribers\"}";
+        eventually(async || (metric(http, used).await == 0).then_some(())).await;
+    });
+}
+
+#[test]
+fn tracked_keys_are_invalidated_beyond_their_share() {
+    small_node(async |mut wire, http, _| {
+        wire.ask("HELLO 3").await;
+        wire.check("CLIENT TRACKING ON", "OK").await;
+        for number in 0..200 {
+            wire.start(&format!("GET {number:030000}")).await;
+            while wire.next().await.unwrap() != "nil" {}
+        }
+        let used = metric(http, "kelp_memory_used_bytes{use=\"tracking\"}").await;
+        let share = metric(http, "kelp_memory_share_bytes{use=\"tracking\"}").await;
+        assert!((share / 2..=share).contains(&used), "{used} of {share}");
+    });
+}
