@@ -25,6 +25,7 @@ pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpNodeRestarts", restarts),
     ("KelpSlowSync", slow_syncs),
     ("KelpDescriptors", descriptors),
+    ("KelpMemoryShort", huge_reply),
     ("KelpClientsRefused", refused_clients),
     ("KelpLoginsRefused", logins::wrong_passwords),
     ("KelpClusterOpen", logins::open_to_other_hosts),
@@ -232,6 +233,27 @@ fn refused_clients(program: &Path) -> Result<Sampled> {
         let _ = client.read_to_end(&mut Vec::new());
         sample(&cluster, &mut sampled, 2)?;
     }
+    cluster.stop()?;
+    Ok(sampled.finished())
+}
+
+/// A client asks a small node for more than its share for one reply.
+fn huge_reply(program: &Path) -> Result<Sampled> {
+    let folder = tempfile::tempdir()?;
+    let variables = [("KELP_MEMORY", "1536MiB")];
+    let cluster = DevCluster::start_with(program, &folder.path().join("cluster"), &variables)?;
+    let mut sampled = Sampled::new(INTERVAL);
+    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
+    sampled.fault_after = sampled.count;
+    let address = cluster.node(1)?.resp.context("node 1 has no Redis port")?;
+    let mut client = TcpStream::connect(address)?;
+    client.set_read_timeout(Some(Duration::from_secs(30)))?;
+    let (value, keys) = ("v".repeat(60_000), " k".repeat(1_000));
+    client.write_all(format!("SET k {value}\r\nMGET{keys}\r\n").as_bytes())?;
+    let mut replies = [0; 9];
+    client.read_exact(&mut replies)?;
+    ensure!(&replies == b"+OK\r\n-OOM", "{}", replies.escape_ascii());
+    sample(&cluster, &mut sampled, 6)?;
     cluster.stop()?;
     Ok(sampled.finished())
 }

@@ -224,6 +224,14 @@ groups:
           description: "As many clients as it takes are connected, or too many open connections without saying hello."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpclientsturnedaway"
 
+      - alert: KelpMemoryShort
+        expr: sum by (job, instance) (increase(kelp_memory_shortages_total[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} of {{ $labels.job }} lacks memory for its clients"
+          description: "It has refused requests or closed connections to stay below its ceiling. Its log names the closed clients."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpmemoryshort"
+
       - alert: KelpClientsRefused
         expr: |
           sum by (job, instance, reason) (

@@ -75,6 +75,30 @@ tests:
               description: "Only 1 nodes answer Prometheus. Without a majority writes and linearizable reads are refused."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpmajoritydown
 
+  - name: a node closes a client for lack of memory
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_memory_shortages_total{job="kelp", instance="n1", action="closed"}'
+        values: '0x4 1x10'
+      - series: 'kelp_memory_shortages_total{job="kelp", instance="n2", action="refused"}'
+        values: '7x15'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: KelpMemoryShort
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: KelpMemoryShort
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, instance: n1 }
+            exp_annotations:
+              summary: "Node n1 of kelp lacks memory for its clients"
+              description: "It has refused requests or closed connections to stay below its ceiling. Its log names the closed clients."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpmemoryshort
+      - eval_time: 12m
+        alertname: KelpMemoryShort
+        exp_alerts: []
+
   - name: clients with expired certificates, and too many clients
     interval: 1m
     external_labels: { kelp_docs: https://pages.example/kelp }
