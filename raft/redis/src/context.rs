@@ -3,6 +3,7 @@
 mod records;
 mod rows;
 
+use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -187,6 +188,15 @@ impl<'a> Context<'a> {
         self.features >= features
     }
 
+    /// Whether the feature version is too low for this command, which must then look unknown.
+    pub(crate) fn lacks_command(&self, command: &[Bytes]) -> bool {
+        !self.has_features(RELEASE_0_3_FEATURES)
+            && command
+                .first()
+                .and_then(|name| table::find(name))
+                .is_some_and(Spec::is_new_in_0_3)
+    }
+
     /// Like `execute`, with the rights of a user. They also apply to the commands of scripts, and
     /// listings show only the keys that the user may read.
     pub fn execute_as(mut self, request: &Request, rights: Option<&'a Rights>) -> Result<Outcome> {
@@ -289,6 +299,11 @@ impl<'a> Context<'a> {
         Ok(())
     }
 
+    /// The work that was charged so far.
+    pub(crate) fn work(&self) -> u64 {
+        self.work.get()
+    }
+
     pub(crate) fn recent_programs(&self) -> &RefCell<RecentPrograms> {
         &self.overlay.recent_programs
     }
@@ -364,7 +379,8 @@ impl<'a> Context<'a> {
     fn run_request(&mut self, request: &Request) -> Result<Reply> {
         if let Some(rights) = self.rights {
             let mut steps = CHECK_STEPS_MAX;
-            let checked = rights.check_request_within(self.database, request, &mut steps);
+            let known = self.without_lacking_commands(request);
+            let checked = rights.check_request_within(self.database, &known, &mut steps);
             self.charge(CHECK_STEPS_MAX - steps)?;
             if let Err(missing) = checked {
                 self.denial = Some(missing.to_denial());
@@ -384,7 +400,8 @@ impl<'a> Context<'a> {
             }
         }
         let adds_data = |command: &Vec<Bytes>| {
-            table::resolve_any(command).is_ok_and(|spec| spec.has(Flag::DenyOom))
+            self.resolve(command)
+                .is_ok_and(|spec| spec.has(Flag::DenyOom))
         };
         if self.is_full && request.commands.iter().any(adds_data) {
             let error = Error::out_of_memory();
@@ -395,7 +412,10 @@ impl<'a> Context<'a> {
             });
         }
         let mut call = |command: &Vec<Bytes>| {
-            caught(table::resolve_any(command).and_then(|spec| self.call(spec, command)))
+            caught(
+                self.resolve(command)
+                    .and_then(|spec| self.call(spec, command)),
+            )
         };
         match &request.commands[..] {
             [command] if !request.is_transaction => call(command),
@@ -405,6 +425,23 @@ impl<'a> Context<'a> {
                 .collect::<Result<_>>()
                 .map(Reply::Array),
         }
+    }
+
+    fn resolve(&self, command: &[Bytes]) -> Result<&'static Spec> {
+        if self.lacks_command(command) {
+            return Err(table::unknown(command));
+        }
+        table::resolve_any(command)
+    }
+
+    /// An unknown command needs no rights.
+    fn without_lacking_commands<'r>(&self, request: &'r Request) -> Cow<'r, Request> {
+        let mut known = Cow::Borrowed(request);
+        let is_known = |command: &Vec<Bytes>| !self.lacks_command(command);
+        if !request.commands.iter().all(is_known) {
+            known.to_mut().commands.retain(is_known);
+        }
+        known
     }
 
     fn abort(&mut self, text: Bytes) -> Reply {

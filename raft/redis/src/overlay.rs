@@ -2,7 +2,7 @@
 //!
 //! A key that several requests change is written once.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -10,7 +10,12 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use bytes::Bytes;
 
 use crate::script::RecentPrograms;
-use crate::{Direction, Result, Rows, Span, Store};
+use crate::{Direction, Result, Rows, ScanCache, Span, Store};
+
+/// Scans are cached once they have passed this many pending deletes: tens of microseconds.
+const UNCACHED_STEPS_MAX: u64 = 1_024;
+/// Passing a deleted span starts a scan of the store, which costs as much as this many deletes.
+const SPAN_STEPS: u64 = 32;
 
 /// One write to the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +33,7 @@ pub enum Write {
 /// Invariants:
 /// - Deleted spans do not overlap.
 /// - A point within a deleted span is newer than the span.
+/// - While writes are pending, the store changes only with a call of [`Overlay::note_stored`].
 #[derive(Debug, Default)]
 pub struct Overlay {
     points: BTreeMap<Bytes, Point>,
@@ -40,6 +46,9 @@ pub struct Overlay {
     undo_spans: Vec<(Bytes, Option<Bytes>)>,
     /// Decides what a script call is charged. Neither a rollback nor `drain` changes it.
     pub(crate) recent_programs: RefCell<RecentPrograms>,
+    /// The pending deletes that `scan_uncharged` has passed, and what it has found since then.
+    steps: Cell<u64>,
+    scans: ScanCache,
 }
 
 #[derive(Debug)]
@@ -56,7 +65,6 @@ impl Overlay {
 
     /// Takes the writes, in an order in which they can be stored.
     pub fn drain(&mut self) -> impl Iterator<Item = Write> + use<> {
-        self.begin();
         let spans = std::mem::take(&mut self.spans).into_iter();
         let points = std::mem::take(&mut self.points)
             .into_iter()
@@ -64,6 +72,7 @@ impl Overlay {
                 Some(value) => Write::Put(key, value),
                 None => Write::Delete(key),
             });
+        self.begin();
         spans
             .map(|(start, end)| Write::DeleteSpan(start..end))
             .chain(points)
@@ -74,16 +83,28 @@ impl Overlay {
         self.request += 1;
         self.undo_points.clear();
         self.undo_spans.clear();
+        if self.is_empty() && self.steps.take() >= UNCACHED_STEPS_MAX {
+            self.scans = ScanCache::default();
+        }
     }
 
     /// Undoes the writes of the running request.
     pub fn roll_back(&mut self) {
+        for (key, _) in &self.undo_points {
+            self.scans.forget_key(key);
+        }
+        for (start, _) in &self.undo_spans {
+            if let Some(end) = self.spans.get(start) {
+                self.scans.forget(&(start.clone()..end.clone()));
+            }
+        }
         undo(&mut self.points, &mut self.undo_points);
         undo(&mut self.spans, &mut self.undo_spans);
     }
 
     /// Sets or deletes a key. Returns the length of the pending value that this replaces.
     pub fn set(&mut self, key: Bytes, value: Option<Bytes>) -> usize {
+        self.scans.forget_key(&key);
         let request = self.request;
         let old = self.points.insert(key.clone(), Point { value, request });
         let replaced = old
@@ -101,6 +122,7 @@ impl Overlay {
         if span.is_empty() {
             return;
         }
+        self.scans.forget(&span);
         let covered = self.points.extract_if(span.clone(), |_, _| true);
         self.undo_points
             .extend(covered.map(|(key, old)| (key, Some(old))));
@@ -113,6 +135,11 @@ impl Overlay {
         }
         self.undo_spans.push((span.start.clone(), None));
         self.spans.insert(span.start, span.end);
+    }
+
+    /// Follows a write of `key` to the store itself.
+    pub fn note_stored(&mut self, key: &Bytes) {
+        self.scans.forget_key(key);
     }
 
     /// The value of `key` in `store` after the pending writes.
@@ -168,6 +195,53 @@ impl Overlay {
                 }
             }
         }))
+    }
+
+    /// Like `scan`, for a caller that does not pay for pending deletes. Repeated scans do not pass
+    /// them again.
+    pub fn scan_uncharged<'a>(
+        &'a self,
+        store: &'a dyn Store,
+        span: Span,
+        direction: Direction,
+    ) -> Rows<'a> {
+        let source = move |span| self.scan_counting(store, span, direction);
+        if self.steps.get() < UNCACHED_STEPS_MAX {
+            source(span)
+        } else {
+            self.scans.scan(span, direction, source)
+        }
+    }
+
+    /// Scans up to one deleted span at a time. `scan` looks for the next stored row beyond all of
+    /// them even if a pending row comes first, and the cache would not learn of that.
+    fn scan_counting<'a>(
+        &'a self,
+        store: &'a dyn Store,
+        mut rest: Span,
+        direction: Direction,
+    ) -> Rows<'a> {
+        let count = move |steps: u64| self.steps.update(|sum| sum + steps);
+        let step = move |is_seek: bool| {
+            count((!is_seek).into());
+            Ok(())
+        };
+        if self.spans.is_empty() {
+            return self.scan(store, rest, direction, step);
+        }
+        let parts = std::iter::from_fn(move || {
+            let before = rest.clone();
+            self.next_gap(&mut rest, direction)?;
+            if rest.is_empty() {
+                return Some(before);
+            }
+            count(SPAN_STEPS);
+            Some(match direction {
+                Direction::Forward => before.start..rest.start.clone(),
+                Direction::Reverse => rest.end.clone()..before.end,
+            })
+        });
+        Box::new(parts.flat_map(move |part| self.scan(store, part, direction, step)))
     }
 
     /// The keys that the running request has set or deleted, with their values now.
@@ -270,18 +344,17 @@ mod tests {
                 from..to,
                 random.pick(&[Direction::Forward, Direction::Reverse]),
             );
-            let expected = direction.order(
-                model
-                    .clone()
-                    .into_iter()
-                    .filter(|(key, _)| span.contains(key)),
-            );
-            assert!(
-                overlay
-                    .scan(&store, span.clone(), direction, |_| Ok(()))
-                    .eq(expected.map(Ok)),
-                "step {step}"
-            );
+            let within = model.iter().filter(|(key, _)| span.contains(*key));
+            let expected: Vec<_> = direction
+                .order(within.map(|(key, value)| Ok((key.clone(), value.clone()))))
+                .collect();
+            let found = overlay.scan(&store, span.clone(), direction, |_| Ok(()));
+            assert_eq!(found.collect::<Vec<_>>(), expected, "step {step}");
+            if step % 4 == 0 {
+                overlay.steps.update(|steps| steps + UNCACHED_STEPS_MAX);
+            }
+            let found = overlay.scan_uncharged(&store, span.clone(), direction);
+            assert_eq!(found.collect::<Vec<_>>(), expected, "step {step}");
         }
     }
 }

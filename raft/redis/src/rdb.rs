@@ -26,7 +26,7 @@ use crate::table::commands;
 pub use decoder::{Decoder, RdbError, unseal};
 pub use element::Element;
 pub use encoder::{put_length, put_string, seal};
-pub use file::{RdbFile, Section};
+pub use file::{ARRAY_TYPE_NAME, RdbFile, Section};
 pub use payload::encode_payload;
 pub use value::Format;
 

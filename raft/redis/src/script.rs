@@ -8,6 +8,7 @@ mod convert;
 mod engine;
 mod functions;
 mod header;
+mod info;
 mod libraries;
 mod register;
 mod sources;
@@ -23,6 +24,7 @@ use crate::{Context, Error, Reply, Result};
 use cache::Digest;
 pub(crate) use cache::RecentPrograms;
 use engine::Invocation;
+pub use functions::reply_if_in_effect;
 use sources::Retention;
 
 commands! {

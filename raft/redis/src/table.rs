@@ -152,6 +152,25 @@ impl Spec {
             && (self.name.starts_with("command") || self.name.ends_with("|help"))
     }
 
+    /// Whether apply knows it only from [`crate::RELEASE_0_3_FEATURES`] on.
+    pub fn is_new_in_0_3(&self) -> bool {
+        matches!(
+            self.name,
+            "delifeq" | "msetex" | "xackdel" | "xdelex" | "xnack"
+        )
+    }
+
+    /// Whether the command or one of its options needs [`crate::RELEASE_0_3_FEATURES`]. The arity
+    /// was checked.
+    pub fn needs_0_3(&self, arguments: &[Bytes]) -> bool {
+        match self.name {
+            "bitop" => types::bitmap::is_new_operation(&arguments[1]),
+            "xadd" | "xtrim" => types::stream::names_policy(arguments),
+            "xread" => types::stream::asks_for_last_entry(arguments),
+            _ => self.is_new_in_0_3(),
+        }
+    }
+
     /// Checks the arity. `count` includes the name.
     pub fn takes(&self, count: usize) -> bool {
         let (count, least) = (count as u64, self.arity.unsigned_abs());
@@ -290,7 +309,7 @@ pub fn help_of(parent: &Spec) -> Reply {
     )
 }
 
-fn unknown(arguments: &[Bytes]) -> Error {
+pub(crate) fn unknown(arguments: &[Bytes]) -> Error {
     let mut list = String::new();
     for argument in arguments.iter().skip(1) {
         if list.len() >= SHOWN_BYTES_MAX {

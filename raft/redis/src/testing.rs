@@ -20,8 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::collection::Collection;
 use crate::layout::{owner_of, record_key};
 use crate::{
-    Context, Direction, Environment, MemoryStore, Outcome, Overlay, Reply, Request, Result, Rows,
-    Settings, Span, Store, Value,
+    Context, Direction, Environment, MemoryStore, Outcome, Overlay, RELEASE_0_3_FEATURES, Reply,
+    Request, Result, Rows, Settings, Span, Store, Value,
 };
 
 /// Executes commands on a store in memory, and counts their reads and writes.
@@ -30,6 +30,7 @@ pub(crate) struct Server {
     pub(crate) environment: Environment,
     pub(crate) version: RespVersion,
     pub(crate) database: u8,
+    pub(crate) features: u32,
     /// Reads and writes of the last request. A scan counts its rows, and at least one.
     pub(crate) cost: (usize, usize),
 }
@@ -42,6 +43,7 @@ impl Server {
             environment,
             version: RespVersion::V2,
             database: 0,
+            features: RELEASE_0_3_FEATURES,
             cost: (0, 0),
         }
     }
@@ -65,13 +67,8 @@ impl Server {
         self.environment.seed += 1;
         self.environment.settings = Settings::load(&self.store).unwrap();
         let (counted, mut overlay) = (Counted::new(&self.store), Overlay::default());
-        let outcome = run(Context::new(
-            &counted,
-            &mut overlay,
-            self.environment,
-            self.database,
-        ))
-        .unwrap();
+        let context = Context::new(&counted, &mut overlay, self.environment, self.database);
+        let outcome = run(context.at_features(self.features)).unwrap();
         self.cost = (counted.reads.get(), self.store.commit(&mut overlay));
         outcome
     }
@@ -195,6 +192,16 @@ pub(crate) fn assert_as_recorded(
     lines: &[String],
     normalize: impl Fn(&str, &mut Reply),
 ) {
+    assert_as_recorded_at(RELEASE_0_3_FEATURES, name, lines, normalize);
+}
+
+/// Like `assert_as_recorded`, at a feature version.
+pub(crate) fn assert_as_recorded_at(
+    features: u32,
+    name: &str,
+    lines: &[String],
+    normalize: impl Fn(&str, &mut Reply),
+) {
     let path = format!(
         "{}/testdata/transcripts/{name}.bin",
         env!("CARGO_MANIFEST_DIR")
@@ -228,6 +235,7 @@ pub(crate) fn assert_as_recorded(
     for (round, inline_count_max) in [(0, 128), (1, 128), (0, 3), (1, 3)] {
         let mut server = Server {
             version: versions[round],
+            features,
             ..Server::new()
         };
         server.environment.inline_count_max = inline_count_max;

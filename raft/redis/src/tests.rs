@@ -3,3 +3,33 @@
 mod bad_input;
 mod budget;
 mod encodings;
+mod release_0_3;
+mod work;
+
+use bytes::Bytes;
+
+use crate::testing::{Server, split};
+
+/// Small, so that commands that use all of it are quick.
+const WORK_MAX: u64 = 1 << 20;
+
+/// The commands and options that need feature version 9.
+const NEW_EXAMPLES: &str = include_str!("../testdata/examples_0_3.txt");
+
+/// At least one call of each data command, on the keys of [`fixture`].
+fn examples() -> impl Iterator<Item = Vec<Bytes>> {
+    let lines = include_str!("../testdata/examples.txt").lines();
+    lines.chain(NEW_EXAMPLES.lines()).map(split)
+}
+
+fn fixture(inline_count_max: usize) -> Server {
+    let mut server = Server::new();
+    server.environment.inline_count_max = inline_count_max;
+    server.environment.work_max = WORK_MAX;
+    for line in include_str!("../testdata/fixture.txt").lines() {
+        for number in 0..if line.contains('#') { 3 } else { 1 } {
+            server.run(&line.replace('#', &number.to_string()));
+        }
+    }
+    server
+}

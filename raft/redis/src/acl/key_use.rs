@@ -16,7 +16,7 @@ const ONLY_WRITE: &str = "append del expire expireat geoadd hdel hexpire hexpire
     hpexpire hpexpireat hset hsetex hsetnx lpush lpushx lset ltrim mset msetnx persist pexpire \
     pexpireat pfadd psetex restore rpush rpushx sadd set setex setnx setrange srem unlink xack xadd \
     xdel xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|setid xsetid \
-    xtrim zadd zrem zremrangebylex zremrangebyrank zremrangebyscore";
+    xtrim zadd zrem zremrangebylex zremrangebyrank zremrangebyscore msetex xackdel xdelex xnack";
 
 /// What a command does with keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,19 +1,22 @@
 //! The options and pages of HSCAN, SSCAN and ZSCAN.
 //!
-//! A cursor is the hash of the next member, so it is valid on every node and never expires.
+//! A cursor is the start of the next member's hash, so it is valid on every node and never expires.
 
 use bytes::Bytes;
 
 use super::Collection;
 use super::members::{HASH_END, hash_of};
 use crate::arguments::{integer, keyword, next};
-use crate::{Context, Error, Glob, Kind, Reply, Result, Row};
+use crate::{Context, Error, Glob, Kind, RELEASE_0_3_FEATURES, Reply, Result, Row};
 
 /// The members that a page visits without COUNT, as in Redis.
 const COUNT_DEFAULT: u64 = 10;
 /// A page ends after this many members or bytes, so that any COUNT stays within the budget.
 const PAGE_COUNT_MAX: u64 = 100_000;
 const PAGE_BYTES_MAX: usize = 8 << 20;
+/// From feature version 9 on, a cursor lacks so many low bits of the hash. Lua's `tostring` keeps
+/// only 14 digits.
+const DROPPED_BITS: u32 = 16;
 
 /// Runs a scan command. `show` turns a stored value into the text that follows its name, if any.
 pub(crate) fn scan(
@@ -61,7 +64,7 @@ pub(crate) fn scan(
     Ok(reply(cursor, items))
 }
 
-/// The next cursor and the members before it. Members with equal hashes share a page.
+/// The next cursor and the members before it. Members with equal cursors share a page.
 fn page(
     context: &Context<'_>,
     collection: &Collection,
@@ -72,15 +75,24 @@ fn page(
         return Ok((0, collection.inline.clone()));
     }
     let (mut rows, mut bytes, mut last) = (Vec::new(), 0, 0);
-    for row in collection.members_within(context, cursor..HASH_END) {
-        let (name, value) = row?;
-        let hash = hash_of(&name);
-        if (rows.len() as u64 >= count || bytes >= PAGE_BYTES_MAX) && hash != last {
-            return Ok((hash, rows));
+    let dropped = DROPPED_BITS * u32::from(context.has_features(RELEASE_0_3_FEATURES));
+    // A larger cursor is a whole hash, of a scan that began at an earlier feature version.
+    let start = if cursor < HASH_END >> dropped {
+        cursor << dropped
+    } else {
+        cursor
+    };
+    for (visited, row) in (0..).zip(collection.members_within(context, start..HASH_END)) {
+        let row = row?;
+        let position = hash_of(&row.0) >> dropped;
+        if (visited >= count || bytes >= PAGE_BYTES_MAX) && position != last {
+            return Ok((position, rows));
         }
-        last = hash;
-        bytes += collection.key.len() + name.len() + value.len();
-        rows.push((name, value));
+        last = position;
+        bytes += collection.key.len() + row.0.len() + row.1.len();
+        if collection.is_live(context, &row)? {
+            rows.push(row);
+        }
     }
     Ok((0, rows))
 }

@@ -13,7 +13,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Collection;
 use crate::context::ROW_WORK;
 use crate::layout::{put_sized, take_sized};
-use crate::{Context, Direction, Error, Result, Row, Rows};
+use crate::types::hash;
+use crate::{Context, Direction, Error, Kind, Result, Row, Rows};
 
 /// The table of the rows.
 pub(crate) const MEMBERS: u8 = 1;
@@ -94,13 +95,25 @@ impl Collection {
         context.delete(self.member_key(name))
     }
 
-    /// Collects `members`. A collection far over the budget fails before it is read.
+    /// Whether a member is visible: a lookup may leave expired fields in a hash.
+    pub(crate) fn is_live(&self, context: &Context<'_>, (_, value): &Row) -> Result<bool> {
+        Ok(self.kind != Kind::Hash || !hash::has_expired(context, value)?)
+    }
+
+    /// Collects the live `members`. A collection far over the budget fails before it is read.
     pub(crate) fn all_members(&self, context: &Context<'_>) -> Result<Vec<Row>> {
         context.charge(self.count.saturating_mul(ROW_WORK))?;
         if !self.is_inline() {
             context.require(self.count, self.row_work_min())?;
         }
-        self.members(context).collect()
+        let mut rows = Vec::new();
+        for row in self.members(context) {
+            let row = row?;
+            if self.is_live(context, &row)? {
+                rows.push(row);
+            }
+        }
+        Ok(rows)
     }
 
     /// The key of a member's row.

@@ -79,13 +79,13 @@ pub(crate) fn distinct(
     if prefers_draws(collection, count) {
         context.require(count, SEEK_WORK)?;
         let (mut seen, mut rows) = (BTreeSet::new(), Vec::new());
-        // Few draws repeat a member, unless the hashes are clustered.
+        // Few draws repeat a member, unless the hashes are clustered or most fields have expired.
         for _ in 0..2 * count + u64::from(TRIES_MAX) {
             if rows.len() as u64 == count {
                 return Ok(rows);
             }
             let row = draw(context, collection)?;
-            if seen.insert(row.0.clone()) {
+            if collection.is_live(context, &row)? && seen.insert(row.0.clone()) {
                 rows.push(row);
             }
         }
@@ -113,7 +113,16 @@ fn repeating(context: &Context<'_>, collection: &Collection, count: u64) -> Resu
     context.charge(count.saturating_mul(2 * ROW_WORK))?;
     if prefers_draws(collection, count) {
         context.require(count, SEEK_WORK)?;
-        return (0..count).map(|_| draw(context, collection)).collect();
+        let mut rows = Vec::new();
+        for _ in 0..2 * count + u64::from(TRIES_MAX) {
+            if rows.len() as u64 == count {
+                return Ok(rows);
+            }
+            let row = draw(context, collection)?;
+            if collection.is_live(context, &row)? {
+                rows.push(row);
+            }
+        }
     }
     let rows = collection.all_members(context)?;
     let choose = |_| {

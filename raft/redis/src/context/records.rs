@@ -9,9 +9,10 @@ use crate::types::hash::{self, Purge};
 use crate::{Class, Deadline, Error, Kind, Result, Value};
 
 impl Context<'_> {
-    /// The record of a key. In apply, an expired one is removed. A hash loses its expired fields.
+    /// The record of a key. In apply, an expired one is removed. A hash loses expired fields,
+    /// but may keep some if there are many.
     pub fn lookup(&mut self, key: &[u8]) -> Result<Option<Value>> {
-        self.lookup_purging(key, Purge::All)
+        self.lookup_purging(key, Purge::Lookup)
     }
 
     fn lookup_purging(&mut self, key: &[u8], extent: Purge) -> Result<Option<Value>> {
@@ -37,7 +38,7 @@ impl Context<'_> {
 
     /// Handles a due entry of the expiry index whose key holds a live hash.
     pub fn sweep(&mut self, key: &[u8]) -> Result<()> {
-        self.lookup_purging(key, Purge::Step).map(drop)
+        self.lookup_purging(key, Purge::Sweep).map(drop)
     }
 
     /// Deletes the rows that a collection has outside its record.

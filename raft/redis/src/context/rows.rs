@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Context;
-use crate::{Direction, Result, Row, Rows, Span};
+use crate::{Direction, RELEASE_0_3_FEATURES, Result, Row, Rows, Span};
 
 /// The work of one scanned row or one element of a reply, besides its bytes.
 pub(crate) const ROW_WORK: u64 = 64;
@@ -41,16 +41,22 @@ impl Context<'_> {
     /// The rows of `span`, which may be empty or crossed. The caller must stop at the first error,
     /// so it must not use `skip`, `nth` or `count`.
     pub(crate) fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
-        let step = |is_seek| self.charge(if is_seek { SEEK_WORK } else { ROW_WORK / 8 });
-        Box::new(
-            self.overlay
-                .scan(self.store, span, direction, step)
-                .map(|row| {
-                    let (key, value) = row?;
-                    self.charge(ROW_WORK + (key.len() + value.len()) as u64)?;
-                    Ok((key, value))
-                }),
-        )
+        let charged = |row: Result<Row>| {
+            let (key, value) = row?;
+            self.charge(ROW_WORK + (key.len() + value.len()) as u64)?;
+            Ok((key, value))
+        };
+        if !self.has_features(RELEASE_0_3_FEATURES) {
+            let step = |is_seek| self.charge(if is_seek { SEEK_WORK } else { ROW_WORK / 8 });
+            let rows = self.overlay.scan(self.store, span, direction, step);
+            return Box::new(rows.map(charged));
+        }
+        let start = move |span| match self.charge(SEEK_WORK) {
+            Ok(()) => self.overlay.scan_uncharged(self.store, span, direction),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        };
+        let span = Some(span).filter(|span| !span.is_empty());
+        Box::new(span.into_iter().flat_map(start).map(charged))
     }
 
     /// The first row of a scan.

@@ -10,7 +10,9 @@ use crate::acl::KeyAccess;
 use crate::arguments::{integer, is, keyword, next};
 use crate::collection::cursor::parse_cursor;
 use crate::layout::{Global, join, prefix_span, record_key};
-use crate::{Context, Direction, Error, Glob, Reply, Result, Row, Span, Store, Value};
+use crate::{
+    Context, Direction, Error, Glob, RELEASE_0_3_FEATURES, Reply, Result, Row, Span, Store, Value,
+};
 
 /// The default COUNT, as in Redis.
 const PAGE_COUNT: u64 = 10;
@@ -20,6 +22,11 @@ const PAGE_BYTES_MAX: usize = 32 << 20;
 const SHORT_KEY_BYTES_MAX: usize = 256;
 /// RANDOMKEY chooses among this many neighbouring keys, which evens out their chances.
 const CANDIDATE_COUNT: usize = 8;
+
+/// The size of the cursors of scripts and transactions. Lua's `tostring` keeps all their digits.
+pub const STORED_CURSOR_BITS: u32 = 45;
+/// Their size below feature version 9.
+const OLD_CURSOR_BITS: u32 = 48;
 
 /// The last user key that was visited before a script or transaction received `cursor`.
 ///
@@ -189,7 +196,12 @@ fn store_cursor(context: &mut Context<'_>, position: &[u8]) -> Result<u64> {
     } else {
         0
     };
-    let cursor = ((xxh3_64(position) >> 16) & !unused_bits).max(1);
+    let bits = if context.has_features(RELEASE_0_3_FEATURES) {
+        STORED_CURSOR_BITS
+    } else {
+        OLD_CURSOR_BITS
+    };
+    let cursor = ((xxh3_64(position) >> (u64::BITS - bits)) & !unused_bits).max(1);
     context.put(slot_key(cursor), join(&[&cursor.to_be_bytes(), position]))?;
     Ok(cursor)
 }

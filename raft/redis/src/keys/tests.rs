@@ -162,7 +162,7 @@ fn scan_visits_each_key_once_while_keys_are_deleted() {
         let mut server = server_with_keys(&prefix, 95);
         let (mut cursor, mut seen) = scan(&mut server, 0, "");
         while cursor != 0 {
-            assert!(cursor < 1 << 48 && (prefix.len() == 1 || cursor & 0xFF00 == 0));
+            assert!(cursor < 1 << 45 && (prefix.len() == 1 || cursor & 0xFF00 == 0));
             server.run(&format!("del {}", seen[seen.len() - 1]));
             let (next, page) = scan(&mut server, cursor, "match k* count 7");
             cursor = next;
@@ -177,7 +177,7 @@ fn scan_visits_each_key_once_while_keys_are_deleted() {
 fn stored_cursor_continues_on_a_view_and_an_unknown_one_restarts() {
     let mut server = server_with_keys("k", 9);
     let (cursor, page) = scan(&mut server, 0, "count 2");
-    assert_eq!(cursor, xxhash_rust::xxh3::xxh3_64(b"\0k1") >> 16);
+    assert_eq!(cursor, xxhash_rust::xxh3::xxh3_64(b"\0k1") >> 19);
     let bytes = cursor.to_be_bytes();
     assert_eq!(
         server.store.rows[&Global::Cursor.key(&bytes[6..])],

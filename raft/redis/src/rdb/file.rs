@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::decoder::{Decoder, RdbError, Result, VALKEY_VERSION, is_known, require};
 use super::value::TYPE_MODULE;
 use super::{Format, OPCODE_FUNCTION};
+use crate::arguments::shown;
 
 const OPCODE_MIN: u8 = 240;
 const OPCODE_SLOT_SIZES: u8 = 244;
@@ -19,8 +20,13 @@ const OPCODE_EXPIRY_MILLIS: u8 = 252;
 const OPCODE_EXPIRY_SECONDS: u8 = 253;
 const OPCODE_DATABASE: u8 = 254;
 const OPCODE_END: u8 = 255;
+/// The array of Redis 8.8, which Kelp does not have.
+const TYPE_ARRAY: u8 = 28;
 /// The first version with a checksum.
 const CHECKSUM_VERSION: u16 = 5;
+
+/// The name in [`Section::Module`] for an array. The name of a module's type has nine letters.
+pub const ARRAY_TYPE_NAME: &str = "array";
 
 /// An RDB file that is being read. Input after its end stays unread.
 #[derive(Debug)]
@@ -46,9 +52,9 @@ pub enum Section {
     Function(Bytes),
     /// The name and value of a property, such as `redis-ver`.
     Property(Bytes, Bytes),
-    /// Data of a module, which was skipped.
+    /// Data of a module or an array, which was skipped.
     Module {
-        /// The name of the module's type.
+        /// The name of the module's type, or [`ARRAY_TYPE_NAME`].
         name: String,
         /// The key, unless the data is global.
         key: Option<Bytes>,
@@ -121,6 +127,11 @@ impl<R: Read> RdbFile<R> {
                         name: skip_module(decoder)?,
                     };
                 }
+                TYPE_ARRAY if self.version != VALKEY_VERSION => {
+                    let (key, name) = (Some(decoder.string()?), ARRAY_TYPE_NAME.to_owned());
+                    skip_array(decoder)?;
+                    break Section::Module { name, key };
+                }
                 OPCODE_END if self.version < CHECKSUM_VERSION => return Ok(None),
                 OPCODE_END => {
                     let (computed, stated) =
@@ -132,16 +143,46 @@ impl<R: Read> RdbFile<R> {
                     return Err(RdbError::Unsupported(format!("RDB opcode {number}")));
                 }
                 number => {
+                    let key = decoder.string()?;
+                    let format = decoder.format_of(number, self.version);
                     break Section::Key {
-                        key: decoder.string()?,
+                        format: format.map_err(|error| naming_key(error, &key))?,
+                        key,
                         expires_at,
-                        format: decoder.format_of(number, self.version)?,
                     };
                 }
             }
         };
         Ok(Some(section))
     }
+}
+
+/// A value has no length, so a file cannot be read beyond one of an unknown type.
+fn naming_key(error: RdbError, key: &[u8]) -> RdbError {
+    match error {
+        RdbError::Unsupported(what) => {
+            RdbError::Unsupported(format!("key \"{}\": {what}", shown(key).escape_debug()))
+        }
+        other => other,
+    }
+}
+
+/// Skips an array: its optional insert position, and each element's index, tag and value.
+fn skip_array(decoder: &mut Decoder<impl Read>) -> Result<()> {
+    let count = decoder.length()?;
+    match decoder.length()? {
+        0 => {}
+        1 => _ = decoder.length()?,
+        _ => return Err(RdbError::Malformed("array")),
+    }
+    for _ in 0..count {
+        match (decoder.length()?, decoder.length()?) {
+            (_, 0 | 3) => _ = decoder.string()?,
+            (_, 1 | 2) => _ = decoder.array::<8>()?,
+            _ => return Err(RdbError::Malformed("array")),
+        }
+    }
+    Ok(())
 }
 
 /// Skips a module's tagged integers, floats, doubles and strings, and returns the name of its type.

@@ -353,3 +353,19 @@ fn modules_and_newer_versions_are_named() {
         "RDB version 15 is not supported"
     );
 }
+
+#[test]
+fn an_array_is_skipped_and_a_key_of_an_unknown_type_is_named() {
+    // As Redis 8.8 saves an insert position, a short and a long string, an integer and a double.
+    let array = b"\x1C\x01a\x04\x01\x01\x00\x03\x01x\x01\x00\x08abcdefgh\
+        \x02\x01\x05\0\0\0\0\0\0\0\x81\0\0\0\x01\x2A\x05\xF2\0\x02\0\0\0\0\0\0\xF8\x3F";
+    let bytes = [&b"REDIS0014"[..], array, b"\x63\x01k"].concat();
+    let mut file = RdbFile::open(&bytes[..]).unwrap();
+    let skipped = Section::Module {
+        name: ARRAY_TYPE_NAME.into(),
+        key: Some("a".into()),
+    };
+    assert_eq!(file.next_section().unwrap(), Some(skipped));
+    let error = file.next_section().unwrap_err().to_string();
+    assert_eq!(error, "key \"k\": RDB type 99 is not supported");
+}

@@ -12,7 +12,7 @@ use super::register::{self, Registry};
 use super::visible::{asks_for_help, find, find_numsub, is_refused};
 use crate::arguments::is;
 use crate::context::caught;
-use crate::table::{Flag, Spec};
+use crate::table::{self, Flag, Spec};
 use crate::{Context, Error, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
 
 /// The steps of `redis.call`, besides the work that the command charges.
@@ -22,7 +22,7 @@ const ARGUMENT_STEPS: usize = 6;
 const DIGITS_STEPS: usize = 40;
 /// Whole numbers up to this are formatted as integers, which is fast.
 const INTEGER_MAX: f64 = 1e18;
-const VERSION: (&str, i64) = ("7.4.0", 0x07_04_00);
+pub(super) const VERSION: (&str, i64) = ("7.4.0", 0x07_04_00);
 
 type HostFunction = fn(&ScriptHost<'_, '_>, &mut Vm<'_>) -> lua::Result;
 
@@ -156,9 +156,16 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
         lua::Error::Host
     }
 
+    /// The command, if scripts can see it at the cluster's feature version.
     fn find(&self, arguments: &[Bytes]) -> Option<&'static Spec> {
-        let has_counts = self.context.borrow().has_features(RELEASE_0_3_FEATURES);
-        find(arguments).or_else(|| find_numsub(arguments).filter(|_| has_counts))
+        let context = self.context.borrow();
+        if !context.has_features(RELEASE_0_3_FEATURES) {
+            return find(arguments).filter(|_| !context.lacks_command(arguments));
+        }
+        if is(&arguments[0], "info") {
+            return table::find(b"info");
+        }
+        find(arguments).or_else(|| find_numsub(arguments))
     }
 
     fn execute(&self, arguments: &[Bytes]) -> Result<Reply> {
@@ -201,6 +208,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             "pubsub|numsub" | "pubsub|shardnumsub" => {
                 subscribers::numsub(&self.context.borrow(), arguments)
             }
+            "info" => super::info::info(&self.context.borrow(), &arguments[1..]),
             name @ ("xread" | "xreadgroup") if has_block_option(&arguments[1..]) => {
                 Err(Error::new(format!(
                     "ERR {name} command is not allowed with BLOCK option from scripts"

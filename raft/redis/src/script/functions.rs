@@ -11,7 +11,7 @@ use super::{header, is_flush_mode};
 use crate::arguments::{is, keyword, shown};
 use crate::number::parse_integer;
 use crate::rdb::{self, Decoder, OPCODE_FUNCTION};
-use crate::{Context, Error, Glob, Reply, Result, WORK_MAX};
+use crate::{Context, Environment, Error, Glob, Overlay, Reply, Result, Store, WORK_MAX};
 
 /// The decompressed sources of one payload. The budget could not compile more.
 const RESTORE_BYTES_MAX: u64 = WORK_MAX / COMPILE_WORK;
@@ -152,8 +152,50 @@ pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
             ));
         }
     };
-    let (body, _) = rdb::unseal(&arguments[2])
-        .ok_or(Error::of("ERR DUMP payload version or checksum are wrong"))?;
+    let sources = sources_in(context, &arguments[2])?;
+    install(context, &sources, policy).map(|()| Reply::ok())
+}
+
+/// The reply of a successful FUNCTION LOAD, RESTORE or DELETE, if the store already is as that command
+/// would leave it. A cluster client sends them to every node, but all nodes share the libraries.
+///
+/// # Errors
+/// The store cannot be read.
+pub fn reply_if_in_effect(store: &dyn Store, command: &[Bytes]) -> Result<Option<Reply>> {
+    let mut overlay = Overlay::default();
+    let context = &Context::new(store, &mut overlay, Environment::new(1, 1), 0);
+    let is_stored = |source: &Bytes| match Library::find(context, &header::library_name(source)?)? {
+        Some(library) => Ok(library.source(context)? == source),
+        None => Ok::<_, Error>(false),
+    };
+    let reply = || match command {
+        [_, action, source] if is(action, "load") => {
+            let name = header::library_name(source)?;
+            Ok(is_stored(source)?.then_some(Reply::Bulk(name)))
+        }
+        [_, action, payload, ..] if is(action, "restore") => {
+            for source in sources_in(context, payload)? {
+                if !is_stored(&source)? {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(Reply::ok()))
+        }
+        [_, action, name] if is(action, "delete") => {
+            Ok(Library::find(context, name)?.is_none().then(Reply::ok))
+        }
+        _ => Ok(None),
+    };
+    match reply() {
+        Err(Error::Reply(_) | Error::OverBudget) => Ok(None),
+        other => other,
+    }
+}
+
+/// The sources in a result of FUNCTION DUMP.
+fn sources_in(context: &Context<'_>, payload: &[u8]) -> Result<Vec<Bytes>> {
+    let (body, _) =
+        rdb::unseal(payload).ok_or(Error::of("ERR DUMP payload version or checksum are wrong"))?;
     let (mut decoder, mut sources) = (Decoder::new(body, RESTORE_BYTES_MAX), Vec::new());
     while !decoder.is_empty() {
         if !matches!(decoder.byte(), Ok(OPCODE_FUNCTION)) {
@@ -165,7 +207,7 @@ pub(super) fn restore(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<
         context.charge(crate::context::ROW_WORK + source.len() as u64)?;
         sources.push(source);
     }
-    install(context, &sources, policy).map(|()| Reply::ok())
+    Ok(sources)
 }
 
 /// Stores all of the libraries or none.

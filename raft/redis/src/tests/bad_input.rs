@@ -8,14 +8,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use kelp_wire::{KEY_BYTES_MAX, RespVersion};
 
+use super::fixture;
 use crate::acl::Rights;
 use crate::context::ROW_WORK;
 use crate::table::{self, Flag, Handler};
 use crate::testing::{Random, Server, split};
 use crate::{Context, Event, Overlay, Reply, Request};
-
-/// Small, so that commands that use all of it are quick.
-const WORK_MAX: u64 = 1 << 20;
 
 const KEYS: &str = "s n t p h l k e i z y g x d ''";
 const NUMBERS: &str = "0 1 -1 2 -2 5 64 -0 0.5 100000 2147483647 -2147483648 4294967295 4294967296 \
@@ -35,10 +33,7 @@ struct Generator {
 
 impl Generator {
     fn new(seed: u64) -> Self {
-        let mut examples: Vec<_> = include_str!("../../testdata/examples.txt")
-            .lines()
-            .map(split)
-            .collect();
+        let mut examples: Vec<_> = super::examples().collect();
         for spec in table::all()
             .iter()
             .filter(|spec| matches!(spec.handler, Handler::Data(_)))
@@ -47,7 +42,7 @@ impl Generator {
             if !examples.iter().any(|example| example.starts_with(&name)) {
                 assert!(
                     spec.describes_table(),
-                    "add {} to testdata/examples.txt",
+                    "add {} to the examples in testdata",
                     spec.name
                 );
                 examples.push(name);
@@ -102,18 +97,6 @@ impl Generator {
         }
         command
     }
-}
-
-fn fixture(inline_count_max: usize) -> Server {
-    let mut server = Server::new();
-    server.environment.inline_count_max = inline_count_max;
-    server.environment.work_max = WORK_MAX;
-    for line in include_str!("../../testdata/fixture.txt").lines() {
-        for number in 0..if line.contains('#') { 3 } else { 1 } {
-            server.run(&line.replace('#', &number.to_string()));
-        }
-    }
-    server
 }
 
 /// Runs `case` on the fixture, `count` times for each example and layout. Reports the commands of
@@ -187,8 +170,10 @@ fn check(server: &mut Server, command: &[Bytes]) {
         (reads + writes) as u64 * ROW_WORK <= outcome.work,
         "rows were not charged"
     );
+    // A full store refuses a command before it runs.
+    let has_run = outcome.reply != crate::Error::out_of_memory().into();
     assert!(
-        spec.describes_table() || outcome.reply.bytes() as u64 <= 4 * outcome.work,
+        spec.describes_table() || !has_run || outcome.reply.bytes() as u64 <= 4 * outcome.work,
         "the reply was not charged"
     );
     let mut encoded = outcome.reply.encode(server.version).freeze();

@@ -12,14 +12,14 @@ use bytes::Bytes;
 
 use crate::arguments::{integer, keyword};
 use crate::table::commands;
-use crate::{Class, Context, Error, Kind, Reply, Result};
+use crate::{Class, Context, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result};
 
 commands! {
     "bitmap":
     "bitcount" -2 [ReadOnly] OneKey, Data(bitcount), "2.6.0" "Counts the bits that are 1.";
     "bitfield" -2 [Write DenyOom] OneKey, Data(field::bitfield), "3.2.0" "Reads and changes integers of any width within a string.";
     "bitfield_ro" -2 [ReadOnly Fast] OneKey, Data(field::bitfield_ro), "6.0.0" "Like BITFIELD, but only reads.";
-    "bitop" -4 [Write DenyOom] Range(2, -1, 1), Data(bitop), "2.6.0" "Stores the AND, OR, XOR or NOT of strings.";
+    "bitop" -4 [Write DenyOom] Range(2, -1, 1), Data(bitop), "2.6.0" "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings.";
     "bitpos" -3 [ReadOnly] OneKey, Data(bitpos), "2.8.7" "Returns the offset of the first 0 or 1.";
     "getbit" 3 [ReadOnly Fast] OneKey, Data(field::getbit), "2.2.0" "Returns one bit of a string.";
     "setbit" 4 [Write DenyOom] OneKey, Data(field::setbit), "2.2.0" "Changes one bit and returns its old value.";
@@ -68,6 +68,13 @@ fn bitpos(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (key, sources) = (&arguments[2], &arguments[3..]);
     let result = match &keyword(&arguments[1])[..] {
+        name if is_new_operation(name) && !context.has_features(RELEASE_0_3_FEATURES) => {
+            return Err(Error::syntax());
+        }
+        b"diff" => with_others(context, "DIFF", sources, |first, any| first & !any)?,
+        b"diff1" => with_others(context, "DIFF1", sources, |first, any| !first & any)?,
+        b"andor" => with_others(context, "ANDOR", sources, |first, any| first & any)?,
+        b"one" => in_exactly_one(context, sources)?,
         b"and" => combine(context, sources, 0xFF, |one, other| one & other)?,
         b"or" => combine(context, sources, 0, |one, other| one | other)?,
         b"xor" => combine(context, sources, 0, |one, other| one ^ other)?,
@@ -90,6 +97,52 @@ fn bitop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     Ok(Reply::count(result.len()))
 }
 
+/// Whether an operation of BITOP needs feature version 9.
+pub(crate) fn is_new_operation(name: &[u8]) -> bool {
+    matches!(&keyword(name)[..], b"diff" | b"diff1" | b"andor" | b"one")
+}
+
+/// Combines the first string with the OR of the others.
+fn with_others(
+    context: &mut Context<'_>,
+    name: &str,
+    keys: &[Bytes],
+    operation: impl Fn(u8, u8) -> u8,
+) -> Result<Vec<u8>> {
+    if keys.len() < 2 {
+        return Err(Error::new(format!(
+            "ERR BITOP {name} must be called with at least two source keys."
+        )));
+    }
+    let first = string_at(context, &keys[0])?;
+    let mut result = combine(context, &keys[1..], 0, |one, other| one | other)?;
+    result.resize(result.len().max(first.len()), 0);
+    for (index, any) in result.iter_mut().enumerate() {
+        *any = operation(first.get(index).copied().unwrap_or(0), *any);
+    }
+    Ok(result)
+}
+
+/// The bits that are 1 in exactly one of the strings.
+fn in_exactly_one(context: &mut Context<'_>, keys: &[Bytes]) -> Result<Vec<u8>> {
+    let mut seen: Vec<(u8, u8)> = Vec::new();
+    for key in keys {
+        let source = string_at(context, key)?;
+        seen.resize(seen.len().max(source.len()), (0, 0));
+        for ((any, several), byte) in seen.iter_mut().zip(&source) {
+            *several |= *any & byte;
+            *any |= byte;
+        }
+    }
+    Ok(seen.iter().map(|(any, several)| any & !several).collect())
+}
+
+/// An absent key is an empty string.
+fn string_at(context: &mut Context<'_>, key: &[u8]) -> Result<Bytes> {
+    let found = context.lookup_as(key, Kind::String)?;
+    Ok(found.map_or_else(Bytes::new, |value| value.body))
+}
+
 /// Folds strings byte by byte, starting with `initial`. Shorter ones continue with zeros.
 fn combine(
     context: &mut Context<'_>,
@@ -99,9 +152,7 @@ fn combine(
 ) -> Result<Vec<u8>> {
     let (mut result, mut padding) = (Vec::new(), initial);
     for key in keys {
-        let source = context
-            .lookup_as(key, Kind::String)?
-            .map_or_else(Bytes::new, |value| value.body);
+        let source = string_at(context, key)?;
         // Reading the source was charged; the rest of the result was not.
         context.charge(result.len().saturating_sub(source.len()) as u64)?;
         result.resize(result.len().max(source.len()), padding);

@@ -71,6 +71,12 @@ pub(crate) fn field(
     Ok(Field::read(context, collection, name)?.map(|field| field.value))
 }
 
+/// Whether the field with this stored value has expired.
+pub(crate) fn has_expired(context: &Context<'_>, stored: &Bytes) -> Result<bool> {
+    let date = Field::decode(stored.clone())?.date;
+    Ok(fields::has_passed(context, date))
+}
+
 /// All fields.
 pub(crate) fn read_all(context: &Context<'_>, collection: &Collection) -> Result<Vec<Item>> {
     let item = |(name, stored)| Field::decode(stored).map(|field| (name, field.value, field.date));
@@ -205,9 +211,8 @@ fn hmget(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
 }
 
 fn hlen(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::count(
-        Hash::open(context, &arguments[1])?.collection.count,
-    ))
+    let hash = Hash::open(context, &arguments[1])?;
+    deadlines::live_count(context, &hash).map(Reply::count)
 }
 
 fn hgetall(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -15,6 +15,8 @@ mod named_row;
 mod pending;
 mod read;
 mod record;
+mod references;
+mod release;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -27,16 +29,20 @@ use crate::collection::Collection;
 use crate::table::{self, commands};
 use crate::{Error, Result};
 
+pub(crate) use add::names_policy;
 pub(crate) use group::groups_unchanged_since;
+pub(crate) use read::asks_for_last_entry;
 pub(crate) use transfer::{fill, read_all};
 
 commands! {
     "stream":
     "xack" -4 [Write Fast] OneKey, Data(pending::xack), "5.0.0" "Acknowledges pending entries of a group.";
+    "xackdel" -6 [Write Fast] OneKey, Data(references::xackdel), "8.2.0" "Acknowledges pending entries and removes them from the stream.";
     "xadd" -5 [Write DenyOom Fast] OneKey, Data(add::xadd), "5.0.0" "Appends an entry, and optionally trims the stream.";
     "xautoclaim" -6 [Write] OneKey, Data(claim::xautoclaim), "6.2.0" "Finds idle pending entries and gives them to a consumer.";
     "xclaim" -6 [Write Fast] OneKey, Data(claim::xclaim), "5.0.0" "Gives the named pending entries to a consumer.";
     "xdel" -3 [Write Fast] OneKey, Data(trim::xdel), "5.0.0" "Removes entries by id.";
+    "xdelex" -5 [Write Fast] OneKey, Data(references::xdelex), "8.2.0" "Removes entries by id, with a policy for the groups that need them.";
     "xgroup" -2 [] NoKey, Container, "5.0.0" "Manages consumer groups.";
     "xgroup|create" -5 [Write DenyOom] Range(2, 2, 1), Data(manage::create), "5.0.0" "Adds a group that reads after an id.";
     "xgroup|createconsumer" 5 [Write DenyOom] Range(2, 2, 1), Data(manage::create_consumer), "6.2.0" "Adds a consumer to a group.";
@@ -50,6 +56,7 @@ commands! {
     "xinfo|help" 2 [Loading] NoKey, Data(table::help), "5.0.0" "Lists the subcommands.";
     "xinfo|stream" -3 [ReadOnly] Range(2, 2, 1), Data(info::stream), "5.0.0" "Describes a stream, with FULL also its contents.";
     "xlen" 2 [ReadOnly Fast] OneKey, Data(read::xlen), "5.0.0" "Counts the entries.";
+    "xnack" -7 [Write Fast] OneKey, Data(release::xnack), "8.8.0" "Releases pending entries, so that any consumer can claim them.";
     "xpending" -3 [ReadOnly] OneKey, Data(pending::xpending), "5.0.0" "Counts or lists the pending entries of a group.";
     "xrange" -4 [ReadOnly] OneKey, Data(read::xrange), "5.0.0" "Returns the entries between two ids.";
     "xread" -4 [ReadOnly Blocking] Found(read::key_positions), Data(read::xread), "5.0.0" "Returns or waits for entries after the given ids.";

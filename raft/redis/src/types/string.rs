@@ -17,6 +17,7 @@ commands! {
     "decr" 2 [Write DenyOom Fast] OneKey, Data(decr), "1.0.0" "Subtracts one from an integer.";
     "decrby" 3 [Write DenyOom Fast] OneKey, Data(decrby), "1.0.0" "Subtracts from an integer.";
     "delex" -2 [Write Fast] OneKey, Data(replace::delex), "8.4.0" "Removes a key if its value meets a condition.";
+    "delifeq" 3 [Write Fast] OneKey, Data(replace::delifeq), "9.0.0" "Removes a string if it equals a value.";
     "digest" 2 [ReadOnly Fast] OneKey, Data(digest), "8.4.0" "Returns the XXH3 hash of a string.";
     "get" 2 [ReadOnly Fast] OneKey, Data(get), "1.0.0" "Returns a string.";
     "getdel" 2 [Write Fast] OneKey, Data(replace::getdel), "6.2.0" "Returns a string and removes it.";
@@ -29,6 +30,7 @@ commands! {
     "lcs" -3 [ReadOnly] Range(1, 2, 1), Data(subsequence::lcs), "7.0.0" "Returns the longest common subsequence of two strings.";
     "mget" -2 [ReadOnly Fast] Range(1, -1, 1), Data(mget), "1.0.0" "Returns several strings.";
     "mset" -3 [Write DenyOom] Range(1, -1, 2), Data(replace::mset), "1.0.1" "Stores several strings.";
+    "msetex" -4 [Write DenyOom] Found(replace::msetex_keys), Data(replace::msetex), "8.4.0" "Stores several strings, with an optional condition and TTL.";
     "msetnx" -3 [Write DenyOom] Range(1, -1, 2), Data(replace::msetnx), "1.0.1" "Stores several strings if all keys are absent.";
     "psetex" 4 [Write DenyOom] OneKey, Data(replace::psetex), "2.6.0" "Stores a string with a TTL in milliseconds.";
     "set" -3 [Write DenyOom] OneKey, Data(replace::set), "1.0.0" "Stores a string, with an optional condition and TTL.";

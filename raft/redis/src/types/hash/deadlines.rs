@@ -2,6 +2,9 @@
 //!
 //! The header has the earliest deadline, so a lookup reads no more than the record unless a field
 //! is due. The expiry index of keys has an entry for that deadline, which starts the sweep.
+//!
+//! A lookup removes only a few of many expired fields, so commands must skip the others. A hash that
+//! a lookup returns has at least one live field.
 
 use bytes::{Buf, Bytes};
 
@@ -10,7 +13,9 @@ use crate::collection::Collection;
 use crate::collection::members::{HASH_BYTES, MEMBERS, hash_bytes, hash_of, short_name};
 use crate::context::WRITE_WORK;
 use crate::layout::{prefix_span, put_varint, take_varint};
-use crate::{Context, Deadline, Direction, Error, Result, Settings, Span, Value};
+use crate::{
+    Context, Deadline, Direction, Error, RELEASE_0_3_FEATURES, Result, Settings, Span, Value,
+};
 
 /// The table that orders fields by deadline. The rest of a member's key follows the deadline.
 const INDEX: u8 = 2;
@@ -19,13 +24,18 @@ const INDEX: u8 = 2;
 const SWEEP_FIELDS_MAX: usize = 1_000;
 const SWEEP_BYTES_MAX: usize = 1 << 20;
 
-/// How many of the expired fields are removed.
+/// A lookup removes this many, so that removal keeps up with writes that outpace the sweep.
+const LOOKUP_FIELDS_MAX: usize = 128;
+/// It removes none once its request has used this part of the budget, which a script needs itself.
+const LOOKUP_BUDGET_DIVISOR: u64 = 64;
+
+/// Why expired fields are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purge {
-    /// All, so that a command sees none of them.
-    All,
-    /// A bounded number. Another sweep is scheduled for the rest.
-    Step,
+    /// A command needs the hash. Below feature version 9, all are removed.
+    Lookup,
+    /// The expiry index asks for it. Another sweep is scheduled for the rest.
+    Sweep,
 }
 
 /// Removes expired fields from the hash with the record `value`, and returns its record after that.
@@ -42,6 +52,20 @@ pub(crate) fn purge(
     let key = Bytes::copy_from_slice(key);
     let mut hash = Hash::new(Collection::decode(context, &key, value.clone())?)?;
     let environment = context.environment;
+    let mut has_live_field =
+        summary.count != hash.collection.count || !has_passed(context, Some(summary.latest));
+    let mut count_max = (extent == Purge::Sweep).then_some(SWEEP_FIELDS_MAX);
+    if has_live_field && context.has_features(RELEASE_0_3_FEATURES) && !hash.collection.is_inline()
+    {
+        has_live_field = has_future_deadline(context, &hash.collection)?
+            || summary.count != hash.collection.count;
+        let may_remove = environment.is_replicated
+            && context.work() < environment.work_max / LOOKUP_BUDGET_DIVISOR;
+        if has_live_field && extent == Purge::Lookup && !may_remove {
+            return Ok(Some(value));
+        }
+        count_max = count_max.or(Some(LOOKUP_FIELDS_MAX));
+    }
     if !environment.is_replicated {
         // WATCH must not see the view's revision, which a later write can also get.
         context.environment.revision = value.revision;
@@ -49,13 +73,13 @@ pub(crate) fn purge(
         context.environment.settings = Settings::default();
     }
     let result = context.housekeeping(|context| {
-        if summary.count == hash.collection.count && has_passed(context, Some(summary.latest)) {
+        if !has_live_field {
             context.discard_elements(&key, &value)?;
             (hash.collection.count, hash.summary.count) = (0, 0);
         } else if hash.collection.is_inline() {
             purge_inline(context, &mut hash)?;
         } else {
-            purge_rows(context, &mut hash, extent)?;
+            purge_rows(context, &mut hash, count_max)?;
         }
         hash.is_changed = true;
         hash.save(context, &["hexpired"])
@@ -75,6 +99,51 @@ pub(crate) fn schedule_expiry(context: &mut Context<'_>, collection: &Collection
         Some(date) => Deadline::Date(date),
     };
     context.schedule_sweep(&collection.key, deadline)
+}
+
+/// The number of fields that have not expired. It reads the expired or the other deadlines,
+/// whichever are fewer.
+pub(super) fn live_count(context: &Context<'_>, hash: &Hash) -> Result<u64> {
+    let (collection, summary) = (&hash.collection, &hash.summary);
+    if collection.is_inline() || !has_passed(context, summary.earliest()) {
+        return Ok(collection.count);
+    }
+    let due = summary.span_through(collection, now(context));
+    let mut due = context.scan(due, Direction::Forward);
+    let mut future = context.scan(future_span(context, collection), Direction::Forward);
+    let mut seen = 0;
+    let expired = loop {
+        if due.next().transpose()?.is_none() {
+            break seen;
+        }
+        if future.next().transpose()?.is_none() {
+            break summary.count.checked_sub(seen).ok_or(CORRUPT)?;
+        }
+        seen += 1;
+    };
+    collection.count.checked_sub(expired).ok_or(CORRUPT)
+}
+
+/// Whether a field of a hash that is apart expires later. Checking the first such deadline also
+/// shows a read whether it is overdue.
+fn has_future_deadline(context: &Context<'_>, collection: &Collection) -> Result<bool> {
+    let Some((key, _)) = context.first(future_span(context, collection), Direction::Forward)?
+    else {
+        return Ok(false);
+    };
+    let (date, _) = position_of(&collection.rest_of(&key))?;
+    Ok(!has_passed(context, Some(date)))
+}
+
+/// The rows of the index whose deadlines have not passed.
+fn future_span(context: &Context<'_>, collection: &Collection) -> Span {
+    let passed = prefix_span(collection.row_key(INDEX, &now(context).to_be_bytes()));
+    passed.end..collection.span(INDEX).end
+}
+
+/// The latest deadline that has passed.
+fn now(context: &Context<'_>) -> u64 {
+    context.unix_of(Deadline::Clock(context.environment.clock))
 }
 
 pub(super) fn index_key(collection: &Collection, date: u64, name: &[u8]) -> Bytes {
@@ -98,20 +167,20 @@ fn purge_inline(context: &mut Context<'_>, hash: &mut Hash) -> Result<()> {
     Ok(())
 }
 
-fn purge_rows(context: &mut Context<'_>, hash: &mut Hash, extent: Purge) -> Result<()> {
+fn purge_rows(context: &mut Context<'_>, hash: &mut Hash, count_max: Option<usize>) -> Result<()> {
     let Hash {
         collection,
         summary,
         ..
     } = hash;
-    let now = context.unix_of(Deadline::Clock(context.environment.clock));
     let (mut due, mut bytes) = (Vec::new(), 0);
-    for row in context.scan(summary.span_through(collection, now), Direction::Forward) {
+    let span = summary.span_through(collection, now(context));
+    for row in context.scan(span, Direction::Forward) {
         let key = row?.0;
         bytes += key.len();
         due.push(key);
         context.require(due.len() as u64, 2 * WRITE_WORK)?;
-        if extent == Purge::Step && (due.len() >= SWEEP_FIELDS_MAX || bytes >= SWEEP_BYTES_MAX) {
+        if count_max.is_some_and(|count_max| due.len() >= count_max || bytes >= SWEEP_BYTES_MAX) {
             break;
         }
     }

@@ -17,7 +17,7 @@ pub(super) const FLAG_DEADLINES: u8 = 2;
 const LISTPACK_COUNT_MAX: u64 = 512;
 const LISTPACK_TEXT_BYTES_MAX: usize = 64;
 
-/// An open hash. The lookup has removed its expired fields.
+/// An open hash. It may still hold expired fields, which its methods treat as absent.
 pub(super) struct Hash {
     pub(super) collection: Collection,
     pub(super) summary: Summary,
@@ -53,6 +53,13 @@ impl Hash {
     ) -> Result<()> {
         if has_passed(context, new.date) {
             return old.map_or(Ok(()), |old| self.remove(context, name, old));
+        }
+        if old.is_none()
+            && has_passed(context, self.summary.earliest())
+            && let Some(stored) = self.collection.member(context, name)?
+        {
+            self.remove(context, name, &Field::decode(stored)?)?;
+            context.notify(Class::Hash, "hexpired", &self.collection.key);
         }
         self.is_changed = true;
         self.move_deadline(context, name, old.and_then(|old| old.date), new.date)?;
@@ -173,10 +180,10 @@ impl Field {
         collection: &Collection,
         name: &[u8],
     ) -> Result<Option<Self>> {
-        collection
-            .member(context, name)?
-            .map(Self::decode)
-            .transpose()
+        let field = collection.member(context, name)?.map(Self::decode);
+        Ok(field
+            .transpose()?
+            .filter(|field| !has_passed(context, field.date)))
     }
 
     pub(super) fn decode(mut value: Bytes) -> Result<Self> {

@@ -183,6 +183,73 @@ fn a_read_view_hides_expired_fields_and_keeps_the_revision() {
     );
 }
 
+/// A hash with the field `kept`, and with more expired ones than a request can remove.
+fn with_backlog() -> Server {
+    let mut server = expiring(2_500);
+    server.run("hsetex h px 1000 fields 1 kept v");
+    server.pass_millis(1);
+    server.environment.work_max = 2 << 20;
+    server
+}
+
+#[test]
+fn many_expired_fields_are_hidden_and_do_not_block_the_others() {
+    let script = "eval \"for n = 1, 500 do redis.call('hget', 'h', n) end return 1\" 0";
+    let scan = "eval \"local at, n = 0, 0 repeat local page = redis.call('hscan', 'h', at, 'count', 900) \
+        at, n = page[1], n + #page[2] until at == '0' return n\" 0";
+    let backlog = with_backlog();
+    for (lines, expected) in [
+        ("hmget h kept 7", "*2 $1 v $-1"),
+        ("hlen h", ":1"),
+        ("hgetall h", "*2 $4 kept $1 v"),
+        ("hrandfield h 2", "*1 $4 kept"),
+        ("hrandfield h -2", "*2 $4 kept $4 kept"),
+        ("httl h fields 1 7", "*1 :-2"),
+        ("hdel h 7", ":0"),
+        ("hsetnx h 7 new", ":1"),
+        ("hset h 7 new 8 new; hincrby h 9 1; hlen h", ":4"),
+        ("hset h 7 new; hdel h kept; hkeys h", "*1 $1 7"),
+        ("hdel h kept; exists h", ":0"),
+        (script, ":1"),
+        (scan, ":2"),
+    ] {
+        for is_replicated in [true, false] {
+            let mut server = Server {
+                store: backlog.store.clone(),
+                ..backlog
+            };
+            server.environment.is_replicated = is_replicated;
+            let last = lines
+                .split("; ")
+                .fold(String::new(), |_, line| server.run(line));
+            assert_eq!(last, expected, "{lines}");
+            server.assert_no_orphans();
+        }
+    }
+}
+
+#[test]
+fn a_field_that_replaces_an_expired_one_outlives_the_sweep() {
+    let mut server = with_backlog();
+    server.run("hset h 7 new");
+    server.environment.work_max = crate::WORK_MAX;
+    for _ in 0..3 {
+        tick(&mut server);
+    }
+    assert_eq!(server.run("hget h 7"), "$3 new");
+    assert_eq!((server.run("hlen h").as_str(), server.cost), (":2", (1, 0)));
+}
+
+#[test]
+fn below_version_9_a_lookup_removes_all_expired_fields() {
+    let mut server = with_backlog();
+    server.features = crate::RELEASE_0_3_FEATURES - 1;
+    assert!(server.call(split("hget h kept")).is_over_budget);
+    server.environment.work_max = crate::WORK_MAX;
+    server.run("hget h kept");
+    assert!(server.cost.1 > 5_000);
+}
+
 /// The large collections have 200 of their rows, which include all that the commands read.
 #[test]
 fn point_commands_of_hashes_and_sets_have_constant_costs() {

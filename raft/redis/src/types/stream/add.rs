@@ -6,17 +6,14 @@ use super::record::Stream;
 use super::trim::Trim;
 use super::unsigned;
 use crate::arguments::is;
-use crate::{Class, Context, Error, Reply, Result, StreamId};
+use crate::{Class, Context, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
 
 pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let (key, mut trim, mut may_create) = (&arguments[1], Trim::default(), true);
-    let mut rest = &arguments[2..];
-    let (new_id, fields) = loop {
-        match trim.take_options(rest)? {
-            [word, tail @ ..] if is(word, "nomkstream") => (may_create, rest) = (false, tail),
-            [id, fields @ ..] => break (NewId::parse(id)?, fields),
-            none => break (NewId::Automatic, none),
-        }
+    let key = &arguments[1];
+    let (trim, may_create, rest) = options(arguments, context.has_features(RELEASE_0_3_FEATURES))?;
+    let (new_id, fields) = match rest {
+        [id, fields @ ..] => (NewId::parse(id)?, fields),
+        none => (NewId::Automatic, none),
     };
     trim.validate(false)?;
     if fields.is_empty() || !fields.len().is_multiple_of(2) {
@@ -38,6 +35,22 @@ pub(super) fn xadd(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
         context.notify(Class::Stream, "xtrim", key);
     }
     Ok(id.reply())
+}
+
+/// Whether an XADD or XTRIM has the option KEEPREF, DELREF or ACKED.
+pub(crate) fn names_policy(arguments: &[Bytes]) -> bool {
+    options(arguments, true).is_ok_and(|(trim, ..)| trim.policy.is_some())
+}
+
+/// The trimming options of XADD, whether it may create the stream, and the other arguments.
+fn options(arguments: &[Bytes], knows_policies: bool) -> Result<(Trim, bool, &[Bytes])> {
+    let (mut trim, mut may_create, mut rest) = (Trim::default(), true, &arguments[2..]);
+    loop {
+        match trim.take_options(rest, knows_policies)? {
+            [word, tail @ ..] if is(word, "nomkstream") => (may_create, rest) = (false, tail),
+            rest => return Ok((trim, may_create, rest)),
+        }
+    }
 }
 
 pub(super) fn xsetid(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 
-use super::group::{Delivery, Group};
+use super::group::{DELIVERY_COUNT_MAX, Delivery, Group};
 use super::record::{Stream, entry_reply};
 use crate::arguments::{keyword, next};
 use crate::layout::join;
 use crate::number::parse_integer;
-use crate::{Context, Error, Reply, Result, StreamId};
+use crate::{Context, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
 
 /// The default and the largest COUNT of XAUTOCLAIM, as in Redis.
 const DEFAULT_COUNT: u64 = 100;
@@ -140,9 +140,12 @@ impl<'a> Claim<'a> {
         id: StreamId,
         value: Bytes,
     ) -> Result<Reply> {
-        let counted = old
+        let mut counted = old
             .map_or(1, |old| old.count)
             .saturating_add((!self.is_id_only).into());
+        if context.has_features(RELEASE_0_3_FEATURES) {
+            counted = counted.min(DELIVERY_COUNT_MAX);
+        }
         let new = Delivery {
             id,
             at: self.at,

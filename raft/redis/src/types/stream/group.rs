@@ -25,9 +25,15 @@ const CONSUMERS: u8 = 1;
 const PENDING: u8 = 2;
 const PENDING_BY_CONSUMER: u8 = 3;
 
+/// The highest delivery count, which XNACK FATAL sets.
+pub(super) const DELIVERY_COUNT_MAX: u64 = i64::MAX.cast_unsigned();
+/// The delivery time of an entry that XNACK has released. No client can set it.
+const RELEASED_AT: u64 = u64::MAX;
+
 /// A consumer group. Changes to it and its consumers take effect with [`Group::save`].
 ///
-/// Invariant: each pending entry is also in the list of its owner, and in no other.
+/// Invariant: each pending entry is also in the list of its owner, and in no other. A released
+/// entry has no owner.
 #[derive(Debug, Default)]
 pub(super) struct Group {
     pub(super) row: NamedRow,
@@ -123,7 +129,7 @@ impl Group {
     /// Removes the group. The caller saves the stream.
     pub(super) fn destroy(self, context: &mut Context<'_>, stream: &mut Stream) -> Result<()> {
         stream.group_count -= 1;
-        if self.consumer_count > 0 {
+        if self.consumer_count > 0 || self.pending.count > 0 {
             // Always by range: a scan would pass the tombstones of all acknowledged entries.
             context.delete_span(prefix_span(self.prefix), u64::MAX)?;
         }
@@ -275,16 +281,17 @@ impl Group {
         context.has_changed_data = true;
         if let Some(old) = old {
             context.put(self.pending.key(new.id), new.encode())?;
-            if old.owner == new.owner {
+            if old.consumer() == new.consumer() {
                 return Ok(());
             }
-            self.consumer(context, &old.owner)?
-                .pending
-                .remove(context, old.id)?;
+            self.disown(context, old)?;
         } else {
             self.pending.insert(context, new.id, new.encode())?;
         }
-        self.consumer(context, &new.owner)?
+        let Some(owner) = new.consumer() else {
+            return Ok(());
+        };
+        self.consumer(context, owner)?
             .pending
             .insert(context, new.id, Bytes::new())
     }
@@ -296,7 +303,15 @@ impl Group {
         delivery: &Delivery,
     ) -> Result<()> {
         self.pending.remove(context, delivery.id)?;
-        self.consumer(context, &delivery.owner)?
+        self.disown(context, delivery)
+    }
+
+    /// Removes an entry from the list of its owner.
+    fn disown(&mut self, context: &mut Context<'_>, delivery: &Delivery) -> Result<()> {
+        let Some(owner) = delivery.consumer() else {
+            return Ok(());
+        };
+        self.consumer(context, owner)?
             .pending
             .remove(context, delivery.id)
     }
@@ -376,7 +391,26 @@ pub(super) struct Delivery {
 }
 
 impl Delivery {
+    /// A pending entry without an owner.
+    pub(super) fn released(id: StreamId, count: u64) -> Self {
+        Self {
+            id,
+            at: RELEASED_AT,
+            count,
+            owner: Bytes::new(),
+        }
+    }
+
+    /// The owner, unless the entry was released.
+    pub(super) fn consumer(&self) -> Option<&Bytes> {
+        (self.at != RELEASED_AT).then_some(&self.owner)
+    }
+
+    /// A released entry is idle for longer than any limit.
     pub(super) fn idle_millis(&self, context: &Context<'_>) -> i64 {
+        if self.consumer().is_none() {
+            return i64::MAX;
+        }
         i64::try_from(context.unix_millis().saturating_sub(self.at)).unwrap_or(i64::MAX)
     }
 

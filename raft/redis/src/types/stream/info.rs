@@ -132,9 +132,10 @@ fn full_group(
                 .take(count)
                 .map(|delivery| {
                     let delivery = delivery?;
+                    let at = delivery.consumer().map_or(0, |_| delivery.at);
                     let mut items = vec![delivery.id.reply()];
                     items.extend(owner.is_none().then_some(Reply::Bulk(delivery.owner)));
-                    items.extend([delivery.at, delivery.count].map(Reply::count));
+                    items.extend([at, delivery.count].map(Reply::count));
                     Ok(Reply::Array(items))
                 }),
         )

@@ -50,6 +50,7 @@ pub(super) fn xpending(context: &mut Context<'_>, arguments: &[Bytes]) -> Result
     {
         let idle = delivery.idle_millis(context);
         if idle >= idle_min {
+            let idle = delivery.consumer().map_or(-1, |_| idle);
             items.push(Reply::Array(vec![
                 delivery.id.reply(),
                 Reply::Bulk(delivery.owner),

@@ -7,11 +7,14 @@ use kelp_wire::RespVersion;
 
 use super::count_or_all;
 use super::group::{Delivery, Group};
+use super::id::ALL;
 use super::record::{Stream, entry_reply};
 use crate::arguments::{integer, is, keyword};
 use crate::context::WRITE_WORK;
 use crate::number::parse_integer;
-use crate::{Blocked, Context, Direction, Error, Kind, Reply, Result, StreamId};
+use crate::{
+    Blocked, Context, Direction, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result, StreamId,
+};
 
 /// A waiting consumer's seen-time may be this old, so that most of its polls need no log entry.
 const SEEN_AGE_MILLIS_MAX: u64 = 1_000;
@@ -19,6 +22,11 @@ const SEEN_AGE_MILLIS_MAX: u64 = 1_000;
 const LAST_ID_IN_GROUP: Error = Error::of(
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of \
      this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would \
+     just return an empty result set.",
+);
+const LAST_ENTRY_IN_GROUP: Error = Error::of(
+    "ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of \
+     this consumer by specifying a proper ID, or use the > ID to get new messages. The + ID would \
      just return an empty result set.",
 );
 const NEW_WITHOUT_GROUP: Error = Error::of(
@@ -101,6 +109,12 @@ pub(super) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
     Vec::new()
 }
 
+/// Whether one of the ids of an XREAD is `+`.
+pub(crate) fn asks_for_last_entry(arguments: &[Bytes]) -> bool {
+    let mut ids = arguments.iter().rev().take(key_positions(arguments).len());
+    ids.any(|id| id == "+")
+}
+
 /// The entries for each key that is part of the reply.
 type Found = Vec<(Bytes, Vec<Reply>)>;
 
@@ -167,7 +181,7 @@ impl<'a> Read<'a> {
         Ok(read)
     }
 
-    /// Reads after `ids`, and replaces each `$` in them by the id that it means now.
+    /// Reads after `ids`, and replaces each `$` and `+` in them by the id after which to wait.
     fn without_group(&self, context: &mut Context<'_>, ids: &mut [Bytes]) -> Result<Found> {
         let mut found = Vec::new();
         for (key, id) in self.keys.iter().zip(ids) {
@@ -175,6 +189,15 @@ impl<'a> Read<'a> {
             let after = match &id[..] {
                 b"$" => {
                     *id = stream.map_or(StreamId::MIN, |stream| stream.last_id).text();
+                    continue;
+                }
+                b"+" if context.has_features(RELEASE_0_3_FEATURES) => {
+                    let last_id = stream.as_ref().map(|stream| stream.last_id);
+                    *id = last_id.unwrap_or(StreamId::MIN).text();
+                    if let Some(stream) = stream.filter(|stream| stream.entries.count > 0) {
+                        let last = stream.range(context, ALL, Direction::Reverse, 1)?;
+                        found.push((key.clone(), last));
+                    }
                     continue;
                 }
                 b">" => return Err(NEW_WITHOUT_GROUP),
@@ -201,6 +224,9 @@ impl<'a> Read<'a> {
                 Group::with_stream(context, key, group_name, " in XREADGROUP with GROUP option")?;
             let after = match &id[..] {
                 b"$" => return Err(LAST_ID_IN_GROUP),
+                b"+" if context.has_features(RELEASE_0_3_FEATURES) => {
+                    return Err(LAST_ENTRY_IN_GROUP);
+                }
                 b">" => StreamId::MAX,
                 id => StreamId::parse(id)?,
             };

@@ -128,6 +128,25 @@ impl Stream {
         Ok(())
     }
 
+    /// Removes an entry by its id, and returns whether it existed.
+    pub(super) fn delete(&mut self, context: &mut Context<'_>, id: StreamId) -> Result<bool> {
+        let exists = self.entries.get(context, id)?.is_some();
+        if exists {
+            self.remove(context, id)?;
+            self.max_deleted_id = self.max_deleted_id.max(id);
+        }
+        Ok(exists)
+    }
+
+    /// Removes an entry that exists.
+    pub(super) fn remove(&mut self, context: &mut Context<'_>, id: StreamId) -> Result<()> {
+        self.entries.remove(context, id)?;
+        if id >= self.chunk_end && self.chunk_count() <= 1 {
+            self.chunk_end = StreamId::MIN;
+        }
+        Ok(())
+    }
+
     pub(super) fn chunk_count(&self) -> u64 {
         (self.chunk_trimmed + self.entries.count).div_ceil(CHUNK_ENTRIES)
     }

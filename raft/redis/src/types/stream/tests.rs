@@ -293,3 +293,24 @@ fn only_changes_send_notifications() {
         assert_eq!(names.collect::<Vec<_>>(), expected, "{line}");
     }
 }
+
+#[test]
+fn released_entries_survive_a_dump_and_leave_with_their_group() {
+    let mut server = Server::new();
+    for line in ["xadd k 1 f v", "xadd k 2 f v", "xgroup create k g 0"] {
+        server.run(line);
+    }
+    assert_eq!(
+        server.run("xnack k g fail ids 2 1 2 retrycount 3 force"),
+        ":2"
+    );
+    let Reply::Bulk(payload) = server.call(split("dump k")).reply else {
+        panic!("no payload")
+    };
+    server.call([split("restore copy 0"), vec![payload]].concat());
+    let claimed = server.run("xautoclaim copy g c 100000 0 justid");
+    assert_eq!(claimed, "*3 $3 0-0 *2 $3 1-0 $3 2-0 *0");
+    server.run("del copy");
+    server.run("xgroup destroy k g");
+    assert_eq!(server.store.rows.len(), 3);
+}

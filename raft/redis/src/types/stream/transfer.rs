@@ -79,12 +79,46 @@ fn read_group(context: &Context<'_>, group: Group) -> Result<GroupImage> {
             active_at: consumer.active_at,
         });
     }
+    add_released(context, &group, &mut consumers)?;
     Ok(GroupImage {
         name: group.row.name,
         last_id: group.last_id,
         entries_read: group.entries_read,
         consumers,
     })
+}
+
+/// Gives the entries that XNACK released to the consumer with an empty name, as the RDB reader does.
+/// The payloads of Redis 7 have no other place for them.
+fn add_released(
+    context: &Context<'_>,
+    group: &Group,
+    consumers: &mut Vec<ConsumerImage>,
+) -> Result<()> {
+    let owned: usize = consumers.iter().map(|image| image.pending.len()).sum();
+    if owned as u64 == group.pending.count {
+        return Ok(());
+    }
+    if consumers.first().is_none_or(|first| !first.name.is_empty()) {
+        let unnamed = ConsumerImage {
+            name: Bytes::new(),
+            seen_at: 0,
+            active_at: None,
+            pending: Vec::new(),
+        };
+        consumers.insert(0, unnamed);
+    }
+    let pending = &mut consumers[0].pending;
+    for delivery in group.deliveries(context, None, ALL) {
+        let delivery = delivery?;
+        pending.extend(delivery.consumer().is_none().then_some(PendingImage {
+            id: delivery.id,
+            delivered_at: 0,
+            delivery_count: delivery.count,
+        }));
+    }
+    pending.sort_by_key(|entry| entry.id);
+    Ok(())
 }
 
 fn fill_group(context: &mut Context<'_>, stream: &mut Stream, image: GroupImage) -> Result<()> {

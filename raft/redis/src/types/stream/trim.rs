@@ -6,9 +6,10 @@ use bytes::Bytes;
 
 use super::id::ALL;
 use super::record::{CHUNK_ENTRIES, Stream};
+use super::references::{Policy, References};
 use super::unsigned;
 use crate::arguments::is;
-use crate::{Context, Direction, Error, Reply, Result, StreamId};
+use crate::{Context, Direction, Error, RELEASE_0_3_FEATURES, Reply, Result, StreamId};
 
 /// The most entries that approximate trimming removes without LIMIT, as in Redis.
 const DEFAULT_LIMIT: u64 = 100 * CHUNK_ENTRIES;
@@ -19,6 +20,7 @@ pub(super) struct Trim {
     threshold: Option<Threshold>,
     is_approximate: bool,
     limit: Option<u64>,
+    pub(super) policy: Option<Policy>,
 }
 
 #[derive(Clone, Copy)]
@@ -29,8 +31,20 @@ enum Threshold {
 
 impl Trim {
     /// Reads leading options and returns the other arguments.
-    pub(super) fn take_options<'a>(&mut self, mut rest: &'a [Bytes]) -> Result<&'a [Bytes]> {
-        while let [name, value, tail @ ..] = rest {
+    pub(super) fn take_options<'a>(
+        &mut self,
+        mut rest: &'a [Bytes],
+        knows_policies: bool,
+    ) -> Result<&'a [Bytes]> {
+        while let [name, values @ ..] = rest {
+            if knows_policies
+                && self.policy.is_none()
+                && let Some(policy) = Policy::named(name)
+            {
+                (self.policy, rest) = (Some(policy), values);
+                continue;
+            }
+            let [value, tail @ ..] = values else { break };
             if is(name, "limit") {
                 self.limit = Some(unsigned(value, "ERR The LIMIT argument must be >= 0.")?);
                 rest = tail;
@@ -73,6 +87,9 @@ impl Trim {
 
     /// Removes the entries that are due and returns their number. The caller saves.
     pub(super) fn apply(&self, context: &mut Context<'_>, stream: &mut Stream) -> Result<u64> {
+        if let Some(policy @ (Policy::Delete | Policy::Acknowledged)) = self.policy {
+            return self.apply_with(context, stream, policy);
+        }
         let length = stream.entries.count;
         let (count, kept) = match self.threshold {
             None => return Ok(0),
@@ -84,19 +101,51 @@ impl Trim {
             }
             Some(Threshold::Id(id)) => self.removable_below(context, stream, id)?,
         };
-        let entries = &mut stream.entries;
-        if count == length {
-            entries.clear(context)?;
-        } else if count > 0 {
-            let kept = match kept {
-                Some(kept) => kept,
-                None if count <= length / 2 => entries.nth(context, count, Direction::Forward)?,
-                None => entries.nth(context, length - count - 1, Direction::Reverse)?,
-            };
-            entries.remove_before(context, kept, count)?;
-            stream.chunk_trimmed = (stream.chunk_trimmed + count) % CHUNK_ENTRIES;
+        remove_oldest(context, stream, count, kept).map(|()| count)
+    }
+
+    /// Like `apply`, entry by entry. As in Redis, `~` then only limits their number.
+    fn apply_with(
+        &self,
+        context: &mut Context<'_>,
+        stream: &mut Stream,
+        policy: Policy,
+    ) -> Result<u64> {
+        let length = stream.entries.count;
+        let (mut count_max, least) = match self.threshold {
+            Some(Threshold::Length(kept)) => (length.saturating_sub(kept), None),
+            Some(Threshold::Id(least)) if least > stream.entries.first => (length, Some(least)),
+            _ => (0, None),
+        };
+        if let limit @ 1.. = self.limit.unwrap_or(DEFAULT_LIMIT)
+            && self.is_approximate
+        {
+            count_max = count_max.min(limit);
         }
-        Ok(count)
+        if count_max == 0 {
+            return Ok(0);
+        }
+        let mut references = References::open(context, stream, policy)?;
+        let ids = StreamId::MIN..=references.last_removable();
+        let (mut due, mut oldest_count) = (Vec::new(), 0);
+        for (seen, row) in (0..).zip(stream.entries.scan(context, ids, Direction::Forward)) {
+            let (id, _) = row?;
+            if due.len() as u64 == count_max || least.is_some_and(|least| id >= least) {
+                break;
+            }
+            if !references.protects(context, id)? {
+                oldest_count += usize::from(seen == due.len());
+                due.push(id);
+            }
+        }
+        remove_oldest(context, stream, oldest_count as u64, None)?;
+        for id in &due[oldest_count..] {
+            stream.remove(context, *id)?;
+        }
+        for id in &due {
+            references.remove(context, *id)?;
+        }
+        references.save(context).map(|()| due.len() as u64)
     }
 
     /// How many of the first `due` entries the chunks and the limit allow to remove.
@@ -157,9 +206,36 @@ impl Trim {
     }
 }
 
+/// Removes the first `count` entries. `kept` is the one after them, if it is known.
+fn remove_oldest(
+    context: &mut Context<'_>,
+    stream: &mut Stream,
+    count: u64,
+    kept: Option<StreamId>,
+) -> Result<()> {
+    let entries = &mut stream.entries;
+    let length = entries.count;
+    if count == length {
+        entries.clear(context)?;
+    } else if count > 0 {
+        let kept = match kept {
+            Some(kept) => kept,
+            None if count <= length / 2 => entries.nth(context, count, Direction::Forward)?,
+            None => entries.nth(context, length - count - 1, Direction::Reverse)?,
+        };
+        entries.remove_before(context, kept, count)?;
+        stream.chunk_trimmed = (stream.chunk_trimmed + count) % CHUNK_ENTRIES;
+    }
+    Ok(())
+}
+
 pub(super) fn xtrim(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let mut trim = Trim::default();
-    if !trim.take_options(&arguments[2..])?.is_empty() {
+    let knows_policies = context.has_features(RELEASE_0_3_FEATURES);
+    if !trim
+        .take_options(&arguments[2..], knows_policies)?
+        .is_empty()
+    {
         return Err(Error::syntax());
     }
     trim.validate(true)?;
@@ -179,14 +255,7 @@ pub(super) fn xdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Rep
     };
     let mut count = 0;
     for id in StreamId::parse_all(&arguments[2..])? {
-        if stream.entries.get(context, id)?.is_some() {
-            stream.entries.remove(context, id)?;
-            stream.max_deleted_id = stream.max_deleted_id.max(id);
-            if id >= stream.chunk_end && stream.chunk_count() <= 1 {
-                stream.chunk_end = StreamId::MIN;
-            }
-            count += 1;
-        }
+        count += i64::from(stream.delete(context, id)?);
     }
     if count > 0 {
         stream.save(context, "xdel")?;

@@ -6,6 +6,7 @@ use super::{digest_of, reply_of};
 use crate::arguments::{is, keyword, next};
 use crate::keys::expiry::{TimeForm, change_deadline};
 use crate::keys::{del, delete};
+use crate::number::parse_integer;
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Value};
 
 pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -45,6 +46,58 @@ pub(super) fn msetnx(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
         }
     }
     mset(context, arguments).map(|_| Reply::Integer(1))
+}
+
+pub(super) fn msetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let (pairs, words) = counted_pairs(arguments)?;
+    let mut options = Options::parse(words, "keepttl")?;
+    let must_exist = match options.condition.take() {
+        _ if options.returns_old => return Err(Error::syntax()),
+        None => None,
+        Some((Condition::Exists(wanted), _)) => Some(wanted),
+        Some(_) => return Err(Error::syntax()),
+    };
+    options.deadline(context, &arguments[0])?;
+    for [key, text] in pairs {
+        context.check_string_length(text.len() as u64)?;
+        if let Some(wanted) = must_exist
+            && context.lookup(key)?.is_some() != wanted
+        {
+            return Ok(Reply::Integer(0));
+        }
+    }
+    for [key, text] in pairs {
+        options.store(context, &[arguments[0].clone(), key.clone()], text)?;
+    }
+    Ok(Reply::Integer(1))
+}
+
+/// The positions of the keys of MSETEX.
+pub(super) fn msetex_keys(arguments: &[Bytes]) -> Vec<usize> {
+    let count = counted_pairs(arguments).map_or(0, |(pairs, _)| pairs.len());
+    (2..).step_by(2).take(count).collect()
+}
+
+/// The keys and values of MSETEX, and its options.
+fn counted_pairs(arguments: &[Bytes]) -> Result<(&[[Bytes; 2]], &[Bytes])> {
+    let count = arguments.get(1).and_then(|count| parse_integer(count));
+    let count = count
+        .filter(|count| (1..=i32::MAX.into()).contains(count))
+        .and_then(|count| usize::try_from(2 * count).ok())
+        .ok_or(Error::of("ERR invalid numkeys value"))?;
+    let (pairs, options) = arguments[2..]
+        .split_at_checked(count)
+        .ok_or(Error::of("ERR wrong number of key-value pairs"))?;
+    Ok((pairs.as_chunks().0, options))
+}
+
+pub(super) fn delifeq(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
+    let found = context.lookup_as(&arguments[1], Kind::String)?;
+    let equal = found.filter(|value| value.body == arguments[2]);
+    if let Some(value) = &equal {
+        delete(context, &arguments[1], value)?;
+    }
+    Ok(Reply::count(equal.is_some()))
 }
 
 pub(super) fn getdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -111,7 +164,7 @@ fn pairs<'a>(
     Ok(pairs)
 }
 
-/// The options of SET and GETEX.
+/// The options of SET, MSETEX and GETEX.
 #[derive(Default)]
 struct Options<'a> {
     condition: Option<(Condition, &'a [u8])>,

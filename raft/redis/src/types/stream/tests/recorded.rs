@@ -1,7 +1,7 @@
 //! Random stream commands against the recorded replies of redis-server.
 
-use crate::Reply;
-use crate::testing::{Random, assert_as_recorded};
+use crate::testing::{Random, assert_as_recorded, assert_as_recorded_at};
+use crate::{RELEASE_0_3_FEATURES, Reply};
 
 /// `@N` stands for the number of the line divided by eight, less N, so that ids keep growing.
 const WORDS: &[(&str, &[&str])] = &[
@@ -71,9 +71,46 @@ const TEMPLATES: &[&str] = &[
     "RARE",
 ];
 
-fn lines(random: &mut Random, count: usize) -> Vec<String> {
+/// The commands and options of Redis 7.4 to 8.8, with those that show their effects.
+const NEWER_TEMPLATES: &[&str] = &[
+    "xadd K @0-* f 1|2|3",
+    "xadd K @0-* f v",
+    "xadd K POLICY maxlen 4|9|20 @0-* f v",
+    "xtrim K maxlen|minid 3|9|@5 POLICY",
+    "xgroup create K G 0|$ mkstream",
+    "xreadgroup group G C count 1|3 streams K >|>|>|0|+",
+    "xack K G ID ID",
+    "xdelex K POLICY ids 2|2|2|2|1|3|0 ID ID",
+    "xackdel K G POLICY ids 3 ID ID ID POLICY|||",
+    "xnack K G silent|fail|fatal|x ids 2|2|2|3 ID ID force||x| RETRIES",
+    "xclaim K G C 0|5000000 ID ID justid|",
+    "xautoclaim K G C 0|5000000 FROM count 2 justid|",
+    "xread COUNT streams K none|K + +|ID",
+    "xrange K - +",
+    "xpending K G",
+    "xpending K G idle 0|5000000 - + 99 C||",
+    "xinfo consumers K G",
+    "SELDOM",
+];
+
+const NEWER_WORDS: &[(&str, &[&str])] = &[
+    ("POLICY", &["|keepref|delref|acked|acked"]),
+    ("RETRIES", &["", "", "retrycount 0|5|-1"]),
+    (
+        "SELDOM",
+        &[
+            "xlen K",
+            "xlen K",
+            "del K",
+            "xgroup destroy K G",
+            "xgroup delconsumer K G C",
+        ],
+    ),
+];
+
+fn lines(random: &mut Random, templates: &[&str], count: usize) -> Vec<String> {
     let lines = random
-        .lines(count, TEMPLATES, WORDS)
+        .lines(count, templates, &[WORDS, NEWER_WORDS].concat())
         .into_iter()
         .enumerate();
     lines
@@ -107,7 +144,14 @@ fn normalize(line: &str, reply: &mut Reply) {
 
 #[test]
 fn random_commands_reply_as_redis() {
-    assert_as_recorded("stream", &lines(&mut Random::new(1), 4_000), normalize);
+    let lines = lines(&mut Random::new(1), TEMPLATES, 4_000);
+    assert_as_recorded("stream", &lines, normalize);
+}
+
+#[test]
+fn newer_commands_reply_as_redis_8_8() {
+    let lines = lines(&mut Random::new(4), NEWER_TEMPLATES, 6_000);
+    assert_as_recorded("stream-8-8", &lines, normalize);
 }
 
 #[test]
@@ -121,7 +165,7 @@ fn malformed_commands_reply_as_redis() {
         ["x", "-1", "9223372036854775807"]
             .map(|millis| format!("xread block {millis} streams a 0")),
     );
-    for line in lines(&mut random, 4_000) {
+    for line in lines(&mut random, TEMPLATES, 4_000) {
         let mut words: Vec<_> = line.split_whitespace().collect();
         for _ in 0..random.below(3).min(words.len() - 1) {
             let at = 1 + random.below(words.len() - 1);
@@ -133,7 +177,13 @@ fn malformed_commands_reply_as_redis() {
         }
         all.push(words.join(" "));
     }
-    assert_as_recorded("stream-malformed", &all, normalize);
+    // Redis 7.2 refuses `+` in XREAD.
+    assert_as_recorded_at(
+        RELEASE_0_3_FEATURES - 1,
+        "stream-malformed",
+        &all,
+        normalize,
+    );
 }
 
 #[test]
