@@ -15,6 +15,7 @@ mod job;
 mod large_replies;
 mod published;
 mod read_ahead;
+mod slow_entries;
 mod throttle;
 pub(crate) mod write_volume;
 
@@ -23,7 +24,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
-use kelp_seams::{Executor, JobHandle};
+use kelp_seams::{Clock, Executor, JobHandle};
 use kelp_storage::{Keyspace, StagedVersion, StorageError};
 use tokio::sync::{oneshot, watch};
 
@@ -38,6 +39,7 @@ use crate::state::StateError;
 pub(crate) use chunk::Chunk;
 use job::ApplierJob;
 pub(crate) use read_ahead::ReadAhead;
+use slow_entries::SlowEntries;
 
 /// Apply progress, published to waiters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -192,12 +194,13 @@ pub(crate) struct Applier {
     progress: watch::Receiver<Progress>,
     integrity: Integrity,
     read_ahead: ReadAhead,
+    slow_entries: Arc<SlowEntries>,
 }
 
 impl Applier {
     /// Spawns the job, which resumes after the last entry applied to `keyspace`.
     pub(crate) fn spawn(
-        executor: &dyn Executor,
+        (executor, clock): (&dyn Executor, Arc<dyn Clock>),
         keyspace: Keyspace,
         node: NodeId,
         observer: Arc<dyn ApplyObserver>,
@@ -217,7 +220,9 @@ impl Applier {
         let integrity = Integrity::spawn(executor);
         integrity.restarted(start.applied, start.chain);
         let read_ahead = ReadAhead::spawn(executor, keyspace.clone(), Arc::clone(&unflushed));
+        let slow_entries = Arc::new(SlowEntries::new(clock));
         let job = ApplierJob {
+            slow_entries: Arc::clone(&slow_entries),
             mailbox: Arc::clone(&mailbox),
             entries,
             keyspace,
@@ -238,6 +243,7 @@ impl Applier {
             progress,
             integrity,
             read_ahead,
+            slow_entries,
         })
     }
 
@@ -284,6 +290,10 @@ impl Applier {
 
     pub(crate) fn write_volume(&self) -> write_volume::WriteVolume {
         self.mailbox.lock().write_volume
+    }
+
+    pub(crate) fn slow_entry_count(&self) -> u64 {
+        self.slow_entries.count()
     }
 
     pub(crate) fn take_pause(&self) -> Option<std::time::Duration> {

@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use kelp_redis::ScanCache;
 use kelp_seams::mutant;
 use kelp_storage::{IndexedBatch, LogPosition, ReadView, Written};
 
@@ -286,6 +287,7 @@ impl EntryApplier {
                 redis: RedisExecution::new(self.redis_settings, self.removals_since),
                 access: AccessExecution::new(Arc::clone(&self.access), self.audit),
                 view,
+                scans: &ScanCache::default(),
                 batch,
                 arena: BytesMut::with_capacity(arena_bytes(payload, &entry)),
                 applied,

@@ -45,7 +45,7 @@ pub(crate) async fn open_state(
     let executor = &*parts.seams.executor;
     let observer = Arc::clone(&parts.observer);
     let spawned = Applier::spawn(
-        executor,
+        (executor, Arc::clone(&parts.seams.clock)),
         keyspace,
         options.node,
         observer,

@@ -35,6 +35,8 @@ pub(crate) use meta::{
 pub use progress::NodeProgress;
 pub use record::Record;
 pub(crate) use record::{RECORD_HEAD_BYTES, put_record_head};
+#[cfg(test)]
+pub(crate) use redis::ENGINE_SCAN_COUNT;
 pub use redis::RedisView;
 pub(crate) use redis::{EngineStore, load_settings, run_contained};
 pub use scan::{Page, PageLimits, Scan, ScanRange, ScanStep, ScanSteps};

@@ -17,6 +17,9 @@ use crate::model::{
 /// A line for each data command, on the keys of [`fixture`].
 pub(crate) const EXAMPLES: &str = include_str!("../redis/testdata/examples.txt");
 
+/// The same for the commands and options of feature version 9.
+pub(crate) const NEW_EXAMPLES: &str = include_str!("../redis/testdata/examples_0_3.txt");
+
 /// Splits a command line with the quoting of redis-cli.
 pub(crate) fn split(line: &str) -> Vec<Bytes> {
     let (mut parser, line) = (RespParser::new(RespLimits::NODE), format!("{line}\n"));

@@ -10,7 +10,7 @@ use kelp_storage::{IndexedBatch, Keyspace, StagedVersion, StorageError};
 use openraft::storage::ApplyResponder;
 use tokio::sync::watch;
 
-use super::{ApplyMode, Chunk, Mailbox, Progress, Task, Ticket, Unflushed, Work};
+use super::{ApplyMode, Chunk, Mailbox, Progress, SlowEntries, Task, Ticket, Unflushed, Work};
 use crate::apply::{AppliedEntry, ApplyError, EntryApplier, RedisEffects};
 use crate::changes::Changes;
 use crate::error::chain;
@@ -45,6 +45,7 @@ pub(super) struct ApplierJob {
     pub(super) unflushed: Arc<Unflushed>,
     pub(super) changes: Changes,
     pub(super) integrity: Integrity,
+    pub(super) slow_entries: Arc<SlowEntries>,
     /// The feature versions that this binary supports.
     pub(super) known: KnownFeatures,
     /// The ticket of the running snapshot installation.
@@ -245,13 +246,10 @@ impl ApplierJob {
             let bytes = payload::encode(&entry.payload);
             applied_bytes += bytes.len();
             let mut effects = RedisEffects::default();
-            let entry = self.entries.apply_with_effects(
-                position,
-                &bytes,
-                &before,
-                &mut batch,
-                &mut effects,
-            )?;
+            let entry = self.slow_entries.measure(position.index, &bytes, || {
+                self.entries
+                    .apply_with_effects(position, &bytes, &before, &mut batch, &mut effects)
+            })?;
             // Each Redis entry would sort the batch again. Its work also counts towards the next flush,
             // because a restart repeats it.
             let has_redis = effects.work > 0;

@@ -26,11 +26,11 @@ use crate::type_config::{EntryBytes, LogPayload, RaftEntry, log_id_of};
 #[test]
 fn chunk_that_comes_after_the_stop_fails_at_once() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::new());
-    let executor = SteppedExecutor::new(clock);
+    let executor = SteppedExecutor::new(Arc::clone(&clock));
     let observer = Arc::new(Recorder::default());
     let unflushed = Arc::new(Unflushed::new(1));
     let spawned = Applier::spawn(
-        &executor,
+        (&executor, clock),
         keyspace(),
         NodeId::new(1),
         observer,
@@ -85,7 +85,7 @@ impl Full {
         let unflushed = Arc::new(Unflushed::new(u64::MAX));
         let node = NodeId::new(1);
         let applier = Applier::spawn(
-            &*executor,
+            (&*executor, clock.clone()),
             keyspace.clone(),
             node,
             observer,
@@ -170,13 +170,13 @@ fn entry_of(index: u64, operations: &[Operation]) -> RaftEntry {
 #[test]
 fn chunk_with_large_writes_is_split_at_entry_boundaries() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::new());
-    let executor = SteppedExecutor::new(clock);
+    let executor = SteppedExecutor::new(Arc::clone(&clock));
     let observer = Arc::new(Recorder::default());
     let (keyspace, unflushed) = (keyspace(), Arc::new(Unflushed::new(u64::MAX)));
     let notified = Arc::clone(&observer) as Arc<dyn ApplyObserver>;
     let node = NodeId::new(1);
     let applier = Applier::spawn(
-        &executor,
+        (&executor, clock),
         keyspace.clone(),
         node,
         notified,

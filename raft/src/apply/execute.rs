@@ -16,7 +16,7 @@ pub(super) mod removals;
 mod transaction;
 
 use bytes::{Bytes, BytesMut};
-use kelp_redis::{Kind, Settings};
+use kelp_redis::{Kind, ScanCache, Settings};
 use kelp_seams::mutant;
 use kelp_storage::{Cached, DatabaseId, IndexedBatch, ReadView};
 
@@ -40,6 +40,8 @@ use crate::state::{
 pub(super) struct Execution<'a> {
     /// The state before the batch.
     pub(super) view: &'a ReadView,
+    /// What the commands of the entry have scanned of `view`.
+    pub(super) scans: &'a ScanCache,
     /// The pending writes on top of `view`.
     pub(super) batch: &'a mut IndexedBatch,
     /// The buffer in which keys and values are built before being split off.

@@ -13,6 +13,7 @@ mod redis;
 mod redis_log;
 mod replica;
 mod sessions;
+mod tombstones;
 mod transactions;
 
 use bytes::Bytes;

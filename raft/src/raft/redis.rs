@@ -37,6 +37,11 @@ impl Raft {
         (progress.features >= REDIS_FEATURES).then_some(progress.redis_settings)
     }
 
+    /// The entries since the start whose apply took a second or more, including one that still runs.
+    pub fn slow_apply_count(&self) -> u64 {
+        self.inner.applier.slow_entry_count()
+    }
+
     /// What this replica has written. A view that is taken later contains all of it.
     pub fn write_volume(&self) -> crate::WriteVolume {
         self.inner.applier.write_volume()

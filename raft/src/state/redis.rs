@@ -7,11 +7,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use kelp_redis::acl::Rights;
 use kelp_redis::{
-    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, Settings, Span, Store,
+    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, ScanCache, Settings,
+    Span, Store,
 };
 use kelp_storage::{Cached, ReadView, StorageError};
 
 use super::{StateError, StateView};
+use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::DecodeError;
 
 /// The work budget of a read on a connection's task: about a thousand lookups.
@@ -23,6 +25,7 @@ const READ_AHEAD_WORK_MAX: u64 = 2 << 20;
 /// A read view on which Redis requests run. Later ones see the writes of earlier ones, which are
 /// never stored.
 pub struct RedisView<'a> {
+    state: &'a StateView,
     store: EngineStore<'a>,
     overlay: Overlay,
     environment: Environment,
@@ -41,6 +44,7 @@ impl StateView {
             ..Environment::new(u64::MAX, time.clock.get())
         };
         Ok(RedisView {
+            state: self,
             store: EngineStore::new(self.engine()),
             overlay: Overlay::default(),
             environment,
@@ -110,14 +114,23 @@ impl<'a> RedisView<'a> {
         self.store.has_missed.get() == Some(true)
     }
 
-    /// Runs a request.
+    /// Runs a request as at the state's feature version, so that its cursors are valid on all members.
     pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
+        let features = match self.state.features()? {
+            // A new cluster is about to be raised, and its writes wait for that.
+            ..REDIS_FEATURES => RELEASE_0_3_FEATURES,
+            features => features,
+        };
         let outcome = run_contained(
             &self.store,
             &mut self.overlay,
             self.environment,
             database,
-            |context| context.execute_as(request, self.rights),
+            |context| {
+                context
+                    .at_features(features)
+                    .execute_as(request, self.rights)
+            },
         );
         outcome.map_err(|error| self.store.cause_of(&error))
     }
@@ -175,7 +188,13 @@ pub(crate) fn load_settings(view: &ReadView) -> Result<Settings, StateError> {
     Settings::load(&store).map_err(|error| store.cause_of(&error))
 }
 
-/// A read view of the engine, which keeps the cause of a failed read.
+#[cfg(test)]
+thread_local! {
+    /// The scans of this thread that have reached the engine.
+    pub(crate) static ENGINE_SCAN_COUNT: Cell<usize> = const { Cell::new(0) };
+}
+
+/// A read view of the engine, which keeps the cause of a failed read and caches scans.
 pub(crate) struct EngineStore<'a> {
     view: &'a ReadView,
     /// Whether whatever may block is an error.
@@ -183,6 +202,8 @@ pub(crate) struct EngineStore<'a> {
     /// Whether a point read needed the disk; `None` if that is not tracked.
     has_missed: Cell<Option<bool>>,
     failure: Cell<Option<StorageError>>,
+    own_scans: ScanCache,
+    shared_scans: Option<&'a ScanCache>,
 }
 
 impl<'a> EngineStore<'a> {
@@ -192,6 +213,16 @@ impl<'a> EngineStore<'a> {
             is_cached_only: false,
             has_missed: Cell::new(None),
             failure: Cell::new(None),
+            own_scans: ScanCache::default(),
+            shared_scans: None,
+        }
+    }
+
+    /// Like `new`, with a cache that is used only for this view.
+    pub(crate) fn sharing(view: &'a ReadView, scans: &'a ScanCache) -> Self {
+        Self {
+            shared_scans: Some(scans),
+            ..Self::new(view)
         }
     }
 
@@ -210,6 +241,20 @@ impl<'a> EngineStore<'a> {
     /// Fails if any read has failed. A command that ignored the error would make this replica diverge.
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         self.failure.take().map_or(Ok(()), Err)
+    }
+
+    fn scan_engine(&self, span: Span, direction: Direction) -> Rows<'_> {
+        #[cfg(test)]
+        ENGINE_SCAN_COUNT.set(ENGINE_SCAN_COUNT.get() + 1);
+        let direction = match direction {
+            Direction::Forward => kelp_storage::Direction::Forward,
+            Direction::Reverse => kelp_storage::Direction::Reverse,
+        };
+        let rows = self.view.range(
+            (Bound::Included(span.start), Bound::Excluded(span.end)),
+            direction,
+        );
+        Box::new(rows.map(|row| row.map_err(|error| self.fail(error))))
     }
 
     fn fail(&self, error: StorageError) -> Error {
@@ -234,14 +279,9 @@ impl Store for EngineStore<'_> {
         if self.is_cached_only {
             return Box::new(std::iter::once(Err(Error::Store)));
         }
-        let direction = match direction {
-            Direction::Forward => kelp_storage::Direction::Forward,
-            Direction::Reverse => kelp_storage::Direction::Reverse,
-        };
-        let rows = self.view.range(
-            (Bound::Included(span.start), Bound::Excluded(span.end)),
-            direction,
-        );
-        Box::new(rows.map(|row| row.map_err(|error| self.fail(error))))
+        let scans = self.shared_scans.unwrap_or(&self.own_scans);
+        scans.scan(span, direction, move |span| {
+            self.scan_engine(span, direction)
+        })
     }
 }

@@ -7,8 +7,6 @@
 //! Invariant: index entries are written only with future deadlines, so none appears below the time
 //! that a sweep has reached. For dates, this holds until the wall clocks are set back.
 
-use std::ops::Bound;
-
 use bytes::{BufMut, Bytes};
 use kelp_redis::{Class, Kind};
 use kelp_seams::mutant;
@@ -21,7 +19,8 @@ use crate::model::{
     SWEEP_KEYS_MAX,
 };
 use crate::state::{
-    MetaKey, Record, StateError, StateKey, expiry_start, put_expiry_key, put_record_head,
+    EngineStore, MetaKey, Record, StateError, StateKey, expiry_start, put_expiry_key,
+    put_record_head,
 };
 
 impl Execution<'_> {
@@ -110,11 +109,9 @@ impl Execution<'_> {
         }
         let now = self.now().on_scale_of(from).millis();
         let behind = from.with_millis(now.saturating_add(1));
-        let bounds = (
-            Bound::Included(expiry_start(from)),
-            Bound::Excluded(expiry_start(behind)),
-        );
-        let mut entries = LiveKeys::new(self.batch, self.view, bounds);
+        let engine = EngineStore::sharing(self.view, self.scans);
+        let span = expiry_start(from)..expiry_start(behind);
+        let mut entries = LiveKeys::new(self.batch, &engine, span);
         let (mut removed, mut seen, mut bytes) = (0_u32, 0, 0);
         let mut left_from = behind;
         while let Some((entry, _)) = entries.next()? {

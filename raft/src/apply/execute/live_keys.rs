@@ -2,31 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
-use std::ops::{Bound, Range, RangeBounds};
 
 use bytes::Bytes;
 use kelp_redis::layout::ELEMENT;
-use kelp_storage::{Direction, IndexedBatch, ReadView, StorageError};
+use kelp_redis::{Direction, Rows, Span, Store};
+use kelp_storage::IndexedBatch;
 
-use crate::state::StateError;
-
-type Written = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StorageError>>>;
+use crate::state::{EngineStore, StateError};
 
 /// Merges a range of the view with the batch, yielding existing engine keys and values in order.
-pub(super) struct LiveKeys {
-    written: Peekable<Written>,
+pub(super) struct LiveKeys<'a> {
+    engine: &'a EngineStore<'a>,
+    written: Peekable<Rows<'a>>,
     /// The batch's writes within the range; `None` is a delete.
     pending: BTreeMap<Bytes, Option<Bytes>>,
 }
 
-impl LiveKeys {
+impl<'a> LiveKeys<'a> {
     /// Scans the entire batch. Later changes to the batch are not seen.
-    pub(super) fn new(
-        batch: &IndexedBatch,
-        view: &ReadView,
-        bounds: (Bound<Bytes>, Bound<Bytes>),
-    ) -> Self {
-        // Most range deletes are of the rows of collections, which are never within `bounds`.
+    pub(super) fn new(batch: &IndexedBatch, engine: &'a EngineStore<'a>, span: Span) -> Self {
+        // Most range deletes are of the rows of collections, which are never within `span`.
         let ranges = batch.deleted_ranges().iter().map(|(_, range)| range);
         let deleted: Vec<_> = ranges
             .filter(|range| range.start.first() != Some(&ELEMENT))
@@ -34,7 +29,7 @@ impl LiveKeys {
             .collect();
         let pending = batch
             .operations()
-            .filter(|(key, _)| bounds.contains(*key))
+            .filter(|(key, _)| span.contains(*key))
             .map(|(key, value)| {
                 let value = if deleted.is_empty() {
                     value.cloned()
@@ -44,8 +39,9 @@ impl LiveKeys {
                 (key.clone(), value)
             })
             .collect();
-        let written = written_outside(view.clone(), bounds, deleted);
+        let written = written_outside(engine, span, deleted);
         Self {
+            engine,
             pending,
             written: written.peekable(),
         }
@@ -55,7 +51,7 @@ impl LiveKeys {
         loop {
             let written = match self.written.peek() {
                 Some(Ok((key, _))) => Some(key),
-                Some(Err(error)) => return Err(error.clone().into()),
+                Some(Err(error)) => return Err(self.engine.cause_of(error)),
                 None => None,
             };
             let touched = self.pending.first_key_value().map(|(key, _)| key);
@@ -71,7 +67,8 @@ impl LiveKeys {
                 (Some(written), Some(touched)) => written < touched,
             };
             if is_written {
-                return Ok(self.written.next().transpose()?);
+                let row = self.written.next().transpose();
+                return row.map_err(|error| self.engine.cause_of(&error));
             }
             if let Some((key, Some(value))) = self.pending.pop_first() {
                 return Ok(Some((key, value)));
@@ -82,25 +79,23 @@ impl LiveKeys {
 
 /// The rows of the view that no range delete of the batch covers. It seeks past a deleted range, which
 /// may hold a whole database.
-fn written_outside(
-    view: ReadView,
-    bounds: (Bound<Bytes>, Bound<Bytes>),
-    deleted: Vec<Range<Bytes>>,
-) -> Written {
-    let end = bounds.1.clone();
-    let mut rows = view.range(bounds, Direction::Forward);
+fn written_outside(engine: &dyn Store, span: Span, deleted: Vec<Span>) -> Rows<'_> {
+    let rows_from = move |start: Bytes| -> Rows<'_> {
+        if start < span.end {
+            engine.scan(start..span.end.clone(), Direction::Forward)
+        } else {
+            Box::new(std::iter::empty())
+        }
+    };
+    let mut rows = rows_from(span.start);
     Box::new(std::iter::from_fn(move || {
         loop {
             let row = rows.next()?;
-            let covers =
-                |range: &&Range<Bytes>| row.as_ref().is_ok_and(|(key, _)| range.contains(key));
+            let covers = |range: &&Span| row.as_ref().is_ok_and(|(key, _)| range.contains(key));
             let Some(range) = deleted.iter().find(covers) else {
                 return Some(row);
             };
-            rows = view.range(
-                (Bound::Included(range.end.clone()), end.clone()),
-                Direction::Forward,
-            );
+            rows = rows_from(range.end.clone());
         }
     }))
 }

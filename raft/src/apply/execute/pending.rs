@@ -24,13 +24,15 @@ pub(super) struct SortedBatch {
 }
 
 impl SortedBatch {
-    pub(super) fn catch_up(&mut self, batch: &IndexedBatch) {
+    /// Adds the new operations, and passes the key of each new put or delete to `on_key`.
+    pub(super) fn catch_up(&mut self, batch: &IndexedBatch, mut on_key: impl FnMut(&Bytes)) {
         let ranges = batch.deleted_ranges();
         for position in self.length..batch.len() {
             if let Ok(at) = ranges.binary_search_by_key(&position, |(at, _)| *at) {
                 self.overlay.delete_span(ranges[at].1.clone());
             } else if let Some((key, value)) = batch.operation(position) {
                 self.overlay.set(key.clone(), value.cloned());
+                on_key(key);
             }
             self.overlay.begin();
         }
@@ -42,7 +44,7 @@ impl PendingStore<'_> {
     fn sorted(&self) -> &Overlay {
         let sorted = self.sorted.get_or_init(|| {
             let mut sorted = SortedBatch::default();
-            sorted.catch_up(self.batch);
+            sorted.catch_up(self.batch, |_| {});
             sorted
         });
         &sorted.overlay
@@ -63,7 +65,6 @@ impl Store for PendingStore<'_> {
         if mutant!("scan_without_batch") {
             return self.engine.scan(span, direction);
         }
-        self.sorted()
-            .scan(&self.engine, span, direction, |_| Ok(()))
+        self.sorted().scan_uncharged(&self.engine, span, direction)
     }
 }

@@ -1,8 +1,7 @@
 //! Commands that change several keys.
 
-use std::ops::Bound;
-
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, BytesMut};
+use kelp_redis::layout::{prefix_span, record_key};
 
 use super::Execution;
 use super::live_keys::LiveKeys;
@@ -10,7 +9,7 @@ use crate::model::{
     BatchRef, CommandReply, DELETE_RANGE_BYTES_MAX, DELETE_RANGE_KEYS_MAX, OperationRef,
     ReplyStatus, Revision,
 };
-use crate::state::{Record, ScanRange, StateError};
+use crate::state::{EngineStore, Record, StateError};
 
 impl Execution<'_> {
     /// Executes all parts under one revision; limits are already checked. The reply holds each
@@ -58,13 +57,13 @@ impl Execution<'_> {
         let count_max = usize::try_from(count_max).map_or(DELETE_RANGE_KEYS_MAX, |count_max| {
             count_max.min(DELETE_RANGE_KEYS_MAX)
         });
-        let range = ScanRange {
-            database,
-            start: bound(first, Bound::Included),
-            end: bound(end, Bound::Excluded),
-            reverse: false,
+        // An empty key leaves the range open.
+        let end = match end {
+            [] => prefix_span(record_key(database, &[])).end,
+            end => record_key(database, end),
         };
-        let mut keys = LiveKeys::new(self.batch, self.view, range.into_engine_bounds());
+        let engine = EngineStore::sharing(self.view, self.scans);
+        let mut keys = LiveKeys::new(self.batch, &engine, record_key(database, first)..end);
         let (mut count, mut bytes) = (0_u32, 0);
         let mut next = None;
         while let Some((key, value)) = keys.next()? {
@@ -93,14 +92,5 @@ impl Execution<'_> {
             value: self.cut(),
             ..CommandReply::done(revision)
         })
-    }
-}
-
-/// An empty key leaves the range open.
-fn bound(key: &[u8], bound: impl FnOnce(Bytes) -> Bound<Bytes>) -> Bound<Bytes> {
-    if key.is_empty() {
-        Bound::Unbounded
-    } else {
-        bound(Bytes::copy_from_slice(key))
     }
 }

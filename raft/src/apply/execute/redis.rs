@@ -269,10 +269,11 @@ impl Execution<'_> {
             ..
         } = &mut self.redis;
         if let Some(sorted) = sorted.get_mut() {
-            sorted.catch_up(self.batch);
+            // Ranges are deleted only by storing the overlay, which empties it.
+            sorted.catch_up(self.batch, |key| overlay.note_stored(key));
         }
         let store = PendingStore {
-            engine: EngineStore::new(self.view),
+            engine: EngineStore::sharing(self.view, self.scans),
             batch: self.batch,
             sorted,
         };

@@ -10,7 +10,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::operations::set;
 use super::redis::{LARGE, NOW, delete_range, filled, run, sweeps, trial};
 use super::*;
-use crate::testing_redis::{EXAMPLES, FlushedState, entry_of, fixture, redis, split};
+use crate::features::RELEASE_0_3_FEATURES;
+use crate::testing_redis::{EXAMPLES, FlushedState, NEW_EXAMPLES, entry_of, fixture, redis, split};
 
 fn hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
     parts
@@ -40,6 +41,7 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
     for spec in table::all()
         .iter()
         .filter(|spec| matches!(spec.handler, Handler::Data(_)) && !spec.describes_table())
+        .filter(|spec| !spec.is_new_in_0_3())
     {
         let flags = [Flag::Write, Flag::DenyOom, Flag::NoScript, Flag::Internal];
         let flags: Vec<_> = flags.into_iter().filter(|flag| spec.has(*flag)).collect();
@@ -98,6 +100,41 @@ fn every_data_command_has_its_golden_reply_work_and_writes() {
     crate::golden::check_text("applied_redis.txt", &golden);
 }
 
+/// Each line has the results below feature version 9, which are those of release 0.2.0, and at it.
+#[test]
+fn version_9_has_its_golden_replies_work_and_writes() {
+    let mut replicas = [(); 2].map(|()| filled(Replica::new(), LARGE));
+    let version = RELEASE_0_3_FEATURES;
+    run(
+        &mut replicas[1],
+        NOW,
+        &[Operation::RaiseFeatures { version }],
+    );
+    let changed = [
+        "sscan e 0",
+        "scan 0 count 2",
+        "eval \"return redis.call('info')\" 0",
+        "eval \"redis.call('del', 's', 'n') return #redis.call('keys', '*')\" 0",
+    ];
+    let mut golden = String::new();
+    for line in NEW_EXAMPLES.lines().chain(changed) {
+        writeln!(golden, "{line}").unwrap();
+        for replica in &replicas {
+            let (replies, batch, effects) = trial(replica, &[redis(line)]);
+            let reply = replies[0].value.escape_ascii().to_string();
+            let reply = format!("{:.60}", reply.replace("\\r\\n", " "));
+            let (writes, work) = (writes_hash(&batch), effects.work);
+            writeln!(
+                golden,
+                "  writes {writes:016x} work {work} {}",
+                reply.trim_end()
+            )
+            .unwrap();
+        }
+    }
+    crate::golden::check_text("applied_redis_9.txt", &golden);
+}
+
 /// The examples, except those that are slow, never logged, or would leave no state to compare.
 fn logged_examples() -> impl Iterator<Item = Operation> {
     let skipped = [
@@ -116,6 +153,7 @@ fn logged_examples() -> impl Iterator<Item = Operation> {
 #[test]
 fn replicas_agree_however_entries_are_batched_and_flushed() {
     let mut operations: Vec<_> = logged_examples().collect();
+    operations.extend(NEW_EXAMPLES.lines().map(redis));
     operations.extend([
         set("k", "blind"),
         delete_range("x", "z"),
@@ -128,6 +166,9 @@ fn replicas_agree_however_entries_are_batched_and_flushed() {
     let log: Vec<_> = (0..400)
         .map(|index| {
             let commands = match index % 80 {
+                _ if index == 200 => vec![Operation::RaiseFeatures {
+                    version: RELEASE_0_3_FEATURES,
+                }],
                 0 => vec![redis("flushall")],
                 1 => fixture(LARGE),
                 _ => (0..below(8))

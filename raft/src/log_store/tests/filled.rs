@@ -44,7 +44,7 @@ impl SuiteAdapter {
         let unflushed = Arc::new(Unflushed::new(u64::MAX));
         let executor = engine.executor();
         let spawned = Applier::spawn(
-            &*executor,
+            (&*executor, Arc::clone(&engine.clock)),
             keyspace.clone(),
             node,
             observer,
