@@ -4,6 +4,7 @@
 mod certificates;
 mod logins;
 pub mod program;
+mod slow_apply;
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -24,6 +25,7 @@ pub type RealCause = fn(&Path) -> Result<Sampled>;
 pub const CAUSES: &[(&str, RealCause)] = &[
     ("KelpNodeRestarts", restarts),
     ("KelpSlowSync", slow_syncs),
+    ("KelpSlowApply", slow_apply::paused_scripts),
     ("KelpDescriptors", descriptors),
     ("KelpMemoryShort", huge_reply),
     ("KelpClientsRefused", refused_clients),

@@ -89,6 +89,10 @@ pub(crate) trait Sources: Send + Sync + 'static {
     fn features(&self) -> Option<u32> {
         None
     }
+    /// Entries that took long to apply.
+    fn slow_applies(&self) -> u64 {
+        0
+    }
     /// Results of the comparison with the other replicas.
     fn compared(&self) -> Compared {
         Compared::default()
@@ -191,6 +195,10 @@ impl Sources for NodeSources {
 
     fn features(&self) -> Option<u32> {
         self.raft.state().view().features().ok()
+    }
+
+    fn slow_applies(&self) -> u64 {
+        self.raft.slow_apply_count()
     }
 
     fn compared(&self) -> Compared {

@@ -93,6 +93,14 @@ groups:
           description: "{{ $value }} committed entries are not applied yet. Reads on this node wait, and time out."
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpapplylag"
 
+      - alert: KelpSlowApply
+        expr: increase(kelp_raft_slow_applies_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} of {{ $labels.job }} needed more than a second to apply an entry"
+          description: "Its reads and writes waited meanwhile. The node's log names the commands."
+          runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpslowapply"
+
       # Followers may do without a connection with each other. Not while a node is down: KelpNodeDown says so.
       - alert: KelpLinkCut
         expr: |

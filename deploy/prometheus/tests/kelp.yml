@@ -376,6 +376,30 @@ tests:
               description: "5000 committed entries are not applied yet. Reads on this node wait, and time out."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpapplylag
 
+  - name: an entry that was slow to apply, now and long ago
+    interval: 15s
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_raft_slow_applies_total{job="kelp", instance="n1", group="0"}'
+        values: '3x60'
+      - series: 'kelp_raft_slow_applies_total{job="kelp", instance="n2", group="0"}'
+        values: '0x4 1x55'
+    alert_rule_test:
+      - eval_time: 60s
+        alertname: KelpSlowApply
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: KelpSlowApply
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kelp, instance: n2, group: "0" }
+            exp_annotations:
+              summary: "Node n2 of kelp needed more than a second to apply an entry"
+              description: "Its reads and writes waited meanwhile. The node's log names the commands."
+              runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpslowapply
+      - eval_time: 13m
+        alertname: KelpSlowApply
+        exp_alerts: []
+
   - name: a link of the leader that is cut while both ends run, one between followers, and the links of a dead node
     interval: 15s
     external_labels: { kelp_docs: https://pages.example/kelp }

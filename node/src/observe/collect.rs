@@ -229,6 +229,7 @@ impl Collector for NodeCollector {
         samples.extend(snapshots(&status.snapshots));
         samples.extend(compared(self.sources.compared()));
         samples.push(features(self.sources.features()));
+        samples.push(slow_applies(self.sources.slow_applies()));
         // A removed node may keep dialling this one for a while.
         let mut known = self.sources.peers();
         known.retain(|peer| status.members.contains_key(&peer.node));
@@ -246,6 +247,12 @@ fn features(version: Option<u32>) -> Samples {
     if let Some(version) = version {
         samples.add(&[GROUP], version.into());
     }
+    samples
+}
+
+fn slow_applies(total: u64) -> Samples {
+    let mut samples = Samples::new(metrics::RAFT_SLOW_APPLIES);
+    samples.add(&[GROUP], number(total));
     samples
 }
 

@@ -203,6 +203,8 @@ families! {
         "Index of the last entry that readers see; absent while there is none.";
     RAFT_APPLY_LAG = Gauge "kelp_raft_apply_lag_entries" ["group"]
         "Committed entries that are not applied yet.";
+    RAFT_SLOW_APPLIES = Counter "kelp_raft_slow_applies_total" ["group"]
+        "Entries whose apply took a second or more, including one that still runs.";
     RAFT_LEADER_CONTACT = Gauge "kelp_raft_leader_contact_seconds" ["group"]
         "Age of the last message from the leader, or of the last majority on the leader itself.";
     RAFT_MEMBERS = Gauge "kelp_raft_members" ["group", "role"]
