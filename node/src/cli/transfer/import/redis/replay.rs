@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kelp_redis::DATABASE_COUNT;
 use kelp_redis::arguments::{is, keyword, shown};
+use kelp_redis::rdb::ARRAY_TYPE_NAME;
 use kelp_redis::table::{self, Flag};
 use kelp_wire::VALUE_BYTES_MAX;
 
@@ -139,7 +140,21 @@ impl Importer<'_> {
                     payload,
                 )
             }
-            (b"xadd" | b"xtrim", _) => self.forward(database, without_settled_options(command)),
+            (b"xadd" | b"xtrim", _) => without_settled_options(command)
+                .map_or(Ok(()), |command| self.forward(database, command)),
+            // They only concern the recognition of retries, which the source has done.
+            (b"xcfgset" | b"xidmprecord", _) => Ok(()),
+            (
+                b"ardel" | b"ardelrange" | b"arinsert" | b"armset" | b"arring" | b"arseek"
+                | b"arset",
+                [key, ..],
+            ) => {
+                if !self.claim(database, key)? {
+                    return Ok(());
+                }
+                let cause = format!("the type {ARRAY_TYPE_NAME} is not supported");
+                self.skip(database, key, &cause)
+            }
             _ => self.forward(database, command),
         }
     }
@@ -245,13 +260,19 @@ fn database_number(argument: &[u8]) -> Result<u64> {
 
 /// Removes the options of XADD and XTRIM that have no effect on a replica. Redis refuses LIMIT with
 /// an exact threshold from clients, but replicates that form.
-fn without_settled_options(mut command: Command) -> Command {
-    let mut at = 2;
+///
+/// Returns `None` for an XADD that the source recognised as a retry. Redis replicates it unchanged,
+/// while one that added an entry has that entry's id in place of `*`.
+fn without_settled_options(mut command: Command) -> Option<Command> {
+    let (mut at, mut is_idempotent) = (2, false);
+    let is_sign = |word: &Bytes| word == "=" || word == "~";
     while let Some(word) = command.get(at) {
-        let (kept, removed) = match &keyword(word)[..] {
-            b"maxlen" | b"minid" if command.get(at + 1).is_some_and(|sign| sign == "=") => (3, 0),
+        let word = keyword(word);
+        is_idempotent |= word.starts_with(b"idmp");
+        let (kept, removed) = match &word[..] {
+            b"maxlen" | b"minid" if command.get(at + 1).is_some_and(is_sign) => (3, 0),
             b"maxlen" | b"minid" => (2, 0),
-            b"nomkstream" => (1, 0),
+            b"nomkstream" | b"delref" | b"acked" => (1, 0),
             b"keepref" => (0, 1),
             b"limit" | b"idmpauto" => (0, 2),
             b"idmp" => (0, 3),
@@ -260,7 +281,8 @@ fn without_settled_options(mut command: Command) -> Command {
         command.drain(at..command.len().min(at + removed));
         at += kept;
     }
-    command
+    let is_retry = is_idempotent && command.get(at).is_some_and(|id| id == "*");
+    (!is_retry).then_some(command)
 }
 
 /// Splits a large command whose elements are independent. The row of each element repeats the key.

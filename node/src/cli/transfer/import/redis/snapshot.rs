@@ -4,7 +4,7 @@ use std::io::Read;
 
 use bytes::Bytes;
 use kelp_redis::rdb::{
-    Decoder, Element, Format, RdbError, RdbFile, Section, encode_payload, unseal,
+    ARRAY_TYPE_NAME, Decoder, Element, Format, RdbError, RdbFile, Section, encode_payload, unseal,
 };
 use kelp_redis::{Kind, PendingImage};
 use kelp_wire::VALUE_BYTES_MAX;
@@ -64,7 +64,12 @@ impl Importer<'_> {
                     _ => {}
                 },
                 Section::Module { name, key } => {
-                    let cause = format!("the module type {name} is not supported");
+                    let origin = if name == ARRAY_TYPE_NAME {
+                        ""
+                    } else {
+                        "module "
+                    };
+                    let cause = format!("the {origin}type {name} is not supported");
                     match (key, self.select(file.database())) {
                         (Some(key), Some(database)) => self.skip(database, &key, &cause)?,
                         (Some(_), None) => {}

@@ -80,6 +80,41 @@ fn the_pieces_of_a_collection_with_a_long_key_stay_within_the_work_budget() {
 }
 
 #[test]
+fn a_retry_that_the_source_recognised_adds_no_entry() {
+    let mut copy = Memory::of(&log(
+        "xadd s idmp p 1 5-0 f a; xadd s idmp p 1 * f a; xcfgset s idmp-duration 50; \
+         xadd s delref maxlen ~ 0 limit 5 idmp p 1 * f a; xadd s idmpauto p 6-0 f b; \
+         xadd s nomkstream idmpauto p * f b; xidmprecord s p 1 5-0; xadd s acked idmp p 2 7-0 idmp *",
+    ));
+    assert_eq!(copy.ask(0, "xrange s - +"), "5-0 f a 6-0 f b 7-0 idmp *");
+}
+
+#[test]
+fn the_commands_of_redis_8_8_are_replayed() {
+    let mut copy = Memory::of(&log(
+        "xadd s 1 f v; xadd s 2 f v; xadd s 3 f v; xadd s 4 f v; xgroup create s g 0; \
+         xclaim s g c 0 1 2 3 4 force justid lastid 4; xdelex s delref ids 1 2; \
+         xackdel s g acked ids 1 3; xnack s g fatal ids 1 4; xadd s delref maxlen = 2 limit 9 5 f v; \
+         set a 7; set b 1; bitop diff c a b",
+    ));
+    let found = copy.ask(0, "xlen s; xpending s g - + 9; get c");
+    assert_eq!(found, format!(":2 4-0  :-1 :{} \x06", i64::MAX));
+}
+
+#[test]
+fn an_array_is_named_once_and_skipped() {
+    let file = b"REDIS0004\x1C\x01a\x01\0\0\x03\x01x\0\x01k\x01v\xFF";
+    let commands = log("arset a 1 y; arinsert b x; arinsert b y; set l w");
+    let mut copy = Memory::default();
+    let (result, problems) = copy.import(&[&file[..], &commands].concat());
+    assert_eq!(result.unwrap_err().exit, Exit::Negative);
+    let problem =
+        |key| format!("database 0, key \"{key}\": skipped: the type array is not supported");
+    assert_eq!(problems, ["a", "b"].map(problem));
+    assert_eq!(copy.ask(0, "keys *"), "k l");
+}
+
+#[test]
 fn function_libraries_are_loaded() {
     let mut file = b"REDIS0011\xF5".to_vec();
     put_string(
