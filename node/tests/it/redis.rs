@@ -21,6 +21,7 @@ mod scan;
 mod subscriber_counts;
 mod sync_modes;
 mod transactions;
+mod upgrade;
 mod users;
 mod wire;
 

@@ -14,7 +14,7 @@ use kelp_redis::{Error, Glob, REPLY_BYTES_MAX, Reply};
 use kelp_wire::{RespEncoder, Status, key_after_prefix};
 
 use super::Registry;
-use super::cursors::Position;
+use super::cursors::{Form, Position};
 use super::execute::Call;
 use super::subscriptions::MATCH_STEPS_MAX;
 use crate::ports::connections::disk_read::ReadLimit;
@@ -54,6 +54,7 @@ pub(super) enum Read {
 /// One page of a scan.
 pub(super) struct ScanJob {
     pub(super) registry: Arc<Registry>,
+    pub(super) cursor_form: Form,
     /// The last key of the page before.
     pub(super) after: Option<Bytes>,
     pub(super) pattern: Option<Glob>,
@@ -108,7 +109,11 @@ impl ScanJob {
         let mut last = None;
         let mut cursor = 0;
         let cursors = &self.registry.cursors;
-        let cursor_after = |key| cursors.keep(Position { database, key }).number();
+        let cursor_after = |key| {
+            cursors
+                .keep(Position { database, key })
+                .number(self.cursor_form)
+        };
         let prefix = self.pattern.as_ref().map_or(&[][..], Glob::prefix);
         let ranges = readable(rights, database, prefix, self.after.as_deref());
         let steps = ranges.flat_map(|range| {

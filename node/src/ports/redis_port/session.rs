@@ -33,6 +33,7 @@ mod tasks;
 mod touch;
 mod tracking;
 mod transaction;
+mod upgrade;
 mod writes;
 
 use std::collections::BTreeMap;

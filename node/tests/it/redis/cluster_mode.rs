@@ -84,3 +84,36 @@ fn a_node_takes_any_key_but_lists_and_notifies_only_its_own() {
         other.expect("[pmessage * __keyspace@0__:foo set]; [pmessage * __keyevent@0__:set foo]").await;
     });
 }
+
+#[test]
+fn each_node_takes_the_same_change_of_a_library() {
+    let runtime = runtime();
+    let (cluster, mut wires) = start(&runtime);
+    let load = async |wire: &mut Wire, result: u8| {
+        let source =
+            format!("#!lua name=l\nredis.register_function('f', function() return {result} end)");
+        wire.send(&wire::encode(&[b"FUNCTION", b"LOAD", source.as_bytes()]))
+            .await;
+    };
+    let exists = "-ERR Library 'l' already exists";
+    runtime.block_on(async {
+        let mut ordinary = Wire::open(&cluster.nodes[0].resp).await;
+        for wire in &mut wires {
+            load(wire, 1).await;
+            load(wire, 2).await;
+            wire.expect(&format!("l; {exists}")).await;
+        }
+        load(&mut ordinary, 1).await;
+        ordinary.expect(exists).await;
+        for wire in &mut wires {
+            wire.check(
+                "FUNCTION DELETE l; FCALL f 0",
+                "OK; -ERR Function not found",
+            )
+            .await;
+        }
+        ordinary
+            .check("FUNCTION DELETE l", "-ERR Library not found")
+            .await;
+    });
+}

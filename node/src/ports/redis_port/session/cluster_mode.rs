@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::cluster::slot_of;
 use kelp_redis::table::Spec;
-use kelp_redis::{Error, Reply};
+use kelp_redis::{Error, Reply, Request, reply_if_in_effect};
 
 use super::{Mark, Session};
 
@@ -70,6 +70,29 @@ impl Session {
         let reply = self.cluster_command(spec, arguments);
         self.alone(mark, reply, move |session, reply| {
             session.answer_encoded(mark, reply);
+        });
+    }
+
+    /// FUNCTION LOAD, RESTORE and DELETE. A cluster client sends them to every node and expects each
+    /// to succeed, so one that another node has already made is no error.
+    pub(super) fn change_libraries(&mut self, mark: Mark, arguments: Vec<Bytes>) {
+        let context = Arc::clone(&self.context);
+        let call = self.call_of(Request::command(arguments.clone(), self.version));
+        let work = async move {
+            let executed = context.propose(&call).await?;
+            if !executed.reply.starts_with(b"-ERR Library ") {
+                return Ok(executed);
+            }
+            let view = context.view().await?;
+            let check = move || {
+                view.redis(0)?
+                    .read(|store| reply_if_in_effect(store, &arguments))
+            };
+            let reply = context.on_disk(check).await?;
+            Ok(reply.map_or(executed, |reply| call.answered(&reply)))
+        };
+        self.alone(mark, work, move |session, result| {
+            session.executed(mark, result);
         });
     }
 

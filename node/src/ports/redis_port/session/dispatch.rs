@@ -164,6 +164,9 @@ impl Session {
         if let Some(error) = self.cluster_refusal(spec, &arguments) {
             return self.reject(mark, error);
         }
+        if let Some(error) = self.upgrade_refusal(spec, &arguments) {
+            return self.reject(mark, error);
+        }
         if self.is_paused(spec) {
             return self.wait_for_pause(mark, spec, arguments);
         }
@@ -197,6 +200,9 @@ impl Session {
         }
         match spec.name {
             "keys" | "dbsize" if self.is_cluster => self.list_own_slots(mark, spec, arguments),
+            "function|delete" | "function|load" | "function|restore" if self.is_cluster => {
+                self.change_libraries(mark, arguments);
+            }
             "keys" => self.read(mark, Read::Keys(self.database, arguments[1].clone().into())),
             "multi" | "discard" | "unwatch" => {
                 let result = self.control_transaction(spec.name);

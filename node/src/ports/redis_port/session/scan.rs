@@ -10,7 +10,7 @@ use kelp_redis::{Error, Glob, Result};
 
 use super::{Mark, Read, Session};
 use crate::ports::redis_port::RedisContext;
-use crate::ports::redis_port::cursors::{self, Cursor};
+use crate::ports::redis_port::cursors::{self, Cursor, Form};
 use crate::ports::redis_port::read::ScanJob;
 
 /// The default COUNT.
@@ -33,7 +33,7 @@ impl Session {
         let last = last_key(
             Arc::clone(&self.context),
             self.database,
-            Cursor::from_number(cursor),
+            Cursor::from_number(cursor, job.cursor_form),
         );
         self.alone(mark, last, move |session, last| {
             job.after = last;
@@ -49,6 +49,7 @@ impl Session {
         let registry = Arc::clone(&self.context.peers.registry);
         let mut job = ScanJob {
             registry,
+            cursor_form: Form::at_features(self.context.replica().raft.features()),
             after: None,
             pattern: None,
             count: PAGE_KEYS,
