@@ -1,5 +1,6 @@
 //! The state as a store of `kelp-redis`, and Redis requests on a read view.
 
+use std::borrow::Borrow;
 use std::cell::Cell;
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -195,34 +196,34 @@ thread_local! {
 }
 
 /// A read view of the engine, which keeps the cause of a failed read and caches scans.
-pub(crate) struct EngineStore<'a> {
+pub(crate) struct EngineStore<'a, S = ScanCache> {
     view: &'a ReadView,
     /// Whether whatever may block is an error.
     is_cached_only: bool,
     /// Whether a point read needed the disk; `None` if that is not tracked.
     has_missed: Cell<Option<bool>>,
     failure: Cell<Option<StorageError>>,
-    own_scans: ScanCache,
-    shared_scans: Option<&'a ScanCache>,
+    scans: S,
 }
+
+/// An [`EngineStore`] whose cache outlives it.
+pub(crate) type EntryStore<'a> = EngineStore<'a, &'a ScanCache>;
 
 impl<'a> EngineStore<'a> {
     pub(crate) fn new(view: &'a ReadView) -> Self {
+        Self::with_scans(view, ScanCache::default())
+    }
+}
+
+impl<'a, S> EngineStore<'a, S> {
+    /// `scans` must be used only for this view.
+    pub(crate) fn with_scans(view: &'a ReadView, scans: S) -> Self {
         Self {
             view,
             is_cached_only: false,
             has_missed: Cell::new(None),
             failure: Cell::new(None),
-            own_scans: ScanCache::default(),
-            shared_scans: None,
-        }
-    }
-
-    /// Like `new`, with a cache that is used only for this view.
-    pub(crate) fn sharing(view: &'a ReadView, scans: &'a ScanCache) -> Self {
-        Self {
-            shared_scans: Some(scans),
-            ..Self::new(view)
+            scans,
         }
     }
 
@@ -263,7 +264,7 @@ impl<'a> EngineStore<'a> {
     }
 }
 
-impl Store for EngineStore<'_> {
+impl<S: Borrow<ScanCache>> Store for EngineStore<'_, S> {
     fn get(&self, key: &[u8]) -> kelp_redis::Result<Option<Bytes>> {
         if self.is_cached_only || self.has_missed.get() == Some(false) {
             match self.view.get_cached(key) {
@@ -279,7 +280,7 @@ impl Store for EngineStore<'_> {
         if self.is_cached_only {
             return Box::new(std::iter::once(Err(Error::Store)));
         }
-        let scans = self.shared_scans.unwrap_or(&self.own_scans);
+        let scans: &ScanCache = self.scans.borrow();
         scans.scan(span, direction, move |span| {
             self.scan_engine(span, direction)
         })

@@ -19,7 +19,7 @@ use crate::model::{
     SWEEP_KEYS_MAX,
 };
 use crate::state::{
-    EngineStore, MetaKey, Record, StateError, StateKey, expiry_start, put_expiry_key,
+    EntryStore, MetaKey, Record, StateError, StateKey, expiry_start, put_expiry_key,
     put_record_head,
 };
 
@@ -109,7 +109,7 @@ impl Execution<'_> {
         }
         let now = self.now().on_scale_of(from).millis();
         let behind = from.with_millis(now.saturating_add(1));
-        let engine = EngineStore::sharing(self.view, self.scans);
+        let engine = EntryStore::with_scans(self.view, self.scans);
         let span = expiry_start(from)..expiry_start(behind);
         let mut entries = LiveKeys::new(self.batch, &engine, span);
         let (mut removed, mut seen, mut bytes) = (0_u32, 0, 0);

@@ -8,11 +8,11 @@ use kelp_redis::layout::ELEMENT;
 use kelp_redis::{Direction, Rows, Span, Store};
 use kelp_storage::IndexedBatch;
 
-use crate::state::{EngineStore, StateError};
+use crate::state::{EntryStore, StateError};
 
 /// Merges a range of the view with the batch, yielding existing engine keys and values in order.
 pub(super) struct LiveKeys<'a> {
-    engine: &'a EngineStore<'a>,
+    engine: &'a EntryStore<'a>,
     written: Peekable<Rows<'a>>,
     /// The batch's writes within the range; `None` is a delete.
     pending: BTreeMap<Bytes, Option<Bytes>>,
@@ -20,7 +20,7 @@ pub(super) struct LiveKeys<'a> {
 
 impl<'a> LiveKeys<'a> {
     /// Scans the entire batch. Later changes to the batch are not seen.
-    pub(super) fn new(batch: &IndexedBatch, engine: &'a EngineStore<'a>, span: Span) -> Self {
+    pub(super) fn new(batch: &IndexedBatch, engine: &'a EntryStore<'a>, span: Span) -> Self {
         // Most range deletes are of the rows of collections, which are never within `span`.
         let ranges = batch.deleted_ranges().iter().map(|(_, range)| range);
         let deleted: Vec<_> = ranges

@@ -7,10 +7,10 @@ use kelp_redis::{Direction, Overlay, Result, Rows, Span, Store};
 use kelp_seams::mutant;
 use kelp_storage::IndexedBatch;
 
-use crate::state::EngineStore;
+use crate::state::EntryStore;
 
 pub(super) struct PendingStore<'a> {
-    pub(super) engine: EngineStore<'a>,
+    pub(super) engine: EntryStore<'a>,
     pub(super) batch: &'a IndexedBatch,
     /// Built by the first read that needs it.
     pub(super) sorted: &'a OnceCell<SortedBatch>,

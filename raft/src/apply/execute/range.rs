@@ -9,7 +9,7 @@ use crate::model::{
     BatchRef, CommandReply, DELETE_RANGE_BYTES_MAX, DELETE_RANGE_KEYS_MAX, OperationRef,
     ReplyStatus, Revision,
 };
-use crate::state::{EngineStore, Record, StateError};
+use crate::state::{EntryStore, Record, StateError};
 
 impl Execution<'_> {
     /// Executes all parts under one revision; limits are already checked. The reply holds each
@@ -62,7 +62,7 @@ impl Execution<'_> {
             [] => prefix_span(record_key(database, &[])).end,
             end => record_key(database, end),
         };
-        let engine = EngineStore::sharing(self.view, self.scans);
+        let engine = EntryStore::with_scans(self.view, self.scans);
         let mut keys = LiveKeys::new(self.batch, &engine, record_key(database, first)..end);
         let (mut count, mut bytes) = (0_u32, 0);
         let mut next = None;

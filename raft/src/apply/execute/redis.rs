@@ -20,7 +20,7 @@ use crate::access::AuditKind;
 use crate::changes::Change;
 use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
-use crate::state::{EngineStore, Record, StateError, run_contained};
+use crate::state::{EntryStore, Record, StateError, run_contained};
 
 /// No request starts once an entry has done this much work. With one more request, its new rows stay
 /// below the engine's batch limit of 1 GiB.
@@ -273,7 +273,7 @@ impl Execution<'_> {
             sorted.catch_up(self.batch, |key| overlay.note_stored(key));
         }
         let store = PendingStore {
-            engine: EngineStore::sharing(self.view, self.scans),
+            engine: EntryStore::with_scans(self.view, self.scans),
             batch: self.batch,
             sorted,
         };

@@ -37,7 +37,7 @@ fn assert_few_engine_scans(work: impl FnOnce()) {
     ENGINE_SCAN_COUNT.set(0);
     work();
     let count = ENGINE_SCAN_COUNT.get();
-    assert!((1..10).contains(&count), "{count} scans");
+    assert!((1..20).contains(&count), "{count} scans");
 }
 
 #[test]

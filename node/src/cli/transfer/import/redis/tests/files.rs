@@ -84,9 +84,9 @@ fn a_retry_that_the_source_recognised_adds_no_entry() {
     let mut copy = Memory::of(&log(
         "xadd s idmp p 1 5-0 f a; xadd s idmp p 1 * f a; xcfgset s idmp-duration 50; \
          xadd s delref maxlen ~ 0 limit 5 idmp p 1 * f a; xadd s idmpauto p 6-0 f b; \
-         xadd s nomkstream idmpauto p * f b; xidmprecord s p 1 5-0; xadd s acked idmp p 2 7-0 idmp *",
+         xadd s nomkstream idmpauto p * f b; xidmprecord s p 1 5-0; xadd s acked idmp p 2 7-0 idmp x",
     ));
-    assert_eq!(copy.ask(0, "xrange s - +"), "5-0 f a 6-0 f b 7-0 idmp *");
+    assert_eq!(copy.ask(0, "xrange s - +"), "5-0 f a 6-0 f b 7-0 idmp x");
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn the_commands_of_redis_8_8_are_replayed() {
 
 #[test]
 fn an_array_is_named_once_and_skipped() {
-    let file = b"REDIS0004\x1C\x01a\x01\0\0\x03\x01x\0\x01k\x01v\xFF";
+    let file = b"REDIS0004\xFE\0\x1C\x01a\x01\0\0\x03\x01x\0\x01k\x01v\xFF";
     let commands = log("arset a 1 y; arinsert b x; arinsert b y; set l w");
     let mut copy = Memory::default();
     let (result, problems) = copy.import(&[&file[..], &commands].concat());
