@@ -36,21 +36,19 @@ async fn run(client: &Client, text: &str) -> String {
 }
 
 /// Waits for a retryable refusal of a write that names this cause.
-async fn wait_for_refusal(cluster: &TestCluster, cause: &str) {
+pub(crate) async fn wait_for_refusal(cluster: &TestCluster, write: &str, cause: &str) {
     let builder = Client::builder().endpoints([cluster.nodes[0].member.client.clone()]);
     let client = builder
         .timeout(Duration::from_millis(500))
         .build()
         .expect("the endpoint is valid");
-    eventually(
-        async || match client.redis(0, &commands("SADD s b")).await {
-            Err(ClientError::Unavailable { reason, .. }) => reason.contains(cause).then_some(()),
-            result => {
-                assert!(result.is_err(), "{result:?}");
-                None
-            }
-        },
-    )
+    eventually(async || match client.redis(0, &commands(write)).await {
+        Err(ClientError::Unavailable { reason, .. }) => reason.contains(cause).then_some(()),
+        result => {
+            assert!(result.is_err(), "{result:?}");
+            None
+        }
+    })
     .await;
 }
 
@@ -157,7 +155,7 @@ fn writes_need_the_feature_version_and_reads_do_not() {
     let cluster = TestCluster::start_with(1, options);
     runtime().block_on(async {
         assert_eq!(run(&cluster.client(0), "SCARD s").await, "*1 :0");
-        wait_for_refusal(&cluster, "feature version 7").await;
+        wait_for_refusal(&cluster, "SADD s b", "feature version 7").await;
     });
 }
 
@@ -171,7 +169,7 @@ fn full_disks_refuse_additions_but_not_removals() {
             cluster.nodes[at].disk.set_free(0);
         }
         crate::disk_space::refusal(&client).await;
-        wait_for_refusal(&cluster, "are full").await;
+        wait_for_refusal(&cluster, "SADD s b", "are full").await;
         assert_eq!(run(&client, "SREM s a b").await, "*1 :1");
     });
 }

@@ -4,6 +4,7 @@ use kelp_raft::{ACCESS_FEATURES, KnownFeatures};
 
 use super::*;
 use crate::cluster::{ClusterOptions, runtime};
+use crate::collections::wait_for_refusal;
 
 const NEW_COMMANDS: &str =
     "MSETEX 1 k v; BITOP DIFF d k e; XADD s ACKED 1 f v; XREAD STREAMS s +; DELIFEQ k v";
@@ -27,6 +28,7 @@ fn new_commands_name_the_feature_version_that_they_wait_for() {
             let start = "-TRYAGAIN this command needs feature version 9";
             assert!(reply.starts_with(start), "{line}: {reply}");
         }
+        wait_for_refusal(&cluster, "DELIFEQ k v", "feature version 9").await;
         wire.check("XADD s 1 acked v; EXISTS k d", "1-0; :0").await;
     });
 }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_raft::{CommandReply, LogIndex, OperationRef, REDIS_FEATURES, is_digest};
+use kelp_raft::{
+    CommandReply, LogIndex, OperationRef, REDIS_FEATURES, RELEASE_0_3_FEATURES, is_digest,
+};
 use kelp_redis::table::{self, Flag, Handler, Spec};
 use kelp_redis::{DATABASE_COUNT, Error, Request};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
@@ -57,9 +59,15 @@ impl Session {
                 options,
             );
         }
-        if self.lane.replica().raft.redis_settings().is_none() {
+        let mut calls = specs.iter().zip(&request.commands);
+        let needed = if calls.any(|(spec, command)| spec.needs_0_3(command)) {
+            RELEASE_0_3_FEATURES
+        } else {
+            REDIS_FEATURES
+        };
+        if self.lane.replica().raft.features() < needed {
             let text = format!(
-                "Redis writes need feature version {REDIS_FEATURES}, which starts once all members \
+                "Redis writes need feature version {needed}, which starts once all members \
                  are upgraded and reachable"
             );
             return self.refuse(mark, Status::Unavailable, &text);
