@@ -11,6 +11,7 @@
 //! Format page: docs/formats/backup.md.
 
 mod folder;
+mod view;
 
 use std::error::Error;
 use std::fmt;

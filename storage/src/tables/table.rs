@@ -97,7 +97,19 @@ impl Table {
         cache: &Arc<BlockCache>,
         dead_files: &Arc<DeadFiles>,
     ) -> Result<Self, SstableError> {
-        let reader = SstableReader::open(vfs, directory, meta.file(), Arc::clone(cache))?;
+        let path = directory.join(meta.number.sstable_name());
+        Self::open_at(vfs, &path, meta, cache, dead_files)
+    }
+
+    /// Like `open`, for a file of any name.
+    pub(crate) fn open_at(
+        vfs: &dyn Vfs,
+        path: &Path,
+        meta: TableMeta,
+        cache: &Arc<BlockCache>,
+        dead_files: &Arc<DeadFiles>,
+    ) -> Result<Self, SstableError> {
+        let reader = SstableReader::open_at(vfs, path.to_owned(), meta.file(), Arc::clone(cache))?;
         let found = reader.properties();
         let same = found.smallest == meta.smallest
             && found.largest == meta.largest
@@ -106,7 +118,6 @@ impl Table {
             && found.entry_count == meta.entries
             && found.tombstone_count == meta.tombstones;
         if !same {
-            let path = directory.join(meta.number.sstable_name());
             let fault = "the table does not match the manifest";
             return Err(Corruption::new(path, 0, fault).into());
         }

@@ -28,8 +28,8 @@ const TABLE_SUFFIX: &str = ".sst";
 /// A directory that holds, or will hold, a backup.
 #[derive(Clone)]
 pub struct BackupFolder {
-    vfs: Arc<dyn Vfs>,
-    path: PathBuf,
+    pub(super) vfs: Arc<dyn Vfs>,
+    pub(super) path: PathBuf,
     on_read: Option<OnRead>,
 }
 
@@ -90,11 +90,20 @@ impl BackupFolder {
         Backup::decode(&bytes).map_err(|fault| BackupError::Damaged { path, fault })
     }
 
-    /// Whether there is a copy of `file` already. Its content was checked when it was made.
+    /// Whether there is an intact copy of `file` already. Reads all of that copy.
     ///
     /// # Errors
     /// [`BackupError::Io`].
     pub fn has(&self, file: &BackupFile) -> Result<bool, BackupError> {
+        if !self.has_length_of(file)? {
+            return Ok(false);
+        }
+        let path = self.path.join(&file.name);
+        let fault = file.fault(&mut self.open(&path)?).map_err(at(&path))?;
+        Ok(fault.is_none())
+    }
+
+    fn has_length_of(&self, file: &BackupFile) -> Result<bool, BackupError> {
         let path = self.path.join(&file.name);
         if !self.vfs.exists(&path).map_err(at(&path))? {
             return Ok(false);
@@ -133,7 +142,7 @@ impl BackupFolder {
             fault,
         })?;
         for file in &files {
-            if !self.has(file)? {
+            if !self.has_length_of(file)? {
                 return Err(BackupError::Damaged {
                     path: self.path.join(&file.name),
                     fault: "it is missing",

@@ -122,9 +122,25 @@ fn damage_is_named() {
         matches!(&error, BackupError::Damaged { path: named, .. } if *named == path),
         "{error}"
     );
+    assert_eq!(take(&pinned, &folder(&disk)).unwrap(), 1);
+    folder(&disk).verify().expect("the file was copied again");
     disk.remove(&path).unwrap();
     let error = folder(&disk).verify().unwrap_err();
     assert!(error.to_string().contains("it is missing"), "{error}");
+}
+
+#[test]
+fn a_backup_is_read_in_place() {
+    let fixture = Fixture::new(MemFs::new());
+    let catalog = fixture.open().unwrap();
+    flush(&catalog, &["a"], 1);
+    let pinned = PinnedVersion::new(flush(&catalog, &["b"], 2));
+    let folder = folder(&MemFs::new());
+    assert!(folder.view(&backup_of(&pinned)).is_err());
+    take(&pinned, &folder).unwrap();
+    let view = folder.view(&backup_of(&pinned)).unwrap();
+    let found = [b"a", b"b", b"c"].map(|key| view.get(key).unwrap().is_some());
+    assert_eq!(found, [true, true, false]);
 }
 
 #[test]

@@ -84,6 +84,16 @@ impl SstableReader {
         cache: Arc<BlockCache>,
     ) -> Result<Self, SstableError> {
         let path = directory.join(table.number.sstable_name());
+        Self::open_at(vfs, path, table, cache)
+    }
+
+    /// Like `open`, for a file of any name.
+    pub(crate) fn open_at(
+        vfs: &dyn Vfs,
+        path: PathBuf,
+        table: SstableFile,
+        cache: Arc<BlockCache>,
+    ) -> Result<Self, SstableError> {
         let file = open_file(vfs, &path, table.bytes)?;
         let footer_offset = table.bytes.saturating_sub(long(FOOTER_BYTES));
         let footer = read(&*file, &path, footer_offset, FOOTER_BYTES)?;

@@ -1,0 +1,46 @@
+//! Reads the keys of a backup where it is, without restoring it.
+
+use std::sync::Arc;
+
+use super::{Backup, BackupFile, BackupFolder};
+use crate::base::error::StorageError;
+use crate::base::ids::KeyspaceId;
+use crate::keyspace::read_view::ReadView;
+use crate::tables::pinned::{Description, PinnedVersion};
+use crate::tables::sstable::{BlockCache, OpenFiles};
+use crate::tables::table::Table;
+use crate::tables::version::{Levels, Version};
+
+/// Enough for the blocks of a few lookups and scans.
+const CACHE_BYTES: u64 = 4 << 20;
+
+/// Far below the 1,024 descriptors that a scheduled job usually gets.
+const OPEN_FILES_MAX: usize = 64;
+
+impl BackupFolder {
+    /// The keyspace in `backup`, whose files must be in this directory while the view is used. The
+    /// backup need not be sealed yet. Only the blocks that are read are checked.
+    ///
+    /// # Errors
+    /// A file is missing or damaged, or cannot be read.
+    pub fn view(&self, backup: &Backup) -> Result<ReadView, StorageError> {
+        let invalid = |fault| StorageError::BadDescription { fault };
+        let description = Description::decode(&backup.description).map_err(invalid)?;
+        let files = OpenFiles::new(Arc::clone(&self.vfs), OPEN_FILES_MAX);
+        let cache = Arc::new(BlockCache::with_files(CACHE_BYTES, files));
+        let dead_files = Arc::default();
+        let mut tables = Vec::with_capacity(description.tables.len());
+        for (level, meta) in &description.tables {
+            let path = self.path.join(BackupFile::of(meta).name);
+            let table = Table::open_at(&*self.vfs, &path, meta.clone(), &cache, &dead_files)?;
+            tables.push((*level, Arc::new(table)));
+        }
+        let version = Version::new(
+            KeyspaceId::NONE,
+            description.options,
+            description.last_sequence,
+            Levels::new(tables).map_err(|fault| invalid(fault.0))?,
+        );
+        Ok(PinnedVersion::new(Arc::new(version)).view())
+    }
+}
