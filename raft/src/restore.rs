@@ -10,13 +10,15 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kelp_seams::mutant;
+use kelp_seams::{WallMillis, mutant};
 use kelp_storage::{
     BackupError, BackupFolder, Database, Direction, EntryTerm, Keyspace, LogIndex, LogPosition,
     StagedVersion, StorageError, WriteBatch,
 };
 
-use crate::access::{trust_range, users_range};
+use crate::access::{
+    AUDIT_RECORDS_MAX, AuditCounts, AuditKind, AuditRecord, trust_range, users_range,
+};
 use crate::model::{ChainHash, ClusterId, GroupId, Member, NodeId, Revision};
 use crate::payload;
 use crate::raft::encode_owner;
@@ -35,6 +37,9 @@ const BATCH_KEYS_MAX: usize = 10_000;
 
 /// The timeout for the final, small flush; a slower disk is full or broken.
 const FLUSH_TIME_MAX: Duration = Duration::from_mins(1);
+
+/// The user in the audit record of a command that works on a node's files.
+const OFFLINE_USER: &str = "(offline)";
 
 /// The first and only member of the new cluster.
 #[derive(Clone, Debug)]
@@ -111,6 +116,12 @@ fn restore_without(
     let staged = folder.stage(&backup, database, keyspace)?;
     install(keyspace, staged)?;
     let old = reader.view();
+    let command = format!(
+        "restore the backup of cluster {} up to revision {}{}",
+        ClusterId::new(backup.owner),
+        backup.revision,
+        dropped.as_ref().map_or("", |_| ", without users"),
+    );
     let of_old_cluster = cluster_ranges().into_iter().chain([trust_range()]);
     delete_ranges(keyspace, &old, of_old_cluster.chain(dropped))?;
     let first_member = FirstMember {
@@ -123,6 +134,8 @@ fn restore_without(
                 leader: raft_node(new.node),
             },
         },
+        since: database.now(),
+        command,
     };
     bootstrap_from_state(keyspace, &first_member, new.node, ChainHash::START)?;
     database.bind(&encode_owner(new.node, new.cluster))?;
@@ -135,6 +148,9 @@ pub(crate) struct FirstMember {
     pub(crate) member: Member,
     /// The log position that the state is assigned.
     pub(crate) position: LogPosition,
+    /// When it became the only member, and by what: both go into an audit record.
+    pub(crate) since: WallMillis,
+    pub(crate) command: String,
 }
 
 /// Durably turns the state into that of a one-node cluster, with a much higher revision base.
@@ -173,8 +189,35 @@ pub(crate) fn bootstrap_from_state(
     batch.put(MetaKey::NewestNode.to_bytes(), newest_node);
     let base = encode_revision_base(Revision::new(base));
     batch.put(MetaKey::RevisionBase.to_bytes(), base);
+    add_audit_record(&old, first_member, &mut batch)?;
     keyspace.write(batch)?;
     flush(keyspace, &applied)
+}
+
+/// The record shares the batch of the new membership: no other replica has a state without it.
+fn add_audit_record(
+    state: &StateView,
+    first_member: &FirstMember,
+    batch: &mut WriteBatch,
+) -> Result<(), StateError> {
+    let (mut counts, kind) = (
+        AuditCounts::load(state.engine())?,
+        AuditKind::Administration,
+    );
+    let record = AuditRecord {
+        number: counts.end(),
+        time: first_member.since.get(),
+        node: first_member.node,
+        user: OFFLINE_USER.to_owned(),
+        source: String::new(),
+        command: first_member.command.clone(),
+    };
+    let position = counts.add(kind);
+    batch.put(kind.key(position), record.encode());
+    if let Some(oldest) = position.checked_sub(AUDIT_RECORDS_MAX) {
+        batch.delete(kind.key(oldest));
+    }
+    Ok(())
 }
 
 fn install(keyspace: &Keyspace, staged: StagedVersion) -> Result<(), StorageError> {

@@ -131,6 +131,13 @@ pub fn recover(
             index: survivor.last.index.next(),
             term: EntryTerm { term, leader: node },
         },
+        since: database.now(),
+        command: format!(
+            "recover --unsafe after entry {} of term {}, as the last of {} members",
+            survivor.last.index,
+            survivor.last.term.term,
+            survivor.members.len()
+        ),
     };
     let newest = state.view().newest_node()?;
     Ok(bootstrap_from_state(

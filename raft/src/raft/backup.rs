@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Raft;
 use crate::error::{ReadError, chain};
-use crate::model::Revision;
+use crate::model::{LogIndex, Revision};
 use crate::state::{StateError, StateView};
 
 /// The poll interval for the flush, which takes at least a few milliseconds.
@@ -54,6 +54,20 @@ impl Raft {
         if let Some(index) = index {
             self.wait_applied(index, left()).await?;
         }
+        self.pin_flushed(index, until).await
+    }
+
+    /// Pins what this replica has applied. It needs no majority, and may lack acknowledged writes.
+    pub async fn pin_applied_state(&self, deadline: Duration) -> Result<PinnedState, PinError> {
+        let until = Instant::now() + deadline;
+        self.pin_flushed(self.status().applied, until).await
+    }
+
+    async fn pin_flushed(
+        &self,
+        index: Option<LogIndex>,
+        until: Instant,
+    ) -> Result<PinnedState, PinError> {
         let keyspace = self.inner.state.keyspace();
         loop {
             keyspace.flush();
@@ -66,7 +80,7 @@ impl Raft {
             if applied >= index {
                 return Ok(PinnedState { files, revision });
             }
-            if left().is_zero() {
+            if Instant::now() >= until {
                 return Err(ReadError::Timeout.into());
             }
             sleep(POLL_INTERVAL).await;
