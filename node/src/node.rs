@@ -206,6 +206,15 @@ pub struct NodeEnd {
 }
 
 impl NodeEnd {
+    pub(crate) fn of_raft(reason: &StopReason) -> Self {
+        match reason {
+            StopReason::Features(_) | StopReason::CommittedElsewhere(_) => {
+                Self::permanent(reason.to_string())
+            }
+            _ => Self::transient(reason.to_string()),
+        }
+    }
+
     fn permanent(reason: String) -> Self {
         Self {
             reason,
@@ -314,10 +323,7 @@ impl Node {
     /// Like [`Node::failed`], and also reports whether a restart may help.
     pub async fn ended(&self) -> NodeEnd {
         let end = tokio::select! {
-            reason = self.replica.raft.stopped() => match reason {
-                StopReason::Features(unknown) => NodeEnd::permanent(unknown.to_string()),
-                reason => NodeEnd::transient(reason.to_string()),
-            },
+            reason = self.replica.raft.stopped() => NodeEnd::of_raft(&reason),
             // Another process or another directory has this node's identity.
             reason = self.replica.proposer.failed() => NodeEnd::permanent(reason),
             () = self.links.disowned() => NodeEnd::permanent(emptied_text(self.links.node())),

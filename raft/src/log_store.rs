@@ -138,11 +138,15 @@ impl LogStore {
     }
 }
 
+/// The words by which [`CommittedElsewhere`] is recognized after openraft has made a text of it.
+pub(crate) const COMMITTED_ELSEWHERE: &str =
+    "are committed here, and the leader holds others in their place";
+
 /// A leader conflicts with committed entries. This is possible only if nodes lost acknowledged
 /// data.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "entries {from} to {committed} are committed here, and the leader holds others in their place: the disks of \
+    "entries {from} to {committed} {COMMITTED_ELSEWHERE}: the disks of \
      other nodes went back to an earlier state. This node holds what they lost: do not rebuild or remove it; \
      docs/operations/members.md"
 )]

@@ -240,5 +240,7 @@ async fn committed_entries_are_never_replaced() {
     let refused = store.truncate_after(Some(id(0))).await.unwrap_err();
     let refused = refused.to_string();
     assert!(refused.contains("do not rebuild"), "{refused}");
+    let reason = crate::StopReason::of_storage(format!("when Write Logs: {refused}"));
+    assert!(matches!(reason, crate::StopReason::CommittedElsewhere(_)));
     assert_eq!(engine.log.last().map(|last| last.index.get()), Some(1));
 }

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use super::Raft;
 use crate::features::UnknownFeatures;
+use crate::log_store::COMMITTED_ELSEWHERE;
 use crate::model::{LogIndex, Member, NodeId, Term};
 use crate::snapshot::SnapshotTransfer;
 use crate::type_config::{LogId, MemberNode, StoredMembership, TypeConfig, node_of};
@@ -105,12 +106,26 @@ pub enum StopReason {
     /// The log or state failed; the next start recovers from the data on disk.
     #[error("storage failed: {0}")]
     Storage(String),
+    /// The leader lacks entries that are committed here. Each restart meets the same conflict.
+    #[error("{0}")]
+    CommittedElsewhere(String),
     /// The leader's snapshot has a feature version that this binary does not support.
     #[error(transparent)]
     Features(UnknownFeatures),
     /// A defect in the replica itself.
     #[error("raft panicked, which is a bug")]
     Panicked,
+}
+
+impl StopReason {
+    /// The reason for an error of the log or the state, of which openraft keeps only the text.
+    pub(crate) fn of_storage(text: String) -> Self {
+        if text.contains(COMMITTED_ELSEWHERE) {
+            Self::CommittedElsewhere(text)
+        } else {
+            Self::Storage(text)
+        }
+    }
 }
 
 impl Raft {
@@ -268,7 +283,7 @@ impl Raft {
 
 fn stop_reason(fatal: &Fatal<TypeConfig>) -> StopReason {
     match fatal {
-        Fatal::StorageError(error) => StopReason::Storage(error.to_string()),
+        Fatal::StorageError(error) => StopReason::of_storage(error.to_string()),
         Fatal::Panicked => StopReason::Panicked,
         Fatal::Stopped => StopReason::Shutdown,
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use kelp_storage::{Damage, OpenError, Quarantine, RealFs};
 
 use crate::cli::base::failure::{Exit, Failure, directory_hint};
-use crate::node::StartError;
+use crate::node::{NodeEnd, StartError};
 use crate::replica::quarantine::{REPLACEMENT_TEXT_UNKNOWN, replacement_text};
 
 /// The startup failure for a quarantined `directory`. The node itself reports other problems.
@@ -20,6 +20,16 @@ pub(crate) fn fenced(directory: &Path) -> Option<Failure> {
     let what = "its data is damaged and it was fenced by a file QUARANTINE";
     failure.message = format!("{what}: {}", failure.message);
     Some(failure)
+}
+
+/// The failure of a node that was running. Its exit code tells a supervisor whether to restart it.
+pub(crate) fn end_failure(end: &NodeEnd) -> Failure {
+    let exit = if end.is_final {
+        Exit::Refused
+    } else {
+        Exit::Failed
+    };
+    Failure::new(exit, format!("the node cannot go on: {}", end.reason))
 }
 
 /// The exit code and advice for each startup error.

@@ -259,3 +259,22 @@ fn an_orphan_does_not_wait_for_a_leadership_transfer() {
     assert_eq!(ShutdownCause::Interrupted.exit(), Exit::Interrupted);
     assert_eq!(ShutdownCause::Terminated.exit(), Exit::Done);
 }
+
+#[test]
+fn systemd_restarts_a_node_after_a_failed_disk_but_not_after_a_conflict_with_the_leader() {
+    use kelp_raft::StopReason;
+    let unit = include_str!("../../../../../../deploy/systemd/kelp.service");
+    let mut lines = unit.lines();
+    let codes = lines.find_map(|line| line.strip_prefix("RestartPreventExitStatus="));
+    let is_restarted = |reason| {
+        let code = end_failure(&crate::node::NodeEnd::of_raft(&reason))
+            .exit
+            .code();
+        !codes
+            .unwrap()
+            .split(' ')
+            .any(|kept| kept.parse() == Ok(code))
+    };
+    assert!(is_restarted(StopReason::Storage(String::new())));
+    assert!(!is_restarted(StopReason::CommittedElsewhere(String::new())));
+}
