@@ -136,6 +136,8 @@ impl NodeProcess {
         let Some(child) = &mut self.child else {
             return Ok(());
         };
+        // `wait` would close the pipe, and the node would take that for the end of its supervisor.
+        let _pipe = child.stdin.take();
         if timeout_at(deadline, child.wait()).await.is_err() {
             child.kill().await?;
         }
@@ -153,5 +155,25 @@ impl NodeProcess {
     pub(crate) async fn kill(&mut self) -> io::Result<()> {
         self.signal(Signal::KILL)?;
         self.wait_or_kill(Instant::now()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    #[expect(clippy::disallowed_methods, reason = "a child in the place of a node")]
+    async fn the_pipe_stays_open_while_a_node_stops() {
+        let mut node = NodeProcess::new(1, Vec::new(), PathBuf::new());
+        // It exits as soon as its input closes.
+        let mut command = Command::new("cat");
+        let child = command.stdin(Stdio::piped()).kill_on_drop(true).spawn();
+        node.child = Some(child.unwrap());
+        let deadline = Instant::now() + Duration::from_millis(500);
+        node.wait_or_kill(deadline).await.unwrap();
+        assert!(Instant::now() >= deadline, "it has exited by itself");
     }
 }
