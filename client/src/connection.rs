@@ -403,7 +403,18 @@ pub enum ConnectError {
         /// Why it broke.
         reason: CloseReason,
     },
+    /// The reply to the hello shows that the port has another protocol.
+    #[error("{address}: {message}")]
+    WrongPort {
+        /// The "host:port" dialled.
+        address: String,
+        /// Which port it is. It contains [`NOT_THE_CLIENT_PORT`].
+        message: String,
+    },
 }
+
+/// The words in each error about an endpoint that is another port than a node's client port.
+pub const NOT_THE_CLIENT_PORT: &str = "not the client port";
 
 impl ConnectError {
     /// The status of a permanent refusal by this node; `None` if a retry may succeed.
@@ -421,7 +432,8 @@ impl ConnectError {
             | Self::Tls { .. }
             | Self::TimedOut { .. }
             | Self::Refused { .. }
-            | Self::Lost { .. } => None,
+            | Self::Lost { .. }
+            | Self::WrongPort { .. } => None,
         }
     }
 }

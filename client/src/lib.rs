@@ -45,7 +45,7 @@ pub use client::{
 };
 pub use connection::{
     CallError, CloseReason, ConnectError, Connection, ConnectionOptions, LeaderAddress, Login,
-    PendingReply, Reply, Tls,
+    NOT_THE_CLIENT_PORT, PendingReply, Reply, Tls,
 };
 pub use error::ClientError;
 pub use kelp_wire as wire;

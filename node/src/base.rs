@@ -7,3 +7,4 @@ pub(crate) mod json_bytes;
 pub(crate) mod lock;
 pub(crate) mod memory_plan;
 pub(crate) mod progress;
+pub(crate) mod wrong_port;

@@ -155,6 +155,7 @@ enum Verdict {
 }
 
 /// A failed attempt that is safe to retry: it had no effect, or the cluster deduplicates it.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Failure {
     reason: String,
     /// It may have been executed.
@@ -165,6 +166,8 @@ struct Failure {
     by_node: bool,
     /// The failure is permanent on this node, but another node may succeed.
     permanent: Option<Status>,
+    /// The endpoint is no client port.
+    is_wrong_port: bool,
     retry_after: Option<Duration>,
     then: Then,
 }
@@ -205,6 +208,7 @@ impl Failure {
             reached: false,
             by_node: false,
             permanent: None,
+            is_wrong_port: false,
             retry_after: None,
             then: Then::Leave,
         }
@@ -222,6 +226,7 @@ impl Failure {
             reached: true,
             by_node: true,
             permanent: None,
+            is_wrong_port: false,
             retry_after,
             then: retry_after.map_or(Then::Pass, |_| Then::Stay),
         }
@@ -352,6 +357,7 @@ fn connect_failure(error: Option<ConnectError>) -> Result<Failure, ClientError> 
         }) if !status.is_transient() => Err(ClientError::Refused { status, message }),
         Some(error) => Ok(Failure {
             permanent: error.refusal(),
+            is_wrong_port: matches!(error, ConnectError::WrongPort { .. }),
             ..Failure::unreached(error.to_string())
         }),
         None => Ok(Failure::unreached("no connection in time".to_owned())),
@@ -368,6 +374,8 @@ struct Retries<'a> {
     /// write into an unknown outcome.
     last_start: Instant,
     attempts: u32,
+    /// The attempts that met another port than a client port.
+    wrong_ports: u32,
     backoff: Duration,
     reached: bool,
     /// The message of the last refusal by a node.
@@ -386,6 +394,7 @@ impl<'a> Retries<'a> {
             answer_time,
             last_start: deadline - 2 * answer_time,
             attempts: 0,
+            wrong_ports: 0,
             backoff: BACKOFF_MIN,
             reached: false,
             refusal: None,
@@ -450,7 +459,10 @@ impl<'a> Retries<'a> {
             });
         }
         let next = Instant::now() + wait;
-        let fails_fast = !self.settings.patient && self.attempts >= endpoints && !self.reached;
+        // Waiting helps while a node is down, but not if each endpoint is a wrong port.
+        self.wrong_ports += u32::from(failure.is_wrong_port);
+        let is_patient = self.settings.patient && self.wrong_ports < self.attempts;
+        let fails_fast = !is_patient && self.attempts >= endpoints && !self.reached;
         if next > self.last_start || fails_fast {
             if let Some(reason) = self.doubt.take() {
                 return Err(ClientError::OutcomeUnknown { reason });

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kelp_wire::{
-    ExtendedRequest, FEATURE_REDIS, FEATURE_STOP_NOTICE, HELLO_VERSION, Hello, HelloReply, Request,
-    Status,
+    ExtendedRequest, FEATURE_REDIS, FEATURE_STOP_NOTICE, FrameFault, HELLO_VERSION, Hello,
+    HelloReply, Request, Status,
 };
 use rustls::pki_types::ServerName;
 use tokio::time::{Instant, timeout_at};
@@ -13,7 +13,10 @@ use tokio_rustls::TlsConnector;
 
 use super::driver::Driver;
 use super::shared::Shared;
-use super::{CallError, ConnectError, Connection, ConnectionOptions, Handle, NodeInfo, Reply};
+use super::{
+    CallError, CloseReason, ConnectError, Connection, ConnectionOptions, Handle,
+    NOT_THE_CLIENT_PORT, NodeInfo, Reply,
+};
 use crate::race::first_of;
 use crate::transport::{BoxStream, Transport};
 
@@ -74,10 +77,7 @@ async fn open_at(
             .await
             .map_err(|error| match error {
                 CallError::TimedOut { .. } => timed_out(),
-                CallError::Lost { reason, .. } => ConnectError::Lost {
-                    address: address.to_owned(),
-                    reason,
-                },
+                CallError::Lost { reason, .. } => lost(address, reason),
                 CallError::Invalid(fault) => ConnectError::Refused {
                     address: address.to_owned(),
                     status: fault.status(),
@@ -95,6 +95,31 @@ async fn open_at(
         address: address.to_owned(),
     });
     Ok(Connection { handle, node_info })
+}
+
+/// The error for a connection that has ended during the hello.
+fn lost(address: &str, reason: CloseReason) -> ConnectError {
+    let address = address.to_owned();
+    let message = match &reason {
+        // The first byte of an error in RESP, or of a response in HTTP.
+        CloseReason::BadFrame(error) => match error.fault {
+            FrameFault::BadMagic { got: b'-' } => {
+                Some(format!("this is a Redis port, {NOT_THE_CLIENT_PORT}"))
+            }
+            FrameFault::BadMagic { got: b'H' } => {
+                Some(format!("this is an HTTP port, {NOT_THE_CLIENT_PORT}"))
+            }
+            _ => None,
+        },
+        CloseReason::GivenUpByNode { message } if message.contains(NOT_THE_CLIENT_PORT) => {
+            Some(message.clone())
+        }
+        _ => None,
+    };
+    match message {
+        Some(message) => ConnectError::WrongPort { address, message },
+        None => ConnectError::Lost { address, reason },
+    }
 }
 
 async fn say_hello(

@@ -26,9 +26,10 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_client::{BoxStream, Listener};
 use kelp_raft::{NodeId, PeerClass, PeerHandler};
+use tokio::io::AsyncBufReadExt;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsStream;
 
 use super::book::PeerRecord;
@@ -37,6 +38,7 @@ use super::pipe::FramePipe;
 use super::{PeerLinks, RefusalReason};
 use crate::base::accept::{AcceptLoop, LogLimit};
 use crate::base::lock::lock;
+use crate::base::wrong_port;
 use crate::security::link_secret::HeldSecret;
 use crate::security::tls::{FirstByte, Sniffed, sniff};
 use session::Session;
@@ -116,6 +118,18 @@ async fn accept_loop(
     connections.shutdown().await;
 }
 
+/// Answers a client that has a certificate and the wrong port. A peer's first frame is short, so it
+/// begins with the zero byte of its length.
+async fn refuse_clients(mut stream: PeerStream) -> Result<PeerStream, Refused> {
+    let received = stream.fill_buf().await;
+    let received = received.map_err(|error| Refused::new(RefusalReason::Hello, error))?;
+    let Some(first) = received.first().copied().filter(|first| *first != 0) else {
+        return Ok(stream);
+    };
+    wrong_port::answer(stream, "peer", first).await;
+    Err(Refused::new(RefusalReason::Hello, "not the peer protocol"))
+}
+
 struct Refused {
     reason: RefusalReason,
     detail: String,
@@ -181,9 +195,11 @@ impl Acceptor {
         let limits = self.links.limits();
         let shaken = timeout(limits.handshake, self.handshake(stream)).await;
         let stream = shaken.map_err(|_| Refused::new(RefusalReason::Slow, "slow handshake"))??;
-        let mut pipe = FramePipe::new(stream);
-        let heard = timeout(limits.hello, pipe.read_frame()).await;
-        let frame = heard.map_err(|_| Refused::new(RefusalReason::Slow, "slow hello"))?;
+        let until = Instant::now() + limits.hello;
+        let slow = |_| Refused::new(RefusalReason::Slow, "slow hello");
+        let stream = timeout_at(until, refuse_clients(stream)).await;
+        let mut pipe = FramePipe::new(stream.map_err(slow)??);
+        let frame = timeout_at(until, pipe.read_frame()).await.map_err(slow)?;
         // With TLS 1.3 the dialler learns late of a rejected certificate; it shows here as EOF.
         let frame = frame.map_err(|error| Refused::new(RefusalReason::Hello, error))?;
         if frame.kind == FrameKind::Ping {
@@ -207,6 +223,9 @@ impl Acceptor {
         let sniffed = sniffed.map_err(|_| Refused::new(RefusalReason::Slow, "says nothing"))?;
         let (first, stream) = sniffed.map_err(failed)?;
         if first == FirstByte::Plaintext {
+            if let Some(first) = stream.first() {
+                wrong_port::answer(stream, "peer", first).await;
+            }
             let detail = "plaintext, this port speaks tls only";
             return Err(Refused::new(RefusalReason::Plaintext, detail));
         }

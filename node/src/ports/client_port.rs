@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::{BoxStream, Listener};
-use kelp_wire::Status;
+use kelp_wire::{MAGIC, Status};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
@@ -31,7 +31,7 @@ use super::connections::connection_slots::UnauthenticatedSlot;
 use super::connections::{ConnectionSlots, PortContext, connection, log_panic};
 use crate::access::{Gate, Peer, PortKind};
 use crate::base::accept::{AcceptLoop, asked_to_stop};
-use crate::base::closing;
+use crate::base::{closing, wrong_port};
 use crate::observe::HandshakeRefusal;
 use crate::security::tls::{Accepted, PortTls};
 
@@ -137,7 +137,10 @@ async fn greet_and_serve(
         Accepted::NotTls(stream) => {
             let (metrics, reason) = (port.slots.metrics(), HandshakeRefusal::Plaintext);
             metrics.rejected(PORT, reason, address, None, &"it does not speak TLS");
-            closing::reject(stream, Status::Refused, TLS_ONLY).await?;
+            match stream.first().filter(|first| *first != MAGIC) {
+                Some(first) => wrong_port::answer(stream, PORT, first).await,
+                None => closing::reject(stream, Status::Refused, TLS_ONLY).await?,
+            }
             Ok(connection::End::Refused)
         }
     }

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::access::{Access, Gate, Peer, PortKind};
 use crate::base::accept::AcceptLoop;
+use crate::base::wrong_port;
 use crate::observe::Observer;
 use crate::security::tls::{Accepted, PortStream, PortTls};
 
@@ -141,6 +142,11 @@ impl HttpPort {
                 return None;
             }
         };
+        // Kelp's own client recognizes a response in HTTP; a Redis client does not.
+        if matches!(&stream, PortStream::Plain(plain) if plain.first() == Some(b'*')) {
+            wrong_port::answer(stream, "HTTP", b'*').await;
+            return None;
+        }
         let peer = Peer::of(PortKind::Http, &self.tls, address, &stream);
         let is_revoked = |access| Gate::new(access, peer.clone()).is_ended();
         if self.access.as_ref().is_some_and(is_revoked) {

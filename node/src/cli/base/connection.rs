@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use kelp_client::{
     Client, ClientBuilder, ClientError, ConnectError, Connection, ConnectionOptions, Consistency,
-    Executed, Login, RequestOptions, Status, Tls, TokioTransport,
+    Executed, Login, NOT_THE_CLIENT_PORT, RequestOptions, Status, Tls, TokioTransport,
 };
 use kelp_raft::ClusterId;
 use tokio::time::Instant;
@@ -30,6 +30,8 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// How old a stale read may be when no age is given.
 const STALE_DEFAULT: Duration = Duration::from_secs(1);
+
+const CLIENT_PORT_HINT: &str = "--endpoints takes the client port, which is 4800 by default";
 
 /// Options of all commands that connect to a cluster; valid before or after the command name.
 #[derive(Clone, Debug, Default, Args)]
@@ -103,6 +105,8 @@ pub(crate) struct Target {
     /// Only the shell selects another database than 0.
     pub(crate) database: u8,
     pub(crate) consistency: Consistency,
+    /// Whether the consistency is `stale:MS`, and not `stale` with the default age.
+    pub(crate) is_age_given: bool,
     pub(crate) output: OutputFormat,
 }
 
@@ -213,6 +217,7 @@ impl ClientArgs {
             tls: tls.load()?,
             cluster: saved.as_ref().map(|saved| saved.cluster_id),
             database: 0,
+            is_age_given: consistency.as_ref().is_some_and(|text| text.contains(':')),
             consistency: match consistency {
                 Some(text) => parse_consistency(&text)?,
                 None => Consistency::Linearizable,
@@ -237,6 +242,7 @@ impl ClientArgs {
         }
         if let Some(text) = self.consistency {
             shell.consistency = parse_consistency(&text)?;
+            shell.is_age_given = text.contains(':');
         }
         shell.output = self.output.unwrap_or(shell.output);
         Ok(shell)
@@ -388,9 +394,24 @@ fn parse_consistency(text: &str) -> Result<Consistency, Failure> {
         })
 }
 
+/// Advice after no endpoint has led to a node.
+pub(crate) fn unreached_hint(reason: &str) -> &'static str {
+    if reason.contains(NOT_THE_CLIENT_PORT) {
+        CLIENT_PORT_HINT
+    } else {
+        "is a node running there? `kelp dev` or `kelp start` starts one; --endpoints names others"
+    }
+}
+
 /// Adds advice to a refusal, unless the node's message already contains it.
 fn with_hint(failure: Failure, status: Status) -> Failure {
     match status {
+        // The client port takes connections without a certificate, except in release 0.1.0.
+        Status::Refused if failure.message.contains("CertificateRequired") => failure
+            .hint(format!(
+                "the peer port of a node answers like this: {CLIENT_PORT_HINT}"
+            ))
+            .hint("otherwise see --ca, --cert and --key"),
         Status::Refused if !failure.message.contains("--ca") => {
             failure.hint("see --ca, --cert and --key")
         }
@@ -407,12 +428,13 @@ impl From<&ClientError> for Failure {
     fn from(error: &ClientError) -> Self {
         match error {
             ClientError::Configuration { .. } => Self::usage(error.to_string()),
-            ClientError::Unavailable { reached, .. } => {
+            ClientError::Unavailable {
+                reached, reason, ..
+            } => {
                 let hint = if *reached {
                     "see `kelp status`, or name other nodes with --endpoints"
                 } else {
-                    "is a node running there? `kelp dev` or `kelp start` starts one; \
-                     --endpoints names others"
+                    unreached_hint(reason)
                 };
                 Self::new(Exit::Unavailable, error.to_string()).hint(hint)
             }

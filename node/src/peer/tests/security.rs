@@ -142,7 +142,10 @@ async fn plaintext_is_refused() {
     let (_, node) = victim().await;
     let mut stream = node.dial().await;
     stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
-    assert!(stream.read_u8().await.is_err());
+    let mut reply = String::new();
+    stream.read_to_string(&mut reply).await.unwrap();
+    assert!(reply.contains("this is the peer port"), "{reply}");
+    drop(stream);
     node.refused(RefusalReason::Plaintext).await;
 }
 

@@ -28,6 +28,7 @@ use super::PORT;
 use super::answer;
 use super::read::Read;
 use crate::access::{Gate, Refusal};
+use crate::base::wrong_port;
 use crate::observe::RequestKind;
 use crate::ports::administration::status_of;
 use crate::ports::connections::PortContext;
@@ -183,6 +184,13 @@ impl ProtocolSession for Session {
                 if !self.is_greeted() {
                     let (metrics, reason) = (self.port.slots.metrics(), HandshakeRefusal::Protocol);
                     metrics.rejected(PORT, reason, self.caller.address(), None, &error);
+                    if let FrameFault::BadMagic { got } = error.fault
+                        && let Some(reply) = wrong_port::reply(PORT, got)
+                    {
+                        self.port.metrics.refused(error.status());
+                        self.memory_use.output.append(reply);
+                        return Frame::Broken;
+                    }
                 }
                 self.give_up(&error);
                 Frame::Broken

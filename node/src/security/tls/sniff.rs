@@ -41,6 +41,11 @@ impl<S> Sniffed<S> {
         }
     }
 
+    /// The first byte, until it has been read.
+    pub(crate) fn first(&self) -> Option<u8> {
+        self.first
+    }
+
     fn check(&self, transfer: Transfer, context: &Context<'_>) -> io::Result<()> {
         let presented = self.presented.as_ref();
         presented.map_or(Ok(()), |presented| presented.check(transfer, context))

@@ -220,7 +220,7 @@ fn clients_of_another_protocol_hear_that_and_are_counted() {
         assert_eq!(until_close(&node.resp, &hello).await, [""; 0]);
         // The metric is updated shortly after the connection closes.
         eventually(async || (metric(&node.member.http, refused).await == 2).then_some(())).await;
-        let request = b"GET / HTTP/1.1\r\nhost: node\r\n\r\n";
+        let request = b"SSH-2.0-client\r\n";
         let mut client = RawConnection::open(&node.member.client).await;
         client.send(request).await;
         let replies = client.rest().await;
