@@ -7,6 +7,7 @@
 //! kelp backup --begin--> pinned state --read, read, ...--> end, or a minute of silence
 //! ```
 
+mod succession;
 mod take;
 
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kelp_raft::{ClusterId, PinError, Raft, ReadError};
+use kelp_raft::{ClusterId, PinError, PinnedState, Raft, ReadError};
 use kelp_seams::{Clock, Executor, Monotonic, Rng};
 use kelp_storage::{Backup, PinnedVersion};
 use kelp_wire::Status;
@@ -24,7 +25,7 @@ use tokio::time::sleep;
 
 use crate::base::lock::lock;
 
-pub(crate) use take::take_with_progress;
+pub(crate) use take::{Received, TakeOptions, take_with};
 pub use take::{TakeError, Taken, take};
 
 /// Maximum concurrent copies. Each pins files that could otherwise be deleted.
@@ -35,6 +36,9 @@ const SILENCE_MAX: Duration = Duration::from_mins(1);
 
 /// Maximum bytes per reply.
 pub(crate) const PIECE_BYTES_MAX: usize = 1 << 20;
+
+/// How long a stale backup tries to catch up with a leader: a few heartbeats.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// One request of the backup protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +69,22 @@ impl BackupStep {
     }
 }
 
+/// The step that begins a copy of what the node has applied, even without a majority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum StaleStep {
+    BeginStale {
+        /// The most time by which the copy may be behind the cluster; without it, any.
+        max_age_ms: Option<u64>,
+    },
+}
+
+impl StaleStep {
+    pub(crate) fn decode(json: &[u8]) -> Option<Self> {
+        serde_json::from_slice(json).ok()
+    }
+}
+
 /// The reply bytes, or an error status and message.
 pub(crate) type Answer = Result<Bytes, (Status, String)>;
 
@@ -87,6 +107,8 @@ pub(crate) struct BackupService {
 struct Copying {
     files: PinnedVersion,
     heard: Monotonic,
+    /// Whether it has all acknowledged writes. Only then does it count as the last backup.
+    is_current: bool,
 }
 
 impl BackupService {
@@ -99,6 +121,10 @@ impl BackupService {
 
     /// Executes one step and returns the reply.
     pub(crate) async fn serve(self: &Arc<Self>, step: Bytes, deadline: Duration) -> Answer {
+        if let Some(StaleStep::BeginStale { max_age_ms }) = StaleStep::decode(&step) {
+            let max_age = max_age_ms.map(Duration::from_millis);
+            return self.begin_stale(max_age, deadline).await;
+        }
         let is_complete = is_complete(&step);
         let step = serde_json::from_slice(&step);
         let step = step.map_err(|error| (Status::BadRequest, error.to_string()))?;
@@ -107,7 +133,7 @@ impl BackupService {
             BackupStep::Read { copy, file, offset } => self.read(copy, file, offset).await,
             BackupStep::End { copy } => {
                 let ended = lock(&self.copies).remove(&copy);
-                if ended.is_some() && is_complete {
+                if is_complete && ended.as_ref().is_some_and(|copy| copy.is_current) {
                     let now = self.parts.clock.wall().get();
                     self.parts.taken.store(now, Ordering::Relaxed);
                 }
@@ -120,7 +146,53 @@ impl BackupService {
     async fn begin(self: &Arc<Self>, deadline: Duration) -> Answer {
         check_capacity(&lock(&self.copies))?;
         let state = self.parts.raft.pin_state(deadline).await;
-        let state = state.map_err(|error| refusal(&error))?;
+        self.offer(state.map_err(|error| refusal(&error))?, true)
+    }
+
+    async fn begin_stale(
+        self: &Arc<Self>,
+        max_age: Option<Duration>,
+        deadline: Duration,
+    ) -> Answer {
+        check_capacity(&lock(&self.copies))?;
+        let (raft, brief) = (&self.parts.raft, CATCH_UP_TIME_MAX.min(deadline / 4));
+        let is_current = match raft.read_index(brief).await {
+            Ok(point) => raft.wait_applied(point.index, brief).await.is_ok(),
+            Err(_) => false,
+        };
+        if !is_current {
+            self.check_age(max_age)?;
+        }
+        let state = raft.pin_applied_state(deadline / 2).await;
+        self.offer(state.map_err(|error| refusal(&error))?, is_current)
+    }
+
+    /// The state is at most as old as its last entry, or as the last contact with a leader whose
+    /// entries it has applied.
+    fn check_age(&self, max_age: Option<Duration>) -> Result<(), (Status, String)> {
+        let (raft, now) = (&self.parts.raft, self.parts.clock.wall().get());
+        let status = raft.status();
+        if status.applied.is_none() {
+            return Err((Status::Unavailable, "this node has no data yet".to_owned()));
+        }
+        let time = raft.state().view().time();
+        let written = time.map_err(|error| refusal(&error.into()))?.unix_millis();
+        let age = Duration::from_millis(now.saturating_sub(written));
+        let has_applied = status.applied >= status.committed;
+        let contact = status.leader_contact.filter(|_| has_applied);
+        let age = contact.map_or(age, |contact| contact.min(age));
+        if max_age.is_none_or(|max_age| age <= max_age) {
+            return Ok(());
+        }
+        let text = format!(
+            "the data of this node may be {} ms old; `--consistency stale` accepts any age",
+            age.as_millis()
+        );
+        Err((Status::NoLeader, text))
+    }
+
+    /// Keeps `state` for the reads of a copy, and returns its number and description.
+    fn offer(self: &Arc<Self>, state: PinnedState, is_current: bool) -> Answer {
         let backup = Backup {
             owner: self.parts.cluster.get(),
             taken: self.parts.clock.wall(),
@@ -131,6 +203,7 @@ impl BackupService {
         let copying = Copying {
             files: state.files,
             heard: self.parts.clock.monotonic(),
+            is_current,
         };
         {
             let mut copies = lock(&self.copies);

@@ -14,7 +14,8 @@ use directory::Restoring;
 Creates the data directory for the first node of a new cluster. The cluster has a new id, so it
 needs new certificates. Its revisions start far above the old ones. Client sessions and the old
 membership are not restored; users and their passwords are. Then start the node and add the
-others, which copy its data.
+others, which copy its data. With `kelp start --client-certs` and a node bundle of the old CA,
+applications keep their ca.crt.
 
 Examples:
   kelp certs init --ca-dir ca

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
-use kelp_client::ClientError;
+use kelp_client::{ClientError, Consistency};
 use kelp_raft::ClusterId;
 use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
 use serde::Serialize;
@@ -15,7 +15,7 @@ use crate::cli::base::connection::Target;
 use crate::cli::base::{
     ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
 };
-use crate::ports::backup::{TakeError, Taken, take_with_progress};
+use crate::ports::backup::{Received, StaleStep, TakeError, TakeOptions, take_with};
 
 #[derive(Debug, Args)]
 #[command(
@@ -25,11 +25,13 @@ use crate::ports::backup::{TakeError, Taken, take_with_progress};
 Copies the data of one running node, including every write acknowledged before the command
 started. A later backup to the same directory is incremental and replaces the previous one
 atomically. It copies the least if it uses the same node: select that node with --endpoints.
+A backup of another cluster, or of one that has lost its data, is refused with exit code 5.
 The user needs the role backup.
 
 Examples:
   kelp backup backup               create or update a backup
   kelp backup verify backup        read it again and check every byte
+  kelp backup b2 --consistency stale   what a node without a majority has
   kelp restore --help              create a new cluster from it"
 )]
 pub(crate) struct BackupArgs {
@@ -38,6 +40,9 @@ pub(crate) struct BackupArgs {
     /// Backup directory to create or update
     #[arg(value_name = "DIR", required = true)]
     directory: Option<PathBuf>,
+    /// Replace the earlier backup even by that of another, an emptied or an older cluster
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -86,7 +91,17 @@ pub(crate) fn run(
         (None, Some(directory)) => {
             let target = args.client.resolve(above, environment)?;
             let folder = BackupFolder::new(Arc::new(RealFs), &directory);
-            let taken = client_runtime()?.block_on(take_from_any(&target, &folder))?;
+            let options = TakeOptions {
+                stale: stale_step(&target),
+                replaces: args.force,
+            };
+            let Received { taken, repaired } =
+                client_runtime()?.block_on(take_from_any(&target, &folder, options))?;
+            for name in repaired {
+                console::message(format!(
+                    "{name} of the earlier backup was damaged or missing, and was copied again"
+                ));
+            }
             let summary = BackupSummary {
                 copied_bytes: Some(taken.copied_bytes),
                 ..BackupSummary::of(&taken.backup)?
@@ -97,14 +112,30 @@ pub(crate) fn run(
     }
 }
 
+/// A node without a majority is soon older than the default age of a stale read, so only an age
+/// that the operator has given counts.
+fn stale_step(target: &Target) -> Option<StaleStep> {
+    let Consistency::Stale { max_age } = target.consistency else {
+        return None;
+    };
+    let max_age_ms = u64::try_from(max_age.as_millis()).ok();
+    Some(StaleStep::BeginStale {
+        max_age_ms: max_age_ms.filter(|_| target.is_age_given),
+    })
+}
+
 /// Takes the backup from the first endpoint that works.
-async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, Failure> {
+async fn take_from_any(
+    target: &Target,
+    folder: &BackupFolder,
+    options: TakeOptions,
+) -> Result<Received, Failure> {
     let mut last = Failure::usage("no node is named");
     for endpoint in &target.endpoints {
         let progress = Progress::start(&format!("waiting for {endpoint}"), Measure::Time);
         let show = |done, total| progress.stage("copying", Measure::Bytes(Some(total)), done);
-        match take_with_progress(&target.client_of(endpoint)?, folder, show).await {
-            Ok(taken) => return Ok(taken),
+        match take_with(&target.client_of(endpoint)?, folder, options, show).await {
+            Ok(received) => return Ok(received),
             // The other nodes have the same users.
             Err(TakeError::Client(ClientError::Refused { message, .. }))
                 if refusal::hint(&message).is_some() =>
@@ -115,8 +146,18 @@ async fn take_from_any(target: &Target, folder: &BackupFolder) -> Result<Taken, 
                 let needs = "it needs the role backup, or the roles operate and read on all keys";
                 return Err(Failure::new(Exit::Refused, message).hint(needs));
             }
+            Err(TakeError::Client(error @ ClientError::Unavailable { reached: true, .. }))
+                if options.stale.is_none() =>
+            {
+                let hint = "without a majority, --consistency stale copies what one node has";
+                last = Failure::from(&error).hint(hint);
+            }
             Err(TakeError::Client(error)) => last = Failure::from(&error),
             Err(TakeError::Folder(error)) => return Err(backup_failure(&error)),
+            Err(error @ TakeError::EarlierKept(_)) => {
+                let hint = "name another directory, or replace it with --force";
+                return Err(Failure::caused(Exit::Refused, &error).hint(hint));
+            }
             Err(error) => return Err(Failure::caused(Exit::Refused, &error)),
         }
     }
@@ -140,7 +181,7 @@ pub(crate) fn backup_failure(error: &BackupError) -> Failure {
         }
         BackupError::Missing(_) => failure.hint("`kelp backup DIR` makes one"),
         BackupError::Damaged { .. } => {
-            failure.hint("nothing was taken from it; use another copy, or delete that file and take the backup again")
+            failure.hint("nothing was taken from it; use another copy, or take the backup again")
         }
         _ => failure,
     }

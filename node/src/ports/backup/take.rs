@@ -1,12 +1,13 @@
 //! The receiving end of a backup: from a node into a directory.
 
 use bytes::{Buf, Bytes};
-use kelp_client::{Client, ClientError};
+use kelp_client::{Client, ClientError, Status};
 use kelp_storage::{Backup, BackupError, BackupFile, BackupFolder};
 
+use serde::Serialize;
 use serde_json::json;
 
-use super::BackupStep;
+use super::{BackupStep, StaleStep, succession};
 
 /// The result of a backup.
 #[derive(Clone, Debug)]
@@ -34,35 +35,81 @@ pub enum TakeError {
     /// The node sent an invalid reply.
     #[error("the node sent what is not understood: {0}")]
     NotUnderstood(&'static str),
+    /// The directory holds a backup with data that the new one may lack.
+    #[error("the earlier backup is kept: {0}")]
+    EarlierKept(String),
 }
 
-/// Copies the data of the single node of `client` into `folder`, skipping existing files.
+/// How a backup is taken.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TakeOptions {
+    /// The first step, if the backup may lack acknowledged writes.
+    pub(crate) stale: Option<StaleStep>,
+    /// Whether any earlier backup may be replaced.
+    pub(crate) replaces: bool,
+}
+
+/// A finished backup.
+pub(crate) struct Received {
+    pub(crate) taken: Taken,
+    /// The files of the earlier backup that were damaged or missing, and were copied again.
+    pub(crate) repaired: Vec<String>,
+}
+
+/// Copies the data of the single node of `client` into `folder`, skipping intact files.
 ///
-/// The backup has every write that was acknowledged before this was called.
+/// The backup has every write that was acknowledged before this was called. It replaces an earlier
+/// one only if that is of the same cluster and history, and the cluster has not lost all its keys.
 ///
 /// # Errors
 /// See [`TakeError`].
 pub async fn take(client: &Client, folder: &BackupFolder) -> Result<Taken, TakeError> {
-    take_with_progress(client, folder, |_, _| {}).await
+    let received = take_with(client, folder, TakeOptions::default(), |_, _| {}).await?;
+    Ok(received.taken)
 }
 
 /// Like [`take`], and reports the bytes that are in the folder and those of the whole backup.
-pub(crate) async fn take_with_progress(
+pub(crate) async fn take_with(
     client: &Client,
     folder: &BackupFolder,
+    options: TakeOptions,
     show: impl Fn(u64, u64),
-) -> Result<Taken, TakeError> {
+) -> Result<Received, TakeError> {
     let _lock = folder.prepare()?;
-    let mut answer = ask(client, BackupStep::Begin).await?;
+    let earlier = match folder.read() {
+        _ if options.replaces => None,
+        Ok(earlier) => Some(earlier),
+        Err(BackupError::Missing(_)) => None,
+        // A newer release may have written it, and its tables may be all that is left of a cluster.
+        Err(error @ BackupError::Damaged { .. }) => {
+            return Err(TakeError::EarlierKept(error.to_string()));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let mut answer = begin(client, options.stale).await?;
     if answer.len() < size_of::<u64>() {
         return Err(TakeError::NotUnderstood("the answer is too short"));
     }
     let copy = answer.get_u64();
-    let taken = receive(client, folder, copy, &answer, show).await;
+    let received = receive(client, folder, copy, &answer, earlier.as_ref(), show).await;
     // Best effort: the copy expires after a minute anyway.
-    let end = json!({"end": {"copy": copy, "complete": taken.is_ok()}});
+    let end = json!({"end": {"copy": copy, "complete": received.is_ok()}});
     drop(client.backup_step(&end.to_string()).await);
-    taken
+    received
+}
+
+async fn begin(client: &Client, stale: Option<StaleStep>) -> Result<Bytes, ClientError> {
+    if let Some(step) = stale {
+        match ask(client, step).await {
+            // An older node does not know the step. Its ordinary backup is no older than allowed.
+            Err(ClientError::Refused {
+                status: Status::BadRequest,
+                ..
+            }) => {}
+            answer => return answer,
+        }
+    }
+    ask(client, BackupStep::Begin).await
 }
 
 async fn receive(
@@ -70,29 +117,52 @@ async fn receive(
     folder: &BackupFolder,
     copy: u64,
     content: &[u8],
+    earlier: Option<&Backup>,
     show: impl Fn(u64, u64),
-) -> Result<Taken, TakeError> {
+) -> Result<Received, TakeError> {
     let backup = Backup::decode(content).map_err(TakeError::NotUnderstood)?;
     let files = backup.files().map_err(TakeError::NotUnderstood)?;
+    let mut expected = Vec::new();
+    if let Some(earlier) = earlier {
+        succession::check_lists(earlier, &backup).map_err(TakeError::EarlierKept)?;
+        expected = earlier.files().map_err(TakeError::NotUnderstood)?;
+    }
     let bytes = files.iter().map(|file| file.bytes).sum();
-    let (mut copied_bytes, mut done) = (0, 0);
+    let (mut copied_bytes, mut done, mut repaired) = (0, 0, Vec::new());
     show(0, bytes);
     for (number, file) in files.iter().enumerate() {
-        if !folder.has(file)? {
+        if folder.has(file)? {
+            // Checking many files takes long. This empty read keeps the copy from expiring.
+            let step = BackupStep::Read {
+                copy,
+                file: number,
+                offset: file.bytes,
+            };
+            ask(client, step).await?;
+        } else {
             let show = |written| show(done + written, bytes);
             receive_file(client, folder, copy, number, file, show).await?;
             copied_bytes += file.bytes;
+            repaired.extend(expected.contains(file).then(|| file.name.clone()));
         }
         done += file.bytes;
         show(done, bytes);
     }
+    if let Some(earlier) = earlier
+        && let Err(objection) = succession::check_contents(folder, earlier, &backup)
+    {
+        // Removes the new files. If that fails, they stay until the next backup, and harm nothing.
+        drop(folder.seal(earlier));
+        return Err(TakeError::EarlierKept(objection));
+    }
     folder.seal(&backup)?;
-    Ok(Taken {
+    let taken = Taken {
         backup,
         files: files.len(),
         bytes,
         copied_bytes,
-    })
+    };
+    Ok(Received { taken, repaired })
 }
 
 async fn receive_file(
@@ -120,7 +190,7 @@ async fn receive_file(
     Ok(copying.finish()?)
 }
 
-async fn ask(client: &Client, step: BackupStep) -> Result<Bytes, ClientError> {
+async fn ask(client: &Client, step: impl Serialize) -> Result<Bytes, ClientError> {
     let step = serde_json::to_string(&step).expect("numbers are JSON");
     client.backup_step(&step).await
 }

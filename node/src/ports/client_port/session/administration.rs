@@ -13,7 +13,7 @@ use crate::access::{AccessError, Actor};
 use crate::observe::logs::AUDIT_TARGET;
 use crate::observe::reports::ReportRequest;
 use crate::ports::administration::{self, AccessRequest, answer_of};
-use crate::ports::backup::{BackupStep, PIECE_BYTES_MAX};
+use crate::ports::backup::{BackupStep, PIECE_BYTES_MAX, StaleStep};
 use crate::ports::client_port::answer;
 use crate::ports::client_port::needs::check_backup;
 use crate::ports::connections::PortContext;
@@ -80,6 +80,10 @@ impl Session {
                 tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a backup");
                 let recorded = port.access.record(actor, check_backup, "backup").await;
                 recorded.map_err(|error| unrecorded(&port, actor, error))?;
+            } else if StaleStep::decode(&step).is_some() {
+                // Without a majority the record is never committed, so only this line remains.
+                tracing::info!(target: AUDIT_TARGET, by = %caller, "a client takes a stale backup");
+                port.access.note(actor, "backup --consistency stale");
             }
             // A client may ask for thousands of pieces at once.
             let busy = || (Status::Overloaded, Shortage::Busy.text().to_owned());
