@@ -30,6 +30,7 @@ use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, c
 mod pipeline;
 pub(crate) mod progress;
 mod redis;
+mod repeats;
 
 use pipeline::{Batch, Certainty, Outcome, Pipeline, Sink, Stop};
 use progress::count;
@@ -49,6 +50,9 @@ pub(crate) struct ImportArgs {
     /// Column or field that holds the keys; use this when --key names a TLS private key
     #[arg(long, value_name = "COLUMN", allow_hyphen_values = true)]
     key_column: Option<String>,
+    /// With --format csv: the table has no header, and two columns, the key and the value
+    #[arg(long, conflicts_with_all = ["value", "key_column"])]
+    no_header: bool,
     /// Text encoding, such as windows-1252 [default: UTF-8, or UTF-16 if detected]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
@@ -85,7 +89,8 @@ Formats:
   tsv     a record per line: KEY TAB VALUE; tab, line feed, carriage return and backslash
           are written \\t \\n \\r \\\\, any byte \\xHH
   jsonl   {\"key\":\"..\",\"value\":\"..\"}, in sequence or in an array;
-          {\"b64\":\"..\"} instead of a string for bytes that are not UTF-8
+          {\"b64\":\"..\"} instead of a string for bytes that are not UTF-8;
+          a number, boolean, object or array as the value is stored as its JSON text
   csv     a header, then a record per row; quotes as in spreadsheets
 Gzip and zstd files are decompressed automatically. The columns of a table, and the fields of JSON,
 are 'key' and 'value' unless --key and --value name others.
@@ -108,6 +113,10 @@ Examples:
   jq -c '.[]' all.json | kelp import - --format jsonl
   kelp import packages.tsv --resume-from 1048576";
 
+/// Advice for tab-separated text that is not in the format tsv.
+const AS_SPREADSHEET: &str = "--format csv reads it as a spreadsheet's, with --key and --value for \
+                              the names in its header, or with --no-header";
+
 /// The number of batches read ahead; a batch is a megabyte, or one larger record.
 const BATCHES_AHEAD: usize = 4;
 /// The minimum timeout of a write, so that a long import survives a failover.
@@ -124,6 +133,9 @@ pub(crate) fn run(
     environment: Environment<'_>,
 ) -> Result<Exit, Failure> {
     let columns = args.columns()?;
+    if args.no_header && args.format != Some(ImportFormat::Csv) {
+        return Err(Failure::usage("--no-header needs --format csv"));
+    }
     let mut target = args.client.clone().resolve(above, environment)?;
     target.timeout = target.timeout.max(TIMEOUT_MIN);
     let is_for_records = args.format.is_some()
@@ -292,6 +304,7 @@ impl Source {
         let layout = match args.format {
             Some(ImportFormat::Tsv) => Layout::tsv(columns),
             Some(ImportFormat::Jsonl) => Layout::json(columns),
+            Some(ImportFormat::Csv) if args.no_header => Layout::rows(),
             Some(ImportFormat::Csv) => Layout::csv(columns),
             None => {
                 let head = text.input.fill_buf().map_err(broken)?;
@@ -356,7 +369,7 @@ async fn import(args: &ImportArgs, target: &Target, source: Source) -> Result<Ex
     let progress = Progress::start("importing", Measure::Bytes(source.bytes));
     let started = Instant::now();
     let mut interruption = Interruption::new()?;
-    let batches = read_ahead(source.reader);
+    let batches = read_ahead(source.reader, args.format.is_none());
     let show = |done: Outcome| progress.show(done.offset, || count(done.records));
     let mut pipeline = Pipeline::new(&clients, args.resume_from, &show);
     let stop = tokio::select! {
@@ -365,17 +378,27 @@ async fn import(args: &ImportArgs, target: &Target, source: Source) -> Result<Ex
     };
     let outcome = pipeline.outcome();
     progress.finish();
-    conclude(args, stop, outcome, started.elapsed())
+    let repeats = pipeline.repeats.summary();
+    conclude(args, stop, outcome, started.elapsed(), &repeats)
 }
 
-/// Reads batches on an executor thread, with backpressure.
-fn read_ahead(mut reader: RecordReader<Input>) -> mpsc::Receiver<Result<Batch, ReadError>> {
+/// Reads batches on an executor thread, with backpressure. Warns if a guessed format looks wrong.
+fn read_ahead(
+    mut reader: RecordReader<Input>,
+    is_guessed: bool,
+) -> mpsc::Receiver<Result<Batch, ReadError>> {
     let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
     let executor = ThreadExecutor::new(Arc::new(SystemClock::new()));
     // Detached: the channel carries all results.
     drop(blocking(&executor, move || {
         loop {
             let (batch, fault) = Batch::read(&mut reader);
+            if let Some((line, sign)) = reader.take_spreadsheet_sign().filter(|_| is_guessed) {
+                console::message(format!(
+                    "line {line} has {sign}, but the input is read as tsv: each line is a record, \
+                     quotes stay, and a backslash begins an escape; {AS_SPREADSHEET}"
+                ));
+            }
             let at_end = batch.is_empty();
             // Stop if the receiver was dropped.
             if !at_end && sender.blocking_send(Ok(batch)).is_err() {
@@ -399,12 +422,13 @@ fn conclude(
     stop: Stop,
     outcome: Outcome,
     elapsed: Duration,
+    repeats: &str,
 ) -> Result<Exit, Failure> {
     let written = outcome.offset - args.resume_from;
     let failure = match stop {
         Stop::End => {
             console::message(format!(
-                "imported {}, {} in {:.1} s",
+                "imported {}, {} in {:.1} s{repeats}",
                 count(outcome.records),
                 HumanBytes(written),
                 elapsed.as_secs_f64(),
@@ -416,13 +440,13 @@ fn conclude(
             let is_no_record = matches!(
                 &error,
                 ReadError::Line {
-                    line: 1,
-                    error: RecordError::NoTab | RecordError::Bare("tab")
+                    error: RecordError::NoTab | RecordError::Bare("tab") | RecordError::Escape(_),
+                    ..
                 }
             );
             let failure = Failure::usage(error.to_string());
             if is_no_record {
-                failure.hint("see --format, and --key and --value for a table with a header")
+                failure.hint(AS_SPREADSHEET)
             } else {
                 failure
             }

@@ -101,7 +101,12 @@ pub(crate) fn encode(
 ) {
     match format {
         RecordFormat::Tsv => {
-            out.extend_from_slice(escape(key).as_bytes());
+            // At the start of a file, a reader would take U+FEFF for a byte order mark.
+            let rest = key.strip_prefix("\u{feff}".as_bytes());
+            if rest.is_some() {
+                out.extend_from_slice(br"\xef\xbb\xbf");
+            }
+            out.extend_from_slice(escape(rest.unwrap_or(key)).as_bytes());
             out.push(b'\t');
             out.extend_from_slice(escape(value).as_bytes());
             if let Some(time) = expires_ms {

@@ -11,6 +11,7 @@ use futures_util::stream::{FuturesOrdered, StreamExt};
 use kelp_client::ClientError;
 use tokio::sync::mpsc;
 
+use super::repeats::Repeats;
 use crate::cli::base::Failure;
 use crate::cli::transfer::record::{ReadError, Record, RecordReader};
 
@@ -108,6 +109,7 @@ pub(super) struct Pipeline<'a> {
     doubtful: BTreeSet<Vec<u8>>,
     bytes: usize,
     done: Outcome,
+    pub(super) repeats: Repeats,
 }
 
 /// The result of one write.
@@ -135,6 +137,7 @@ impl<'a> Pipeline<'a> {
             doubtful: BTreeSet::new(),
             bytes: 0,
             done: Outcome { records: 0, offset },
+            repeats: Repeats::default(),
         }
     }
 
@@ -201,6 +204,9 @@ impl<'a> Pipeline<'a> {
         let bytes = weight(&record);
         let key = record.key.clone();
         let offset = (!record.has_more()).then_some(offset);
+        if offset.is_some() {
+            self.repeats.note(&key);
+        }
         self.bytes += bytes;
         self.keys.insert(key.clone());
         let write = self.sink.put(record);

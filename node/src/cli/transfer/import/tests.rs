@@ -10,6 +10,7 @@ fn args() -> ImportArgs {
         format: None,
         value: None,
         key_column: None,
+        no_header: false,
         encoding: None,
         resume_from: 100,
         connections: 1,
@@ -24,7 +25,7 @@ const HALF: Outcome = Outcome {
 };
 
 fn failure(stop: Stop) -> Failure {
-    conclude(&args(), stop, HALF, Duration::from_secs(1)).unwrap_err()
+    conclude(&args(), stop, HALF, Duration::from_secs(1), "").unwrap_err()
 }
 
 #[test]
@@ -62,7 +63,7 @@ fn every_early_end_says_where_to_continue() {
 
 #[test]
 fn an_import_that_came_to_the_end_is_done() {
-    let exit = conclude(&args(), Stop::End, HALF, Duration::from_secs(1));
+    let exit = conclude(&args(), Stop::End, HALF, Duration::from_secs(1), "");
     assert_eq!(exit, Ok(Exit::Done));
 }
 

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 
 use super::Columns;
 use super::Record;
@@ -55,6 +56,27 @@ struct Fields {
     expires_ms: Option<u64>,
 }
 
+/// A value. What is neither a string nor `{"b64":".."}` is its own JSON text, digit for digit.
+struct FieldValue(JsonBytes);
+
+impl<'de> Deserialize<'de> for FieldValue {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = <&RawValue>::deserialize(deserializer)?.get();
+        let literal = || JsonBytes::Text(text.to_owned());
+        let bytes = match text.as_bytes().first() {
+            Some(b'"') => serde_json::from_str(text)
+                .map_err(|_| D::Error::custom("a \\u escape is half of a surrogate pair"))?,
+            Some(b'{') => serde_json::from_str(text).unwrap_or_else(|_| literal()),
+            Some(b'n') => {
+                let problem = "the value is null: leave the record out, or give it a value";
+                return Err(D::Error::custom(problem));
+            }
+            _ => literal(),
+        };
+        Ok(Self(bytes))
+    }
+}
+
 struct FieldsVisitor<'a>(&'a Columns);
 
 impl<'de> DeserializeSeed<'de> for FieldsVisitor<'_> {
@@ -80,7 +102,7 @@ impl<'de> Visitor<'de> for FieldsVisitor<'_> {
             let is_twice = if name == columns.key {
                 key.replace(map.next_value()?).is_some()
             } else if name == columns.value {
-                value.replace(map.next_value()?).is_some()
+                value.replace(map.next_value::<FieldValue>()?.0).is_some()
             } else if name == Columns::EXPIRES {
                 expires_ms.replace(map.next_value()?).is_some()
             } else if columns.are_named {

@@ -14,11 +14,13 @@ use super::decode_tsv;
 mod counted;
 mod layout;
 mod objects;
+mod spreadsheet;
 mod table;
 
 use counted::Counted;
 pub(crate) use layout::{Columns, Layout};
 use objects::Objects;
+use spreadsheet::{Sign, SpreadsheetSigns};
 use table::Table;
 
 /// The longest text of a record within the limits: JSON needs up to six characters for a byte.
@@ -55,6 +57,7 @@ pub(crate) struct RecordReader<R> {
     text: Counted<R>,
     records: Records,
     parts: PartOrder,
+    signs: SpreadsheetSigns,
 }
 
 enum Records {
@@ -76,11 +79,15 @@ impl<R: BufRead> RecordReader<R> {
             Layout::Table(columns, delimiters) => {
                 Records::Table(Box::new(Table::open(&mut text, &columns, delimiters)?))
             }
+            Layout::Rows(delimiters) => {
+                Records::Table(Box::new(Table::without_header(&mut text, delimiters)?))
+            }
         };
         Ok(Self {
             text,
             records,
             parts: PartOrder::default(),
+            signs: SpreadsheetSigns::default(),
         })
     }
 
@@ -104,11 +111,16 @@ impl<R: BufRead> RecordReader<R> {
         }
     }
 
+    /// The first line of tsv so far that looks like a spreadsheet's, and what it has. Returned once.
+    pub(crate) fn take_spreadsheet_sign(&mut self) -> Option<Sign> {
+        self.signs.take()
+    }
+
     /// The next record and its end offset.
     pub(crate) fn next(&mut self) -> Result<Option<(Record, u64)>, ReadError> {
         let line = self.text.line();
         let record = match &mut self.records {
-            Records::Lines(line) => next_of_lines(&mut self.text, line)?,
+            Records::Lines(line) => next_of_lines(&mut self.text, line, &mut self.signs)?,
             Records::Objects(objects) => objects.next(&mut self.text)?,
             Records::Table(table) => table.next(&mut self.text)?,
         };
@@ -121,6 +133,7 @@ impl<R: BufRead> RecordReader<R> {
 fn next_of_lines<R: BufRead>(
     text: &mut Counted<R>,
     line: &mut Vec<u8>,
+    signs: &mut SpreadsheetSigns,
 ) -> Result<Option<Record>, ReadError> {
     loop {
         let number = text.line();
@@ -132,6 +145,7 @@ fn next_of_lines<R: BufRead>(
                 line: number,
                 error,
             })?;
+            signs.note(number, line);
             return Ok(Some(record));
         }
     }

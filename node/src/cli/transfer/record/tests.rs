@@ -29,6 +29,14 @@ fn jsonl_is_the_documented_text() {
 }
 
 #[test]
+fn a_first_key_that_begins_like_a_byte_order_mark_comes_back() {
+    let key = "\u{feff}a".as_bytes();
+    let text = line(RecordFormat::Tsv, key, b"1");
+    let mut reader = RecordReader::new(text.as_bytes(), Layout::Lines).unwrap();
+    assert_eq!(reader.next().unwrap().unwrap().0.key, key);
+}
+
+#[test]
 fn wrong_lines_are_named() {
     let check = |format, text: &str, expected: &str| {
         assert_eq!(

@@ -35,6 +35,8 @@ pub(crate) enum Layout {
     Objects(Columns),
     /// Rows below a header, separated by one of these.
     Table(Columns, &'static [u8]),
+    /// Rows of a key and a value without a header, separated by one of these.
+    Rows(&'static [u8]),
 }
 
 /// The column delimiters that spreadsheets use.
@@ -80,6 +82,11 @@ impl Layout {
     /// The layout for `--format csv`.
     pub(crate) fn csv(columns: Option<Columns>) -> Self {
         Self::Table(columns.unwrap_or_default(), DELIMITERS)
+    }
+
+    /// The layout for `--no-header`. A comma is often part of a field that a tab ends.
+    pub(crate) fn rows() -> Self {
+        Self::Rows(b"\t;,|")
     }
 
     /// The layout for `--format tsv`, which has a header only if columns are named.

@@ -1,12 +1,12 @@
 //! Tables with a header, as spreadsheets and databases write them (RFC 4180).
 //!
-//! Fields are imported unchanged. Malformed input that `csv-core` tolerates, such as an unclosed
+//! Fields are imported as they are. Malformed input that `csv-core` tolerates, such as an unclosed
 //! quote, is refused because it could merge many rows into one value.
 
 use std::cmp::Reverse;
 use std::io::BufRead;
 
-use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
 use super::Columns;
 use super::LINE_BYTES_MAX;
@@ -16,6 +16,9 @@ use super::RecordError;
 use super::counted::Counted;
 use super::is_blank;
 use crate::cli::transfer::record::parse_time;
+
+/// The most lines of a title above the header.
+const TITLE_LINES_MAX: usize = 10;
 
 pub(super) struct Table {
     reader: Reader,
@@ -32,7 +35,7 @@ struct Header {
     expires: Option<usize>,
     /// Columns without a name, which must be empty unless the others were named.
     unnamed: Vec<usize>,
-    /// Whether the header has blanks after delimiters, which makes leading blanks ambiguous.
+    /// Whether the header has blanks after delimiters. Those in the rows are then no data either.
     has_blanks: bool,
 }
 
@@ -41,7 +44,6 @@ struct Header {
 struct Row {
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    count: usize,
 }
 
 impl Row {
@@ -53,40 +55,77 @@ impl Row {
 }
 
 impl Table {
-    /// Reads the header and detects which of `delimiters` it uses.
+    /// Reads the header, below any title, and detects which of `delimiters` it uses.
     pub(super) fn open<R: BufRead>(
         text: &mut Counted<R>,
         columns: &Columns,
         mut delimiters: &[u8],
     ) -> Result<Self, ReadError> {
-        let mut line = Vec::new();
-        let mut number = text.line();
-        while text.read_line(&mut line)? {
+        let (mut line, mut titles, mut first_error) = (Vec::new(), 0, None);
+        loop {
+            let number = text.line();
+            let has_line = text.read_line(&mut line)?;
             // Excel's `sep=` line names the delimiter.
             if let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', _] = line[..] {
                 let declared = delimiters.iter().position(|one| line.last() == Some(one));
                 delimiters = declared.map_or(delimiters, |place| &delimiters[place..=place]);
-            } else if !is_blank(&line) {
-                break;
+                continue;
             }
-            number = text.line();
+            if has_line && is_blank(&line) {
+                continue;
+            }
+            let found = delimiters.iter().map(|delimiter| {
+                let (names, has_blanks) = names(&line, *delimiter);
+                (Header::of(&names, has_blanks, columns), names, *delimiter)
+            });
+            // If no delimiter works, the one that yields most columns gives the best error.
+            let best =
+                found.min_by_key(|(header, names, _)| (header.is_err(), Reverse(names.len())));
+            let (header, names, delimiter) = best.expect("a layout names a delimiter");
+            let error = match header {
+                Ok(header) => return Ok(Self::new(header, delimiter)),
+                Err(problem) => ReadError::Line {
+                    line: number,
+                    error: RecordError::Table(problem),
+                },
+            };
+            if names.iter().filter(|name| !name.is_empty()).count() > 1 {
+                return Err(error);
+            }
+            // A line of one cell is a title, unless no header follows.
+            let error = first_error.take().unwrap_or(error);
+            if !has_line || titles == TITLE_LINES_MAX {
+                return Err(error);
+            }
+            (titles, first_error) = (titles + 1, Some(error));
         }
-        let found = delimiters.iter().map(|delimiter| {
-            let names = names(&line, *delimiter);
-            (Header::of(&names, columns), names.len(), *delimiter)
-        });
-        // If no delimiter works, the one that yields most columns gives the best error.
-        let best = found.min_by_key(|(header, count, _)| (header.is_err(), Reverse(*count)));
-        let (header, _, delimiter) = best.expect("a layout names a delimiter");
-        let header = header.map_err(|problem| ReadError::Line {
-            line: number,
-            error: RecordError::Table(problem),
-        })?;
-        Ok(Self {
+    }
+
+    /// A table of keys and values, with the first of `delimiters` that is in its first line.
+    pub(super) fn without_header<R: BufRead>(
+        text: &mut Counted<R>,
+        delimiters: &[u8],
+    ) -> Result<Self, ReadError> {
+        let head = text.available()?.trim_ascii_start();
+        let splits = |delimiter: &&u8| names(head, **delimiter).0.len() > 1;
+        let delimiter = delimiters.iter().find(splits).or(delimiters.first());
+        let header = Header {
+            columns: 2,
+            key: 0,
+            value: 1,
+            expires: None,
+            unnamed: Vec::new(),
+            has_blanks: false,
+        };
+        Ok(Self::new(header, *delimiter.expect("a layout names one")))
+    }
+
+    fn new(header: Header, delimiter: u8) -> Self {
+        Self {
             reader: ReaderBuilder::new().delimiter(delimiter).build(),
             header,
             row: Row::default(),
-        })
+        }
     }
 
     /// The next row that is not empty.
@@ -100,7 +139,7 @@ impl Table {
             if !self.read_row(text)? {
                 return Ok(None);
             }
-            let fields = self.row.ends.get(..self.row.count).unwrap_or_default();
+            let fields = &self.row.ends;
             let is_empty = fields.last().is_none_or(|end| *end == 0)
                 || (fields.len() == 1 && self.row.field(0).trim_ascii().is_empty());
             if !is_empty {
@@ -114,7 +153,7 @@ impl Table {
 
     fn record(&self) -> Result<Record, RecordError> {
         let wrong = |problem: String| Err(RecordError::Table(problem));
-        let (count, columns) = (self.row.count, self.header.columns);
+        let (count, columns) = (self.row.ends.len(), self.header.columns);
         if count != columns {
             return wrong(format!("{count} columns, and the header has {columns}"));
         }
@@ -126,14 +165,6 @@ impl Table {
         let mut unnamed = self.header.unnamed.iter();
         if let Some(place) = unnamed.find(|place| !self.row.field(**place).is_empty()) {
             return wrong(format!("column {} has no name and is not empty", place + 1));
-        }
-        let is_blank = |place: usize| place > 0 && self.row.field(place).starts_with(b" ");
-        if self.header.has_blanks && (is_blank(self.header.key) || is_blank(self.header.value)) {
-            return wrong(
-                "a blank behind the separator, as in the header: remove both, or that in the header if \
-                 it belongs to the value"
-                    .to_owned(),
-            );
         }
         if str::from_utf8(key).is_err() || str::from_utf8(value).is_err() {
             return wrong("not UTF-8: name the encoding, as in --encoding windows-1252".to_owned());
@@ -153,46 +184,42 @@ impl Table {
         let line = text.line();
         let mut length = 0_usize;
         let mut quotes = 0_usize;
-        self.row.count = 0;
+        let wrong = |problem: String| {
+            let error = RecordError::Table(problem);
+            Err(ReadError::Line { line, error })
+        };
+        self.row.ends.clear();
         loop {
-            // Capacity for one extra column and for the end position.
-            self.row.ends.resize(self.header.columns + 2, 0);
             if length == self.row.bytes.len() {
                 let wanted = (length * 2).clamp(1 << 10, LINE_BYTES_MAX + 1);
                 self.row.bytes.resize(wanted, 0);
             }
-            let available = text.available()?;
-            let (result, read, written, ended) = self.reader.read_record(
-                available,
-                &mut self.row.bytes[length..],
-                &mut self.row.ends[self.row.count..],
-            );
+            let (available, output) = (text.available()?, &mut self.row.bytes[length..]);
+            let (result, read, written) = self.reader.read_field(available, output);
             let taken = available.get(..read).unwrap_or_default();
             quotes += taken.split(|byte| *byte == b'"').count() - 1;
             text.take(read)?;
             length += written;
-            self.row.count += ended;
-            match result {
-                ReadRecordResult::OutputFull if length > LINE_BYTES_MAX => {
-                    return Err(ReadError::TooLong { line });
-                }
-                ReadRecordResult::InputEmpty | ReadRecordResult::OutputFull => {}
-                ReadRecordResult::End => return Ok(false),
-                ReadRecordResult::OutputEndsFull => {
-                    let columns = self.header.columns;
-                    let problem = format!("more columns than the {columns} of the header");
-                    let error = RecordError::Table(problem);
-                    return Err(ReadError::Line { line, error });
-                }
-                ReadRecordResult::Record if quotes.is_multiple_of(2) => {
-                    text.end_pair()?;
-                    return Ok(true);
-                }
-                ReadRecordResult::Record => {
-                    let problem = "a double quote without another: is a value not closed?";
-                    let error = RecordError::Table(problem.to_owned());
-                    return Err(ReadError::Line { line, error });
-                }
+            let is_last = match result {
+                _ if length > LINE_BYTES_MAX => return Err(ReadError::TooLong { line }),
+                ReadFieldResult::InputEmpty | ReadFieldResult::OutputFull => continue,
+                ReadFieldResult::End => return Ok(false),
+                ReadFieldResult::Field { record_end } => record_end,
+            };
+            self.row.ends.push(length);
+            if is_last && quotes.is_multiple_of(2) {
+                text.end_pair()?;
+                return Ok(true);
+            }
+            if is_last {
+                return wrong("a double quote without another: is a value not closed?".to_owned());
+            }
+            let columns = self.header.columns;
+            if self.row.ends.len() > columns {
+                return wrong(format!("more columns than the {columns} of the header"));
+            }
+            while self.header.has_blanks && text.peek()? == Some(b' ') {
+                text.take(1)?;
             }
         }
     }
@@ -200,7 +227,7 @@ impl Table {
 
 impl Header {
     /// Finds the columns by exact name, or else ignoring case and surrounding blanks.
-    fn of(names: &[String], columns: &Columns) -> Result<Self, String> {
+    fn of(names: &[String], has_blanks: bool, columns: &Columns) -> Result<Self, String> {
         let key = place_of(names, &columns.key)?;
         let value = place_of(names, &columns.value)?;
         let expires = place_of(names, Columns::EXPIRES)?;
@@ -229,7 +256,7 @@ impl Header {
             value,
             expires,
             unnamed: unnamed.into_iter().map(|(place, _)| place).collect(),
-            has_blanks: names.iter().skip(1).any(|name| name.starts_with(' ')),
+            has_blanks,
         })
     }
 }
@@ -251,21 +278,27 @@ fn place_of(names: &[String], wanted: &str) -> Result<Option<usize>, String> {
     }
 }
 
-/// The fields of a header.
-fn names(line: &[u8], delimiter: u8) -> Vec<String> {
+/// The fields of the first row in `text`, and whether a delimiter is followed by a blank.
+fn names(mut text: &[u8], delimiter: u8) -> (Vec<String>, bool) {
     let mut reader = ReaderBuilder::new().delimiter(delimiter).build();
-    let (mut bytes, mut ends) = (vec![0; line.len() + 1], vec![0; line.len() + 2]);
-    let (_, _, written, ended) = reader.read_record(line, &mut bytes, &mut ends);
-    // Empty input signals the end to `csv-core`.
-    let rest = (&mut bytes[written..], &mut ends[ended..]);
-    let (_, _, _, last) = reader.read_record(&[], rest.0, rest.1);
-    let row = Row {
-        bytes,
-        ends,
-        count: ended + last,
-    };
-    let fields = (0..row.count).map(|index| row.field(index));
-    fields
-        .map(|name| String::from_utf8_lossy(name).into_owned())
-        .collect()
+    let (mut names, mut has_blanks) = (Vec::new(), false);
+    let (mut field, mut length) = (vec![0; text.len() + 1], 0);
+    loop {
+        // Empty input signals the end to `csv-core`.
+        let (result, read, written) = reader.read_field(text, &mut field[length..]);
+        (text, length) = (&text[read..], length + written);
+        match result {
+            ReadFieldResult::InputEmpty => {}
+            ReadFieldResult::OutputFull | ReadFieldResult::End => return (names, has_blanks),
+            ReadFieldResult::Field { record_end } => {
+                names.push(String::from_utf8_lossy(&field[..length]).into_owned());
+                if record_end {
+                    return (names, has_blanks);
+                }
+                let blanks = text.iter().take_while(|byte| **byte == b' ').count();
+                (text, length) = (&text[blanks..], 0);
+                has_blanks |= blanks > 0;
+            }
+        }
+    }
 }

@@ -125,6 +125,54 @@ fn objects_come_one_by_one_or_in_an_array() {
 }
 
 #[test]
+fn a_json_value_that_is_no_string_is_its_own_text() {
+    for value in [
+        "12.50",
+        "1e400",
+        "123456789012345678901234567890",
+        "false",
+        "[1, null]",
+        "{}",
+        r#"{"z":1,"a":"\u00e9}"}"#,
+        r#"{"b64":"YQ==","more":1}"#,
+    ] {
+        let text = format!(r#"{{"key":"k", "value": {value} }}"#);
+        check(Layout::json(None), &text, &[&format!("k={value}")]);
+    }
+    let text = r#"{"key":"k","value":{"b64":"YQ=="}}"#;
+    check(Layout::json(None), text, &["k=a"]);
+}
+
+#[test]
+fn blanks_after_the_commas_of_a_header_are_skipped_in_all_rows() {
+    for header in ["key, value", r#""key",  "value""#] {
+        let text = format!("{header}\na, 1\nb, \" 2, 3\"\nc,4\nd, ");
+        check(Layout::csv(None), &text, &["a=1", "b= 2, 3", "c=4", "d="]);
+    }
+    check(Layout::csv(None), "key,value\na, 1\n", &["a= 1"]);
+}
+
+#[test]
+fn tsv_of_a_spreadsheet_is_noticed_and_can_be_read_as_such() {
+    let sign = |text: &str| {
+        let mut reader = RecordReader::new(text.as_bytes(), Layout::Lines).unwrap();
+        while reader.next().unwrap().is_some() {}
+        reader.take_spreadsheet_sign()
+    };
+    let quoted = "a\t1\nb\t\"2, \"\"x\"\"\"\nc\t3\n";
+    assert_eq!(sign(quoted), Some((2, "quotes")));
+    check(Layout::rows(), quoted, &["a=1", "b=2, \"x\"", "c=3"]);
+    let path = "a\tC:\\temp\\new\n";
+    assert_eq!(sign(path), Some((1, "a Windows path")));
+    check(Layout::rows(), path, &["a=C:\\temp\\new"]);
+    let titled = "Prices\t\n\t\nkey\tvalue\na\t1\n";
+    assert_eq!(sign(titled), Some((1, "a title")));
+    check(Layout::csv(None), titled, &["a=1"]);
+    let exported = "a\t\nb\t\nc\tC:\\\\temp\nd\tsee:\\nbelow\ne\t\"x\" or \"y\"\n";
+    assert_eq!(sign(exported), None);
+}
+
+#[test]
 fn broken_json_is_named_with_its_line() {
     let good = "{\"key\":\"a\",\"value\":\"1\"}";
     for (text, expected) in [
@@ -149,9 +197,12 @@ fn broken_json_is_named_with_its_line() {
             "line 2: not a record: something stands behind the end of the array",
         ),
         (
-            "{\"key\":\"a\",\"value\":1.5}".to_owned(),
-            "line 1: not a record: invalid type: floating point `1.5`, expected a string, a whole number or \
-             {\"b64\":\"..\"} at column 22",
+            "{\"key\":\"a\",\"value\":null}".to_owned(),
+            "line 1: not a record: the value is null",
+        ),
+        (
+            "{\"key\":1.5,\"value\":1}".to_owned(),
+            "line 1: not a record: invalid type: floating point `1.5`",
         ),
         (
             "{\"key\":\"a\",\"value\":\"1\",\"more\":1}".to_owned(),
@@ -223,10 +274,8 @@ fn ambiguous_tables_are_refused_with_line_and_cause() {
             "key,value,\na,1,\nb,2,3\n",
             "line 3: column 3 has no name and is not empty",
         ),
-        (
-            "key, value\na,1\nb, 2\n",
-            "line 3: a blank behind the separator, as in the header",
-        ),
+        ("Prices\nid,name\n", "line 2: no column 'key'"),
+        ("id\n7\n", "line 1: no column 'key' in the header 'id'"),
         (
             "key,value\na,1\nb,\"2\nc,3\n",
             "line 3: a double quote without another: is a value not closed?",
