@@ -12,6 +12,7 @@ pub(crate) mod memory;
 pub mod options;
 pub mod quantity;
 pub mod settings;
+pub(crate) mod variables;
 
 pub use layers::{Layers, Merged, Origin, Value};
 pub use members::MemberSettings;

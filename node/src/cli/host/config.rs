@@ -6,7 +6,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 
 use super::start::OptionArgs;
-use super::start::settings;
+use super::start::{misspelt_variables, settings};
 use crate::cli::base::{Environment, Exit, Failure, console};
 use crate::config::Merged;
 
@@ -53,11 +53,16 @@ pub(crate) fn run(args: ConfigArgs, environment: Environment<'_>) -> Result<Exit
     match args.command {
         ConfigCommand::Check { options } => {
             settings(&options, environment)?;
-            console::message("the configuration is sound");
+            let warnings = misspelt_variables();
+            if warnings.is_empty() {
+                console::message("the configuration is sound");
+            }
+            warnings.iter().for_each(console::message);
             Ok(Exit::Done)
         }
         ConfigCommand::Show { options, output } => {
             let merged = options.merge(environment)?;
+            misspelt_variables().iter().for_each(console::message);
             let text = match output {
                 ShowFormat::Table => table(&merged),
                 ShowFormat::Json => json_text(&merged),

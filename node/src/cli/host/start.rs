@@ -10,7 +10,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_pars
 
 use crate::cli::base::{Environment, Exit, Failure, text};
 use crate::config::options::Shape;
-use crate::config::{Layers, Merged, OPTIONS, StartSettings};
+use crate::config::{Layers, Merged, OPTIONS, StartSettings, variables};
 use process::run_process;
 
 /// Far above any configuration that a person writes.
@@ -148,7 +148,18 @@ pub(crate) fn settings(
     environment: Environment<'_>,
 ) -> Result<StartSettings, Failure> {
     let merged = options.merge(environment)?;
-    StartSettings::check(&merged).map_err(|problems| Failure::usage(problems.to_string()))
+    StartSettings::check(&merged).map_err(|problems| {
+        let failure = Failure::usage(problems.to_string());
+        misspelt_variables().iter().fold(failure, Failure::hint)
+    })
+}
+
+/// A message for each variable of this process that is nearly an option.
+pub(crate) fn misspelt_variables() -> Vec<String> {
+    let messages = std::env::vars_os().filter_map(|(variable, value)| {
+        variables::misspelling(&variable.to_string_lossy(), &value.to_string_lossy())
+    });
+    messages.collect()
 }
 
 pub(crate) fn run(args: &StartArgs, environment: Environment<'_>) -> Result<Exit, Failure> {

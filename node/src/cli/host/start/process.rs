@@ -33,7 +33,7 @@ use crate::cli::base::files;
 use crate::cli::cluster::join;
 use crate::cli::host::background::PriorityExecutor;
 use crate::cli::host::{origin, removal};
-use failure::{listen_failure, start_failure};
+use failure::{end_failure, listen_failure, start_failure};
 use shutdown::Shutdown;
 
 pub(crate) use failure::fenced;
@@ -88,6 +88,9 @@ pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Resu
             supported = KNOWN_FEATURES.newest,
             "feature_version_max is set: the node refuses a cluster above it, as an older program does"
         );
+    }
+    for problem in super::misspelt_variables() {
+        tracing::warn!(problem, "an environment variable is ignored");
     }
     let runtime = Builder::new_multi_thread()
         .worker_threads(process.workers.unwrap_or(workers_per_node(1)))
@@ -189,8 +192,7 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
             Ok(end.exit())
         }
         end = running.ended() => {
-            let exit = if end.is_final { Exit::Refused } else { Exit::Failed };
-            let failure = Failure::new(exit, format!("the node cannot go on: {}", end.reason));
+            let failure = end_failure(&end);
             let damage = running.damage();
             let refusal = running.refusal();
             let closed = kelp_seams::blocking(executor.as_ref(), move || drop(running));
