@@ -187,7 +187,7 @@ fn descriptors(program: &Path) -> Result<Sampled> {
     Ok(sampled.finished())
 }
 
-/// Replaces the two-year certificate of one node by one that is valid for `days`.
+/// Replaces the two-year certificate of one node by one of which only `days` are left.
 fn certificate(program: &Path, days: u32) -> Result<Sampled> {
     let folder = tempfile::tempdir()?;
     let directory = folder.path().join("cluster");
@@ -199,22 +199,7 @@ fn certificate(program: &Path, days: u32) -> Result<Sampled> {
     let certificates = directory.join("certs");
     let bundle = certificates.join("n1");
     std::fs::remove_dir_all(&bundle).with_context(|| bundle.display().to_string())?;
-    let mut issue = Command::new(program);
-    issue.args([
-        "certs",
-        "issue",
-        "--node",
-        "1",
-        "--host",
-        "127.0.0.1",
-        "--days",
-    ]);
-    issue
-        .arg(days.to_string())
-        .arg("--ca-dir")
-        .arg(&certificates);
-    let issued = issue.arg("--out").arg(&bundle).status()?;
-    ensure!(issued.success(), "no certificate for {days} days: {issued}");
+    certificates::write_aged(&certificates, &bundle, days * DAY)?;
     let cluster = DevCluster::start(program, &directory)?;
     sample(&cluster, &mut sampled, 20)?;
     cluster.stop()?;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kelp_node::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
 use kelp_raft::{ClusterId, NodeId};
-use kelp_seams::{OsRng, SystemClock};
+use kelp_seams::{Clock as _, ManualClock, OsRng, SystemClock, WallMillis};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{DAY, HEALTHY_SAMPLES, INTERVAL, ask, sample};
@@ -17,18 +17,18 @@ use crate::sim::alerts::Sampled;
 /// The directory of `client_certs`, beside that of the cluster.
 const OUTSIDE: &str = "outside";
 
-/// A second CA of ten days in the `ca.crt` of node 1.
+/// A second CA with ten days left in the `ca.crt` of node 1.
 pub(super) fn expiring_ca(program: &Path) -> Result<Sampled> {
     change_files(program, "ok", |certs, _| {
         let first = Authority::open(certs)?;
-        let (clock, rng) = (SystemClock::new(), OsRng::open()?);
-        let second = Authority::generate_for(first.cluster(), 10 * DAY, &clock, &rng)?;
+        let (clock, rng) = (clock_of_issue(10 * DAY)?, OsRng::open()?);
+        let second = Authority::generate_for(first.cluster(), LEAF_LIFETIME, &clock, &rng)?;
         let both = [first.certificate_pem(), second.certificate_pem()].concat();
         Ok(fs::write(certs.join("n1/ca.crt"), both)?)
     })
 }
 
-/// A certificate of ten days for the client ports.
+/// A certificate with ten days left for the client ports.
 pub(super) fn expiring_ports(program: &Path) -> Result<Sampled> {
     change_files(program, "ok", |_, outside| {
         fs::remove_dir_all(outside)?;
@@ -76,13 +76,27 @@ fn change_files(
 }
 
 /// Writes a server certificate of another CA, without `ca.crt`, as ACME clients do.
-fn write_outside(directory: &Path, lifetime: Duration) -> Result<()> {
+fn write_outside(directory: &Path, left: Duration) -> Result<()> {
     let (clock, rng) = (SystemClock::new(), OsRng::open()?);
-    let request = NodeRequest {
-        lifetime,
-        ..NodeRequest::local(NodeId::new(1))
-    };
     let authority = Authority::generate(ClusterId::new([9; 16]), &clock, &rng)?;
-    Bundle::write(&authority.issue_node(&request, &clock, &rng)?, directory)?;
+    issue(&authority, left)?.write(directory)?;
     Ok(fs::remove_file(directory.join("ca.crt"))?)
+}
+
+/// Writes a bundle of node 1 from the CA in `authority`, with only `left` of its lifetime left.
+pub(super) fn write_aged(authority: &Path, bundle: &Path, left: Duration) -> Result<()> {
+    Ok(issue(&Authority::open(authority)?, left)?.write(bundle)?)
+}
+
+fn issue(authority: &Authority, left: Duration) -> Result<Bundle> {
+    let request = NodeRequest::local(NodeId::new(1));
+    Ok(authority.issue_node(&request, &clock_of_issue(left)?, &OsRng::open()?)?)
+}
+
+/// The time at which a certificate of the usual lifetime was issued that has `left` now.
+fn clock_of_issue(left: Duration) -> Result<ManualClock> {
+    let age = u64::try_from(LEAF_LIFETIME.saturating_sub(left).as_millis())?;
+    let clock = ManualClock::new();
+    clock.set_wall(WallMillis::new(SystemClock::new().wall().get() - age));
+    Ok(clock)
 }

@@ -387,8 +387,11 @@ groups:
 
   - name: kelp-node
     rules:
+      # A short-lived certificate counts only in the last part of its lifetime. Older nodes report no lifetime.
       - alert: KelpCertificateExpires
-        expr: kelp_node_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        expr: |
+          kelp_node_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+          unless kelp_node_certificate_expiry_timestamp_seconds - time() >= kelp_node_certificate_lifetime_seconds / 4
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -397,7 +400,9 @@ groups:
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpcertificateexpires"
 
       - alert: KelpCertificateExpiresNow
-        expr: kelp_node_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        expr: |
+          kelp_node_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+          unless kelp_node_certificate_expiry_timestamp_seconds - time() >= kelp_node_certificate_lifetime_seconds / 10
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -406,7 +411,9 @@ groups:
           runbook_url: "{{ $externalLabels.kelp_docs }}/docs/operations/monitoring.md#kelpcertificateexpiresnow"
 
       - alert: KelpCaExpires
-        expr: kelp_node_tls_expiry_timestamp_seconds{certificate=~"cluster_ca|client_ca"} - time() < 30 * 86400
+        expr: |
+          kelp_node_tls_expiry_timestamp_seconds{certificate=~"cluster_ca|client_ca"} - time() < 30 * 86400
+          unless kelp_node_tls_expiry_timestamp_seconds - time() >= kelp_node_tls_lifetime_seconds / 4
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -416,7 +423,9 @@ groups:
 
       # ACME clients and cert-manager renew 30 days before the end.
       - alert: KelpPortCertificateExpires
-        expr: kelp_node_tls_expiry_timestamp_seconds{certificate="client_ports"} - time() < 14 * 86400
+        expr: |
+          kelp_node_tls_expiry_timestamp_seconds{certificate="client_ports"} - time() < 14 * 86400
+          unless kelp_node_tls_expiry_timestamp_seconds - time() >= kelp_node_tls_lifetime_seconds / 4
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -698,6 +698,48 @@ tests:
               description: "It is valid for another 1d 0h 0m 0s. After that the node is cut off from its peers."
               runbook_url: https://pages.example/kelp/docs/operations/monitoring.md#kelpcertificateexpiresnow
 
+  - name: certificates of one day that are new, or have five hours or two hours left
+    interval: 1m
+    external_labels: { kelp_docs: https://pages.example/kelp }
+    input_series:
+      - series: 'kelp_node_certificate_expiry_timestamp_seconds{job="kelp", instance="n1"}'
+        values: '86400x4'
+      - series: 'kelp_node_certificate_lifetime_seconds{job="kelp", instance="n1"}'
+        values: '86400x4'
+      - series: 'kelp_node_certificate_expiry_timestamp_seconds{job="kelp", instance="n2"}'
+        values: '18120x4'
+      - series: 'kelp_node_certificate_lifetime_seconds{job="kelp", instance="n2"}'
+        values: '86400x4'
+      - series: 'kelp_node_certificate_expiry_timestamp_seconds{job="kelp", instance="n3"}'
+        values: '7320x4'
+      - series: 'kelp_node_certificate_lifetime_seconds{job="kelp", instance="n3"}'
+        values: '86400x4'
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n1", certificate="cluster_ca"}'
+        values: '86400x4'
+      - series: 'kelp_node_tls_lifetime_seconds{job="kelp", instance="n1", certificate="cluster_ca"}'
+        values: '86400x4'
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n1", certificate="client_ports"}'
+        values: '86400x4'
+      - series: 'kelp_node_tls_lifetime_seconds{job="kelp", instance="n1", certificate="client_ports"}'
+        values: '86400x4'
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n2", certificate="cluster_ca"}'
+        values: '18120x4'
+      - series: 'kelp_node_tls_lifetime_seconds{job="kelp", instance="n2", certificate="cluster_ca"}'
+        values: '86400x4'
+      - series: 'kelp_node_tls_expiry_timestamp_seconds{job="kelp", instance="n2", certificate="client_ports"}'
+        values: '18120x4'
+      - series: 'kelp_node_tls_lifetime_seconds{job="kelp", instance="n2", certificate="client_ports"}'
+        values: '86400x4'
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertname=~"Kelp.*Expires.*", alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="KelpCertificateExpires", instance="n2"}', value: 1 }
+          - { labels: '{alertname="KelpCertificateExpires", instance="n3"}', value: 1 }
+          - { labels: '{alertname="KelpCertificateExpiresNow", instance="n3"}', value: 1 }
+          - { labels: '{alertname="KelpCaExpires", instance="n2"}', value: 1 }
+          - { labels: '{alertname="KelpPortCertificateExpires", instance="n2"}', value: 1 }
+
   - name: CAs and port certificates of ten and twenty days, and files that are refused for long or briefly
     interval: 1m
     external_labels: { kelp_docs: https://pages.example/kelp }

@@ -147,9 +147,11 @@ impl ClusterView for NodeView {
             relaxed_sync: (sync != SyncMode::Always).then(|| sync.to_string()),
         };
         let access = Some(self.parts.access.report());
+        let lifetime = self.parts.material.snapshot().expiry.lifetime;
         FullStatus {
             report,
             access,
+            certificate_lifetime_s: Some(lifetime.as_secs()),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         }
     }

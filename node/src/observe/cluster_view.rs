@@ -28,6 +28,8 @@ pub(crate) struct Answer {
     pub(crate) access: Option<ReportedAccess>,
     /// The release that the member runs; `None` if it did not answer.
     pub(crate) version: Option<String>,
+    /// `None` also if the member is too old to report it.
+    pub(crate) certificate_lifetime_s: Option<u64>,
     /// Why there is no answer.
     pub(crate) failure: Option<String>,
     /// The additional reports or their errors, in request order.
@@ -48,6 +50,7 @@ impl Answer {
             version: Some(status.release().to_owned()),
             report: Some(status.report),
             access: status.access,
+            certificate_lifetime_s: status.certificate_lifetime_s,
             failure: None,
             reported: Vec::new(),
         }
@@ -60,6 +63,7 @@ impl Answer {
             report: None,
             access: None,
             version: None,
+            certificate_lifetime_s: None,
             failure: Some(failure),
             reported: Vec::new(),
         }

@@ -211,6 +211,10 @@ pub(crate) struct FullStatus {
     /// The version of the node's program. Absent before 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) version: Option<String>,
+    /// The seconds for which the certificate of `certificate_left_s` was issued. Absent in reports
+    /// of older nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) certificate_lifetime_s: Option<u64>,
 }
 
 impl FullStatus {

@@ -550,6 +550,8 @@ fn every_family_is_exported() {
         let absent_here = [
             "kelp_storage_wal_sync_age_seconds",
             metrics::TLS_EXPIRY.name,
+            metrics::TLS_LIFETIME.name,
+            metrics::CERTIFICATE_LIFETIME.name,
         ]
         .contains(&family.name);
         assert_eq!(text.contains(&header), !absent_here, "{}", family.name);

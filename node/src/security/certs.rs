@@ -20,6 +20,7 @@ use rcgen::{
 
 mod bundle;
 mod error;
+pub(crate) mod expiry;
 mod files;
 pub(crate) mod layout;
 mod names;
@@ -255,7 +256,7 @@ impl Authority {
         let key = generate_key()?;
         Ok(Bundle {
             kind,
-            authority_pem: format!("{}{}", self.certificate_pem, self.previous_pem),
+            authority_pem: pem::repaired(&format!("{}{}", self.certificate_pem, self.previous_pem)),
             certificate_pem: self.sign(leaf, &key, lifetime, clock, rng)?,
             key_pem: key.serialize_pem(),
         })

@@ -147,7 +147,7 @@ impl TlsMaterial {
 
     /// The expiry time of the certificate or of a CA above it, whichever is earlier.
     pub fn not_after(&self) -> WallMillis {
-        self.snapshot().not_after
+        self.snapshot().expiry.not_after
     }
 
     /// What the node presents and accepts now.

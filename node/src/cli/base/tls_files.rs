@@ -10,6 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
 use super::{Exit, Failure, files};
+use crate::security::certs::pem;
 use crate::security::tls::bundle_tls;
 
 /// Far above any certificate or key.
@@ -106,7 +107,9 @@ impl TlsFiles {
 }
 
 fn read_pem(path: &Path) -> Result<Vec<u8>, Failure> {
-    files::read(path, PEM_BYTES_MAX).map_err(|error| Failure::file(Exit::Usage, path, &error))
+    let bytes = files::read(path, PEM_BYTES_MAX);
+    let bytes = bytes.map_err(|error| Failure::file(Exit::Usage, path, &error))?;
+    Ok(pem::repaired(&String::from_utf8_lossy(&bytes)).into_bytes())
 }
 
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {

@@ -12,7 +12,8 @@ use kelp_seams::{OsRng, Rng, SystemClock};
 
 use crate::cli::base::{ClientArgs, Environment, Exit, Failure, console};
 use crate::security::certs::{
-    Authority, CertsError, Identity, NodeRequest, pem, random_cluster, summarize_der,
+    Authority, CertsError, Identity, NodeRequest, describe, is_internal_name, layout, pem,
+    random_cluster, summarize_der,
 };
 
 /// A day, the unit in which lifetimes are given.
@@ -33,6 +34,7 @@ Examples:
   kelp certs init --ca-dir ca                      a new cluster: prints its id
   kelp certs issue --ca-dir ca --node 1 --out n1   the bundle of node 1: copy it to its host
   kelp certs issue --ca-dir ca --client app --out app   the bundle of a client
+  kelp certs issue --ca-dir ca --like n1 --out new   a renewal with the names of the old bundle
   kelp certs list                                  the CAs and certificates of a running cluster
   kelp certs revoke app/client.crt                 refuse this certificate from now on
   kelp certs init --ca-dir ca2 --beside n1/ca.crt  a second CA, for `kelp certs trust ca2/ca.crt`";
@@ -83,15 +85,18 @@ struct IssueArgs {
         value_name = "N",
         value_parser = value_parser!(u16).range(1..),
         conflicts_with = "client",
-        required_unless_present = "client",
+        required_unless_present_any = ["client", "like"],
     )]
     node: Option<u16>,
     /// Issue for this client name: lower-case letters, digits and dashes
     #[arg(long, value_name = "NAME")]
     client: Option<String>,
     /// A DNS name or IP address by which clients reach the node; may be repeated
-    #[arg(long, value_name = "HOST", requires = "node")]
+    #[arg(long, value_name = "HOST", conflicts_with = "client")]
     host: Vec<String>,
+    /// Keep the node id and host names, or the client name, of this bundle or certificate
+    #[arg(long, value_name = "OLD", conflicts_with = "client")]
+    like: Option<PathBuf>,
     /// Validity in days
     #[arg(
         long,
@@ -110,7 +115,8 @@ pub(crate) fn run(
     match args.command {
         CertsCommand::Init(args) => init(&args),
         CertsCommand::Cluster(command) => cluster::run(*command, above, environment),
-        CertsCommand::Issue(args) => {
+        CertsCommand::Issue(mut args) => {
+            args.take_old_names()?;
             issue(&args, &rng()?).map_err(|error| refused(&error))?;
             say_issued(&args.out);
             Ok(Exit::Done)
@@ -169,6 +175,33 @@ fn read_previous(path: &Path, given: Option<&str>) -> Result<(ClusterId, String)
     Ok((cluster.ok_or_else(unnamed)?, pem::encode(&certificates)))
 }
 
+impl IssueArgs {
+    /// Adds the names of `--like`. A node id that is given counts instead of the old one.
+    fn take_old_names(&mut self) -> Result<(), Failure> {
+        let Some(path) = &self.like else {
+            return Ok(());
+        };
+        let unusable = |reason: &str| Failure::usage(format!("{}: {reason}", path.display()));
+        let old = describe(&layout::certificate_in(path));
+        let old = old.map_err(|error| Failure::caused(Exit::Usage, &error))?;
+        match old.identity {
+            _ if old.is_ca => return Err(unusable("it is a CA; give a bundle or its certificate")),
+            Identity::Client(_, name) if self.node.is_none() && self.host.is_empty() => {
+                self.client = Some(name);
+            }
+            Identity::Client(..) => {
+                return Err(unusable("it is a client's, which has no node id or host"));
+            }
+            Identity::Node(_, node) => self.node = self.node.or(Some(node.get())),
+            _ if self.node.is_none() => return Err(unusable("it names no node; give --node")),
+            _ => {}
+        }
+        let hosts = old.names.into_iter().filter(|name| !is_internal_name(name));
+        self.host.extend(hosts);
+        Ok(())
+    }
+}
+
 fn issue(args: &IssueArgs, rng: &dyn Rng) -> Result<(), CertsError> {
     let clock = SystemClock::new();
     let authority = Authority::open(&args.ca_dir)?;
@@ -176,7 +209,11 @@ fn issue(args: &IssueArgs, rng: &dyn Rng) -> Result<(), CertsError> {
     let bundle = match (args.node, &args.client) {
         (Some(node), _) => {
             let mut request = NodeRequest::local(NodeId::new(node));
-            request.hosts.extend(args.host.iter().cloned());
+            for host in &args.host {
+                if !request.hosts.contains(host) {
+                    request.hosts.push(host.clone());
+                }
+            }
             request.lifetime = lifetime;
             authority.issue_node(&request, &clock, rng)?
         }

@@ -1,6 +1,7 @@
 //! Diagnostic notes for the operator: missing leader, full disks, clock skew.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::Answer;
 use super::checker::Checker;
@@ -8,11 +9,7 @@ use super::checker::has_expired;
 use super::checker::unreached;
 use crate::observe::status_report::{ReportedTransfer, StatusReport};
 use crate::peer::heartbeat::skewed_clocks;
-
-/// Warn about certificates that expire within this time.
-const CERTIFICATE_LEFT_MIN_S: i64 = 30 * DAY_S;
-
-const DAY_S: i64 = 86_400;
+use crate::security::certs::expiry::{in_words, notice};
 
 /// One line per finding.
 pub(super) fn notes(answers: &[Answer], checker: &Checker<'_>) -> Vec<String> {
@@ -111,16 +108,17 @@ fn relaxed_sync(answer: &Answer) -> Option<String> {
 
 /// Notes on certificates that expire soon.
 fn certificates(answers: &[Answer]) -> Vec<String> {
-    let left = answers.iter().filter_map(|answer| {
+    let note = |answer: &Answer| {
         let left = answer.report.as_ref()?.certificate_left_s?;
-        (1..CERTIFICATE_LEFT_MIN_S)
-            .contains(&left)
-            .then_some((answer.member.id, left / DAY_S))
-    });
-    left.map(|(id, days)| {
-        format!("the certificate of node {id} expires in {days} days: issue a new one")
-    })
-    .collect()
+        let left = Duration::from_secs(u64::try_from(left).ok()?);
+        let lifetime = answer.certificate_lifetime_s;
+        let notice = notice(lifetime.map_or(Duration::MAX, Duration::from_secs));
+        (!left.is_zero() && left < notice).then(|| {
+            let (id, left) = (answer.member.id, in_words(left));
+            format!("the certificate of node {id} expires in {left}: issue a new one")
+        })
+    };
+    answers.iter().filter_map(note).collect()
 }
 
 /// Explains a missing leader per voter: reachability, vote, log lag and missing heartbeats.

@@ -72,6 +72,7 @@ pub(crate) fn up(id: u16, leader: Option<u16>) -> Answer {
         }),
         access: None,
         version: None,
+        certificate_lifetime_s: None,
         failure: None,
         reported: Vec::new(),
     }
@@ -83,6 +84,7 @@ pub(super) fn down(id: u16) -> Answer {
         report: None,
         access: None,
         version: None,
+        certificate_lifetime_s: None,
         failure: None,
         reported: Vec::new(),
     }

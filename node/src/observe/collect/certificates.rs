@@ -5,23 +5,31 @@ use std::sync::atomic::Ordering;
 
 use crate::observe::metrics;
 use crate::observe::samples::{Samples, flag, number};
+use crate::security::certs::expiry::Expiry;
 use crate::security::tls::{Issuer, TlsMaterial};
 
-pub(super) fn samples(material: Option<&TlsMaterial>) -> [Samples; 4] {
+pub(super) fn samples(material: Option<&TlsMaterial>) -> [Samples; 6] {
     let mut expiry = Samples::new(metrics::TLS_EXPIRY);
-    if let Some(snapshot) = material.map(TlsMaterial::snapshot) {
-        let first = |issuers: &[Arc<Issuer>]| issuers.iter().map(|ca| ca.summary.not_after).min();
-        let ports = snapshot.outside_certificate();
-        for (certificate, not_after) in [
+    let mut lifetimes = Samples::new(metrics::TLS_LIFETIME);
+    let snapshot = material.map(TlsMaterial::snapshot);
+    if let Some(snapshot) = &snapshot {
+        let first = |cas: &[Arc<Issuer>]| cas.iter().map(|ca| Expiry::of(&ca.summary)).min();
+        for (certificate, end) in [
             ("cluster_ca", first(&snapshot.issuers)),
             ("client_ca", first(&snapshot.outside_issuers)),
-            ("client_ports", ports.map(|ports| ports.not_after)),
+            (
+                "client_ports",
+                snapshot.outside_certificate().map(Expiry::of),
+            ),
         ] {
-            if let Some(not_after) = not_after {
-                expiry.add(&[certificate], number(not_after.get() / 1_000));
+            if let Some(end) = end {
+                expiry.add(&[certificate], number(end.not_after.get() / 1_000));
+                lifetimes.add(&[certificate], number(end.lifetime.as_secs()));
             }
         }
     }
+    let own = snapshot.map(|snapshot| number(snapshot.expiry.lifetime.as_secs()));
+    let own = Samples::optional(metrics::CERTIFICATE_LIFETIME, own);
     let upkeep = material.map(TlsMaterial::upkeep);
     let mut reloads = Samples::new(metrics::TLS_RELOADS);
     let mut renewals = Samples::new(metrics::TLS_RENEWALS);
@@ -34,5 +42,5 @@ pub(super) fn samples(material: Option<&TlsMaterial>) -> [Samples; 4] {
     }
     let are_refused = upkeep.is_some_and(|upkeep| upkeep.are_files_refused.load(Ordering::Relaxed));
     let refused = Samples::single(metrics::TLS_FILES_REFUSED, flag(are_refused));
-    [expiry, reloads, renewals, refused]
+    [expiry, lifetimes, own, reloads, renewals, refused]
 }

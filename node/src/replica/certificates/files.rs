@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{Certificates, explain};
-use crate::security::certs::{layout, pem};
+use crate::security::certs::{CertificateSummary, layout, pem};
 use crate::security::tls::{CertificateFiles, FileTexts};
 
 /// Tools replace certificates days before they expire, and reading a few files costs nothing.
@@ -118,8 +118,15 @@ impl Certificates {
         if self.material.uses(&texts) {
             return Ok(());
         }
+        let (earlier, before) = (self.material.summary(), self.material.snapshot());
         self.material.reload(texts).map_err(explain)?;
         let (upkeep, own) = (self.material.upkeep(), self.material.summary());
+        warn_of_lost_names("certs", &earlier, &own);
+        if let Some(earlier) = before.outside_certificate() {
+            let after = self.material.snapshot();
+            let presented = after.outside_certificate().unwrap_or(&own);
+            warn_of_lost_names("client_certs", earlier, presented);
+        }
         upkeep.are_files_refused.store(false, Ordering::Relaxed);
         upkeep.reloads.count(true);
         tracing::info!(
@@ -160,5 +167,18 @@ impl Certificates {
         self.material.check_authorities(&issuers).map_err(explain)?;
         layout::replace_authorities(&files.certs, &issuers).map_err(explain)?;
         self.reload(files.read().map_err(explain)?)
+    }
+}
+
+/// Peers verify only the internal name, so the cluster looks healthy while clients fail.
+fn warn_of_lost_names(option: &str, earlier: &CertificateSummary, new: &CertificateSummary) {
+    let lost = new.lacks_names_of(earlier);
+    if !lost.is_empty() {
+        tracing::warn!(
+            names = lost.join(" "),
+            option,
+            "the new certificate lacks names of the old one, and clients that use them refuse \
+             this node; `kelp certs issue --like OLD` keeps the names"
+        );
     }
 }

@@ -8,7 +8,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use super::CertsError;
+use super::{CertsError, pem};
 
 /// Holds a revocation list of 80,000 certificates. A larger file is not read into memory.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -164,10 +164,7 @@ fn read(path: &Path, file: File) -> Result<String, CertsError> {
     }
     let text = String::from_utf8(bytes)
         .map_err(|_| malformed("it is not PEM text; convert DER or UTF-16 first".to_owned()))?;
-    // Editors add a byte order mark. Vault's fields end without a newline, and get concatenated.
-    Ok(text
-        .replace('\u{feff}', "")
-        .replace("----------BEGIN", "-----\n-----BEGIN"))
+    Ok(pem::repaired(&text))
 }
 
 fn io_error(path: &Path, source: io::Error) -> CertsError {

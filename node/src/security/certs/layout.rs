@@ -67,6 +67,12 @@ pub(super) fn find_pair(directory: &Path, kinds: &[BundleKind]) -> Option<Pair> 
         .find(|(certificate, key)| files::exists(certificate) || files::exists(key))
 }
 
+/// The certificate of the bundle at `path`, or else `path` itself.
+pub(crate) fn certificate_in(path: &Path) -> PathBuf {
+    let pair = find_pair(path, &[BundleKind::Node, BundleKind::Client]);
+    pair.map_or_else(|| path.to_owned(), |(certificate, _)| certificate)
+}
+
 pub(super) fn read_pair((certificate, key): &Pair) -> Result<(String, String), CertsError> {
     let certificate_pem = files::read_public(certificate)?;
     let key_pem = files::read_key(key)?;

@@ -18,6 +18,13 @@ const KEY_ID_BYTES: usize = 8;
 /// RFC 5280 allows 20 bytes, and some CAs use a few more.
 const SERIAL_BYTES_MAX: usize = 32;
 
+/// Undoes what hides a certificate from the parser. Editors add a byte order mark. Vault's fields
+/// end without a newline, and get concatenated.
+pub(crate) fn repaired(text: &str) -> String {
+    let text = text.replace('\u{feff}', "");
+    text.replace("----------BEGIN", "-----\n-----BEGIN")
+}
+
 /// The certificates in `pem`, at least one.
 pub(crate) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();

@@ -40,6 +40,21 @@ pub struct CertificateSummary {
     pub(crate) issuer_der: Vec<u8>,
 }
 
+impl CertificateSummary {
+    /// The names of `earlier` for which this certificate is not valid.
+    pub(crate) fn lacks_names_of<'a>(&self, earlier: &'a Self) -> Vec<&'a str> {
+        let covers = |own: &str, name: &str| {
+            let parent = name.split_once('.').map(|(_, parent)| parent);
+            let wildcard = own.strip_prefix("*.").zip(parent);
+            own.eq_ignore_ascii_case(name)
+                || wildcard.is_some_and(|(own, parent)| own.eq_ignore_ascii_case(parent))
+        };
+        let names = earlier.names.iter().map(String::as_str);
+        let lacking = names.filter(|name| !self.names.iter().any(|own| covers(own, name)));
+        lacking.collect()
+    }
+}
+
 /// Describes the first certificate in the PEM file `path`.
 pub fn describe(path: &Path) -> Result<CertificateSummary, CertsError> {
     let pem = files::read_public(path)?;

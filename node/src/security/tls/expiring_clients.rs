@@ -7,11 +7,9 @@ use kelp_seams::WallMillis;
 
 use super::snapshot::Verified;
 use crate::base::lock::lock;
+use crate::security::certs::expiry::{Expiry, in_words};
 
 const DAY_MILLIS: u64 = 86_400_000;
-
-/// Two weeks allow for a holiday, and are less than what ACME and cert-manager leave at a renewal.
-const WARN_BEFORE_DAYS: u64 = 14;
 
 /// The most certificates that are logged in a day: a CA of short-lived ones must not flood the log.
 const LOGGED_MAX: usize = 256;
@@ -21,25 +19,26 @@ const LOGGED_MAX: usize = 256;
 pub(super) struct ExpiringClients(Mutex<(u64, BTreeSet<Vec<u8>>)>);
 
 impl ExpiringClients {
-    /// Logs the certificate of a new connection if it is in its last days, once a day.
+    /// Logs the certificate of a new connection if its end is near, once a day.
     pub(super) fn note(&self, verified: &Verified, now: WallMillis) {
         let leaf = &verified.leaf;
-        let not_after = leaf.not_after.min(verified.issuer.summary.not_after);
-        if let Some(days) = self.days_to_log(&leaf.serial_bytes, not_after, now) {
+        let expiry = Expiry::of(leaf).min(Expiry::of(&verified.issuer.summary));
+        if let Some(days) = self.days_to_log(&leaf.serial_bytes, expiry, now) {
             tracing::warn!(
                 certificate = leaf.names.first().unwrap_or(&leaf.subject),
                 serial = leaf.serial,
                 days,
+                left = in_words(expiry.left(now)),
                 "the certificate of a client expires soon"
             );
         }
     }
 
-    fn days_to_log(&self, serial: &[u8], not_after: WallMillis, now: WallMillis) -> Option<u64> {
-        let days = not_after.get().saturating_sub(now.get()) / DAY_MILLIS;
-        if days >= WARN_BEFORE_DAYS {
+    fn days_to_log(&self, serial: &[u8], expiry: Expiry, now: WallMillis) -> Option<u64> {
+        if !expiry.is_near_for_client(now) {
             return None;
         }
+        let days = expiry.not_after.get().saturating_sub(now.get()) / DAY_MILLIS;
         let (day, logged) = &mut *lock(&self.0);
         let today = now.get() / DAY_MILLIS;
         if std::mem::replace(day, today) != today {
@@ -57,8 +56,11 @@ mod tests {
     fn a_certificate_is_logged_once_a_day_in_its_last_two_weeks() {
         let clients = ExpiringClients::default();
         let log = |serial: usize, now: u64| {
-            let not_after = WallMillis::new(100 * DAY_MILLIS);
-            clients.days_to_log(&serial.to_be_bytes(), not_after, WallMillis::new(now))
+            let expiry = Expiry {
+                not_after: WallMillis::new(100 * DAY_MILLIS),
+                lifetime: std::time::Duration::from_millis(100 * DAY_MILLIS),
+            };
+            clients.days_to_log(&serial.to_be_bytes(), expiry, WallMillis::new(now))
         };
         assert_eq!(log(0, 86 * DAY_MILLIS), None);
         assert_eq!(log(0, 86 * DAY_MILLIS + 1), Some(13));

@@ -16,6 +16,7 @@ use rustls::{CertificateError, Error};
 use super::contents::Contents;
 use super::issuer::{self, Chain, Issuer, Side};
 use super::unix_time;
+use crate::security::certs::expiry::Expiry;
 use crate::security::certs::{CertificateSummary, Identity, summarize_der};
 
 /// The replicated state that bears on certificates.
@@ -70,7 +71,7 @@ pub(crate) struct Snapshot {
     pub(crate) outside_issuers: Vec<Arc<Issuer>>,
     pub(crate) distrusted: Vec<Arc<Issuer>>,
     /// When the node's certificate or a CA above it expires.
-    pub(super) not_after: WallMillis,
+    pub(crate) expiry: Expiry,
     pub(crate) provider: Arc<CryptoProvider>,
 }
 
@@ -96,7 +97,7 @@ impl Snapshot {
         let issuers = effective(trusted, &distrusted);
         Self {
             outside_issuers: effective(contents.outside_listed.clone(), &distrusted),
-            not_after: not_after(&contents, &issuers),
+            expiry: first_expiry(&contents, &issuers),
             contents,
             decisions,
             issuers,
@@ -244,20 +245,20 @@ fn effective(mut trusted: Vec<Arc<Issuer>>, distrusted: &[Arc<Issuer>]) -> Vec<A
 }
 
 /// The earliest expiry in the node's chain, and of the CA that has issued it.
-fn not_after(contents: &Contents, issuers: &[Arc<Issuer>]) -> WallMillis {
+fn first_expiry(contents: &Contents, issuers: &[Arc<Issuer>]) -> Expiry {
     let own = &contents.own;
     let summaries = own
         .key
         .cert
         .iter()
         .filter_map(|der| summarize_der(der).ok());
-    let ends = summaries.map(|summary| summary.not_after);
-    let end = ends.fold(own.summary.not_after, Ord::min);
+    let ends = summaries.map(|summary| Expiry::of(&summary));
+    let end = ends.fold(Expiry::of(&own.summary), Ord::min);
     let has_issued = |issuer: &&Arc<Issuer>| {
         Chain::of(&own.key.cert)
-            .and_then(|chain| issuer.verify(chain, Side::Server, unix_time(end)))
+            .and_then(|chain| issuer.verify(chain, Side::Server, unix_time(end.not_after)))
             .is_ok()
     };
     let issuer = issuers.iter().find(has_issued);
-    issuer.map_or(end, |issuer| end.min(issuer.summary.not_after))
+    issuer.map_or(end, |issuer| end.min(Expiry::of(&issuer.summary)))
 }

@@ -9,7 +9,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_client::{ClientError, RequestOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::cli::base::connection::Target;
+use crate::cli::base::connection::{Target, unreached_hint};
 use crate::cli::base::refusal::is_denial;
 use crate::cli::base::{Exit, Failure};
 use crate::observe::cluster_view::Answer;
@@ -127,10 +127,9 @@ async fn find(target: &Target, times: Times) -> Result<Vec<Found>, Failure> {
     }
     if found.is_empty() {
         let failure = no_answer(failures, &target.endpoints);
+        let hint = unreached_hint(&failure.message);
         return Err(match failure.exit {
-            Exit::Unavailable => failure.hint(
-                "is a node running there? `kelp dev` or `kelp start` starts one; --endpoints names others",
-            ),
+            Exit::Unavailable => failure.hint(hint),
             _ => failure,
         });
     }

@@ -90,7 +90,7 @@ fn a_certificate_is_mentioned_before_it_expires_and_blamed_after() {
     let mut second = up(2, Some(1));
     let mut third = up(3, Some(1));
     if let (Some(second), Some(third)) = (&mut second.report, &mut third.report) {
-        second.certificate_left_s = Some(3 * DAY_S + 5);
+        second.certificate_left_s = Some(3 * 86_400 + 5);
         third.certificate_left_s = Some(-5);
     }
     let notes = notes_of(&[up(1, Some(1)), second, third]);
@@ -101,5 +101,20 @@ fn a_certificate_is_mentioned_before_it_expires_and_blamed_after() {
     assert_eq!(
         notes[1..],
         ["the certificate of node 2 expires in 3 days: issue a new one"]
+    );
+}
+
+#[test]
+fn a_certificate_of_a_day_is_mentioned_in_its_last_hours() {
+    let with_hours_left = |id, hours: i64| {
+        let mut answer = up(id, Some(1));
+        answer.certificate_lifetime_s = Some(86_400);
+        answer.report.as_mut().unwrap().certificate_left_s = Some(hours * 3_600);
+        answer
+    };
+    let answers = [(1, 24), (2, 7), (3, 5)].map(|(id, hours)| with_hours_left(id, hours));
+    assert_eq!(
+        notes_of(&answers),
+        ["the certificate of node 3 expires in 5 hours: issue a new one"]
     );
 }

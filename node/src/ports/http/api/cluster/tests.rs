@@ -26,6 +26,7 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
             report: up(node, Some(1)).report.unwrap(),
             access: None,
             version: None,
+            certificate_lifetime_s: None,
         },
         disk: DiskFigures {
             log_bytes: 64 << 20,
