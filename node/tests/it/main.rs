@@ -21,6 +21,7 @@ mod http_logins;
 mod limited_fs;
 mod links;
 mod membership;
+mod operator;
 mod order;
 mod progress;
 mod quarantine;
