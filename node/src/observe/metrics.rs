@@ -293,7 +293,7 @@ families! {
     TLS_EXPIRY = Gauge "kelp_node_tls_expiry_timestamp_seconds" ["certificate"]
         "Unix time at which the first CA of the cluster or of clients expires, or the outside certificate of the client ports.";
     TLS_LIFETIME = Gauge "kelp_node_tls_lifetime_seconds" ["certificate"]
-        "Time for which the certificate in kelp_node_tls_expiry_timestamp_seconds was issued.";
+        "Time for which the first CA to expire was issued, or the outside certificate of the client ports.";
     CERTIFICATE_LIFETIME = Gauge "kelp_node_certificate_lifetime_seconds" []
         "Time for which the node's certificate was issued, or its CA's if that expires earlier.";
     TLS_RELOADS = Counter "kelp_node_tls_reloads_total" ["result"]
