@@ -27,6 +27,30 @@ pub enum Failure {
         /// The time limit.
         deadline: Duration,
     },
+    /// A healthy node served no write or no read.
+    #[error("node {node} was healthy for {deadline:?} and does not serve: {reason}")]
+    NotServing {
+        /// The node.
+        node: NodeId,
+        /// The time limit.
+        deadline: Duration,
+        /// How its last attempt ended.
+        reason: String,
+    },
+    /// A running node left a request without a reply.
+    #[error(
+        "node {node} did not answer {request}, sent at {sent:?} with a deadline of {deadline:?}"
+    )]
+    Unanswered {
+        /// The node.
+        node: NodeId,
+        /// The kind of request.
+        request: String,
+        /// The time of the run at which it was sent.
+        sent: Duration,
+        /// The time within which the reply was due.
+        deadline: Duration,
+    },
     /// A scenario did not reach the situation that it tests.
     #[error("the script is void: within {deadline:?} it did not come to this: {situation}")]
     NotStaged {
@@ -62,22 +86,30 @@ pub enum Failure {
         passed_over: u64,
     },
     /// Too little was acknowledged for the run to prove anything.
-    #[error("the run is void: only {acknowledged} operations were acknowledged")]
+    #[error("the run is void: only {acknowledged} operations were acknowledged; {details}")]
     Void {
         /// Operations acknowledged.
         acknowledged: u64,
+        /// What became of the others, and the faults.
+        details: String,
     },
     /// Too few kinds of faults took effect.
-    #[error("the run is void: {missing} more kinds of faults had to strike")]
+    #[error("the run is void: {missing} more kinds of faults had to strike; {details}")]
     FaultsMissed {
         /// The number of further kinds required.
         missing: usize,
+        /// How often each kind struck, and the outcomes of the operations.
+        details: String,
     },
     /// Too little was acknowledged while there were faults for them to prove anything.
-    #[error("the run is void: only {acknowledged} operations were acknowledged under faults")]
+    #[error(
+        "the run is void: only {acknowledged} operations were acknowledged under faults; {details}"
+    )]
     VoidUnderFaults {
         /// Operations acknowledged during faults.
         acknowledged: u64,
+        /// What became of the others, and the faults.
+        details: String,
     },
 }
 

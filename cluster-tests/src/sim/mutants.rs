@@ -178,6 +178,13 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "log order of reads through followers",
     },
     Mutant {
+        name: "forget_last_address",
+        place: "node/src/peer/addresses.rs",
+        bug: "Each dial looks up the name again. Without a name service, a new leader gets no links.",
+        shows_under: &[FaultKind::Names],
+        finder: "a write and a read through each healthy node",
+    },
+    Mutant {
         name: "forget_uncertain_copy",
         place: "node/src/replica/proposer/sender.rs",
         bug: "A sub-batch whose hand-over broke off counts as never sent. Once there is \
@@ -222,6 +229,13 @@ pub const MUTANTS: &[Mutant] = &[
         bug: "The room that a node keeps for bad times is not given back to a full disk.",
         shows_under: &[],
         finder: "the scenario `kept-room`",
+    },
+    Mutant {
+        name: "keep_wrong_address",
+        place: "node/src/peer/addresses.rs",
+        bug: "A node that has once found a peer never returns to its name.",
+        shows_under: &[FaultKind::Names],
+        finder: "a write and a read through each healthy node",
     },
     Mutant {
         name: "late_witness",

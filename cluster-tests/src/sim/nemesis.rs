@@ -7,6 +7,7 @@
 mod clock;
 mod disk;
 mod members;
+mod names;
 mod network;
 mod process;
 mod trigger;
@@ -37,6 +38,9 @@ const UNMET_MAX: Duration = Duration::from_secs(15);
 /// Maximum delay before retrying a fault that had no target.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
+/// Minimum pause after a long stall, so that the cluster mostly runs.
+const AFTER_LONG_STALL: Duration = Duration::from_secs(5);
+
 /// How a fault ends.
 #[derive(Clone, Debug)]
 pub(crate) enum Remedy {
@@ -50,6 +54,10 @@ pub(crate) enum Remedy {
     Calm(NetProfile),
     /// A delayed route returns to normal latency.
     ResetDelay(Host, Host),
+    /// The routes of these clients return to normal latency.
+    FastClients(Vec<(Host, Host)>),
+    /// The name service works, and has the current addresses.
+    Names,
     /// Wall clocks are right again.
     Clocks(Vec<NodeId>),
     /// Stalled disks resume.
@@ -73,7 +81,11 @@ impl Remedy {
             | Self::Speed(nodes)
             | Self::FreeSpace(nodes)
             | Self::Disks(nodes) => Some(nodes),
-            Self::Heal(_) | Self::Calm(_) | Self::ResetDelay(..) => None,
+            Self::Heal(_)
+            | Self::Calm(_)
+            | Self::ResetDelay(..)
+            | Self::FastClients(_)
+            | Self::Names => None,
         }
     }
 }
@@ -175,6 +187,9 @@ impl Nemesis {
             apply(cluster, remedy.clone());
         }
         self.next = cluster.now() + self.rng.duration(Duration::from_millis(50), self.pause_max);
+        if self.kind == FaultKind::LongStall {
+            self.rest(cluster.now() + AFTER_LONG_STALL);
+        }
         remedies
     }
 
@@ -248,6 +263,9 @@ impl Nemesis {
             FaultKind::Transfer => process::transfer(cluster, rng)?,
             FaultKind::Members => members::change(cluster, rng)?,
             FaultKind::LateReplies => network::delay_replies(cluster, rng)?,
+            FaultKind::Names => names::disturb(cluster, rng),
+            FaultKind::LongStall => process::stall(cluster, rng)?,
+            FaultKind::SlowClients => network::slow_down_clients(cluster, rng)?,
         };
         Some(remedies)
     }
@@ -266,6 +284,7 @@ impl Nemesis {
 fn hold_of(kind: FaultKind, rng: &SimRng) -> Duration {
     let (low, high) = match kind {
         FaultKind::Restart | FaultKind::Transfer | FaultKind::Members => (500, 4_000),
+        FaultKind::LongStall => (2_000, 10_000),
         FaultKind::Flapping => (50, 200),
         FaultKind::LateReplies => (1_000, 3_000),
         FaultKind::Kill | FaultKind::PowerCut | FaultKind::Blackout => (0, 5_000),
@@ -293,6 +312,12 @@ fn apply(cluster: &mut Cluster, mut remedy: Remedy) {
         }
         Remedy::Calm(profile) => cluster.network().set_profile(profile),
         Remedy::ResetDelay(from, to) => cluster.network().set_profile_between(from, to, None),
+        Remedy::FastClients(routes) => {
+            for (from, to) in routes {
+                cluster.network().set_profile_between(from, to, None);
+            }
+        }
+        Remedy::Names => cluster.network().heal_names(),
         Remedy::Clocks(nodes) => clock::set_right(cluster, &nodes),
         Remedy::Unstall(nodes) => disk::release(cluster, &nodes),
         Remedy::Speed(nodes) => disk::speed_up(cluster, &nodes),

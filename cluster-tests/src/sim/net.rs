@@ -15,6 +15,7 @@ mod effects;
 mod link;
 mod mesh;
 mod message;
+mod names;
 mod profile;
 mod routes;
 mod schedule;
@@ -39,6 +40,7 @@ use transport::HostTransport;
 
 pub use counters::NetCounters;
 pub use datagram::DatagramFault;
+pub use names::{NameService, peer_name};
 pub use profile::{Cut, Death, NetProfile};
 
 /// The network of one simulation. Clones are the same network.
@@ -124,6 +126,12 @@ impl Network {
                 state.heal(from, to);
             }
         });
+    }
+
+    /// The machines of clients that have used the network.
+    pub fn client_hosts(&self) -> Vec<Host> {
+        let is_client = |host: &Host| matches!(host, Host::Client(_));
+        self.with(|state| state.hosts.keys().copied().filter(is_client).collect())
     }
 
     /// The default network conditions.

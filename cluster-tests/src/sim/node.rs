@@ -118,6 +118,14 @@ impl SimNode {
         self.incarnation.is_some()
     }
 
+    /// Whether its process has started, and has neither ended nor been asked to.
+    pub fn is_serving(&self) -> bool {
+        let is_running = |process: &Incarnation| {
+            process.stop.is_some() && matches!(*lock(&process.phase), Phase::Running(_))
+        };
+        self.incarnation.as_ref().is_some_and(is_running)
+    }
+
     /// Whether its process is frozen.
     pub fn is_frozen(&self) -> bool {
         self.frozen.is_some()

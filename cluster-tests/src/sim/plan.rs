@@ -26,6 +26,14 @@ const USERS_PERMILLE: u64 = 500;
 /// The share of runs with a workload of the Redis port: each of the five is in every tenth run.
 const REDIS_PERMILLE: u64 = 500;
 
+/// Kinds that come on top of the drawn ones, so that those are no rarer, with their share of runs.
+/// The share of names is that among the runs with TLS between the nodes, since only those dial.
+const ADDED_FAULTS: [(FaultKind, u64); 3] = [
+    (FaultKind::Names, 667),
+    (FaultKind::LongStall, 300),
+    (FaultKind::SlowClients, 200),
+];
+
 /// A kind of fault that a run may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
@@ -67,11 +75,17 @@ pub enum FaultKind {
     Members,
     /// A follower's acknowledgements reach the leader only after it was replaced.
     LateReplies,
+    /// Nodes change their addresses before their names do, or the name service is slow or fails.
+    Names,
+    /// The followers, the leader or one node stand still for 2 to 10 s, or their disks do.
+    LongStall,
+    /// Clients send and receive slowly.
+    SlowClients,
 }
 
 impl FaultKind {
-    /// All kinds, in the order in which they are drawn.
-    pub const ALL: [Self; 19] = [
+    /// All kinds.
+    pub const ALL: [Self; 22] = [
         Self::Kill,
         Self::PowerCut,
         Self::Blackout,
@@ -91,6 +105,9 @@ impl FaultKind {
         Self::Transfer,
         Self::Members,
         Self::LateReplies,
+        Self::Names,
+        Self::LongStall,
+        Self::SlowClients,
     ];
 
     /// Its name in options and reports.
@@ -115,6 +132,9 @@ impl FaultKind {
             Self::Transfer => "transfer",
             Self::Members => "members",
             Self::LateReplies => "late-replies",
+            Self::Names => "names",
+            Self::LongStall => "long-stall",
+            Self::SlowClients => "slow-clients",
         }
     }
 
@@ -131,9 +151,12 @@ impl FaultKind {
     /// Whether it applies to this cluster size: a cut needs two nodes, and damage two intact ones.
     pub const fn suits(self, nodes: u16) -> bool {
         match self {
-            Self::Isolation | Self::Halves | Self::Partial | Self::Flapping | Self::Transfer => {
-                nodes > 1
-            }
+            Self::Isolation
+            | Self::Halves
+            | Self::Partial
+            | Self::Flapping
+            | Self::Transfer
+            | Self::Names => nodes > 1,
             Self::Damage | Self::LateReplies => nodes > 2,
             _ => true,
         }
@@ -215,7 +238,7 @@ impl Plan {
         let pace = rng.fork("pace");
         let workloads = workloads(&rng.fork("workloads"));
         let knobs = knobs(&rng.fork("knobs"));
-        let faults = faults(&rng.fork("faults"), knobs.nodes);
+        let faults = faults(&rng.fork("faults"), &knobs);
         // Workloads share the clients: enough load under any conditions, but short runs.
         let clients = (6 + pace.index(4)).div_ceil(workloads.len());
         Self {
@@ -242,8 +265,10 @@ impl Plan {
 }
 
 /// A random subset of the fault kinds that apply to this cluster size.
-fn faults(rng: &SimRng, nodes: u16) -> BTreeSet<FaultKind> {
-    let mut kinds = FaultKind::ALL;
+fn faults(rng: &SimRng, knobs: &Knobs) -> BTreeSet<FaultKind> {
+    let nodes = knobs.nodes;
+    let mut kinds = FaultKind::ALL.to_vec();
+    kinds.retain(|kind| ADDED_FAULTS.iter().all(|(added, _)| added != kind));
     rng.shuffle(&mut kinds);
     let count = 3 + rng.index(5);
     let suitable = kinds.into_iter().filter(|kind| kind.suits(nodes));
@@ -251,6 +276,12 @@ fn faults(rng: &SimRng, nodes: u16) -> BTreeSet<FaultKind> {
     if drawn.contains(&FaultKind::Members) {
         // A membership change could turn a damaged minority into a majority.
         drawn.remove(&FaultKind::Damage);
+    }
+    for (kind, permille) in ADDED_FAULTS {
+        let suits = kind.suits(nodes) && (knobs.wire || kind != FaultKind::Names);
+        if suits && rng.fork(kind.name()).chance(permille) {
+            drawn.insert(kind);
+        }
     }
     drawn
 }
@@ -266,6 +297,7 @@ fn knobs(rng: &SimRng) -> Knobs {
         tick: Duration::from_millis(*rng.fork("tick").pick(&TICKS_MILLIS)),
         nodes: *rng.pick(&NODES),
         wire: rng.chance(250),
+        peer_names: false,
         client_tls: false,
         timing: Timing {
             heartbeat: Duration::from_millis(heartbeat),

@@ -17,6 +17,7 @@ use kelp_storage::DatabaseOptions;
 use super::certificates;
 use super::clock::NodeClock;
 use super::disk::DiskSpeed;
+use super::net::peer_name;
 use super::{Host, SimRng};
 
 /// The data directory of every node.
@@ -48,6 +49,8 @@ pub struct Setup {
     pub(super) wire: bool,
     /// Whether clients of both protocols have to use TLS and a certificate.
     pub(super) client_tls: bool,
+    /// Whether peers are known by names instead of addresses.
+    peer_names: bool,
     /// Whether nodes start with `MOVED_PEER_PORT`.
     moved: AtomicBool,
 }
@@ -62,6 +65,8 @@ pub struct Knobs {
     pub nodes: u16,
     /// Whether peers talk over TLS streams instead of in whole messages.
     pub wire: bool,
+    /// Whether peers are known by names instead of addresses. It needs `wire`.
+    pub peer_names: bool,
     /// Whether clients of both protocols have to use TLS and a certificate.
     pub client_tls: bool,
     /// Raft's timing.
@@ -93,7 +98,10 @@ impl Setup {
         };
         Self {
             cluster: certificates::CLUSTER,
-            members: nodes.iter().map(|node| (*node, member(*node))).collect(),
+            members: nodes
+                .iter()
+                .map(|node| (*node, member(*node, knobs.peer_names)))
+                .collect(),
             timing: knobs.timing,
             database: knobs.database,
             disk_free_min: knobs.disk_free_min,
@@ -103,6 +111,7 @@ impl Setup {
             drifts: nodes.iter().map(|node| (*node, drift())).collect(),
             disk_speed: knobs.disk_speed,
             wire: knobs.wire,
+            peer_names: knobs.peer_names,
             client_tls: knobs.client_tls,
             moved: AtomicBool::new(false),
         }
@@ -121,6 +130,14 @@ impl Setup {
             PEER_PORT
         };
         address(node, port)
+    }
+
+    /// The membership record of `node` as a learner.
+    pub fn learner(&self, node: NodeId) -> Member {
+        Member {
+            voter: false,
+            ..member(node, self.peer_names)
+        }
     }
 
     /// The initial members.
@@ -163,13 +180,15 @@ impl Setup {
         let (members, advertised, seeds) = if self.moved.load(Ordering::Relaxed) {
             let own = Member {
                 peer: self.peer_address(node).to_string(),
-                ..member(node)
+                ..member(node, false)
             };
             let first = self.members.keys().next();
             let seeds = first.map(|first| self.peer_address(*first).to_string());
             (BTreeMap::new(), Some(own), seeds.into_iter().collect())
         } else {
-            (self.members.clone(), None, Vec::new())
+            // Otherwise discovery would spread the address that never changes.
+            let own = self.peer_names.then(|| member(node, true));
+            (self.members.clone(), own, Vec::new())
         };
         NodeOptions {
             node,
@@ -201,22 +220,19 @@ impl Setup {
 }
 
 /// The membership record of `node` as a voter.
-fn member(node: NodeId) -> Member {
+fn member(node: NodeId, is_named: bool) -> Member {
+    let peer = if is_named {
+        format!("{}:{PEER_PORT}", peer_name(node))
+    } else {
+        address(node, PEER_PORT).to_string()
+    };
     Member {
         name: format!("n{node}"),
-        peer: address(node, PEER_PORT).to_string(),
+        peer,
         client: address(node, CLIENT_PORT).to_string(),
         http: address(node, HTTP_PORT).to_string(),
         voter: true,
         ..Member::default()
-    }
-}
-
-/// The membership record of `node` as a learner.
-pub fn learner(node: NodeId) -> Member {
-    Member {
-        voter: false,
-        ..member(node)
     }
 }
 

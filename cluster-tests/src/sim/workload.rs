@@ -28,6 +28,7 @@ mod mirror;
 mod monotonic;
 mod pace;
 mod pipeline;
+pub(super) mod probe;
 mod process;
 mod range;
 mod raw;

@@ -6,6 +6,7 @@
 //! ```
 
 mod active_faults;
+mod deadlines;
 mod end;
 mod logged;
 mod majority;
@@ -31,6 +32,7 @@ use super::report::Outcome;
 use super::workload::{self, Env, EnvParts, Workload};
 use super::{Host, SimRng, Trace, certificates, panics};
 use active_faults::ActiveFaults;
+use deadlines::Deadlines;
 
 /// Maximum extra time after healing to reach the minimum of acknowledged operations.
 const FLOOR_DEADLINE: Duration = Duration::from_mins(1);
@@ -38,10 +40,11 @@ const FLOOR_DEADLINE: Duration = Duration::from_mins(1);
 /// Minimum number of fault kinds that must take effect, if the run has that many.
 const STRIKING_KINDS_MIN: usize = 3;
 
-/// Maximum extra time to reach that number. A disk fault only takes effect when the disk is used.
+/// Maximum extra time to reach that number, and the minimum of operations under faults. A disk
+/// fault only takes effect when the disk is used.
 const STRIKES_DEADLINE: Duration = Duration::from_mins(1);
 
-/// Faults pause after this long without progress: a cluster without a majority tests little.
+/// Faults pause after this long with next to no progress: a cluster without a majority tests little.
 const STARVED_AFTER: Duration = Duration::from_secs(10);
 
 /// The length of that pause.
@@ -58,6 +61,8 @@ pub struct World {
     ends_seen: usize,
     nemeses: Vec<Nemesis>,
     active_faults: ActiveFaults,
+    /// `None` in scenarios, whose situations depend on which requests are sent.
+    deadlines: Option<Deadlines>,
     /// How many operations were acknowledged during the time of faults, once it is over.
     under_faults: Option<u64>,
     workloads: Vec<Arc<dyn Workload>>,
@@ -80,8 +85,11 @@ pub fn run(plan: Plan, trace: &Trace) -> Outcome {
 
 impl World {
     /// A world before its first tick.
-    pub fn new(plan: Plan, trace: Trace) -> Self {
+    pub fn new(mut plan: Plan, trace: Trace) -> Self {
         panics::watch();
+        if plan.faults.contains(&FaultKind::Names) {
+            (plan.knobs.wire, plan.knobs.peer_names) = (true, true);
+        }
         let rng = SimRng::new(plan.seed);
         let mut cluster = Cluster::new(plan.knobs.clone(), plan.log, &rng.fork("cluster"), trace);
         cluster.allow_damage(plan.budget);
@@ -113,6 +121,7 @@ impl World {
             cluster,
             nemeses: Vec::new(),
             active_faults: ActiveFaults::default(),
+            deadlines: None,
             under_faults: None,
             workloads,
             env,
@@ -188,6 +197,7 @@ impl World {
     fn run(&mut self) -> Result<(), Failure> {
         let phases = self.plan.phases;
         self.start();
+        self.deadlines = Some(Deadlines::new());
         self.pass(phases.warm_up)?;
         self.note("chaos");
         let now = self.cluster.now();
@@ -214,6 +224,7 @@ impl World {
         self.note("calm");
         self.heal_all();
         self.pass(self.plan.phases.calm)?;
+        self.demand_service_of_all()?;
         // With many faults and slow disks, acknowledging enough operations may take longer.
         self.pass_until(FLOOR_DEADLINE, |world| {
             world.cluster.may_halt()
@@ -232,6 +243,12 @@ impl World {
         let panics = panics::take();
         if let Some(first) = panics.into_iter().next() {
             return Err(Failure::Panic(first));
+        }
+        if let Some(deadlines) = &mut self.deadlines {
+            deadlines.check(&self.cluster, &self.env, self.plan.profile)?;
+        }
+        for node in self.cluster.nodes().filter(|node| !node.is_serving()) {
+            self.env.record_down(node.id());
         }
         self.check_invariants()
     }
@@ -256,6 +273,7 @@ impl World {
         }
         for node in self.cluster.departed() {
             self.env.give_up(*node);
+            self.env.record_down(*node);
         }
         self.invariants.check(self.cluster.now(), &processes)?;
         let nodes = self.cluster.nodes().filter(|node| !node.is_frozen());
@@ -318,11 +336,14 @@ impl World {
         let before = self.acknowledged();
         let until = self.cluster.now() + time;
         let mut progress = (before, self.cluster.now());
+        let wanted = before + workload::acknowledged_under_faults_min(time);
+        let is_void = |world: &Self| world.kinds_missing() > 0 || world.acknowledged() < wanted;
         while self.cluster.now() < until
-            || (self.kinds_missing() > 0 && self.cluster.now() < until + STRIKES_DEADLINE)
+            || (is_void(self) && self.cluster.now() < until + STRIKES_DEADLINE)
         {
             let now = self.cluster.now();
-            if self.acknowledged() > progress.0 {
+            let enough = progress.0 + workload::acknowledged_under_faults_min(STARVED_AFTER);
+            if self.acknowledged() >= enough {
                 progress = (self.acknowledged(), now);
             } else if progress.1 + STARVED_AFTER <= now {
                 progress.1 = now;
@@ -367,11 +388,34 @@ impl World {
         Ok(false)
     }
 
+    /// Like `pass_until`, for a condition that needs nodes to catch up. If they have installed
+    /// snapshots in vain, they get the same time again with the clients paused.
+    ///
+    /// Most plans keep so little log for a transfer that steady writes outdate each snapshot before
+    /// it is installed. That is the documented limit of `LogRetention`.
+    fn pass_until_caught_up(
+        &mut self,
+        deadline: Duration,
+        mut done: impl FnMut(&Self) -> bool,
+    ) -> Result<bool, Failure> {
+        let installed = self.count(Fact::SnapshotInstalled);
+        let is_done = self.pass_until(deadline, &mut done)?;
+        if is_done || self.count(Fact::SnapshotInstalled) == installed {
+            return Ok(is_done);
+        }
+        self.note("clients pause");
+        self.env.set_paused(true);
+        let is_done = self.pass_until(deadline, done);
+        self.env.set_paused(false);
+        is_done
+    }
+
     fn end_faults(&mut self) {
         for nemesis in &mut self.nemeses {
             nemesis.end(&mut self.cluster);
         }
         self.cluster.network().heal_all();
+        self.cluster.network().heal_names();
         self.cluster.network().set_profile(self.plan.profile);
     }
 

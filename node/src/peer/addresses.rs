@@ -6,6 +6,8 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
+use kelp_seams::mutant;
+
 /// Suggestions kept per peer: its own, one from `--join`, the log's, and an outdated one. A dial
 /// has the time to try them all.
 const HINTS_MAX: usize = 4;
@@ -84,7 +86,11 @@ impl PeerAddresses {
             socket: text.parse().ok(),
         });
         let mut candidates: VecDeque<Candidate> = written.collect();
-        if let Some(found) = self.last_good.clone() {
+        let last_good = self.last_good.clone();
+        if let Some(found) = last_good.filter(|_| !mutant!("forget_last_address")) {
+            if mutant!("keep_wrong_address") {
+                candidates.clear();
+            }
             let place = usize::from(self.is_last_good_in_doubt).min(candidates.len());
             candidates.insert(place, found);
         }

@@ -8,7 +8,6 @@ use super::Remedy;
 use crate::sim::SimRng;
 use crate::sim::certificates::NODE_COUNT;
 use crate::sim::cluster::Cluster;
-use crate::sim::setup;
 
 /// Time for one change.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -31,7 +30,7 @@ pub(super) fn change(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>>
     let change = if may_grow && rng.chance(500) {
         MemberChange::Add {
             node: None,
-            member: setup::learner(NodeId::new(newest.get() + 1)),
+            member: cluster.setup().learner(NodeId::new(newest.get() + 1)),
         }
     } else {
         // Clients know the first nodes only, so most of those stay.

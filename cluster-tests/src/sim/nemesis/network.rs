@@ -8,6 +8,7 @@ use kelp_storage::LogPosition;
 use super::{Remedy, one};
 use crate::sim::cluster::Cluster;
 use crate::sim::net::{Cut, NetProfile};
+use crate::sim::workload::probe;
 use crate::sim::{Host, SimRng};
 
 pub(super) fn isolate(
@@ -77,6 +78,32 @@ pub(super) fn storm(cluster: &mut Cluster, rng: &SimRng, usual: NetProfile) -> V
         reorder_permille: rng.within(0, 300),
     });
     vec![Remedy::Calm(usual)]
+}
+
+/// Slows down the requests of some clients, their replies, or both. A node then holds parts of
+/// requests, output that fills the window, and replies for clients that have left.
+pub(super) fn slow_down_clients(cluster: &Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
+    let slow = NetProfile {
+        delay_min: Duration::from_millis(rng.within(20, 100)),
+        delay_max: Duration::from_millis(rng.within(100, 3_000)),
+        ..NetProfile::CALM
+    };
+    let mut clients = cluster.network().client_hosts();
+    clients.retain(|client| *client != probe::HOST && rng.chance(400));
+    let mut routes = Vec::new();
+    for client in clients {
+        let directions = rng.below(3);
+        for node in cluster.ids().into_iter().map(Host::Node) {
+            routes.extend((directions != 0).then_some((client, node)));
+            routes.extend((directions != 1).then_some((node, client)));
+        }
+    }
+    for (from, to) in &routes {
+        cluster
+            .network()
+            .set_profile_between(*from, *to, Some(slow));
+    }
+    (!routes.is_empty()).then(|| vec![Remedy::FastClients(routes)])
 }
 
 /// The fault waits for this many uncommitted entries, so that there are replies to delay.

@@ -54,6 +54,30 @@ pub(super) fn freeze(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>>
     Some(vec![Remedy::Thaw(nodes)])
 }
 
+/// Stalls processes or disks. With all followers stalled, the leader takes writes that commit late.
+pub(super) fn stall(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
+    let leader = cluster.leader()?;
+    let mut nodes = cluster.ids();
+    nodes.retain(|node| *node != leader);
+    match rng.below(5) {
+        _ if nodes.is_empty() => nodes = vec![leader],
+        0 => nodes = vec![leader],
+        1 | 2 => nodes = vec![*rng.pick(&nodes)],
+        _ => {}
+    }
+    let nodes = hit(cluster, nodes)?;
+    if rng.chance(500) {
+        for node in &nodes {
+            cluster.node(*node).disk().set_stalled(true);
+        }
+        return Some(vec![Remedy::Unstall(nodes)]);
+    }
+    for node in &nodes {
+        cluster.freeze(*node, true);
+    }
+    Some(vec![Remedy::Thaw(nodes)])
+}
+
 /// Stops one node gracefully. The supervisor restarts it.
 pub(super) fn restart(cluster: &mut Cluster, rng: &SimRng) -> Option<Vec<Remedy>> {
     let nodes = hit(cluster, vec![one(cluster, rng)])?;

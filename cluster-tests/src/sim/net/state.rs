@@ -13,6 +13,7 @@ use super::dial::{Dial, DialId, Port, Ports};
 use super::effects::Effects;
 use super::link::{Link, LinkKey};
 use super::message::Served;
+use super::names::Names;
 use super::routes::Routes;
 use super::schedule::{Event, Schedule};
 use super::{Cut, Death};
@@ -30,6 +31,7 @@ pub(super) struct State {
     pub(super) trace: Trace,
     pub(super) counters: NetCounters,
     pub(super) routes: Routes,
+    pub(super) names: Names,
     pub(super) datagrams: DatagramFault,
     pub(super) schedule: Schedule,
     pub(super) effects: Effects,
@@ -59,6 +61,7 @@ impl State {
             trace,
             counters: NetCounters::default(),
             routes: Routes::default(),
+            names: Names::default(),
             datagrams: DatagramFault::None,
             schedule: Schedule::default(),
             effects: Effects::default(),

@@ -14,6 +14,7 @@ use kelp_raft::NodeId;
 use super::Network;
 use super::connection::Side;
 use super::dial::DialId;
+use super::names::node_named;
 use super::state::State;
 use super::stream::SimStream;
 use crate::sim::Host;
@@ -55,7 +56,10 @@ impl HostTransport {
         if self.is_own(address.ip()) {
             return Ok(self.host);
         }
-        Host::at(address.ip()).ok_or_else(|| io::ErrorKind::HostUnreachable.into())
+        let moving = || self.network.names().host_at(address.ip());
+        Host::at(address.ip())
+            .or_else(moving)
+            .ok_or_else(|| io::ErrorKind::HostUnreachable.into())
     }
 
     fn check_own(&self, address: SocketAddr) -> io::Result<()> {
@@ -65,8 +69,24 @@ impl HostTransport {
         Err(io::ErrorKind::AddrNotAvailable.into())
     }
 
+    /// The address that a "host:port" stands for.
+    async fn look_up(&self, address: &str) -> io::Result<SocketAddr> {
+        if let Ok(address) = address.parse() {
+            return Ok(address);
+        }
+        let (name, port) = address
+            .rsplit_once(':')
+            .ok_or(io::ErrorKind::InvalidInput)?;
+        let port = port.parse().map_err(|_| io::ErrorKind::InvalidInput)?;
+        let address = match node_named(name) {
+            Some(node) => self.network.look_up_peer(node).await?,
+            None => machine_named(name).ok_or(io::ErrorKind::NotFound)?,
+        };
+        Ok(SocketAddr::new(address, port))
+    }
+
     async fn open(&self, address: &str) -> io::Result<BoxStream> {
-        let address = look_up(address)?;
+        let address = self.look_up(address).await?;
         let to = (self.machine(address)?, address);
         let id = self.alive(|state| state.dial(self.host, to))?;
         let network = self.network.clone();
@@ -92,19 +112,6 @@ impl Drop for Dialling {
     fn drop(&mut self) {
         self.network.with(|state| state.give_up_dial(self.id));
     }
-}
-
-/// The address that a "host:port" stands for.
-fn look_up(address: &str) -> io::Result<SocketAddr> {
-    if let Ok(address) = address.parse() {
-        return Ok(address);
-    }
-    let (name, port) = address
-        .rsplit_once(':')
-        .ok_or(io::ErrorKind::InvalidInput)?;
-    let port = port.parse().map_err(|_| io::ErrorKind::InvalidInput)?;
-    let address = machine_named(name).ok_or(io::ErrorKind::NotFound)?;
-    Ok(SocketAddr::new(address, port))
 }
 
 fn machine_named(name: &str) -> Option<IpAddr> {
@@ -153,7 +160,7 @@ impl Transport for HostTransport {
     }
 
     fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        ready(look_up(address).map(|address| vec![address])).boxed()
+        async move { Ok(vec![self.look_up(address).await?]) }.boxed()
     }
 }
 

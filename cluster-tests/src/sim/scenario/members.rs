@@ -6,7 +6,6 @@ use kelp_raft::{MemberChange, NodeId, Role};
 
 use super::{Scenario, demand, leader, others, staged};
 use crate::sim::net::Death;
-use crate::sim::setup;
 use crate::sim::world::World;
 use crate::sim::{Failure, NetProfile};
 
@@ -136,7 +135,7 @@ pub(super) fn add(world: &World, leader: NodeId) {
     let next = newest.max().map_or(1, |newest| newest.get() + 1);
     let change = MemberChange::Add {
         node: None,
-        member: setup::learner(NodeId::new(next)),
+        member: cluster.setup().learner(NodeId::new(next)),
     };
     ask(world, leader, change);
 }

@@ -1,9 +1,10 @@
 //! The environment of workload clients: network, nodes, randomness, time and history.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use kelp_client::{Tls, Transport};
 use kelp_raft::NodeId;
@@ -61,6 +62,7 @@ struct Shared {
     tls: Option<Tls>,
     clock: Arc<dyn Clock>,
     stop: watch::Receiver<bool>,
+    paused: watch::Sender<bool>,
     tally: Tally,
     history: History,
     /// Descriptions of invalid replies.
@@ -68,6 +70,8 @@ struct Shared {
     hosts: AtomicU8,
     /// Nodes that are gone for good.
     gone: Mutex<BTreeSet<NodeId>>,
+    /// The seconds of the run in which a node had no serving process.
+    down: Mutex<BTreeMap<NodeId, BTreeSet<u64>>>,
     processes: AtomicU32,
     deltas: AtomicI64,
 }
@@ -84,11 +88,13 @@ impl Env {
             tls: parts.tls,
             clock: parts.clock,
             stop: parts.stop,
+            paused: watch::Sender::new(false),
             tally: Tally::default(),
             history: History::new(),
             invalid_reply: Mutex::default(),
             hosts: AtomicU8::new(0),
             gone: Mutex::default(),
+            down: Mutex::default(),
             processes: AtomicU32::new(0),
             deltas: AtomicI64::new(0),
         };
@@ -129,6 +135,22 @@ impl Env {
     pub fn give_up(&self, node: NodeId) {
         let gone = self.shared.gone.lock();
         gone.unwrap_or_else(PoisonError::into_inner).insert(node);
+    }
+
+    /// Records that `node` has no serving process now.
+    pub fn record_down(&self, node: NodeId) {
+        let down = self.shared.down.lock();
+        let mut down = down.unwrap_or_else(PoisonError::into_inner);
+        let second = self.now().as_nanos() / 1_000_000_000;
+        down.entry(node).or_default().insert(second);
+    }
+
+    /// Whether `node` had no serving process at about these milliseconds of the run.
+    pub(super) fn was_down(&self, node: NodeId, [from, to]: [u64; 2]) -> bool {
+        let down = self.shared.down.lock();
+        let down = down.unwrap_or_else(PoisonError::into_inner);
+        let seconds = down.get(&node);
+        seconds.is_some_and(|all| all.range(from / 1_000..=to / 1_000).next().is_some())
     }
 
     /// The approximate number of clients per workload.
@@ -195,6 +217,19 @@ impl Env {
     /// The stop signal for clients.
     pub fn stopped(&self) -> watch::Receiver<bool> {
         self.shared.stop.clone()
+    }
+
+    /// Makes clients wait before their next operation, or continue.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.shared.paused.send_replace(is_paused);
+    }
+
+    /// Sleeps for `time`, and then for as long as clients are paused.
+    pub(super) async fn rest(&self, time: Duration) {
+        tokio::time::sleep(time).await;
+        let mut paused = self.shared.paused.subscribe();
+        // The sender lives as long as `self`.
+        drop(paused.wait_for(|is_paused| !*is_paused).await);
     }
 
     /// The next machine for clients that no other workload has.

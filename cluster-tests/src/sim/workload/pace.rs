@@ -48,7 +48,7 @@ impl Pace {
         tokio::select! {
             biased;
             _ = stop.wait_for(|stop| *stop) => false,
-            () = tokio::time::sleep(pause) => true,
+            () = env.rest(pause) => true,
         }
     }
 

@@ -22,9 +22,6 @@ use super::factory::BEAT;
 use super::{Env, Violation, Workload, final_reads};
 use session::Session;
 
-/// Clients of each workload: enough for two on each side of a queue or channel.
-const CLIENTS: usize = 4;
-
 /// All of these workloads.
 pub(in crate::sim) fn all() -> Vec<Arc<dyn Workload>> {
     vec![
@@ -39,6 +36,8 @@ pub(in crate::sim) fn all() -> Vec<Arc<dyn Workload>> {
 /// The record of one workload, with the clients that fill it and its check.
 trait Traffic: Default + Send + 'static {
     const NAME: &'static str;
+    /// By default enough for two on each side of a queue or channel.
+    const CLIENTS: usize = 4;
 
     /// Runs client `number` until the stop signal.
     fn client(
@@ -90,7 +89,7 @@ impl<T: Traffic> Workload for Runner<T> {
             }
             .boxed()
         };
-        (0..CLIENTS).map(client).collect()
+        (0..T::CLIENTS).map(client).collect()
     }
 
     fn last_reads(&self, env: &Env) -> BoxFuture<'static, Result<(), Violation>> {

@@ -91,7 +91,9 @@ impl Rounds {
         let rounds = async {
             for round in 0_u64.. {
                 self.round(&format!("u{number}-{round}")).await;
-                sleep(self.env.rng().duration(PAUSE[0], PAUSE[1])).await;
+                self.env
+                    .rest(self.env.rng().duration(PAUSE[0], PAUSE[1]))
+                    .await;
             }
         };
         tokio::select! {

@@ -31,6 +31,8 @@ enum ActiveFault {
     Disk(NodeId, &'static str),
     /// The network is worse than usual.
     Storm,
+    /// Lookups of names are wrong, slow or fail.
+    Names,
     /// These routes are cut.
     Cut(Vec<(Host, Host)>),
 }
@@ -137,6 +139,9 @@ fn active_faults(cluster: &Cluster, usual: NetProfile) -> Vec<ActiveFault> {
     if cluster.network().profile() != usual {
         all.push(ActiveFault::Storm);
     }
+    if cluster.network().has_name_fault() {
+        all.push(ActiveFault::Names);
+    }
     let cut = cluster.network().cut_routes();
     if !cut.is_empty() {
         all.push(ActiveFault::Cut(cut));
@@ -152,6 +157,7 @@ impl fmt::Display for ActiveFault {
             Self::Damaged(node) => write!(formatter, "n{node} damaged"),
             Self::Clock(node) => write!(formatter, "n{node} clock"),
             Self::Disk(node, fault_state) => write!(formatter, "n{node} disk {fault_state}"),
+            Self::Names => formatter.write_str("names"),
             Self::Storm => formatter.write_str("storm"),
             Self::Cut(routes) if routes.len() > NAMED_ROUTES_MAX => {
                 write!(formatter, "cut {} ways", routes.len())

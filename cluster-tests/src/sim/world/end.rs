@@ -27,7 +27,7 @@ impl World {
     pub fn settle(&mut self) -> Result<(), Failure> {
         self.note("settle");
         self.heal_all();
-        let settled = self.pass_until(SETTLE_DEADLINE, |world| {
+        let settled = self.pass_until_caught_up(SETTLE_DEADLINE, |world| {
             world.cluster.now().as_nanos() % 50_000_000 == 0 && world.cluster.is_settled()
         })?;
         if settled || self.cluster.may_halt() {
@@ -121,18 +121,39 @@ impl World {
         }
         let acknowledged = self.env.tally().acknowledged();
         if acknowledged < workload::ACKNOWLEDGED_PER_MINUTE_MIN {
-            return Err(Failure::Void { acknowledged });
+            return Err(Failure::Void {
+                acknowledged,
+                details: self.void_details(),
+            });
         }
         let missing = self.kinds_missing();
         if missing > 0 {
-            return Err(Failure::FaultsMissed { missing });
+            return Err(Failure::FaultsMissed {
+                missing,
+                details: self.void_details(),
+            });
         }
         let under_faults = self.under_faults.unwrap_or(u64::MAX);
         if under_faults < workload::acknowledged_under_faults_min(self.plan.phases.chaos) {
             return Err(Failure::VoidUnderFaults {
                 acknowledged: under_faults,
+                details: self.void_details(),
             });
         }
         Ok(())
+    }
+
+    /// What shows why a run proves too little.
+    fn void_details(&self) -> String {
+        let counts = self.env.tally().counts();
+        let struck = self.nemeses.iter();
+        let struck = struck.map(|nemesis| (nemesis.kind().name(), nemesis.count()));
+        format!(
+            "{} refused, {} unknown, workloads {:?}, faults {:?}",
+            counts.failed,
+            counts.unknown,
+            self.plan.workloads,
+            struck.collect::<Vec<_>>()
+        )
     }
 }

@@ -1,9 +1,12 @@
 //! Queues with blocking pops: no element is delivered twice or lost, and no waiter is forgotten.
 //!
-//! Each pop of unknown outcome may lose one element of its queue. BLMOVE loses none.
+//! Each pop of unknown outcome may lose one element of its queue. BLMOVE loses none, and neither
+//! does a pop of the `worker`, which stays connected, unless its node ends or closes the connection.
 //!
 //! A timeout or a later push would hide a lost wake-up. So one client waits without a timeout, on a
 //! queue that gets one element. If the reply is late, the connection is kept until all faults end.
+
+mod worker;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -51,8 +54,12 @@ struct Taken {
 
 impl Traffic for Queues {
     const NAME: &'static str = "redis-queues";
+    const CLIENTS: usize = 5;
 
     async fn client(shared: &Shared<Self>, mut session: Session, number: usize) {
+        if number == Self::CLIENTS - 1 {
+            return worker::run(shared, session).await;
+        }
         let mut link = None;
         while session.pause().await {
             if number == 0 {
