@@ -21,20 +21,6 @@ pub(super) struct Line {
     pub(super) failure: Option<String>,
 }
 
-/// Prefix of the failure message when a scenario did not reach its situation.
-const NOT_STAGED: &str = "the script is void";
-
-impl Line {
-    /// Whether the run is inconclusive, because its scenario did not reach its situation.
-    pub(super) fn is_not_staged(&self) -> bool {
-        self.failure.as_deref().is_some_and(is_not_staged)
-    }
-}
-
-pub(super) fn is_not_staged(failure: &str) -> bool {
-    failure.starts_with(NOT_STAGED)
-}
-
 /// Runs this program with `arguments` and reads what it prints.
 pub(super) fn run(arguments: &[String]) -> anyhow::Result<Line> {
     run_with(arguments, chosen_mutant())

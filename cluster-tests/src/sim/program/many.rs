@@ -1,7 +1,4 @@
 //! Many seeds, each in a process of its own.
-//!
-//! A seed whose scenario does not reach its situation is replaced by another, until the number of
-//! such seeds equals the number requested.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -28,9 +25,7 @@ pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     let pool = Pool {
         options,
         next: AtomicU64::new(options.first),
-        end_seed: AtomicU64::new(options.first.saturating_add(count)),
-        void: AtomicU64::new(0),
-        count,
+        end_seed: options.first.saturating_add(count),
         end,
         failed: AtomicBool::new(false),
         lines: Mutex::default(),
@@ -87,10 +82,7 @@ struct Pool<'a> {
     options: &'a Options,
     next: AtomicU64,
     /// The first seed that is not run.
-    end_seed: AtomicU64,
-    /// Seeds whose scenario did not reach its situation. `count` is the limit.
-    void: AtomicU64,
-    count: u64,
+    end_seed: u64,
     end: Option<Instant>,
     failed: AtomicBool,
     lines: Mutex<BTreeMap<u64, Line>>,
@@ -100,7 +92,7 @@ impl Pool<'_> {
     fn work(&self) -> anyhow::Result<()> {
         while !self.is_over() {
             let seed = self.next.fetch_add(1, Ordering::Relaxed);
-            if seed >= self.end_seed.load(Ordering::Relaxed) {
+            if seed >= self.end_seed {
                 break;
             }
             let line = if self.options.twice {
@@ -112,14 +104,6 @@ impl Pool<'_> {
             } else {
                 child::run(&self.options.repeat(seed))?
             };
-            if line.is_not_staged() && self.void.fetch_add(1, Ordering::Relaxed) + 1 < self.count {
-                println!(
-                    "seed {seed} is replaced: {}",
-                    line.failure.unwrap_or_default()
-                );
-                self.end_seed.fetch_add(1, Ordering::Relaxed);
-                continue;
-            }
             if let Some(failure) = &line.failure {
                 self.failed.store(true, Ordering::Relaxed);
                 println!("seed {seed} FAILED: {failure}");

@@ -2,7 +2,7 @@
 //!
 //! Seeds without the faults or workload that a bug needs are skipped. A failing seed is rerun without
 //! the mutant. If it still fails, the code has a real bug: the search continues and the command
-//! fails. A scenario that does not reach its situation without the mutant is only skipped.
+//! fails. That holds for a void run too. One that is void only with the mutant has not found it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -137,11 +137,11 @@ fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
             continue;
         };
         if let Some(failure) = failure_of(&arguments, None) {
-            if child::is_not_staged(&failure) {
-                continue;
-            }
             println!("seed {seed} fails without {}, too: {failure}", mutant.name);
             hunt.broken.push(seed);
+            continue;
+        }
+        if failure.starts_with(VOID) {
             continue;
         }
         let faults: Vec<_> = plan.faults.iter().map(|kind| kind.name()).collect();
@@ -156,10 +156,10 @@ fn hunt(mutant: &Mutant, options: &Options) -> anyhow::Result<Hunt> {
     Ok(hunt)
 }
 
-/// The failure of a run, unless it passed or was inconclusive.
+/// The failure of a run, unless it passed.
 fn failure_of(arguments: &[String], mutant: Option<&str>) -> Option<String> {
     match child::run_with(arguments, mutant) {
-        Ok(line) => line.failure.filter(|failure| !failure.starts_with(VOID)),
+        Ok(line) => line.failure,
         Err(error) => Some(error.to_string()),
     }
 }
