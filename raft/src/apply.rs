@@ -15,6 +15,7 @@
 
 mod chain;
 mod deduplicate;
+mod deferral;
 mod execute;
 mod quick;
 pub mod reference;
@@ -44,6 +45,7 @@ use crate::state::{
 };
 use chain::ChainHasher;
 use deduplicate::Admission;
+use deferral::Deferrals;
 use execute::Execution;
 use execute::access::AccessExecution;
 pub(crate) use execute::redis::RedisEffects;
@@ -155,6 +157,7 @@ pub struct EntryApplier {
     /// The highest node id ever assigned.
     newest_node: NodeId,
     nodes: BTreeMap<NodeId, NodeProgress>,
+    deferrals: Deferrals,
     sessions: Sessions,
     pub(crate) redis_settings: kelp_redis::Settings,
     removals_since: Option<Revision>,
@@ -166,6 +169,11 @@ impl EntryApplier {
     /// Resumes from the state in `view`.
     pub fn load(view: &ReadView) -> Result<Self, StateError> {
         let state = StateView::new(view.clone());
+        let nodes = if mutant!("lose_dedupe_in_snapshot") {
+            BTreeMap::new()
+        } else {
+            deduplicate::load_nodes(view)?
+        };
         Ok(Self {
             applied: state.applied_record()?,
             chain: state.chain_hash()?,
@@ -175,11 +183,8 @@ impl EntryApplier {
                 .meta(MetaKey::RevisionBase, |value| decode_revision_base(value))?
                 .unwrap_or_default(),
             newest_node: state.newest_node()?,
-            nodes: if mutant!("lose_dedupe_in_snapshot") {
-                BTreeMap::new()
-            } else {
-                deduplicate::load_nodes(view)?
-            },
+            deferrals: Deferrals::load(view, &nodes)?,
+            nodes,
             sessions: Sessions::load(view)?,
             redis_settings: load_settings(view)?,
             removals_since: execute::removals::load_since(view)?,
@@ -382,7 +387,13 @@ impl EntryApplier {
         let progress = self.nodes.get(&id.node).copied();
         let outcome = match deduplicate::admit(progress.as_ref(), id) {
             Admission::Execute => {
-                let outcome = SubBatchOutcome::Executed(execution.run(sub_batch)?);
+                let replies = if self.deferrals.holds_back(sub_batch) {
+                    execution.defer(sub_batch)
+                } else {
+                    execution.run(sub_batch)?
+                };
+                self.deferrals.record(id.node, &replies);
+                let outcome = SubBatchOutcome::Executed(replies);
                 let encoded = execution.encode(&outcome);
                 hasher.update(&encoded);
                 // Skip the outcome's kind byte: the state stores only the reply list.

@@ -15,6 +15,7 @@
 //! | 7 | the opcode `redis`, collections, and the peer message of the Redis port |
 //! | 8 | the opcode `access`, credentials in commands, owners of sessions, and audit records |
 //! | 9 | the changes of Redis commands that `docs/formats/redis.md` lists for it; users with channels and databases |
+//! | 9 | deferred commands, and a work budget for each transaction (`docs/formats/entry.md`) |
 
 use kelp_storage::SstableFormat;
 

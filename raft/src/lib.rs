@@ -103,7 +103,7 @@ pub use model::{
     Member, NodeId, Operation, OperationError, OperationRef, ParseClusterIdError, ReplicatedTime,
     ReplyStatus, Revision, SWEEP_KEYS_MAX, SessionId, StampMillis, SubBatch, SubBatchBuilder,
     SubBatchId, SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
-    TransactionRef, VALUE_BYTES_MAX, decode_replies, encode_replies,
+    TransactionRef, VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
 };
 pub use observer::{ApplyObserver, ChangeListener, OwnSubBatch};
 pub use options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts, Timing};

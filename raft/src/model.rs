@@ -57,7 +57,7 @@ pub use machine_clock::MachineClock;
 pub use member::Member;
 pub use operation::{Operation, OperationError, OperationRef};
 pub use outcome::{EntryOutcome, SubBatchOutcome};
-pub use reply::{CommandReply, ReplyStatus, decode_replies, encode_replies};
+pub use reply::{CommandReply, ReplyStatus, decode_replies, deferred_from, encode_replies};
 pub use sub_batch::{AppendError, SubBatch, SubBatchBuilder, SubBatchId};
 pub(crate) use transaction::TransactionAnswer;
 pub use transaction::{Transaction, TransactionBuilder, TransactionRef};

@@ -31,6 +31,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_raft::{
     ApplyObserver, BatchNumber, Boot, LogIndex, NodeId, OwnSubBatch, StateView, SubBatchOutcome,
+    deferred_from,
 };
 use kelp_seams::{Monotonic, mutant};
 use tokio::sync::{Notify, watch};
@@ -61,6 +62,12 @@ fn resends_late_writes() -> bool {
 pub(crate) struct Ticket {
     pub(crate) waiter: Arc<dyn Waiter>,
     pub(crate) token: u32,
+}
+
+impl Ticket {
+    fn is_of_same_waiter(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.waiter, &other.waiter)
+    }
 }
 
 /// Handle to this node's writes; shared by all connections.
@@ -144,6 +151,8 @@ impl Proposer {
             outbox.give_up(now, |ticket| places.contains(&place(&ticket.waiter)));
         }
         let outcomes = outbox.expire(now);
+        // Also without a leader, so that deferred writes count as unsent and can be refused.
+        outbox.requeue(Ticket::is_of_same_waiter);
         drop(outbox);
         Self::notify(outcomes);
     }
@@ -185,6 +194,7 @@ impl Proposer {
     /// Takes the next sub-batch to send and updates the metrics.
     fn next_to_send(&self) -> Option<Attempt> {
         let mut outbox = self.lock();
+        outbox.requeue(Ticket::is_of_same_waiter);
         let attempt = outbox.next_to_send();
         self.metrics.set_unanswered(outbox.unanswered_count());
         drop(outbox);
@@ -253,7 +263,9 @@ impl ApplyObserver for Proposer {
             if !is_left_to_packer && !resends_late_writes() {
                 self.settle(sub_batch, index);
             }
-            if !matches!(sub_batch.outcome, SubBatchOutcome::Executed(_)) {
+            // Reads behind deferred writes wait until these are executed.
+            let is_complete = matches!(sub_batch.outcome, SubBatchOutcome::Executed(replies) if deferred_from(replies).is_none());
+            if !is_complete {
                 continue;
             }
             let readers = self.lock().applied(sub_batch.batch);

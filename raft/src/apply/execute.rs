@@ -24,7 +24,7 @@ use super::sessions::Sessions;
 use super::{ApplyError, HashRange};
 use crate::access::is_allowed;
 use crate::changes::Change;
-use crate::features::{REDIS_FEATURES, needed_by};
+use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES, needed_by};
 use crate::model::{
     CommandRef, CommandReply, Commands, DecodeError, ENTRY_WORK_MAX, Expiry, NodeId,
     OperationError, OperationRef, ReplicatedTime, ReplyStatus, Revision, SubBatch, SubBatchId,
@@ -74,7 +74,7 @@ impl Execution<'_> {
         self.applied.time
     }
 
-    /// Executes all commands. Returns exactly `command_count` replies.
+    /// Executes the commands, up to the first that is deferred. Returns `command_count` replies.
     pub(super) fn run(&mut self, sub_batch: &SubBatch) -> Result<Vec<CommandReply>, ApplyError> {
         let count = sub_batch.command_count.try_into().unwrap_or(0);
         let mut replies = Vec::with_capacity(count);
@@ -84,22 +84,32 @@ impl Execution<'_> {
             let revision = Revision::new(first + position);
             self.revision = revision;
             let command = command.map_err(|_| ReplyStatus::Malformed);
-            replies.push(
-                match command.and_then(|command| self.authenticate(&command)) {
-                    Ok(command) => match command.head.identity {
-                        Some(identity) => {
-                            self.run_once(sub_batch.id.node, &command, identity, revision)?
-                        }
-                        None => self.run_command(sub_batch.id.node, &command, revision)?,
-                    },
-                    Err(status) => CommandReply::of(status),
+            let reply = match command.and_then(|command| self.authenticate(&command)) {
+                Ok(command) => match command.head.identity {
+                    Some(identity) => {
+                        self.run_once(sub_batch.id.node, &command, identity, revision)?
+                    }
+                    None => self.run_command(sub_batch.id.node, &command, revision)?,
                 },
-            );
+                Err(status) => CommandReply::of(status),
+            };
+            if reply.status == ReplyStatus::TryAgain && self.features >= RELEASE_0_3_FEATURES {
+                replies.resize(count, CommandReply::of(ReplyStatus::Deferred));
+                break;
+            }
+            replies.push(reply);
         }
         self.store_overlay();
         replies.resize(count, CommandReply::of(ReplyStatus::Malformed));
         self.skip(sub_batch);
         Ok(replies)
+    }
+
+    /// Executes none of the commands. An empty sub-batch gets one reply too, so that its node and the
+    /// next sub-batch see that it was deferred.
+    pub(super) fn defer(&mut self, sub_batch: &SubBatch) -> Vec<CommandReply> {
+        self.skip(sub_batch);
+        vec![CommandReply::of(ReplyStatus::Deferred); sub_batch.command_count.max(1) as usize]
     }
 
     /// Advances past a sub-batch's revisions, which it consumes whether or not it is executed.

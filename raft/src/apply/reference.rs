@@ -1,9 +1,10 @@
 //! The reference model of apply: a second implementation on plain maps, for tests.
 //!
 //! The property tests of apply and the history checker of the simulator both compare with it. It
-//! shares only the log decoders with the product. It omits the limits on the work of an entry, on
-//! the size of replies and on the number of sessions. It does not execute Redis requests, so it
-//! does not describe a database that they write to. For rights it uses the product's table and check.
+//! shares only the log decoders with the product. Of the work of an entry it counts only that of
+//! appends. It omits the limits on the size of replies and on the number of sessions. It does not
+//! execute Redis requests, so it does not describe a database that they write to. For rights it uses
+//! the product's table and check.
 
 mod records;
 
@@ -33,6 +34,10 @@ pub struct ReferenceModel {
     unix_offset: i64,
     /// Whether deadlines can be dates.
     has_dates: bool,
+    /// Whether a command without budget defers those of its node behind it.
+    has_deferrals: bool,
+    /// The bytes that the appends of the current entry have copied.
+    work: usize,
     nodes: BTreeMap<NodeId, Progress>,
     directories: BTreeMap<NodeId, DatabaseId>,
     sessions: BTreeMap<SessionId, Session>,
@@ -78,8 +83,9 @@ struct Session {
 }
 
 impl ReferenceModel {
-    /// Advances the replicated clock. Returns the keys whose relative TTL ends with that.
+    /// Begins an entry with this stamp. Returns the keys whose relative TTL ends with that.
     pub fn tick(&mut self, clock: u64) -> Vec<KeyChange> {
+        self.work = 0;
         let after = |clock| {
             (
                 Deadline::Clock(StampMillis::new(clock + 1)),
@@ -122,12 +128,26 @@ impl ReferenceModel {
             return SubBatchOutcome::Gap { expected };
         }
         let commands = (first..).map(Revision::new).zip(sub_batch.commands());
-        let executed: Vec<_> = commands
-            .map(|(revision, command)| {
-                let command = command.expect("tests propose well-formed commands");
+        let deferred = CommandReply::of(ReplyStatus::Deferred);
+        let mut is_deferred = self.nodes.get(&id.node).is_some_and(|node| {
+            node.boot == id.boot
+                && sub_batch.floor <= node.last
+                && node.replies[&node.last].contains(&deferred)
+        });
+        let mut executed = Vec::new();
+        for (revision, command) in commands {
+            let command = command.expect("tests propose well-formed commands");
+            let reply = if is_deferred {
+                deferred.clone()
+            } else {
                 self.run_once(id.node, command, revision, &mut on_executed)
-            })
-            .collect();
+            };
+            is_deferred = reply == deferred;
+            executed.push(reply);
+        }
+        if is_deferred && executed.is_empty() {
+            executed.push(deferred);
+        }
         let mut replies = match self.nodes.remove(&id.node) {
             Some(mut node) if node.boot == id.boot => node.replies.split_off(&sub_batch.floor),
             _ => BTreeMap::new(),
@@ -175,6 +195,9 @@ impl ReferenceModel {
                 return CommandReply::of(ReplyStatus::Forbidden);
             }
             let reply = model.run((node, id), &command, revision);
+            if lacks_budget(&reply) {
+                return reply;
+            }
             on_executed(Executed {
                 command,
                 revision,
@@ -203,7 +226,9 @@ impl ReferenceModel {
             return reply.clone();
         }
         let reply = run(self);
-        if let Some(session) = self.sessions.get_mut(&identity.session) {
+        if !lacks_budget(&reply)
+            && let Some(session) = self.sessions.get_mut(&identity.session)
+        {
             session.replies.insert(sequence, reply.clone());
         }
         reply
@@ -260,6 +285,7 @@ impl ReferenceModel {
             OperationRef::Sweep { from, count_max } => self.sweep(from, count_max, revision),
             OperationRef::RaiseFeatures { version } => {
                 self.has_dates |= version >= 5;
+                self.has_deferrals |= version >= 9;
                 CommandReply::done(revision)
             }
             OperationRef::SetUnixOffset { millis } => {
@@ -322,6 +348,10 @@ impl Session {
     fn belongs_to(&self, user: UserId) -> bool {
         self.owner == user || (self.owner == UserId::DEFAULT && user.is_built_in())
     }
+}
+
+fn lacks_budget(reply: &CommandReply) -> bool {
+    matches!(reply.status, ReplyStatus::TryAgain | ReplyStatus::Deferred)
 }
 
 /// Why the keys or values of `operation` are refused, if they are.

@@ -4,6 +4,7 @@ mod access;
 mod against_model;
 mod commands;
 mod deduplication;
+mod deferral;
 mod determinism;
 mod entries;
 mod expiry;

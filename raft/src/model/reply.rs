@@ -31,6 +31,9 @@ pub enum ReplyStatus {
     OutOfRange = 7,
     /// The entry reached its work limit. Nothing was changed; retry in another entry.
     TryAgain = 8,
+    /// Replaces `TryAgain` from feature version 9. Neither this command nor a later one of its node
+    /// was executed; the node sends them again.
+    Deferred = 9,
     /// The body is not laid out as the opcode says.
     Malformed = 16,
     /// This version of the state machine does not execute the opcode.
@@ -52,7 +55,7 @@ pub enum ReplyStatus {
 }
 
 impl ReplyStatus {
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 19] = [
         Self::Ok,
         Self::NotFound,
         Self::ConditionFalse,
@@ -62,6 +65,7 @@ impl ReplyStatus {
         Self::SessionExpired,
         Self::OutOfRange,
         Self::TryAgain,
+        Self::Deferred,
         Self::Malformed,
         Self::UnknownOpcode,
         Self::UnknownFlags,
@@ -118,6 +122,13 @@ impl CommandReply {
             value: Bytes::new(),
         }
     }
+}
+
+/// How many commands of a sub-batch were executed, if the others were deferred.
+pub fn deferred_from(replies: &[CommandReply]) -> Option<usize> {
+    let is_deferred = |reply: &CommandReply| reply.status == ReplyStatus::Deferred;
+    let has_any = replies.last().is_some_and(is_deferred);
+    has_any.then(|| replies.partition_point(|reply| !is_deferred(reply)))
 }
 
 const REPLIES_VERSION: u8 = 1;

@@ -232,7 +232,7 @@ fn text_of(status: ReplyStatus) -> &'static str {
         }
         ReplyStatus::TransactionTooLarge => {
             "the transaction would remove more than 1,000 keys of one range, or answer with more than \
-             8 MiB"
+             8 MiB, or read more than 64 MiB"
         }
         _ => "the command is malformed",
     }

@@ -17,6 +17,9 @@
 //! Reply latency limits the amount in flight ([`window`]): while the cluster is slow, commands wait
 //! here, where they can still be refused.
 //!
+//! Commands that apply has deferred for lack of budget are sent again under new numbers
+//! ([`deferral`]).
+//!
 //! Reads may piggyback on an unsent sub-batch. They are served from the state right after it,
 //! without a ReadIndex round.
 //!
@@ -36,6 +39,7 @@ pub(crate) use sending::{Attempt, AttemptFailure};
 use window::Window;
 
 mod batch;
+mod deferral;
 mod limits;
 mod sending;
 #[cfg(test)]
@@ -118,6 +122,8 @@ pub(crate) struct Outbox<W, R> {
     oldest: Option<BatchNumber>,
     /// Whether it was the same at the check before: replies are slow or missing.
     is_slow: bool,
+    /// Whether a sub-batch in `closed` is answered and still holds deferred writes or reads.
+    has_deferred: bool,
     /// The most writes without an outcome at any reply, since the sender last took this number.
     pub(super) write_count_peak: usize,
     /// Whether this node commits by itself. Its reads then need no round trip either.
@@ -141,6 +147,7 @@ impl<W, R> Outbox<W, R> {
             readers: BTreeMap::new(),
             oldest: None,
             is_slow: false,
+            has_deferred: false,
             write_count_peak: 0,
             is_sole_voter: false,
         }
@@ -254,7 +261,8 @@ impl<W, R> Outbox<W, R> {
         let unsent_from = self.unsent_from();
         let answered_at = self.window.answer_expected_at().unwrap_or(now);
         for (at, closed) in self.closed.iter_mut().enumerate() {
-            if at >= unsent_from && is_late(closed.deadline_first, answered_at) {
+            let cannot_execute = at >= unsent_from || closed.is_deferred;
+            if cannot_execute && is_late(closed.deadline_first, answered_at) {
                 self.bytes -= closed.remove_expired(now, answered_at, &mut outcomes);
             } else if is_late(closed.deadline_first, now) {
                 closed.notify_expired(now, &mut outcomes);
@@ -326,6 +334,11 @@ impl<W, R> Outbox<W, R> {
         }
         let next = self.open.successor();
         let open = std::mem::replace(&mut self.open, next);
+        self.close(open);
+    }
+
+    /// Makes `open` the sub-batch with the next number.
+    fn close(&mut self, open: Batch<W>) {
         let batch = self.next_batch;
         self.next_batch += 1;
         let floor = self
@@ -350,6 +363,7 @@ impl<W, R> Outbox<W, R> {
             in_flight: None,
             was_sent: false,
             answered: false,
+            is_deferred: false,
         });
     }
 

@@ -1,6 +1,7 @@
 //! Transactions: one of two lists of operations, executed atomically.
 
 use super::Execution;
+use crate::features::RELEASE_0_3_FEATURES;
 use crate::model::{
     CommandReply, ConditionRef, NodeId, OperationRef, ReplyStatus, Revision,
     TRANSACTION_RANGE_KEYS_MAX, TransactionAnswer, TransactionRef,
@@ -18,9 +19,33 @@ impl Execution<'_> {
         Ok(reply_of(found))
     }
 
+    /// Executes a transaction. From feature version 9, one that starts has a full budget of its own:
+    /// what comes before it cannot make it fail, and one that no entry can hold is not sent for ever.
+    pub(super) fn transaction(
+        &mut self,
+        node: NodeId,
+        database: u8,
+        transaction: TransactionRef<'_>,
+        revision: Revision,
+    ) -> Result<CommandReply, StateError> {
+        if self.features < RELEASE_0_3_FEATURES {
+            return self.run_branch(node, database, transaction, revision);
+        }
+        if !self.may_work(0) {
+            return Ok(CommandReply::of(ReplyStatus::TryAgain));
+        }
+        let work_before = std::mem::take(&mut self.work);
+        let reply = self.run_branch(node, database, transaction, revision);
+        self.work += work_before;
+        reply.map(|reply| match reply.status {
+            ReplyStatus::TryAgain => CommandReply::of(ReplyStatus::TransactionTooLarge),
+            _ => reply,
+        })
+    }
+
     /// Executes the branch that the comparisons select, under one revision. If an operation fails,
     /// the earlier ones are rolled back.
-    pub(super) fn transaction(
+    fn run_branch(
         &mut self,
         node: NodeId,
         database: u8,

@@ -15,6 +15,8 @@ const RANGE_KEYS_MAX: u32 = 10_000;
 /// It also stops after this many bytes of keys, each with its prefix in the state.
 const RANGE_BYTES_MAX: usize = 1 << 20;
 const KEY_PREFIX_BYTES: usize = 2;
+/// No append starts once those of its entry have copied this many bytes.
+const ENTRY_WORK_MAX: usize = 64 << 20;
 
 impl ReferenceModel {
     /// The key's record, unless it has expired.
@@ -264,6 +266,14 @@ impl ReferenceModel {
         if value.len() > VALUE_BYTES_MAX {
             return CommandReply::of(ReplyStatus::ValueTooLarge);
         }
+        if self.work >= ENTRY_WORK_MAX {
+            return CommandReply::of(if self.has_deferrals {
+                ReplyStatus::Deferred
+            } else {
+                ReplyStatus::TryAgain
+            });
+        }
+        self.work += before.len();
         let length = Bytes::from(value.len().to_string());
         let record = Record {
             revision,

@@ -52,6 +52,8 @@ pub(super) struct Closed<W> {
     /// Whether it was ever sent.
     pub(super) was_sent: bool,
     pub(super) answered: bool,
+    /// It is answered, and reduced to the writes that apply has deferred.
+    pub(super) is_deferred: bool,
 }
 
 /// An attempt in flight.

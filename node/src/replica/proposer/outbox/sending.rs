@@ -1,6 +1,8 @@
 //! The sending side of the outbox: selects the next sub-batch and handles replies and failures.
 
-use kelp_raft::{BatchNumber, CommandReply, LogIndex, SendPermit, SubBatch, SubBatchOutcome};
+use kelp_raft::{
+    BatchNumber, CommandReply, LogIndex, SendPermit, SubBatch, SubBatchOutcome, deferred_from,
+};
 
 use super::batch::{Closed, InFlight};
 use super::{EFFICIENT_WRITE_COUNT, Fenced, Outbox, Outcomes, WriteOutcome};
@@ -52,6 +54,10 @@ impl<W, R> Outbox<W, R> {
             .is_some_and(|closed| closed.answered)
         {
             self.sent += 1;
+        }
+        if self.has_deferred && self.sent >= self.unsent_from() {
+            // Apply would defer it too.
+            return None;
         }
         // One whose commands have all expired costs nothing, and must not hold up the others.
         let next = self.closed.get(self.sent);
@@ -111,8 +117,9 @@ impl<W, R> Outbox<W, R> {
             }
             SubBatchOutcome::StaleBoot => return Err(Fenced),
         };
+        let deferred = replies.as_deref().and_then(deferred_from);
         let replies = replies.map(Vec::into_iter);
-        let outcomes = self.settle(attempt.sub_batch.id.batch, replies, index);
+        let outcomes = self.settle(attempt.sub_batch.id.batch, replies, deferred, index);
         Ok(outcomes.unwrap_or_default())
     }
 
@@ -128,21 +135,25 @@ impl<W, R> Outbox<W, R> {
     ) -> Result<Option<Outcomes<W>>, Fenced> {
         let replies = match outcome {
             SubBatchOutcome::Executed(replies) | SubBatchOutcome::ExecutedEarlier(replies) => {
-                Some(replies.iter().cloned())
+                Some(replies.as_slice())
             }
             SubBatchOutcome::ExecutedForgotten => None,
             // Another copy may still execute. The leader's reply identifies the failed one.
             SubBatchOutcome::Gap { .. } => return Ok(None),
             SubBatchOutcome::StaleBoot => return Err(Fenced),
         };
-        Ok(self.settle(batch, replies, index))
+        let deferred = replies.and_then(deferred_from);
+        let replies = replies.map(|replies| replies.iter().cloned());
+        Ok(self.settle(batch, replies, deferred, index))
     }
 
-    /// Completes an executed sub-batch. `replies` is `None` if they are no longer known.
+    /// Completes an executed sub-batch. `replies` is `None` if they are no longer known. With
+    /// `deferred`, the commands from that position on stay.
     fn settle(
         &mut self,
         batch: BatchNumber,
         mut replies: Option<impl Iterator<Item = CommandReply>>,
+        deferred: Option<usize>,
         index: LogIndex,
     ) -> Option<Outcomes<W>> {
         let at = self.position(batch)?;
@@ -152,7 +163,16 @@ impl<W, R> Outbox<W, R> {
         if let Some(in_flight) = closed.in_flight.take() {
             self.window.answered(&in_flight.submit);
         }
-        let outcomes = std::mem::take(&mut closed.pending)
+        let executed = if let Some(deferred) = deferred {
+            let bytes = closed.bytes();
+            let executed = closed.keep_deferred(deferred);
+            self.bytes -= bytes - closed.bytes();
+            self.has_deferred = true;
+            executed
+        } else {
+            std::mem::take(&mut closed.pending)
+        };
+        let outcomes = executed
             .into_iter()
             .filter_map(|pending| {
                 let reply = replies.as_mut();
@@ -164,7 +184,8 @@ impl<W, R> Outbox<W, R> {
                 pending.waiter.map(|waiter| (waiter, outcome))
             })
             .collect();
-        while let Some(oldest) = self.closed.pop_front_if(|closed| closed.answered) {
+        let is_done = |closed: &mut Closed<W>| closed.answered && !closed.is_deferred;
+        while let Some(oldest) = self.closed.pop_front_if(is_done) {
             self.bytes -= oldest.bytes();
             self.sent = self.sent.saturating_sub(1);
         }

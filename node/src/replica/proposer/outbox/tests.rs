@@ -1,5 +1,7 @@
 //! Tests the outbox against scripted leaders: order, resending, deadlines, piggybacked reads.
 
+mod deferral;
+
 use bytes::BufMut;
 use kelp_raft::{OperationRef, ReplyStatus, Revision, SubBatchOutcome};
 
