@@ -74,6 +74,10 @@ struct Inner {
 /// Provides the values that are read at each scrape.
 pub(crate) trait Sources: Send + Sync + 'static {
     fn raft(&self) -> RaftStatus;
+    /// The first entry of the newest term in the log.
+    fn term_start(&self) -> Option<kelp_raft::LogIndex> {
+        None
+    }
     fn storage(&self) -> StorageMetrics;
     fn peers(&self) -> Vec<PeerHealth>;
     fn peer_refusals(&self, reason: RefusalReason) -> u64;
@@ -163,6 +167,10 @@ pub(crate) struct NodeSources {
 impl Sources for NodeSources {
     fn raft(&self) -> RaftStatus {
         self.raft.status()
+    }
+
+    fn term_start(&self) -> Option<kelp_raft::LogIndex> {
+        self.raft.term_start()
     }
 
     fn storage(&self) -> StorageMetrics {

@@ -1,5 +1,6 @@
 //! One Raft group on this node: leader tracking, the write path and disk checks.
 
+pub(crate) mod apply_lag;
 pub(crate) mod certificates;
 pub(crate) mod discovery;
 pub(crate) mod disk_space;
@@ -15,13 +16,14 @@ pub(crate) mod reclaim;
 pub(crate) mod rollback;
 pub(crate) mod subscribers;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kelp_raft::access::Credential;
 use kelp_raft::{ACCESS_FEATURES, Command, GroupId, Operation, Raft, Timing};
 use kelp_seams::Clock;
 
+use apply_lag::ApplyLag;
 use leadership::{Leadership, Route};
 use proposer::outbox::WriteOutcome;
 use proposer::packer::Packer;
@@ -38,6 +40,7 @@ pub(crate) struct Replica {
     pub(crate) packer: Packer,
     pub(crate) leadership: Leadership,
     pub(crate) clock: Arc<dyn Clock>,
+    apply_lag: Mutex<ApplyLag>,
 }
 
 impl Replica {
@@ -56,6 +59,7 @@ impl Replica {
             proposer,
             packer,
             clock,
+            apply_lag: Mutex::default(),
         }
     }
 

@@ -6,6 +6,7 @@ mod core_shutdown;
 mod disk_end;
 mod inspect;
 mod integrity;
+mod lag;
 mod members;
 mod propose;
 mod redis;

@@ -30,6 +30,8 @@ pub(crate) struct LeaderContact {
     last: Mutex<Option<(NodeId, Monotonic)>>,
     before: Mutex<Option<(NodeId, Monotonic)>>,
     transferred: Mutex<Option<(NodeId, Monotonic)>>,
+    /// The commit index in the last accepted message.
+    committed: Mutex<Option<LogIndex>>,
 }
 
 impl LeaderContact {
@@ -59,6 +61,11 @@ impl LeaderContact {
         let last = *lock(&self.last);
         last.filter(is_other)
             .or_else(|| lock(&self.before).filter(is_other))
+    }
+
+    /// The commit index that a leader last sent, even if this node lacks the entry.
+    pub(crate) fn committed(&self) -> Option<LogIndex> {
+        *lock(&self.committed)
     }
 
     /// When `leader` was last heard from.
@@ -152,6 +159,7 @@ impl Server {
         if is_refused {
             request.entries.clear();
         }
+        let committed = request.leader_commit.map(|id| LogIndex::new(id.index));
         let raft = self.raft.clone();
         let contact = Arc::clone(&self.contact);
         let clock = Arc::clone(&self.clock);
@@ -162,6 +170,7 @@ impl Server {
             let reply = tokio::task::unconstrained(raft.append_entries(request)).await;
             let reply = reply.map_err(stopped)?;
             if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
+                *lock(&contact.committed) = committed;
                 contact.note(from, clock.monotonic());
             }
             let reply = match reply {

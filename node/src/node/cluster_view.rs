@@ -19,6 +19,7 @@ use crate::peer::{PeerBook, PeerHealth, PeerLinks};
 use crate::ports::connections::ClusterView;
 use crate::ports::connections::Hints;
 use crate::replica::Replica;
+use crate::replica::apply_lag::Behind;
 use crate::replica::disk_space::DiskSpace;
 use crate::replica::quarantine::{Alarms, Notice};
 use crate::security::tls::TlsMaterial;
@@ -148,11 +149,15 @@ impl ClusterView for NodeView {
         };
         let access = Some(self.parts.access.report());
         let lifetime = self.parts.material.snapshot().expiry.lifetime;
+        // Every election makes all nodes join, for a moment. That is no fault.
+        let behind = self.parts.replica.behind();
+        let behind = behind.filter(|behind| *behind != Behind::Joining);
         FullStatus {
             report,
             access,
             certificate_lifetime_s: Some(lifetime.as_secs()),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            behind: behind.map(|behind| behind.to_string()),
         }
     }
 }

@@ -58,7 +58,7 @@ use crate::replica::quarantine::{Alarms, Fence};
 use crate::replica::ranges::Ranges;
 use crate::replica::rollback::{Gate, GatedBus};
 use crate::replica::subscribers::SubscriberParts;
-use crate::replica::{eviction, reclaim};
+use crate::replica::{apply_lag, eviction, reclaim};
 use crate::security::tls::PeerTls;
 
 /// The components that start before clients are accepted.
@@ -251,6 +251,7 @@ impl Core {
             self.vitals.spawn("eviction", eviction),
             self.vitals.spawn("reclaim", reclaim),
             self.vitals.spawn("subscriber counts", subscribers),
+            self.vitals.spawn("apply lag", apply_lag::follow(replica())),
         ]
     }
 

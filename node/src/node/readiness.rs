@@ -46,6 +46,8 @@ impl ReadinessSource for Readiness {
         let index = |index: Option<LogIndex>| {
             index.map_or("none".to_owned(), |index| index.get().to_string())
         };
+        let behind = self.replica.behind();
+        let reason = behind.map_or(String::new(), |behind| format!("; this node {behind}"));
         vec![
             ReadinessCheck {
                 name: "leader",
@@ -54,9 +56,9 @@ impl ReadinessSource for Readiness {
             },
             ReadinessCheck {
                 name: "applied",
-                ready: status.applied.is_some() && status.applied >= self.committed_at_start,
+                ready: status.applied >= self.committed_at_start && behind.is_none(),
                 detail: format!(
-                    "applied {}, committed at start {}",
+                    "applied {}, committed at start {}{reason}",
                     index(status.applied),
                     index(self.committed_at_start),
                 ),

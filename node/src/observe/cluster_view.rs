@@ -30,6 +30,8 @@ pub(crate) struct Answer {
     pub(crate) version: Option<String>,
     /// `None` also if the member is too old to report it.
     pub(crate) certificate_lifetime_s: Option<u64>,
+    /// Why it is too far behind to answer reads, by its own report.
+    pub(crate) behind: Option<String>,
     /// Why there is no answer.
     pub(crate) failure: Option<String>,
     /// The additional reports or their errors, in request order.
@@ -51,6 +53,7 @@ impl Answer {
             report: Some(status.report),
             access: status.access,
             certificate_lifetime_s: status.certificate_lifetime_s,
+            behind: status.behind,
             failure: None,
             reported: Vec::new(),
         }
@@ -64,6 +67,7 @@ impl Answer {
             access: None,
             version: None,
             certificate_lifetime_s: None,
+            behind: None,
             failure: Some(failure),
             reported: Vec::new(),
         }

@@ -21,6 +21,7 @@ use crate::replica::integrity::Compared;
 
 mod certificates;
 mod heartbeats;
+mod replication;
 mod storage;
 
 /// The only Raft group. It is a label so that dashboards keep working with more groups.
@@ -226,6 +227,7 @@ impl Collector for NodeCollector {
         let held = self.connections.held_bytes().load(Ordering::Relaxed);
         samples.extend(self.sources.memory_use().samples(held, &engine));
         samples.extend(raft(&status));
+        samples.push(replication::lags(&status, &*self.sources));
         samples.extend(snapshots(&status.snapshots));
         samples.extend(compared(self.sources.compared()));
         samples.push(features(self.sources.features()));
@@ -288,11 +290,6 @@ fn raft(status: &RaftStatus) -> Vec<Samples> {
     let mut members = Samples::new(metrics::RAFT_MEMBERS);
     members.add(&[GROUP, "voter"], count(voters));
     members.add(&[GROUP, "learner"], count(status.members.len() - voters));
-    let mut lags = Samples::new(metrics::RAFT_REPLICATION_LAG);
-    for (peer, matched) in status.replication.iter().take(metrics::PEERS_MAX) {
-        let lag = entries_between(*matched, status.last_log);
-        lags.add(&[GROUP, &peer.to_string()], number(lag));
-    }
     vec![
         labelled(metrics::RAFT_TERM, Some(number(status.term.get()))),
         labelled(metrics::RAFT_LEADER, Some(number(leader.into()))),
@@ -303,7 +300,6 @@ fn raft(status: &RaftStatus) -> Vec<Samples> {
         labelled(metrics::RAFT_APPLY_LAG, Some(apply_lag)),
         labelled(metrics::RAFT_LEADER_CONTACT, contact),
         members,
-        lags,
     ]
 }
 

@@ -215,6 +215,9 @@ pub(crate) struct FullStatus {
     /// of older nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) certificate_lifetime_s: Option<u64>,
+    /// Why the node is too far behind its leader to answer reads; absent if it is not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) behind: Option<String>,
 }
 
 impl FullStatus {

@@ -198,7 +198,9 @@ impl Receiver {
                 tracing::info!(leader = %from, last = ?wanted.meta.last_log_id, "snapshot begins");
                 let lengths = (0..staging.file_count()).map(|file| staging.file_bytes(file));
                 let counters = &self.parts.shipping.counters;
-                counters.begin_incoming(lengths.clone().fold(0, u64::saturating_add));
+                let last = wanted.meta.last_log_id;
+                let end = last.map_or(0, |last| last.index.saturating_add(1));
+                counters.begin_incoming(lengths.clone().fold(0, u64::saturating_add), end);
                 *incoming = Some(Incoming {
                     id: TransferId(0),
                     identity: wanted,

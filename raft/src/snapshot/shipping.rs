@@ -50,10 +50,13 @@ pub(crate) struct SnapshotCounters {
     /// The size of the latest incoming snapshot, and `received_bytes` when it began.
     pub(crate) incoming_bytes: AtomicU64,
     pub(crate) incoming_start: AtomicU64,
+    /// The index after the last entry that this snapshot covers; 0 if there was none.
+    pub(crate) incoming_end: AtomicU64,
 }
 
 impl SnapshotCounters {
-    pub(crate) fn begin_incoming(&self, bytes: u64) {
+    pub(crate) fn begin_incoming(&self, bytes: u64, end: u64) {
+        self.incoming_end.store(end, Ordering::Relaxed);
         let received = self.received_bytes.load(Ordering::Relaxed);
         self.incoming_start.store(received, Ordering::Relaxed);
         self.incoming_bytes.store(bytes, Ordering::Relaxed);

@@ -85,7 +85,8 @@ impl<'a> Checker<'a> {
             return (!is_heard).then_some(false);
         };
         let reaches_leader = self.leader.is_some_and(|leader| reaches(report, leader));
-        Some(self.has_quorum() && self.follows(answer) && reaches_leader && self.keeps_up(report))
+        let is_current = self.keeps_up(report) && !self.is_behind(answer);
+        Some(self.has_quorum() && self.follows(answer) && reaches_leader && is_current)
     }
 
     /// The same for writes that add data.
@@ -146,7 +147,17 @@ impl<'a> Checker<'a> {
             let has_log = last_log + LAG_MAX >= committed;
             has_log && !report.stopping && !has_full_disk(report) && !has_expired(report)
         };
-        self.follows(answer) && answer.report.as_ref().is_none_or(takes_writes)
+        self.follows(answer)
+            && !self.is_behind(answer)
+            && answer.report.as_ref().is_none_or(takes_writes)
+    }
+
+    /// Whether the member says that it is behind. An older one does not, but the leader knows to whom
+    /// it sends a snapshot.
+    fn is_behind(&self, answer: &Answer) -> bool {
+        let mut transfers = self.leading.iter().flat_map(|leading| &leading.sending);
+        answer.behind.is_some()
+            || transfers.any(|sent| sent.to == answer.member.id && sent.sent_bytes < sent.bytes)
     }
 
     fn keeps_up(&self, report: &StatusReport) -> bool {
@@ -162,6 +173,7 @@ impl<'a> Checker<'a> {
         self.follows(answer)
             && takes_part(report, &answer.member)
             && self.keeps_up(report)
+            && !self.is_behind(answer)
             && !report.stopping
             && !has_full_disk(report)
             && !has_expired(report)

@@ -56,6 +56,9 @@ pub(super) fn problem(answer: &Answer, checker: &Checker<'_>) -> Option<String> 
     if checker.state(answer) == "isolated" {
         return Some(why_isolated(answer, report, checker));
     }
+    if let Some(behind) = &answer.behind {
+        return Some(behind.clone());
+    }
     let leader = checker.leader?;
     if let Some(reason) = unreached(report, leader) {
         return Some(format!(

@@ -73,6 +73,7 @@ pub(crate) fn up(id: u16, leader: Option<u16>) -> Answer {
         access: None,
         version: None,
         certificate_lifetime_s: None,
+        behind: None,
         failure: None,
         reported: Vec::new(),
     }
@@ -85,6 +86,7 @@ pub(super) fn down(id: u16) -> Answer {
         access: None,
         version: None,
         certificate_lifetime_s: None,
+        behind: None,
         failure: None,
         reported: Vec::new(),
     }
@@ -193,6 +195,25 @@ fn a_node_that_is_up_but_does_not_take_its_part_makes_it_degraded() {
         },
         Health::Degraded,
     );
+}
+
+#[test]
+fn a_node_that_is_behind_by_a_few_entries_can_still_be_no_spare() {
+    let healthy = [1, 2, 3].map(|id| up(id, Some(1)));
+    let (mut stuck, mut copying) = (healthy.clone(), healthy);
+    stuck[2].behind = Some("is stuck".to_owned());
+    let transfer = crate::observe::status_report::ReportedTransfer {
+        to: 3,
+        sent_bytes: 1,
+        bytes: 2,
+    };
+    copying[0].report.as_mut().unwrap().sending = vec![transfer];
+    assert!(view(&stuck).notes().contains("node 3 is stuck"));
+    for view in [view(&stuck), view(&copying)] {
+        assert_eq!((view.health(), view.can_lose), (Health::Degraded, 0));
+        let serves: Vec<_> = view.nodes.iter().map(NodeView::serves).collect();
+        assert_eq!(serves, ["reads, writes", "reads, writes", "nothing"]);
+    }
 }
 
 #[test]

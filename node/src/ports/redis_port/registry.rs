@@ -206,7 +206,8 @@ impl ChangeListener for Registry {
     }
 }
 
-/// Closes subscribed, tracking and blocked clients while this node has no leader.
+/// Closes subscribed, tracking and blocked clients while this node has no leader, or its apply is
+/// stuck: nothing would wake them.
 pub(super) async fn close_when_isolated(context: Arc<RedisContext>) {
     let mut seconds = 0;
     loop {
@@ -216,10 +217,13 @@ pub(super) async fn close_when_isolated(context: Arc<RedisContext>) {
         } else {
             0
         };
-        if seconds >= ISOLATED_SECONDS_MAX {
-            context
-                .registry()
-                .close_subscribers("this node has no leader");
+        let is_isolated = seconds >= ISOLATED_SECONDS_MAX;
+        if is_isolated || context.replica().is_stuck() {
+            context.registry().close_subscribers(if is_isolated {
+                "this node has no leader"
+            } else {
+                "this node applies no committed entries"
+            });
             context
                 .registry()
                 .clients

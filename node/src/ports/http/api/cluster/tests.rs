@@ -27,6 +27,7 @@ fn report(node: u16, second: u64, requests: &[Option<u32>]) -> RecentReport {
             access: None,
             version: None,
             certificate_lifetime_s: None,
+            behind: None,
         },
         disk: DiskFigures {
             log_bytes: 64 << 20,

@@ -1,0 +1,38 @@
+//! The log positions from which a node tells how far it, or another member, is behind.
+
+use std::sync::atomic::Ordering;
+
+use super::Raft;
+use crate::model::LogIndex;
+
+impl Raft {
+    /// The commit index in the last message of a leader. Unlike the one in the status, it can be
+    /// beyond the end of this replica's log.
+    pub fn leader_committed(&self) -> Option<LogIndex> {
+        self.inner.contact.committed()
+    }
+
+    /// Whether a snapshot has begun to arrive, and covers entries that are not applied yet.
+    pub fn awaits_snapshot(&self) -> bool {
+        let end = &self.inner.shipping.counters.incoming_end;
+        let applied = self.inner.progress.borrow().applied;
+        applied.map_or(0, |applied| applied.next().get()) < end.load(Ordering::Relaxed)
+    }
+
+    /// The first entry in the log that has the term of the last one.
+    pub fn term_start(&self) -> Option<LogIndex> {
+        let log = &self.inner.log;
+        let last = log.last()?;
+        let (mut low, mut high) = (log.first()?.index.get(), last.index.get());
+        while low < high {
+            let middle = low.midpoint(high);
+            let position = log.position(LogIndex::new(middle));
+            if position.is_some_and(|position| position.term == last.term) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        Some(LogIndex::new(high))
+    }
+}
