@@ -64,6 +64,9 @@ const CONFIRM_BRIEFLY: Duration = Duration::from_millis(250);
 /// How long a refusal or a change waits for it: several elections.
 const CONFIRM_FULLY: Duration = Duration::from_secs(2);
 
+/// How long a password waits for its hash: more than the queue of a source that is slowed takes.
+const HASH_TIME_MAX: Duration = Duration::from_secs(20);
+
 /// The pause after a failed round: an election takes hundreds of milliseconds.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
@@ -192,7 +195,8 @@ impl Access {
         password: Bytes,
     ) -> Result<Credential, Refusal> {
         let name = std::str::from_utf8(&name).unwrap_or_default();
-        let result = self.verify(&peer, name, &password).await;
+        let result = tokio::time::timeout(HASH_TIME_MAX, self.verify(&peer, name, &password));
+        let result = result.await.unwrap_or(Err(Refusal::Busy));
         self.note_password(&peer, &self.table(), name, &result);
         result
     }

@@ -345,6 +345,13 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "the scenario `late-replies`",
     },
     Mutant {
+        name: "read_without_deadline",
+        place: "node/src/ports/connections/lane.rs",
+        bug: "A read in a failed round joins the next one, whatever its deadline.",
+        shows_under: &[],
+        finder: "an answer to each call within its deadline",
+    },
+    Mutant {
         name: "read_without_read_index",
         place: "raft/src/read_index.rs",
         bug: "A leader answers reads from its own state without asking a majority whether \

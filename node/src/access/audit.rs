@@ -11,6 +11,9 @@ use crate::observe::logs;
 /// The records that are read at a time: at most 2 MB.
 pub(crate) const PAGE_RECORDS_MAX: usize = 1_000;
 
+/// The time to read a page: the default deadline of a request.
+const PAGE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(5);
+
 /// An audit record as JSON (`docs/formats/access.md`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -46,6 +49,16 @@ impl Access {
     /// The number of the next audit record.
     pub(crate) fn audit_end(&self) -> u64 {
         *self.parts.replica.raft.audit_end().borrow()
+    }
+
+    /// Like `audit_page`, for a client, which must not wait for a hung disk.
+    pub(crate) async fn audit_page_in_time(
+        &self,
+        first: u64,
+    ) -> Result<Vec<AuditEntry>, AccessError> {
+        let late = |_| AccessError::Unavailable("the records were not read in time".into());
+        let page = tokio::time::timeout(PAGE_TIME_MAX, self.audit_page(first));
+        page.await.map_err(late)?
     }
 
     /// A page of the records from the number `first` on, oldest first.

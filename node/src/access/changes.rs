@@ -209,7 +209,8 @@ impl Access {
         let salt = salt_of(&table).unwrap_or_else(|| self.random());
         let mut hashes = Vec::new();
         for digest in edit.digests() {
-            hashes.push(self.logins.hash(digest, salt).await?);
+            let hash = tokio::time::timeout(super::HASH_TIME_MAX, self.logins.hash(digest, salt));
+            hashes.push(hash.await.unwrap_or(Err(Refusal::Busy))?);
         }
         let derive = |table: &AccessTable| {
             let before = table.user(name);

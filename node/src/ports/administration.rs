@@ -123,7 +123,7 @@ async fn execute(
         AccessRequest::Audit { first, last_count } => {
             access.authorize(actor, check).await?;
             let newest = last_count.map_or(0, |count| access.audit_end().saturating_sub(count));
-            json(&access.audit_page(first.max(newest)).await?)
+            json(&access.audit_page_in_time(first.max(newest)).await?)
         }
     })
 }

@@ -44,6 +44,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "read_alone_after_growth",
     "read_before_apply",
     "read_by_append_replies",
+    "read_without_deadline",
     "read_without_read_index",
     "recover_without_log",
     "renew_nothing",

@@ -239,6 +239,9 @@ impl ProtocolSession for Session {
     }
 
     fn expire(&mut self, now: Monotonic) {
+        if !self.memory_use.output.is_empty() {
+            self.lane.wait_for_client(now);
+        }
         self.lane.expire(now);
         self.reply_finished();
     }

@@ -14,6 +14,7 @@ use kelp_wire::{
     encode_response,
 };
 use tokio::sync::watch::Receiver;
+use tokio::time::Instant;
 
 use super::answer;
 use super::needs::check_watch;
@@ -223,8 +224,10 @@ impl WatchJob {
     /// A revision that includes everything that is committed by now.
     async fn confirmed(&self, deadline: Duration) -> Result<Revision, ReadError> {
         let raft = &self.replica().raft;
+        let until = Instant::now() + deadline;
         let point = raft.read_index(deadline).await?;
-        raft.wait_applied(point.index, deadline).await?;
+        let left = until.saturating_duration_since(Instant::now());
+        raft.wait_applied(point.index, left).await?;
         Ok(raft.changes().through())
     }
 }

@@ -30,18 +30,20 @@ use kelp_seams::{Monotonic, mutant};
 use slab::Slab;
 
 use super::PortContext;
-use super::disk_read::{DiskReads, ReadLimit, Tried};
+use super::disk_read::DiskReads;
 use super::mailbox::Completion;
 use super::mailbox::Mailbox;
 use crate::replica::Replica;
 use crate::replica::proposer::outbox::{ConnectionOrder, Refusal, WriteOutcome};
 use crate::replica::proposer::{Ticket, Waiter};
+use disk_reads::DiskRead;
 use footprint::Footprint;
 
 pub(crate) use pending_request::PendingRequest;
 pub(crate) use request_outcome::{LaneRefusal, RequestOutcome};
 
 mod capacity;
+mod disk_reads;
 pub(crate) mod footprint;
 mod giving_up;
 mod pending_request;
@@ -55,7 +57,8 @@ const AT_DISK_COUNT_MAX: usize = 8;
 /// A pending request whose reply another task will deliver.
 struct Pending<M> {
     mark: M,
-    is_at_disk: bool,
+    /// Set for a disk read. Other tasks keep their deadlines themselves.
+    at_disk: Option<DiskRead>,
 }
 
 /// A write that was passed to the proposer.
@@ -95,7 +98,7 @@ pub(crate) struct Lane<M, R> {
     order: ConnectionOrder,
     writes: Slab<Submitted<M>>,
     piggybacked: Slab<ReadJob<M, R>>,
-    /// How many of them were already refused.
+    /// How many of them, and of the disk reads, were already refused.
     answered_count: usize,
     /// Reads for the next ReadIndex round.
     waiting: Vec<ReadJob<M, R>>,
@@ -106,6 +109,8 @@ pub(crate) struct Lane<M, R> {
     pending: Slab<Pending<M>>,
     /// How many of them are disk reads.
     at_disk_count: usize,
+    /// The deadline of the read that [`Lane::next_ready`] returned last.
+    serving_deadline: Monotonic,
     held: VecDeque<Held<M, R>>,
     /// Whether writes wait here, instead of being refused, while the proposer is full.
     waits_for_proposer: bool,
@@ -128,6 +133,7 @@ impl<M: Copy, R> Lane<M, R> {
             ready: VecDeque::new(),
             pending: Slab::new(),
             at_disk_count: 0,
+            serving_deadline: Monotonic::from_nanos(0),
             held: VecDeque::new(),
             waits_for_proposer: false,
             outcomes: VecDeque::new(),
@@ -154,11 +160,10 @@ impl<M: Copy, R> Lane<M, R> {
     /// Requests whose outcome has not been returned yet.
     pub(crate) fn in_flight_count(&self) -> usize {
         self.writes.len()
-            + (self.piggybacked.len() - self.answered_count)
+            + (self.piggybacked.len() + self.pending.len() - self.answered_count)
             + self.waiting.len()
             + self.running.len()
             + self.ready.len()
-            + self.pending.len()
             + self.held.len()
             + self.outcomes.len()
     }
@@ -171,6 +176,8 @@ impl<M: Copy, R> Lane<M, R> {
     /// True while a request can expire here or waits for capacity.
     pub(crate) fn is_timed(&self) -> bool {
         !(self.waiting.is_empty()
+            && self.running.is_empty()
+            && self.at_disk_count == 0
             && self.held.is_empty()
             && self.piggybacked.is_empty()
             && self.ready.is_empty())
@@ -241,14 +248,13 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     /// Queues a read that already has its view, bypassing the ordering rules.
-    pub(crate) fn serve(&mut self, mark: M, read: R, view: StateView) {
+    pub(crate) fn serve(&mut self, mark: M, deadline: Monotonic, read: R, view: StateView) {
         let job = ReadJob {
             mark,
             footprint: Footprint::Everything,
             asks: false,
             read,
-            // It is ready, so it needs no deadline.
-            deadline: Monotonic::from_nanos(u64::MAX),
+            deadline,
             answered: false,
         };
         self.ready.push_back((job, view));
@@ -270,28 +276,15 @@ impl<M: Copy, R> Lane<M, R> {
             return None;
         }
         let (job, view) = self.ready.pop_front()?;
+        self.serving_deadline = job.deadline;
         Some((job.mark, job.read, view))
-    }
-
-    /// Runs a disk read on a blocking thread. The reply arrives as an outcome.
-    pub(crate) fn read_from_disk(
-        &mut self,
-        mark: M,
-        serve: impl Fn(&mut BytesMut, ReadLimit) -> Tried + Send + 'static,
-    ) {
-        self.at_disk_count += 1;
-        let pending_request = self.send(Pending {
-            mark,
-            is_at_disk: true,
-        });
-        self.disk_reads.start(pending_request, Box::new(serve));
     }
 
     /// Registers a request that another task will finish.
     pub(crate) fn pending_request(&mut self, mark: M) -> PendingRequest {
         self.send(Pending {
             mark,
-            is_at_disk: false,
+            at_disk: None,
         })
     }
 
@@ -333,10 +326,14 @@ impl<M: Copy, R> Lane<M, R> {
                     }
                 }
                 Completion::Served { token, result } => {
-                    let Pending { mark, is_at_disk } = self.pending.remove(slot(token));
-                    self.at_disk_count -= usize::from(is_at_disk);
-                    self.outcomes
-                        .push_back((mark, RequestOutcome::Served(result)));
+                    let Pending { mark, at_disk } = self.pending.remove(slot(token));
+                    self.at_disk_count -= usize::from(at_disk.is_some());
+                    if at_disk.is_some_and(|read| read.answered) {
+                        self.answered_count -= 1;
+                    } else {
+                        self.outcomes
+                            .push_back((mark, RequestOutcome::Served(result)));
+                    }
                 }
             }
         }
@@ -395,6 +392,11 @@ impl<M: Copy, R> Lane<M, R> {
         for (mark, refusal) in refused {
             self.refuse(mark, refusal);
         }
+        // A failed round is followed by the next at once, so its reads are never seen waiting.
+        if !mutant!("read_without_deadline") {
+            self.expire_round(now);
+        }
+        self.expire_with_view(now);
     }
 
     /// Whether a piggybacked read of these keys is in flight.

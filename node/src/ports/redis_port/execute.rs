@@ -23,7 +23,7 @@ use kelp_redis::{
 use super::RedisContext;
 use super::answer::{BROKEN_READ, lane_text, outcome_text, refusal_text};
 use super::long_trial::{shortage_error, without_dropped_results};
-use super::session::REPLY_TIME_MAX;
+use super::session::{DEADLINE, REPLY_TIME_MAX};
 use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::Shortage;
@@ -163,8 +163,10 @@ impl RedisContext {
         &self,
         read: impl FnOnce() -> std::result::Result<T, StateError> + Send + 'static,
     ) -> Result<T> {
-        let result = kelp_seams::blocking(&*self.port.executor, read).await;
-        result
+        let result = kelp_seams::blocking(&*self.port.executor, read);
+        tokio::time::timeout(DEADLINE, result)
+            .await
+            .map_err(|_| Error::new(lane_text(LaneRefusal::LateDisk, &self.port)))?
             .map_err(|_| Error::new(lane_text(LaneRefusal::Stopping, &self.port)))?
             .map_err(|error| {
                 tracing::error!(

@@ -72,7 +72,7 @@ pub(super) use reply_clock::REPLY_TIME_MAX;
 use reply_clock::ReplyClock;
 
 /// The deadline of a command, even if earlier replies keep restarting the reply timer.
-const DEADLINE: Duration = Duration::from_mins(1);
+pub(super) const DEADLINE: Duration = Duration::from_mins(1);
 
 /// Maximum command bytes in flight per connection; a larger command runs alone. A cluster that
 /// commits 2 MiB per second answers them all in time.
@@ -346,6 +346,9 @@ impl ProtocolSession for Session {
     }
 
     fn expire(&mut self, now: Monotonic) {
+        if !self.memory_use.output.is_empty() {
+            self.lane.wait_for_client(now);
+        }
         if self.slots.len() > 0 && self.reply_clock.is_over(now) {
             self.lane.give_up(now);
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use kelp_redis::acl::{Action, Rights};
 use kelp_wire::Status;
+use tokio::time::timeout;
 
 use super::request::deadline_of;
 use super::{RequestMark, Session};
@@ -18,8 +19,12 @@ use crate::ports::client_port::answer;
 use crate::ports::client_port::needs::check_backup;
 use crate::ports::connections::PortContext;
 use crate::ports::connections::disk_read::Shortage;
+use crate::ports::connections::lane::LaneRefusal;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::members::{Answer, ChangeRequest};
+
+/// Lets a backup step report its own timeout, which names the cause. Only a slow disk outlasts it.
+const STEP_MARGIN: Duration = Duration::from_millis(250);
 
 type Served = Result<Bytes, (Status, String)>;
 
@@ -92,7 +97,10 @@ impl Session {
                 .reserve(PIECE_BYTES_MAX)
                 .await
                 .ok_or_else(busy)?;
-            port.backups.serve(step, deadline_of(deadline)).await
+            let deadline = deadline_of(deadline);
+            let step = port.backups.serve(step, deadline);
+            let late = |_| (Status::Unavailable, LaneRefusal::LateDisk.text().to_owned());
+            timeout(deadline + STEP_MARGIN, step).await.map_err(late)?
         });
     }
 

@@ -251,7 +251,8 @@ impl Session {
         match job {
             Ok((None, job)) => self.read(mark, Read::Scan(job), scan.options),
             Ok((Some(view), job)) if self.admits(mark) => {
-                self.lane.serve(mark, Read::Scan(job), view);
+                let deadline = mark.started + deadline_of(scan.options.deadline);
+                self.lane.serve(mark, deadline, Read::Scan(job), view);
             }
             Ok(_) => {}
             Err(ScanFault::Bad(text)) => self.refuse(mark, Status::BadRequest, text),
@@ -351,7 +352,7 @@ impl Session {
             return self.lane.read(mark, footprint, deadline, read);
         };
         match self.lane.replica().raft.stale_view(max_age, mark.token) {
-            Ok(Some(view)) => self.lane.serve(mark, read, view),
+            Ok(Some(view)) => self.lane.serve(mark, deadline, read, view),
             // The local state is too stale: wait for a shared ReadIndex round.
             Ok(None) => self.lane.ask(mark, footprint, deadline, read),
             Err(error) => self.refuse_read(mark, &error),

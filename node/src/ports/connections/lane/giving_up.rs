@@ -21,6 +21,7 @@ impl<M: Copy, R> Lane<M, R> {
         for deadline in deadlines.chain(held) {
             *deadline = now.min(*deadline);
         }
+        self.refuse_unstarted();
         if !self.writes.is_empty() {
             let mailbox = Arc::clone(&self.mailbox) as Arc<dyn Waiter>;
             self.replica.proposer.give_up(mailbox);

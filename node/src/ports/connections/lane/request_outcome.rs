@@ -22,6 +22,8 @@ pub(crate) enum LaneRefusal {
     Stopping,
     /// The deadline of a read has passed.
     LateRead,
+    /// The deadline of a read has passed while it waited for the disk or for other reads.
+    LateDisk,
     /// The deadline of a write has passed while it waited for an earlier read, or for the proposer.
     LateWrite,
     /// This node skipped the state that the piggybacked read had to see.
@@ -34,7 +36,12 @@ impl LaneRefusal {
         match self {
             Self::Leaderless => "no leader",
             Self::Stopping => "this node is stopping, try another",
-            Self::LateRead => "deadline passed before a quorum confirmed the read; try again",
+            Self::LateRead => {
+                "deadline passed before a quorum confirmed the read, or this node is behind; try again"
+            }
+            Self::LateDisk => {
+                "deadline passed while the read waited for the disk or for other reads; try again"
+            }
             Self::LateWrite => {
                 "deadline passed while the write waited in this node for those before it; it was not \
                  executed, try again"

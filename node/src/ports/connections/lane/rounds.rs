@@ -1,6 +1,7 @@
 //! The ReadIndex rounds of a connection: one at a time, shared by all waiting reads.
 
 use kelp_raft::{ReadError, StateView};
+use kelp_seams::Monotonic;
 
 use super::{Footprint, Lane, LaneRefusal};
 
@@ -33,6 +34,19 @@ impl<M: Copy, R> Lane<M, R> {
         };
         for job in std::mem::take(&mut self.running) {
             self.refuse(job.mark, refusal);
+        }
+    }
+
+    /// Refuses the reads of the round in flight that are past their deadline. The round continues.
+    pub(super) fn expire_round(&mut self, now: Monotonic) {
+        let late = self.running.extract_if(.., |job| job.deadline <= now);
+        for mark in late.map(|job| job.mark).collect::<Vec<_>>() {
+            let refusal = if self.replica.leadership.is_lost() {
+                LaneRefusal::Leaderless
+            } else {
+                LaneRefusal::LateRead
+            };
+            self.refuse(mark, refusal);
         }
     }
 
