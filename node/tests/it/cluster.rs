@@ -25,6 +25,7 @@ use kelp_storage::{BackupFolder, Database, DatabaseOptions, Renewal, Seams, Writ
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
+use crate::holding_executor::HoldingExecutor;
 use crate::limited_fs::LimitedFs;
 use crate::links::TestTransport;
 
@@ -45,6 +46,8 @@ pub(crate) struct TestNode {
     /// Seed addresses, used instead of a list of initial members.
     seeds: Option<Vec<String>>,
     pub(crate) disk: LimitedFs,
+    /// If set, the next start uses it.
+    pub(crate) executor: Option<Arc<HoldingExecutor>>,
     runtime: Option<Runtime>,
     node: Option<Node>,
 }
@@ -255,6 +258,7 @@ impl TestCluster {
             advertised_client: None,
             seeds,
             disk: LimitedFs::default(),
+            executor: None,
             runtime: None,
             node: None,
         });
@@ -566,7 +570,10 @@ impl TestCluster {
                 })
                 .expect("the port is free")
         });
-        let seams = seams(test_node.disk.clone());
+        let mut seams = seams(test_node.disk.clone());
+        if let Some(executor) = &test_node.executor {
+            seams.executor = Arc::clone(executor) as _;
+        }
         let mut extras = NodeExtras::default();
         extras.resp_cluster = resp_cluster;
         extras.memory_bytes = self.options.memory_bytes;
@@ -579,6 +586,15 @@ impl TestCluster {
                 Err(error)
             }
         }
+    }
+
+    /// Restarts a node with an executor that the test can hold.
+    pub(crate) fn restart_holdable(&mut self, at: usize) -> Arc<HoldingExecutor> {
+        let executor = Arc::new(HoldingExecutor::new(Arc::new(SystemClock::new())));
+        self.stop(at);
+        self.nodes[at].executor = Some(Arc::clone(&executor));
+        self.start_node(at);
+        executor
     }
 
     /// Stops a node abruptly.

@@ -17,6 +17,7 @@ mod frames;
 #[path = "../../src/golden.rs"]
 mod golden;
 mod heartbeats;
+mod holding_executor;
 mod http_logins;
 mod limited_fs;
 mod links;
@@ -29,6 +30,7 @@ mod raw;
 mod reads;
 mod recovered;
 mod redis;
+mod replication_lag;
 mod reports;
 mod resend;
 mod rolled_back;

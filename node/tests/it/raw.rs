@@ -117,13 +117,22 @@ impl RawConnection {
     }
 }
 
-/// The value of a metric of the node whose HTTP port is at `address`.
-pub(crate) async fn metric(address: &str, name: &str) -> u64 {
+/// The response, with its head, of the HTTP port at `address`.
+pub(crate) async fn page(address: &str, path: &str) -> String {
     let mut stream = RawConnection::open(address).await.stream;
-    let head = b"GET /metrics HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n";
-    stream.write_all(head).await.expect("the node reads");
+    let head = format!("GET {path} HTTP/1.1\r\nHost: kelp\r\nConnection: close\r\n\r\n");
+    stream
+        .write_all(head.as_bytes())
+        .await
+        .expect("the node reads");
     let mut page = String::new();
     stream.read_to_string(&mut page).await.expect("a page");
+    page
+}
+
+/// The value of a metric of the node whose HTTP port is at `address`.
+pub(crate) async fn metric(address: &str, name: &str) -> u64 {
+    let page = page(address, "/metrics").await;
     let value = page
         .lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));

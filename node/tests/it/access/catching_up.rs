@@ -131,6 +131,12 @@ fn a_new_member_of_an_open_cluster_is_open_but_keeps_users_to_their_rights() {
             assert_eq!(outcome(&cluster, &who, &Request::Status).await, Status::Ok);
         }
         assert_eq!(http_status(&cluster, "/metrics").await, "200");
+        eventually(async || {
+            let page = crate::raw::page(&cluster.nodes[NEW].member.http, "/readyz").await;
+            page.contains("until it has copied a snapshot")
+                .then_some(())
+        })
+        .await;
         let app = certificate("app");
         assert_eq!(
             outcome(&cluster, &app, &put("b")).await,
