@@ -12,7 +12,7 @@ use crate::ports::http::{ReadinessCheck, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::leadership::Route;
 
-/// A node is ready if it knows a leader, has applied its startup commit index and is not stopping.
+/// A node is ready if it knows a leader, has caught up with it and is not stopping.
 pub(super) struct Readiness {
     replica: Arc<Replica>,
     peers: Arc<PeerBook>,
