@@ -51,7 +51,7 @@ use vital::VitalTasks;
 use write_failure::WriteFailure;
 
 pub use crate::peer::heartbeat::{TelemetryMode, resident_memory};
-pub use crate::ports::redis_port::RedisListener;
+pub use crate::ports::redis_port::{RedisListener, RespOutage};
 pub use crate::replica::discovery::Refusal;
 pub use error::{Port, StartError};
 pub use network::{NodeNetwork, ReplicaWatcher};
@@ -120,6 +120,8 @@ pub struct NodeOptions {
 pub struct NodeExtras {
     /// A port for clients of Redis Cluster.
     pub resp_cluster: Option<RedisListener>,
+    /// What Redis clients see while the cluster stalls.
+    pub resp_outage: RespOutage,
     /// Turns authentication on unless the cluster has ever done so, and is closed until then.
     pub is_auth_required: bool,
     /// Hosts by which browsers reach the HTTP port, beside loopback and the member addresses.

@@ -21,11 +21,12 @@ use std::time::Duration;
 
 use kelp_raft::access::Credential;
 use kelp_raft::{ACCESS_FEATURES, Command, GroupId, Operation, Raft, Timing};
-use kelp_seams::Clock;
+use kelp_seams::{Clock, Monotonic};
 
 use apply_lag::ApplyLag;
 use leadership::{Leadership, Route};
 use proposer::outbox::WriteOutcome;
+use proposer::own_write::QueuedWrite;
 use proposer::packer::Packer;
 use proposer::{Proposer, own_write};
 
@@ -75,23 +76,40 @@ impl Replica {
             .await
     }
 
-    /// Like `execute`, for a command that needs a user. Before the feature version of users, all
-    /// have all rights and commands carry no credential.
+    /// Like `execute`, for a command that needs a user.
     pub(crate) async fn execute_as(
         &self,
-        mut credential: Credential,
+        credential: Credential,
         command: &Command,
         deadline: Duration,
     ) -> WriteOutcome {
-        if self.raft.features() < ACCESS_FEATURES {
-            credential = Credential::Anonymous;
-        }
         own_write::execute(
             &self.proposer,
             &*self.clock,
-            (credential, command),
+            (self.logged(credential), command),
             deadline,
         )
         .await
+    }
+
+    /// Like `execute_as`, for a caller that decides how long it waits.
+    pub(crate) fn queue_as(
+        &self,
+        credential: Credential,
+        command: &Command,
+        deadline: Monotonic,
+        awaits_outcome: bool,
+    ) -> Option<QueuedWrite> {
+        let command = (self.logged(credential), command);
+        QueuedWrite::new(&self.proposer, command, deadline, awaits_outcome)
+    }
+
+    /// Before the feature version of users, all have all rights and commands carry no credential.
+    fn logged(&self, credential: Credential) -> Credential {
+        if self.raft.features() < ACCESS_FEATURES {
+            Credential::Anonymous
+        } else {
+            credential
+        }
     }
 }

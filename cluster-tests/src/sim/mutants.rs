@@ -298,6 +298,13 @@ pub const MUTANTS: &[Mutant] = &[
         finder: "a node's vote never goes back; a boot number that was used before",
     },
     Mutant {
+        name: "pop_in_doubt",
+        place: "node/src/replica/proposer.rs",
+        bug: "A pop that was sent is answered INDOUBT at its deadline, and commits later.",
+        shows_under: &[],
+        finder: "a popped element is lost",
+    },
+    Mutant {
         name: "purge_before_flush",
         place: "raft/src/snapshot/image.rs",
         bug: "A snapshot claims to hold all that is applied, while its files hold what is \

@@ -164,6 +164,14 @@ pub const OPTIONS: &[OptionSpec] = &[
         shape: Shape::Single,
     },
     OptionSpec {
+        name: "resp-outage",
+        value: "MODE",
+        help: "What Redis clients see while the cluster stalls: errors (a reply within 2.5 s) or \
+               reconnect (a wait, LOADING or a closed connection, as on Redis)",
+        default: Some("errors"),
+        shape: Shape::Single,
+    },
+    OptionSpec {
         name: "insecure",
         value: "BOOL",
         help: "Allow plaintext on addresses that other hosts can reach; without a login until \

@@ -11,7 +11,7 @@ use kelp_raft::{KnownFeatures, SyncMode};
 use super::layers::Merged;
 use super::members::{self, MemberSettings};
 use super::quantity::{parse_bytes, parse_duration};
-use crate::node::TelemetryMode;
+use crate::node::{RespOutage, TelemetryMode};
 use crate::observe::logs::{self, LogFormat};
 use crate::security::tls::CertificateFiles;
 
@@ -99,6 +99,8 @@ pub struct StartSettings {
     pub resp_cluster: Option<SocketAddr>,
     /// The feature versions that the node offers.
     pub features: KnownFeatures,
+    /// What Redis clients see while the cluster stalls.
+    pub resp_outage: RespOutage,
     /// The sync mode at the start.
     pub sync: SyncMode,
     /// The number of worker threads; `None` derives it from the cores.
@@ -200,6 +202,7 @@ impl Reader<'_> {
         let health = health.then(|| self.address("health"));
         let resp = self.text("resp").is_some().then(|| self.address("resp"));
         let resp_cluster = self.address("resp-cluster");
+        let resp_outage = self.resp_outage();
         let name = self.name();
         let members = self.members();
         let has_join = self.text("join").is_some();
@@ -251,6 +254,7 @@ impl Reader<'_> {
             node,
             resp_cluster,
             features: features?,
+            resp_outage: resp_outage?,
             sync: sync?,
             workers,
             certificates: certificates?,
@@ -366,6 +370,18 @@ impl Reader<'_> {
             other => {
                 let message = format!("'{other}' is neither true nor false");
                 self.problem(option, message);
+                None
+            }
+        }
+    }
+
+    fn resp_outage(&mut self) -> Option<RespOutage> {
+        match self.text("resp-outage")? {
+            "errors" => Some(RespOutage::Errors),
+            "reconnect" => Some(RespOutage::Reconnect),
+            other => {
+                let message = format!("'{other}' is neither errors nor reconnect");
+                self.problem("resp-outage", message);
                 None
             }
         }

@@ -45,7 +45,7 @@ use crate::ports::connections::SlowLog;
 use crate::ports::connections::disk_read::DiskReads;
 use crate::ports::http::{HttpPort, ReadinessSource};
 use crate::ports::members::MemberService;
-use crate::ports::redis_port::Registry;
+use crate::ports::redis_port::{Outage, Registry};
 use crate::replica::Replica;
 use crate::replica::certificates::Certificates;
 use crate::replica::discovery::{Refusal, SearchParts, search};
@@ -355,6 +355,7 @@ impl Core {
                 .zip(self.addresses.resp)
                 .map(|(listener, address)| (listener, options.resp_tls, address)),
             resp_cluster: extras.resp_cluster,
+            outage: Outage::new(extras.resp_outage, Arc::clone(&readiness)),
             context: port,
             database: self.database.clone(),
             links: self.links.clone(),

@@ -23,8 +23,11 @@ mod execute;
 mod info;
 mod listener;
 mod long_trial;
+mod outage;
 mod parameters;
 mod peers;
+mod pops;
+mod proposal;
 mod publish;
 mod read;
 mod registry;
@@ -70,6 +73,8 @@ use crate::security::tls::{Accepted, PortTls};
 pub(crate) use commands::command_names;
 pub(crate) use cursors::{CURSOR, decode_request, encode_reply};
 pub use listener::RedisListener;
+pub(crate) use outage::Outage;
+pub use outage::RespOutage;
 pub(crate) use peers::REDIS;
 pub(crate) use registry::Registry;
 
@@ -120,6 +125,8 @@ pub(crate) struct RedisContext {
     slow_commands: slow_commands::SlowCommands,
     writing_scripts: execute::WritingScripts,
     long_trials: tokio::sync::Semaphore,
+    outage: Outage,
+    put_backs: pops::PutBacks,
 }
 
 /// The parts needed to work with the other nodes.
@@ -138,6 +145,7 @@ impl RedisContext {
         peers: RedisPeers,
         metrics: Arc<RespMetrics>,
         address: SocketAddr,
+        outage: Outage,
     ) -> Self {
         port.ranges
             .first()
@@ -151,6 +159,8 @@ impl RedisContext {
             slow_commands: slow_commands::SlowCommands::default(),
             writing_scripts: execute::WritingScripts::default(),
             long_trials: tokio::sync::Semaphore::new(execute::LONG_TRIALS_MAX),
+            outage,
+            put_backs: pops::PutBacks::default(),
             started: port.clock.monotonic(),
             port,
             database,
@@ -232,6 +242,7 @@ pub(crate) async fn run(
         Some(ended) = services.join_next() => panic!("a task of the Redis port ended: {ended:?}"),
         _ = join_all(ports) => {}
     }
+    context.put_backs.finish().await;
     if let Some(logged) = context.subscriptions_logged() {
         let _logged_or_left_to_the_leader = tokio::time::timeout(UNCOUNT_TIME_MAX, logged).await;
     }

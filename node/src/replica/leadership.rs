@@ -78,6 +78,15 @@ impl Leadership {
         })
     }
 
+    /// How long there has been no leader; zero while there is one.
+    pub(crate) fn leaderless_for(&self) -> Duration {
+        self.state()
+            .leaderless_since
+            .map_or(Duration::ZERO, |since| {
+                self.clock.monotonic().saturating_duration_since(since)
+            })
+    }
+
     /// Reads Raft's status again.
     pub(crate) fn refresh(&self) {
         let status = self.raft.status();

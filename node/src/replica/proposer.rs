@@ -50,6 +50,10 @@ pub(crate) trait Waiter: Send + Sync + 'static {
     fn view_ready(&self, token: u32, view: StateView);
     /// The piggybacked read `token` failed: its sub-batch was not executed or was skipped here.
     fn piggyback_lost(&self, token: u32);
+    /// Whether a request has failed and no later write of this waiter may be sent.
+    fn is_stopped(&self) -> bool {
+        false
+    }
 }
 
 /// Whether the planted bug that treats late replies as lost is active.
@@ -62,6 +66,9 @@ fn resends_late_writes() -> bool {
 pub(crate) struct Ticket {
     pub(crate) waiter: Arc<dyn Waiter>,
     pub(crate) token: u32,
+    /// Whether the deadline holds only until the write is sent, so that its outcome is never
+    /// "unknown". Pops need that, and the writes that undo them.
+    pub(crate) awaits_outcome: bool,
 }
 
 impl Ticket {
@@ -77,6 +84,8 @@ pub(crate) struct Proposer {
     metrics: Arc<OutboxMetrics>,
     /// Waiters whose writes must expire now.
     given_up: Mutex<Vec<Arc<dyn Waiter>>>,
+    /// Waiters whose pops must expire now.
+    left: Mutex<Vec<Arc<dyn Waiter>>>,
     /// See [`Outbox::is_behind`]; read for each command, without the lock.
     is_behind: AtomicBool,
     wake: Notify,
@@ -90,9 +99,12 @@ impl Proposer {
         if resends_late_writes() {
             limits.answer_time_max = Duration::MAX;
         }
+        let mut outbox = Outbox::new(node, boot, limits);
+        outbox.awaits_outcome = |ticket: &Ticket| ticket.awaits_outcome && !mutant!("pop_in_doubt");
         Self {
             boot,
-            outbox: Mutex::new(Outbox::new(node, boot, limits)),
+            outbox: Mutex::new(outbox),
+            left: Mutex::default(),
             metrics: Arc::default(),
             given_up: Mutex::default(),
             is_behind: AtomicBool::new(false),
@@ -105,7 +117,8 @@ impl Proposer {
     /// the connection do not see it.
     ///
     /// # Errors
-    /// The window is full, or the answer would come too late: `encode` comes back unused.
+    /// The window is full, the answer would come too late, or the waiter is stopped: `encode` comes
+    /// back unused.
     pub(crate) fn write<E: FnOnce(&mut BytesMut)>(
         &self,
         order: &mut ConnectionOrder,
@@ -114,8 +127,12 @@ impl Proposer {
         ticket: Ticket,
         encode: E,
     ) -> Result<(), E> {
-        let mut unused = Some(encode);
         let mut outbox = self.lock();
+        // Under the lock, so that `notify_failed` finds each write that passes.
+        if ticket.waiter.is_stopped() {
+            return Err(encode);
+        }
+        let mut unused = Some(encode);
         let pushed = outbox.push(order, after_reads, deadline, ticket, |buffer| {
             if let Some(encode) = unused.take() {
                 encode(buffer);
@@ -139,22 +156,50 @@ impl Proposer {
         given_up.push(waiter);
     }
 
+    /// Like [`Proposer::give_up`], only for the writes with [`Ticket::awaits_outcome`].
+    pub(crate) fn drop_unsent_pops(&self, waiter: Arc<dyn Waiter>) {
+        let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
+        left.push(waiter);
+    }
+
     /// Reports the outcomes of expired writes.
     fn expire(&self, now: Monotonic) {
-        let given_up = self.given_up.lock();
-        let given_up = std::mem::take(&mut *given_up.unwrap_or_else(PoisonError::into_inner));
         let place = |waiter: &Arc<dyn Waiter>| Arc::as_ptr(waiter).cast::<()>().addr();
-        // `given_up` keeps the waiters alive, so their addresses cannot be reused.
-        let places: BTreeSet<usize> = given_up.iter().map(place).collect();
-        let mut outbox = self.lock();
-        if !places.is_empty() {
-            outbox.give_up(now, |ticket| places.contains(&place(&ticket.waiter)));
+        for (waiters, means_all) in [(&self.given_up, true), (&self.left, false)] {
+            let waiters =
+                std::mem::take(&mut *waiters.lock().unwrap_or_else(PoisonError::into_inner));
+            // `waiters` keeps them alive, so their addresses cannot be reused.
+            let places: BTreeSet<usize> = waiters.iter().map(place).collect();
+            if !places.is_empty() {
+                self.lock().give_up(now, |ticket| {
+                    (means_all || ticket.awaits_outcome) && places.contains(&place(&ticket.waiter))
+                });
+            }
         }
+        let mut outbox = self.lock();
         let outcomes = outbox.expire(now);
         // Also without a leader, so that deferred writes count as unsent and can be refused.
         outbox.requeue(Ticket::is_of_same_waiter);
         drop(outbox);
-        Self::notify(outcomes);
+        self.notify_failed(outcomes, now);
+    }
+
+    /// Reports failed writes, and expires the other writes of the waiters that they have stopped.
+    /// Only the sender calls this, so nothing is sent in between.
+    fn notify_failed(&self, mut outcomes: Outcomes<Ticket>, now: Monotonic) {
+        loop {
+            let mut has_stopped = false;
+            for (ticket, outcome) in outcomes {
+                ticket.waiter.written(ticket.token, outcome);
+                has_stopped |= ticket.waiter.is_stopped();
+            }
+            if !has_stopped {
+                return;
+            }
+            let mut outbox = self.lock();
+            outbox.give_up(now, |ticket| ticket.waiter.is_stopped());
+            outcomes = outbox.expire(now);
+        }
     }
 
     /// Whether writes are backing up, so that clients with writes in flight should wait.
@@ -183,9 +228,9 @@ impl Proposer {
     }
 
     /// Refuses all writes that have not been sent.
-    pub(crate) fn refuse_unsent(&self, refusal: Refusal) {
+    fn refuse_unsent(&self, refusal: Refusal, now: Monotonic) {
         let (outcomes, readers) = self.lock().refuse_unsent(refusal);
-        Self::notify(outcomes);
+        self.notify_failed(outcomes, now);
         for reader in readers {
             reader.waiter.piggyback_lost(reader.token);
         }

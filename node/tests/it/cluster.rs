@@ -103,6 +103,7 @@ pub(crate) struct ClusterOptions {
     pub(crate) hidden: Option<u16>,
     /// The nodes up to this id have a port for Redis Cluster clients.
     pub(crate) cluster_port_count: u16,
+    pub(crate) resp_outage: kelp_node::node::RespOutage,
     /// Overrides the feature versions that the nodes support.
     pub(crate) features: Option<kelp_raft::KnownFeatures>,
     /// A snapshot is sent so slowly that its receiver never catches up.
@@ -577,6 +578,7 @@ impl TestCluster {
         let mut extras = NodeExtras::default();
         extras.resp_cluster = resp_cluster;
         extras.memory_bytes = self.options.memory_bytes;
+        extras.resp_outage = self.options.resp_outage;
         extras.http_names = vec!["console.example".to_owned()];
         let node = runtime.block_on(Node::start_with(options, seams, network, extras));
         match node {

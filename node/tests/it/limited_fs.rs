@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kelp_storage::{RealFs, Vfs, VfsFile, VfsLock};
 
+use crate::held_syncs::Syncs;
+
 /// Sentinel for unknown free space.
 const UNKNOWN: u64 = u64::MAX - 1;
 
@@ -14,12 +16,14 @@ const UNKNOWN: u64 = u64::MAX - 1;
 #[derive(Clone)]
 pub(crate) struct LimitedFs {
     free: Arc<AtomicU64>,
+    pub(crate) syncs: Syncs,
 }
 
 impl Default for LimitedFs {
     fn default() -> Self {
         Self {
             free: Arc::new(AtomicU64::new(u64::MAX)),
+            syncs: Syncs::default(),
         }
     }
 }
@@ -42,11 +46,11 @@ impl Vfs for LimitedFs {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        RealFs.create(path)
+        RealFs.create(path).map(|file| self.syncs.wrap(file))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        RealFs.open(path)
+        RealFs.open(path).map(|file| self.syncs.wrap(file))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

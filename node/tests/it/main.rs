@@ -17,6 +17,7 @@ mod frames;
 #[path = "../../src/golden.rs"]
 mod golden;
 mod heartbeats;
+mod held_syncs;
 mod holding_executor;
 mod http_logins;
 mod limited_fs;

@@ -78,7 +78,7 @@ commands! {
     "monitor" 1 [Admin NoScript Loading] NoKey, Node, "1.0.0"
         "Streams the commands that this node receives.";
     "role" 1 [NoScript Loading Fast Dangerous] NoKey, Node, "2.8.12"
-        "Reports a master, because every node takes writes.";
+        "Reports a master while the node is ready, because every node takes writes.";
     "slowlog" -2 [] NoKey, Container, "2.2.12"
         "Reports this node's slow commands.";
     "slowlog|get" -2 [Admin Loading] NoKey, Node, "2.2.12"

@@ -39,6 +39,7 @@ pub const MUTANT_NAMES: &[&str] = &[
     "lose_dedupe_in_snapshot",
     "lying_peer",
     "overwrite_newest_slot",
+    "pop_in_doubt",
     "purge_before_flush",
     "raise_without_all",
     "read_alone_after_growth",

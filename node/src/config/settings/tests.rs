@@ -57,6 +57,20 @@ fn the_feature_version_can_be_limited_to_one_that_was_released() {
 }
 
 #[test]
+fn the_outage_mode_is_errors_unless_it_is_set() {
+    let mode = |given: &[(&'static str, &str)]| {
+        let flags = BASE.iter().chain(given);
+        let flags = flags.map(|(name, text)| (*name, (*text).to_owned()));
+        let settings = StartSettings::check(&Layers::with_flags(flags.collect()).merge());
+        settings.unwrap().resp_outage
+    };
+    assert_eq!(mode(&[]), RespOutage::Errors);
+    assert_eq!(mode(&[("resp-outage", "reconnect")]), RespOutage::Reconnect);
+    let problem = "resp-outage: 'wait' is neither errors nor reconnect";
+    check_problem(&[("resp-outage", "wait")], problem);
+}
+
+#[test]
 fn auth_and_the_client_limit_are_read_and_checked() {
     let check = |given: &[(&'static str, &str)]| {
         let flags = BASE.iter().chain(given);

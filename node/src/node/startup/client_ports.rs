@@ -14,7 +14,7 @@ use crate::observe::RespMetrics;
 use crate::peer::PeerLinks;
 use crate::ports::client_port;
 use crate::ports::connections::PortContext;
-use crate::ports::redis_port::{self, RedisContext, RedisListener, RedisPeers, Registry};
+use crate::ports::redis_port::{self, Outage, RedisContext, RedisListener, RedisPeers, Registry};
 use crate::security::tls::PortTls;
 
 pub(crate) struct ClientPorts {
@@ -22,6 +22,7 @@ pub(crate) struct ClientPorts {
     /// The Redis port and its bound address, if enabled.
     pub(crate) resp: Option<(Box<dyn Listener>, PortTls, SocketAddr)>,
     pub(crate) resp_cluster: Option<RedisListener>,
+    pub(crate) outage: Outage,
     pub(crate) context: Arc<PortContext>,
     pub(crate) database: Database,
     pub(crate) links: PeerLinks,
@@ -47,7 +48,8 @@ impl ClientPorts {
             };
             let context = Arc::clone(&self.context);
             let metrics = self.resp_metrics;
-            let context = RedisContext::new(context, self.database, peers, metrics, address);
+            let context =
+                RedisContext::new(context, self.database, peers, metrics, address, self.outage);
             let port = redis_port::run(listeners, Arc::new(context), stop.clone());
             ports.push(vitals.spawn("redis port", port));
         }

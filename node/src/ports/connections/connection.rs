@@ -67,6 +67,14 @@ pub(crate) trait ProtocolSession {
     /// The bytes to send.
     fn output(&self) -> &Output;
     fn output_mut(&mut self) -> &mut Output;
+    /// How much of the output may be written now. With 0, it is asked again at the next tick.
+    fn sendable_bytes_max(&self) -> usize {
+        usize::MAX
+    }
+    /// Called when the socket has taken this much of the output.
+    fn output_sent(&mut self, _bytes: usize) {}
+    /// Called when input arrives and all earlier input has been consumed.
+    fn input_begins(&mut self) {}
     /// True once the client has completed its hello or login, which has a timeout.
     fn is_greeted(&self) -> bool;
     /// False while the connection applies backpressure.
@@ -219,7 +227,10 @@ impl<D: ProtocolSession> Connection<D> {
                 self.input_ended = true;
                 self.session.input_ends(false);
             }
-            Event::Received { .. } => {
+            Event::Received { bytes } => {
+                if self.input.len() == bytes {
+                    self.session.input_begins();
+                }
                 self.session.gate_mut().input_came();
                 self.input_came();
             }
@@ -385,6 +396,15 @@ impl<D: ProtocolSession> Connection<D> {
     /// True if the connection is ready for more requests.
     fn awaits_input(&self) -> bool {
         self.ending.is_none() && !self.input_ended && !self.draining && self.accepts_input()
+    }
+
+    /// Nothing follows discarded output: the client would take it for the rest of a reply.
+    fn sendable_bytes_max(&self) -> usize {
+        if matches!(self.ending, Some(End::NotReading | End::NoMemory)) {
+            0
+        } else {
+            self.session.sendable_bytes_max()
+        }
     }
 
     fn wants_output(&self) -> bool {

@@ -46,6 +46,7 @@ mod capacity;
 mod disk_reads;
 pub(crate) mod footprint;
 mod giving_up;
+mod leaving;
 mod pending_request;
 mod request_outcome;
 mod rounds;
@@ -114,6 +115,8 @@ pub(crate) struct Lane<M, R> {
     held: VecDeque<Held<M, R>>,
     /// Whether writes wait here, instead of being refused, while the proposer is full.
     waits_for_proposer: bool,
+    /// See [`Ticket::awaits_outcome`].
+    is_pop: fn(&M) -> bool,
     outcomes: VecDeque<(M, RequestOutcome)>,
     completions: Vec<Completion>,
 }
@@ -136,6 +139,7 @@ impl<M: Copy, R> Lane<M, R> {
             serving_deadline: Monotonic::from_nanos(0),
             held: VecDeque::new(),
             waits_for_proposer: false,
+            is_pop: |_| false,
             outcomes: VecDeque::new(),
             completions: Vec::new(),
         }
@@ -430,7 +434,8 @@ impl<M: Copy, R> Lane<M, R> {
             return Ok(());
         }
         let token = self.writes.insert(Submitted { mark, footprint });
-        let ticket = self.ticket(token);
+        let mut ticket = self.ticket(token);
+        ticket.awaits_outcome = (self.is_pop)(&mark);
         let after_reads = self.is_piggybacked(footprint) && !mutant!("join_ridden_batch");
         let proposer = &self.replica.proposer;
         let queued = proposer.write(&mut self.order, after_reads, deadline, ticket, encode);
@@ -467,6 +472,7 @@ impl<M: Copy, R> Lane<M, R> {
     }
 
     fn refuse(&mut self, mark: M, refusal: LaneRefusal) {
+        self.mailbox.failed();
         self.outcomes
             .push_back((mark, RequestOutcome::Refused(refusal)));
     }
@@ -476,6 +482,7 @@ impl<M: Copy, R> Lane<M, R> {
         Ticket {
             waiter: Arc::clone(&self.mailbox) as Arc<dyn Waiter>,
             token,
+            awaits_outcome: false,
         }
     }
 }

@@ -3,6 +3,7 @@
 //! The connection's task is the only reader. Its limit on requests in flight bounds the queue.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use bytes::BytesMut;
@@ -43,6 +44,9 @@ pub(crate) struct ServedRead {
 #[derive(Default)]
 pub(crate) struct Mailbox {
     state: Mutex<State>,
+    stops_at_failure: AtomicBool,
+    /// See [`Waiter::is_stopped`].
+    is_stopped: AtomicBool,
 }
 
 #[derive(Default)]
@@ -57,6 +61,22 @@ struct State {
 }
 
 impl Mailbox {
+    /// From now on, no write is sent between a failed request and [`Mailbox::resume`].
+    pub(crate) fn stop_at_failure(&self) {
+        self.stops_at_failure.store(true, Ordering::Relaxed);
+    }
+
+    /// Records that a request was refused or has an unknown outcome.
+    pub(crate) fn failed(&self) {
+        if self.stops_at_failure.load(Ordering::Relaxed) {
+            self.is_stopped.store(true, Ordering::Release);
+        }
+    }
+
+    pub(crate) fn resume(&self) {
+        self.is_stopped.store(false, Ordering::Release);
+    }
+
     /// Ready while there are unread messages.
     pub(crate) fn poll_arrived(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = lock(&self.state);
@@ -125,7 +145,17 @@ impl Mailbox {
 
 impl Waiter for Mailbox {
     fn written(&self, token: u32, outcome: WriteOutcome) {
+        if matches!(
+            outcome,
+            WriteOutcome::NotExecuted(_) | WriteOutcome::Unknown
+        ) {
+            self.failed();
+        }
         self.post(Completion::Written { token, outcome });
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Acquire)
     }
 
     fn view_ready(&self, token: u32, view: StateView) {

@@ -39,24 +39,30 @@ pub(super) fn write_outcome(
     outcome: &WriteOutcome,
     port: &PortContext,
 ) -> CommandResult {
-    let text = match outcome {
-        WriteOutcome::Done { reply, .. } => match refusal_text(reply) {
-            None => {
-                done(encoder, answer, reply);
-                return CommandResult::Success;
-            }
-            Some(text) => text,
-        },
-        WriteOutcome::Executed if answer == Answer::Ok => {
-            encoder.simple("OK");
-            return CommandResult::Success;
+    let Some(text) = error_text(answer, outcome, port) else {
+        match outcome {
+            WriteOutcome::Done { reply, .. } => done(encoder, answer, reply),
+            _ => encoder.simple("OK"),
         }
-        other => outcome_text(other, port),
+        return CommandResult::Success;
     };
     encoder.error(&text);
     match outcome {
         WriteOutcome::NotExecuted(_) => CommandResult::Refusal,
         _ => CommandResult::Failure,
+    }
+}
+
+/// The error that [`write_outcome`] appends, if it appends one.
+pub(super) fn error_text(
+    answer: Answer,
+    outcome: &WriteOutcome,
+    port: &PortContext,
+) -> Option<String> {
+    match outcome {
+        WriteOutcome::Done { reply, .. } => refusal_text(reply),
+        WriteOutcome::Executed if answer == Answer::Ok => None,
+        other => Some(outcome_text(other, port)),
     }
 }
 

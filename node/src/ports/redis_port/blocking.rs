@@ -8,7 +8,6 @@
 //! The dispatcher runs a key's waiters on a view, oldest first, each seeing the pops before it. It
 //! proposes those that got something. One that comes back empty keeps its place.
 
-mod put_back;
 mod queues;
 
 use std::collections::BTreeSet;
@@ -16,7 +15,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use kelp_raft::{StateError, StateView};
-use kelp_redis::{Error, Reply, Result};
+use kelp_redis::{Error, Reply, Result, table};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -24,11 +23,12 @@ use super::RedisContext;
 use super::answer::NO_LOGIN;
 use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
+use super::pops::is_pop;
+use super::proposal::Purpose;
 use super::registry::WAIT_MAX;
 use super::session::REPLY_TIME_MAX;
 use super::watches::Key;
 use crate::access::Access;
-pub(super) use put_back::PutBack;
 pub(super) use queues::WaitQueues;
 use queues::Waiter;
 
@@ -36,7 +36,7 @@ impl RedisContext {
     /// Runs a blocking command. Returns `None` if `interrupt` is dropped before it takes anything.
     pub(super) async fn block(
         &self,
-        client: &Client,
+        client: &Arc<Client>,
         call: &Arc<Call>,
         interrupt: oneshot::Receiver<Interrupt>,
     ) -> Result<Option<Executed>> {
@@ -53,7 +53,7 @@ impl RedisContext {
                 break (blocked.clone(), None);
             }
             if outcome.needs_log {
-                let executed = self.propose(call).await?;
+                let executed = self.propose_for(call, purpose(call, client)).await?;
                 if !executed.is_blocked {
                     return Ok(Some(executed));
                 }
@@ -65,7 +65,7 @@ impl RedisContext {
             }
         };
         let end = started + blocked.timeout.unwrap_or(WAIT_MAX).min(WAIT_MAX);
-        let (id, mut served) = queues.join(call, blocked);
+        let (id, mut served) = queues.join(client, call, blocked);
         client.details().is_blocked = true;
         let ending = tokio::select! {
             biased;
@@ -83,8 +83,19 @@ impl RedisContext {
             (_, Some(Interrupt::Refused(error)), _) => Err(error),
             (.., Some(reply)) => Ok(Some(call.answered(&reply))),
             // It never saw the keys empty, so it may not say that they were.
-            (.., None) => self.execute(call).await.map(Some),
+            (.., None) => self
+                .execute_for(call, purpose(call, client))
+                .await
+                .map(Some),
         }
+    }
+}
+
+fn purpose<'a>(call: &Call, client: &'a Client) -> Purpose<'a> {
+    if table::resolve(&call.request.commands[0]).is_ok_and(is_pop) {
+        Purpose::Pop(client)
+    } else {
+        Purpose::Command
     }
 }
 
@@ -114,9 +125,10 @@ pub(super) async fn dispatch(context: Arc<RedisContext>) {
             // If it takes nothing, the next waiter may.
             queues.wake(&waiter);
             queues.claim(waiter.id).then_some(())?;
+            let purpose = purpose(&waiter.call, &waiter.client);
             let result = match reply {
                 Some(reply) => context.answer_reserved(&waiter.call, &reply).await,
-                None => context.propose(&waiter.call).await,
+                None => context.propose_for(&waiter.call, purpose).await,
             };
             let (position, is_blocked) = result
                 .as_ref()

@@ -13,7 +13,7 @@ use kelp_raft::Revision;
 use kelp_redis::{Error, Reply};
 use kelp_seams::Monotonic;
 use kelp_wire::RespVersion;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use crate::base::lock::lock;
 use crate::observe::MemoryMetrics;
@@ -45,6 +45,8 @@ pub(super) struct Client {
     mailbox: Arc<Mailbox>,
     is_killed: AtomicBool,
     is_quitting: AtomicBool,
+    has_left: AtomicBool,
+    leaving: Notify,
     details: Mutex<Details>,
     /// The messages with their sizes, and the sum of those.
     inbox: Mutex<(VecDeque<(Delivery, usize)>, usize)>,
@@ -131,6 +133,8 @@ impl Clients {
             mailbox,
             is_killed: AtomicBool::new(false),
             is_quitting: AtomicBool::new(false),
+            has_left: AtomicBool::new(false),
+            leaving: Notify::new(),
             details: Mutex::default(),
             inbox: Mutex::default(),
             memory: Arc::clone(&self.memory),
@@ -194,6 +198,24 @@ impl Client {
 
     pub(super) fn is_killed(&self) -> bool {
         self.is_killed.load(Ordering::Acquire)
+    }
+
+    /// Records that no further reply reaches the client.
+    pub(super) fn leave(&self) {
+        self.has_left.store(true, Ordering::SeqCst);
+        self.leaving.notify_waiters();
+    }
+
+    pub(super) fn has_left(&self) -> bool {
+        self.has_left.load(Ordering::SeqCst)
+    }
+
+    /// Resolves after [`Client::leave`].
+    pub(super) async fn left(&self) {
+        let leaving = self.leaving.notified();
+        if !self.has_left() {
+            leaving.await;
+        }
     }
 
     /// Queues a message, or closes a client that reads too slowly.

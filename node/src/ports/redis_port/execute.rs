@@ -11,8 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
 use kelp_raft::{
-    COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, CommandReply, LogIndex, Operation, REDIS_FEATURES,
-    ReplyStatus, Revision, StateError, StateView,
+    COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, LogIndex, Operation, Revision, StateError, StateView,
 };
 use kelp_redis::acl::Rights;
 use kelp_redis::table::Spec;
@@ -21,21 +20,18 @@ use kelp_redis::{
 };
 
 use super::RedisContext;
-use super::answer::{BROKEN_READ, lane_text, outcome_text, refusal_text};
+use super::answer::{BROKEN_READ, lane_text};
 use super::long_trial::{shortage_error, without_dropped_results};
+use super::proposal::Purpose;
 use super::session::{DEADLINE, REPLY_TIME_MAX};
 use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
-use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 
 /// The largest encoded request.
 pub(super) const REQUEST_BYTES_MAX: usize =
     COMMAND_BYTES_MAX - COMMAND_HEAD_BYTES_MAX - CREDENTIAL_BYTES;
-
-/// The pause before a write that was not executed is sent again: about one commit.
-const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// About 200,000 set members, or a second.
 const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
@@ -122,7 +118,8 @@ impl RedisContext {
                 }
             }
         };
-        let view = tokio::time::timeout(REPLY_TIME_MAX, rounds)
+        let view = self
+            .in_time(rounds)
             .await
             .unwrap_or(Err(LaneRefusal::LateRead));
         view.map_err(|refusal| Error::new(lane_text(refusal, &self.port)))
@@ -148,14 +145,11 @@ impl RedisContext {
         let (applied, revision) = self
             .on_disk(move || Ok((view.applied()?, view.revision()?)))
             .await?;
-        let waited = self
-            .replica()
-            .raft
-            .wait_applied(applied.unwrap_or(LogIndex::new(0)), REPLY_TIME_MAX)
-            .await;
+        let waited = self.applied(applied.unwrap_or(LogIndex::new(0)));
+        let waited = self.in_time(waited).await.and_then(std::result::Result::ok);
         waited
             .map(|()| revision)
-            .map_err(|_| Error::new(lane_text(LaneRefusal::LateRead, &self.port)))
+            .ok_or_else(|| Error::new(lane_text(LaneRefusal::LateRead, &self.port)))
     }
 
     /// Runs a read on a thread that may block.
@@ -187,7 +181,8 @@ impl RedisContext {
         let _permit = if call.request.commands.iter().all(is_pop) {
             None
         } else {
-            let permit = tokio::time::timeout(REPLY_TIME_MAX, self.long_trials.acquire()).await;
+            let time_max = self.outage.time_max(REPLY_TIME_MAX);
+            let permit = tokio::time::timeout(time_max, self.long_trials.acquire()).await;
             Some(permit.map_err(|_| {
                 Error::of("TRYAGAIN this node is busy with long scripts; not executed")
             })?)
@@ -206,76 +201,23 @@ impl RedisContext {
 
     /// Answers from a view if the request writes nothing there, and otherwise through the log.
     pub(super) async fn execute(&self, call: &Arc<Call>) -> Result<Executed> {
+        self.execute_for(call, Purpose::Command).await
+    }
+
+    pub(super) async fn execute_for(
+        &self,
+        call: &Arc<Call>,
+        purpose: Purpose<'_>,
+    ) -> Result<Executed> {
         let outcome = self.trial(call).await?;
         if outcome.has_changed_data {
             self.writing_scripts.add(call);
         }
         if outcome.needs_log || outcome.saw_overdue {
-            self.propose(call).await
+            self.propose_for(call, purpose).await
         } else {
             Ok(call.answered(&outcome.reply))
         }
-    }
-
-    /// Executes a request through the log. Calls that are first polled in order are queued in order.
-    pub(super) async fn propose(&self, call: &Call) -> Result<Executed> {
-        let replica = self.replica();
-        if replica.raft.redis_settings().is_none()
-            && !replica
-                .raft
-                .wait_for_features(REDIS_FEATURES, REPLY_TIME_MAX)
-                .await
-        {
-            return Err(Error::new(format!(
-                "TRYAGAIN this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
-            )));
-        }
-        let (request, time_max) = call.encode()?;
-        let (command, end) = (
-            Operation::Redis { request }.command(call.database),
-            replica.clock.monotonic() + time_max,
-        );
-        loop {
-            let left = end.saturating_duration_since(replica.clock.monotonic());
-            match replica.execute_as(call.credential, &command, left).await {
-                WriteOutcome::NotExecuted(Refusal::Overloaded)
-                | WriteOutcome::Done {
-                    reply:
-                        CommandReply {
-                            status: ReplyStatus::TryAgain,
-                            ..
-                        },
-                    ..
-                } if left > RETRY_PAUSE => {
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-                outcome => return self.executed(outcome).await,
-            }
-        }
-    }
-
-    /// The reply to a Redis request in the log. It is ready at once unless it is large.
-    pub(super) async fn executed(&self, outcome: WriteOutcome) -> Result<Executed> {
-        let unknown = || Error::new(outcome_text(&outcome, &self.port));
-        let WriteOutcome::Done { reply, index } = &outcome else {
-            return Err(unknown());
-        };
-        if reply.value.is_empty() {
-            return Err(refusal_text(reply).map_or_else(unknown, Error::new));
-        }
-        Ok(Executed {
-            reply: self
-                .replica()
-                .raft
-                .whole_reply(reply, *index)
-                .await
-                .ok_or_else(unknown)?,
-            is_blocked: matches!(
-                reply.status,
-                ReplyStatus::NotFound | ReplyStatus::ConditionFalse
-            ),
-            position: Some((*index, reply.revision)),
-        })
     }
 
     /// Moves the replicated clock to now with a command that changes nothing.

@@ -37,10 +37,7 @@ const SECTIONS: [Section; 12] = [
     ("Memory", memory),
     ("Persistence", persistence),
     ("Stats", stats),
-    (
-        "Replication",
-        |_| lines!(role: "master", connected_slaves: 0, master_repl_offset: 0),
-    ),
+    ("Replication", replication),
     ("CPU", |_| process::cpu()),
     ("Modules", |_| Vec::new()),
     ("Commandstats", |context| context.statistics.command_lines()),
@@ -212,6 +209,17 @@ fn stats(context: &RedisContext) -> Vec<String> {
         tracking_total_prefixes: prefixes,
         total_error_replies: errors,
     )
+}
+
+/// A node that cannot serve looks like a replica without its master, which load balancers avoid.
+fn replication(context: &RedisContext) -> Vec<String> {
+    let mut lines = if context.outage.can_serve() {
+        lines!(role: "master")
+    } else {
+        lines!(role: "slave", master_host: "?", master_port: 0, master_link_status: "down")
+    };
+    lines.extend(lines!(connected_slaves: 0, master_repl_offset: 0));
+    lines
 }
 
 fn kelp(context: &RedisContext) -> Vec<String> {

@@ -14,6 +14,7 @@ mod command_memory;
 mod deletion;
 mod dispatch;
 mod expiry;
+mod failures;
 mod flush;
 mod greetings;
 mod guard;
@@ -22,6 +23,7 @@ mod messages;
 mod monitor;
 mod pass;
 mod pause;
+mod pops;
 mod reads;
 mod replies;
 mod reply_clock;
@@ -97,6 +99,8 @@ enum Wait {
     SecondRead,
     /// A Redis request in the log.
     Request,
+    /// A Redis request that waits for its outcome once it was sent.
+    Pop,
     /// One chunk of a flush.
     Flush,
     /// One chunk of a large delete.
@@ -137,6 +141,8 @@ pub(super) struct Session {
     deletion: Option<Deletion>,
     reply_clock: ReplyClock,
     pass: Pass,
+    pops: pops::Pops,
+    failures: failures::Failures,
     tasks: tasks::Tasks,
     messages: messages::Messages,
     transaction: transaction::Transaction,
@@ -186,6 +192,18 @@ impl ProtocolSession for Session {
         &mut self.memory_use.output
     }
 
+    fn sendable_bytes_max(&self) -> usize {
+        self.probed_bytes_max()
+    }
+
+    fn output_sent(&mut self, bytes: usize) {
+        self.note_sent(bytes);
+    }
+
+    fn input_begins(&mut self) {
+        self.end_failed_pipeline();
+    }
+
     fn is_greeted(&self) -> bool {
         self.slot.is_some() && self.gate.user().is_some()
     }
@@ -230,15 +248,21 @@ impl ProtocolSession for Session {
         self.ending = Some(is_stopping && self.ending.is_none());
         self.tasks.paused = None;
         self.client.details().interrupt = None;
+        if self.has_closed_its_side() && self.tasks.is_blocking() {
+            self.client.leave();
+            self.close_at(self.slots.next_reply());
+        }
     }
 
     fn is_killed(&self) -> bool {
         self.client.is_killed()
+            || self.has_reached_close()
             || (self.client.is_quitting() && self.is_idle() && self.output().is_empty())
     }
 
     fn report_held(&mut self, input_bytes: usize) {
-        let queues = self.lane.allocated() + self.slots.allocated();
+        let queues =
+            self.lane.allocated() + self.slots.allocated() + self.slots.undelivered.bytes();
         self.memory_use
             .report(input_bytes + queues + self.parser.allocated() + self.state_bytes());
     }
@@ -349,7 +373,11 @@ impl ProtocolSession for Session {
         if !self.memory_use.output.is_empty() {
             self.lane.wait_for_client(now);
         }
-        if self.slots.len() > 0 && self.reply_clock.is_over(now) {
+        self.check_pops(now);
+        if self.slots.len() > 0
+            && !self.context.keeps_waiting(self.reply_clock.since(), now)
+            && self.reply_clock.is_over(now)
+        {
             self.lane.give_up(now);
         }
         self.lane.expire(now);
@@ -365,7 +393,10 @@ impl Session {
         mode: PortMode,
     ) -> Self {
         let port = &context.port;
-        let lane = Lane::waiting_for_proposer(port);
+        let lane = Lane::waiting_for_proposer(port).with_pops(|mark: &Mark| mark.wait == Wait::Pop);
+        if context.outage.reconnects() {
+            lane.mailbox().stop_at_failure();
+        }
         let (addresses, mailbox) = ((caller.address(), mode.address), Arc::clone(lane.mailbox()));
         let session = Self {
             client: context.registry().clients.add(
@@ -387,6 +418,8 @@ impl Session {
             deletion: None,
             reply_clock: ReplyClock::new(port.clock.monotonic()),
             pass: Pass::default(),
+            pops: pops::Pops::default(),
+            failures: failures::Failures::default(),
             tasks: tasks::Tasks::new(),
             messages: messages::Messages::default(),
             transaction: transaction::Transaction::default(),
@@ -432,6 +465,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
+        self.abandon_pops();
         self.reset();
         self.client.details().interrupt = None;
         self.context.registry().clients.remove(self.client.id);

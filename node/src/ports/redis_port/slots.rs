@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
 
+use super::pops::Undelivered;
 use crate::ports::connections::output::Output;
 
 /// Replies in the order of their commands, of which some are not known yet.
@@ -17,6 +18,8 @@ pub(super) struct Slots {
     bytes: usize,
     /// The slots whose reply is dropped, for CLIENT REPLY.
     silent: BTreeSet<u64>,
+    /// Learns where in the output the replies of [`Slots::answer_with`] end.
+    pub(super) undelivered: Undelivered,
 }
 
 impl Slots {
@@ -34,6 +37,10 @@ impl Slots {
         } else {
             self.silent.remove(&slot);
         }
+    }
+
+    pub(super) fn is_silent(&self, slot: u64) -> bool {
+        self.silent.contains(&slot)
     }
 
     /// Passes over a command that is answered at once. No slot may be open.
@@ -100,6 +107,7 @@ impl Slots {
         }
         if slot == self.first {
             output.append(reply);
+            self.undelivered.queued(slot, output.len());
             self.pass(output);
         } else {
             self.keep(slot, reply);
@@ -119,8 +127,9 @@ impl Slots {
         while let Some(Some(_)) = self.waiting.front() {
             let reply = self.waiting.pop_front().flatten().unwrap_or_default();
             self.bytes -= reply.len();
-            self.first += 1;
             output.append(reply);
+            self.undelivered.queued(self.first, output.len());
+            self.first += 1;
         }
     }
 }

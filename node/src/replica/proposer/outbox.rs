@@ -12,7 +12,8 @@
 //!
 //! Each waiter gets one outcome: the result, "not executed", or "unknown" if its deadline passes
 //! after sending. A copy that is still queued for a link or the packer at the deadline is
-//! withdrawn, and its commands are not executed.
+//! withdrawn, and its commands are not executed. A waiter can also ask to wait for the result of a
+//! write that was sent, however long that takes.
 //!
 //! Reply latency limits the amount in flight ([`window`]): while the cluster is slow, commands wait
 //! here, where they can still be refused.
@@ -128,6 +129,8 @@ pub(crate) struct Outbox<W, R> {
     pub(super) write_count_peak: usize,
     /// Whether this node commits by itself. Its reads then need no round trip either.
     pub(super) is_sole_voter: bool,
+    /// Whether a waiter keeps waiting when the deadline of its sent write has passed.
+    pub(super) awaits_outcome: fn(&W) -> bool,
 }
 
 impl<W, R> Outbox<W, R> {
@@ -150,6 +153,7 @@ impl<W, R> Outbox<W, R> {
             has_deferred: false,
             write_count_peak: 0,
             is_sole_voter: false,
+            awaits_outcome: |_| false,
         }
     }
 
@@ -265,7 +269,7 @@ impl<W, R> Outbox<W, R> {
             if cannot_execute && is_late(closed.deadline_first, answered_at) {
                 self.bytes -= closed.remove_expired(now, answered_at, &mut outcomes);
             } else if is_late(closed.deadline_first, now) {
-                closed.notify_expired(now, &mut outcomes);
+                closed.notify_expired(now, self.awaits_outcome, &mut outcomes);
             }
         }
         if is_late(self.open.deadline_first, answered_at) {

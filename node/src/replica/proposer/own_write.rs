@@ -11,6 +11,51 @@ use tokio::sync::oneshot;
 use super::outbox::{ConnectionOrder, Refusal, WriteOutcome};
 use super::{Proposer, Ticket, Waiter};
 
+/// A write that the proposer has accepted.
+pub(crate) struct QueuedWrite {
+    waiter: Arc<dyn Waiter>,
+    completion: oneshot::Receiver<WriteOutcome>,
+}
+
+impl QueuedWrite {
+    /// Queues `command`; `None` if the proposer is full. See [`Ticket::awaits_outcome`].
+    pub(crate) fn new(
+        proposer: &Proposer,
+        (credential, command): (Credential, &Command),
+        deadline: Monotonic,
+        awaits_outcome: bool,
+    ) -> Option<Self> {
+        let (sender, completion) = oneshot::channel();
+        let waiter: Arc<dyn Waiter> = Arc::new(OwnWrite {
+            completion: Mutex::new(Some(sender)),
+        });
+        let ticket = Ticket {
+            waiter: Arc::clone(&waiter),
+            token: 0,
+            awaits_outcome,
+        };
+        let mut order = ConnectionOrder::default();
+        let queued = proposer.write(&mut order, false, deadline, ticket, |out| {
+            let start = out.len();
+            command.encode_into(out);
+            credential.attach(out, start);
+        });
+        queued.is_ok().then_some(Self { waiter, completion })
+    }
+
+    /// Cancel-safe. It must not be called again after it has returned.
+    pub(crate) async fn outcome(&mut self) -> WriteOutcome {
+        (&mut self.completion)
+            .await
+            .unwrap_or(WriteOutcome::Unknown)
+    }
+
+    /// Moves its deadline to now.
+    pub(crate) fn give_up(&self, proposer: &Proposer) {
+        proposer.give_up(Arc::clone(&self.waiter));
+    }
+}
+
 /// Writes `command` and waits for its outcome, as a client would.
 pub(crate) async fn execute(
     proposer: &Proposer,
@@ -31,21 +76,7 @@ pub(crate) fn queue(
     command: &Command,
     deadline: Monotonic,
 ) -> Option<oneshot::Receiver<WriteOutcome>> {
-    let (sender, completion) = oneshot::channel();
-    let waiter = OwnWrite {
-        completion: Mutex::new(Some(sender)),
-    };
-    let ticket = Ticket {
-        waiter: Arc::new(waiter),
-        token: 0,
-    };
-    let mut order = ConnectionOrder::default();
-    let queued = proposer.write(&mut order, false, deadline, ticket, |out| {
-        let start = out.len();
-        command.encode_into(out);
-        credential.attach(out, start);
-    });
-    queued.is_ok().then_some(completion)
+    QueuedWrite::new(proposer, (credential, command), deadline, false).map(|write| write.completion)
 }
 
 struct OwnWrite {

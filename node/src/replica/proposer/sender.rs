@@ -187,7 +187,7 @@ impl Sender {
         self.follow_route();
         self.replica.proposer.expire(now);
         if self.replica.leadership.is_lost() {
-            self.replica.proposer.refuse_unsent(Refusal::NoLeader);
+            self.replica.proposer.refuse_unsent(Refusal::NoLeader, now);
         }
         self.replica.proposer.count_unanswered();
     }

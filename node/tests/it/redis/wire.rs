@@ -53,6 +53,10 @@ impl Wire {
         self.stream.flush().await.expect("the node reads");
     }
 
+    pub(super) async fn close_sending_side(&mut self) {
+        self.stream.shutdown().await.expect("the socket is open");
+    }
+
     /// Sends a command in words and returns its reply as text, see [`Wire::next`].
     pub(super) async fn ask(&mut self, line: &str) -> String {
         self.start(line).await;

@@ -20,7 +20,7 @@ use crate::cli::base::failure::{Exit, Failure};
 use crate::config::{MemberSettings, NodeSettings, StartSettings, memory};
 use crate::node::{
     EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
-    database_options, resident_memory,
+    RespOutage, database_options, resident_memory,
 };
 use crate::observe::logs;
 use crate::ports::http::HealthPort;
@@ -63,6 +63,7 @@ pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure
         health: None,
         resp_cluster: None,
         features: KNOWN_FEATURES,
+        resp_outage: RespOutage::default(),
         sync: SyncMode::Always,
         workers: None,
         certificates: CertificateFiles::new(&settings.certs),
@@ -144,6 +145,7 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
     let health = open_health(process.health).await?;
     let extras = NodeExtras {
         resp_cluster: open_cluster_port(process, &options.material).await?,
+        resp_outage: process.resp_outage,
         is_auth_required: process.auth,
         http_names: process.http_names.clone(),
         memory_bytes: Some(memory_ceiling(process.memory)?),

@@ -160,16 +160,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin, D: ProtocolSession> Task<S, D> {
         let (connection, mut has_sent) = (&mut self.connection, false);
         while connection.wants_output() {
             let stream = Pin::new(&mut self.stream);
+            let bytes_max = connection.sendable_bytes_max();
             let output = connection.session.output_mut();
             if connection.flush_due {
                 if stream.poll_flush(context)?.is_pending() {
                     break;
                 }
+            } else if bytes_max == 0 {
+                break;
             } else {
-                match stream.poll_write(context, &output.bytes)? {
+                match stream.poll_write(context, &output.bytes[..bytes_max.min(output.len())])? {
                     Poll::Pending => break,
                     Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
-                    Poll::Ready(bytes) => output.sent(bytes),
+                    Poll::Ready(bytes) => {
+                        output.sent(bytes);
+                        connection.session.output_sent(bytes);
+                    }
                 }
                 has_sent = true;
                 connection.account.moved();

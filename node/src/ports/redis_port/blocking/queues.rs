@@ -9,7 +9,7 @@ use kelp_redis::{Blocked, Result};
 use kelp_seams::mutant;
 use tokio::sync::{Notify, oneshot};
 
-use super::{Call, Executed, Key};
+use super::{Call, Client, Executed, Key};
 use crate::base::lock::lock;
 
 /// At most one waiter per connection.
@@ -21,6 +21,7 @@ pub(crate) struct WaitQueues {
 
 pub(super) struct Waiter {
     pub(super) id: u64,
+    pub(super) client: Arc<Client>,
     pub(super) call: Call,
     pub(super) blocked: Blocked,
 }
@@ -101,6 +102,7 @@ impl WaitQueues {
     /// Its keys count as changed, because they may have changed since it read them.
     pub(super) fn join(
         &self,
+        client: &Arc<Client>,
         call: &Call,
         mut blocked: Blocked,
     ) -> (u64, oneshot::Receiver<Result<Executed>>) {
@@ -112,6 +114,7 @@ impl WaitQueues {
         state.last_id += 1;
         let waiter = Arc::new(Waiter {
             id: state.last_id,
+            client: Arc::clone(client),
             call,
             blocked,
         });

@@ -35,6 +35,11 @@ impl Session {
             return Some(self.reject_http());
         }
         let mut found = table::find(name).filter(|spec| !spec.has(Flag::Internal));
+        if self.has_failed_pipeline() {
+            let mark = self.open(found, arguments, bytes);
+            self.refuse_behind_failure(mark);
+            return Some(Flow::Continue);
+        }
         let plain = found.filter(|spec| spec.takes(arguments.len()) && self.is_plain());
         let first = arguments.get(1).unwrap_or_default();
         let mut checked = None;
@@ -285,6 +290,8 @@ impl Session {
             let kind = RequestKind::Wait;
             let mark = Mark { kind, ..mark };
             self.after_earlier(mark, move |session| session.block(mark, call));
+        } else if self.is_pop(mark) {
+            self.pop(mark, call);
         } else if matches!(spec.group, "set" | "sorted-set") && spec.name.ends_with("store") {
             let context = Arc::clone(&self.context);
             self.alone(

@@ -124,7 +124,7 @@ impl Session {
         } else {
             self.reply_clock.allow(time_for(operations));
         }
-        let deadline = now + DEADLINE;
+        let deadline = now + self.context.outage.time_max(DEADLINE);
         self.lane.write(
             mark,
             Footprint::Everything,

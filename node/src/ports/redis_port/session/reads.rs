@@ -26,8 +26,8 @@ const OVERDUE: Status = Status::NotFound;
 
 impl Session {
     pub(super) fn read(&mut self, mark: Mark, read: Read) {
-        self.lane
-            .read(mark, Footprint::Everything, mark.started + DEADLINE, read);
+        let deadline = mark.started + self.context.outage.time_max(DEADLINE);
+        self.lane.read(mark, Footprint::Everything, deadline, read);
     }
 
     /// The read that all other replies wait for is served even if those fill the memory.

@@ -26,6 +26,7 @@ impl Session {
         while let Some((mark, completed)) = self.lane.next_outcome() {
             if let RequestOutcome::Written(WriteOutcome::Done { reply, .. }) = &completed {
                 self.note_own_write(reply.revision);
+                self.failures.last_executed = mark.slot;
             }
             match (completed, mark.wait) {
                 (RequestOutcome::Written(outcome), Wait::Flush) => {
@@ -38,9 +39,11 @@ impl Session {
                     self.written(mark, answer, &outcome);
                 }
                 (RequestOutcome::Written(outcome), Wait::Request) => self.proposed(mark, outcome),
+                (RequestOutcome::Written(outcome), Wait::Pop) => self.popped(mark, outcome),
                 (RequestOutcome::Served(result), _) => self.served(mark, result),
                 (RequestOutcome::Refused(refusal), wait) => {
                     let text = answer::lane_text(refusal, &self.context.port);
+                    self.pops.waiting.remove(&mark.slot);
                     match wait {
                         Wait::Flush => self.end_flush(mark, Some(&text)),
                         Wait::Deletion => self.give_up_deleting(mark, &text),
@@ -55,6 +58,11 @@ impl Session {
     }
 
     pub(super) fn written(&mut self, mark: Mark, answer: Answer, outcome: &WriteOutcome) {
+        if let Some(text) = answer::error_text(answer, outcome, &self.context.port)
+            && self.replaces_error(mark, text.as_bytes())
+        {
+            return;
+        }
         self.append(mark, |out, context| {
             answer::write_outcome(
                 &mut RespEncoder::new(out, mark.version),
@@ -67,6 +75,11 @@ impl Session {
 
     /// Replies to a command that was executed.
     pub(super) fn answer(&mut self, mark: Mark, result: Result<Reply>) {
+        if let Err(Error::Reply(text)) = &result
+            && self.replaces_error(mark, text)
+        {
+            return;
+        }
         let (reply, result) = match result {
             Ok(reply) => (reply, CommandResult::Success),
             Err(error) => (error.into(), CommandResult::Failure),
@@ -79,6 +92,13 @@ impl Session {
 
     /// Like `answer`, with a short reply that is already encoded.
     pub(super) fn answer_copy(&mut self, mark: Mark, reply: &[u8]) {
+        // A script can return any error, and was executed all the same.
+        if let [b'-', text @ ..] = reply
+            && mark.spec.is_none_or(|spec| spec.group != "scripting")
+            && self.replaces_error(mark, text)
+        {
+            return;
+        }
         self.append(mark, |out, _| {
             out.extend_from_slice(reply);
             CommandResult::Success
@@ -123,6 +143,11 @@ impl Session {
 
     /// Replies to a command that was not executed.
     pub(super) fn refuse(&mut self, mark: Mark, error: Error) {
+        if let Error::Reply(text) = &error
+            && self.replaces_error(mark, text)
+        {
+            return;
+        }
         self.append(mark, |out, _| {
             Reply::from(error).encode_into(mark.version, out);
             CommandResult::Refusal
@@ -176,7 +201,7 @@ impl Session {
             .failed(causes::cause(text.as_bytes(), false));
     }
 
-    fn finished(&mut self, mark: Mark, result: CommandResult) {
+    pub(super) fn finished(&mut self, mark: Mark, result: CommandResult) {
         self.memory_use.in_flight_bytes -= mark.held_bytes;
         self.memory_use.waiting_bytes = self.slots.bytes();
         // A read is executed within the pass, and may be slow.

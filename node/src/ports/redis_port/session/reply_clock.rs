@@ -36,6 +36,11 @@ impl ReplyClock {
         self.time_max = REPLY_TIME_MAX;
     }
 
+    /// Since when the client waits.
+    pub(super) fn since(&self) -> Monotonic {
+        self.since
+    }
+
     /// Extends the timeout to at least `time`.
     pub(super) fn allow(&mut self, time: Duration) {
         self.time_max = self.time_max.max(time);

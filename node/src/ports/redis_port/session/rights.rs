@@ -57,6 +57,9 @@ impl Session {
             }
             Ok(checked)
         });
+        if self.waits_for_rights(&verdict) {
+            return None;
+        }
         self.outcome_of(verdict)
     }
 

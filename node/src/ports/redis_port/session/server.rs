@@ -139,11 +139,7 @@ async fn about_server(
                 .zip(context.memory_use().map(Reply::count)),
         ),
         "module|list" => Reply::Array(Vec::new()),
-        "role" => Reply::Array(vec![
-            Reply::bulk("master"),
-            Reply::Integer(0),
-            Reply::Array(Vec::new()),
-        ]),
+        "role" => role(context),
         "wait" | "waitaof" => copies(context, &arguments[1..])?,
         _ if command.starts_with("slowlog|") || command.starts_with("latency|") => {
             context.slow_commands.answer(command, rest)?
@@ -159,6 +155,25 @@ async fn about_server(
             }
             merge(client, command, rest, &answers)?
         }
+    })
+}
+
+/// As in INFO, a node that cannot serve is a replica that must connect to its master.
+fn role(context: &RedisContext) -> Reply {
+    Reply::Array(if context.outage.can_serve() {
+        vec![
+            Reply::bulk("master"),
+            Reply::Integer(0),
+            Reply::Array(Vec::new()),
+        ]
+    } else {
+        vec![
+            Reply::bulk("slave"),
+            Reply::bulk("?"),
+            Reply::Integer(0),
+            Reply::bulk("connect"),
+            Reply::Integer(-1),
+        ]
     })
 }
 

@@ -10,7 +10,7 @@ use kelp_redis::arguments::is;
 use kelp_redis::table::Spec;
 use kelp_redis::{Error, Reply, Result};
 
-use super::{Mark, REPLY_TIME_MAX, Session};
+use super::{Mark, Session};
 use crate::base::lock::lock;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
 use crate::ports::redis_port::subscriptions::{Message, Scope};
@@ -110,8 +110,9 @@ impl Session {
             return std::future::ready(replies).boxed();
         };
         let (client, version) = (Arc::clone(&self.client), self.version);
+        let context = Arc::clone(&self.context);
         async move {
-            if tokio::time::timeout(REPLY_TIME_MAX, logged).await.is_ok() {
+            if context.in_time(logged).await.is_some() {
                 return replies;
             }
             client.quit();

@@ -1,7 +1,7 @@
 //! Commands that wait for earlier ones, or whose work runs in a task of its own.
 //!
 //! Tasks are detached, so a change is completed even if its client disconnects. Each ends within
-//! its deadlines; a blocking or paused command ends when the session drops its sender.
+//! its deadlines, or a pop with its outcome; a blocking or paused command ends when the session drops its sender.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use super::{Call, Mark, Session};
 type Step = Box<dyn FnOnce(&mut Session) + Send>;
 
 pub(super) struct Tasks {
-    /// The step that runs once all commands before this slot are answered.
-    deferred: Option<(u64, Step)>,
+    /// The step that runs once all commands before this one are answered.
+    deferred: Option<(Mark, Step)>,
     /// Whether a task runs that later commands wait for.
     is_running: bool,
     /// The memory of that task if it is a blocking command, otherwise 0.
@@ -56,9 +56,9 @@ impl Session {
         step: impl FnOnce(&mut Self) + Send + 'static,
     ) {
         if self.slots.next_reply() == mark.slot {
-            step(self);
+            self.run_step(mark, step);
         } else {
-            self.tasks.deferred = Some((mark.slot, Box::new(step)));
+            self.tasks.deferred = Some((mark, Box::new(step)));
         }
     }
 
@@ -109,14 +109,22 @@ impl Session {
     }
 
     pub(super) fn start_deferred(&mut self) {
-        if let Some((_, step)) = self
+        if let Some((mark, step)) = self
             .tasks
             .deferred
-            .take_if(|(slot, _)| *slot == self.slots.next_reply())
+            .take_if(|(mark, _)| mark.slot == self.slots.next_reply())
         {
-            step(self);
+            self.run_step(mark, step);
             // Parsing has already had its turn in this pass.
             self.client.wake();
+        }
+    }
+
+    fn run_step(&mut self, mark: Mark, step: impl FnOnce(&mut Self)) {
+        if self.is_behind_failure(mark.slot) {
+            self.refuse_behind_failure(mark);
+        } else {
+            step(self);
         }
     }
 }

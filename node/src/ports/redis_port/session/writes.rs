@@ -9,8 +9,9 @@ use tokio::sync::oneshot;
 
 use super::{Call, Mark, Session, Wait};
 use crate::ports::redis_port::answer::Answer;
-use crate::ports::redis_port::blocking::PutBack;
 use crate::ports::redis_port::execute::Executed;
+use crate::ports::redis_port::pops::PutBack;
+use crate::ports::redis_port::proposal::Purpose;
 use crate::replica::proposer::outbox::WriteOutcome;
 
 /// The memory of one key of a blocked command.
@@ -68,12 +69,15 @@ impl Session {
                 let staged = async move {
                     match context.stage(&call).await? {
                         Some(executed) => Ok(executed),
-                        None => context.executed(outcome).await,
+                        None => context.executed(outcome, Purpose::Command).await,
                     }
                 };
                 self.alone(mark, staged, then);
             }
-            _ => self.spawn(async move { context.executed(outcome).await }.boxed(), then),
+            _ => {
+                let executed = async move { context.executed(outcome, Purpose::Command).await };
+                self.spawn(executed.boxed(), then);
+            }
         }
     }
 
@@ -134,10 +138,14 @@ impl Session {
                 started: session.now(),
                 ..mark
             };
-            let is_gone = session.ending == Some(false) || session.client.is_killed();
-            match result.map(|mut popped| popped.reply.take_if(|_| !is_gone)) {
-                Ok(Some(reply)) => session.answer_encoded(mark, reply.into()),
-                Ok(None) => session.close_unanswered(mark),
+            match result {
+                _ if session.client.has_left() || session.client.is_killed() => {
+                    session.close_unanswered(mark);
+                }
+                Ok(mut guard) => match guard.reply.take() {
+                    Some(reply) => session.deliver(mark, &guard.call, reply),
+                    None => session.close_unanswered(mark),
+                },
                 Err(error) => session.answer(mark, Err(error)),
             }
         });

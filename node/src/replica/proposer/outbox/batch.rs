@@ -166,12 +166,22 @@ impl<W> Closed<W> {
     }
 
     /// Reports "unknown" to expired waiters. The commands stay: a sent sub-batch never changes.
-    pub(super) fn notify_expired(&mut self, now: Monotonic, outcomes: &mut Outcomes<W>) {
+    pub(super) fn notify_expired(
+        &mut self,
+        now: Monotonic,
+        awaits_outcome: fn(&W) -> bool,
+        outcomes: &mut Outcomes<W>,
+    ) {
         for pending in self
             .pending
             .iter_mut()
             .filter(|pending| pending.deadline <= now)
         {
+            if pending.waiter.as_ref().is_some_and(awaits_outcome) {
+                // A deadline that stays in the past would withdraw later attempts at each tick.
+                pending.deadline = Monotonic::from_nanos(u64::MAX);
+                continue;
+            }
             outcomes.extend(
                 pending
                     .waiter

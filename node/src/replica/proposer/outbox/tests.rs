@@ -61,6 +61,26 @@ fn a_write_that_makes_a_sub_batch_too_long_for_a_leader_starts_another() {
 }
 
 #[test]
+fn a_pop_has_a_deadline_only_until_it_is_sent() {
+    let (mut outbox, mut order) = (outbox(), ConnectionOrder::default());
+    outbox.awaits_outcome = |name| name.ends_with("pop");
+    push(&mut outbox, &mut order, "sent pop");
+    push(&mut outbox, &mut order, "set");
+    let attempt = outbox.next_to_send().expect("a sub-batch waits");
+    assert!(attempt.permit.claim());
+    push(&mut outbox, &mut order, "unsent pop");
+    let refused = WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+    assert_eq!(
+        outbox.expire(at(1_000)),
+        [("set", WriteOutcome::Unknown), ("unsent pop", refused)]
+    );
+    outbox.give_up(at(2_000), |_| true);
+    assert!(outbox.expire(at(2_000)).is_empty());
+    let outcomes = outbox.answered(&attempt, executed(2), LogIndex::new(9));
+    assert_eq!(names(&outcomes.expect("not fenced")), ["sent pop"]);
+}
+
+#[test]
 fn a_write_of_several_commands_stays_together_and_gets_one_reply() {
     let mut outbox = outbox();
     let mut order = ConnectionOrder::default();

@@ -1,0 +1,76 @@
+//! Pops of lists, sets and sorted sets outside scripts and transactions (docs/adr/0035).
+//!
+//! The reply to a pop holds the only copy of its elements. So a pop that was sent waits for its
+//! outcome, and the node keeps the elements until the socket has taken the whole reply:
+//!
+//! ```text
+//! unsent -> sent -> executed -> reply queued -> reply written
+//!   |         '--------'-------------'-> the connection ends: the elements are put back
+//!   '-> the connection ends, or the deadline passes: it is not executed
+//! ```
+
+mod inverse;
+mod put_back;
+mod undelivered;
+
+use std::pin::pin;
+use std::time::Duration;
+
+use kelp_redis::table::Spec;
+
+use super::RedisContext;
+use super::clients::Client;
+use super::outage::CHECK_INTERVAL;
+pub(super) use put_back::{Abandoned, Popped, PutBack, PutBacks};
+pub(super) use undelivered::Undelivered;
+
+/// Without a leader for this long, a client that waits for a pop is closed, so that it moves to
+/// another node. An election takes under a second.
+const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Whether the command waits for its outcome once it was sent. That includes the moves: they lose
+/// nothing, but no worker would know of an element that was moved after an error.
+pub(super) fn is_pop(spec: &Spec) -> bool {
+    matches!(spec.group, "list" | "set" | "sorted-set")
+        && (spec.name.contains("pop") || spec.name.ends_with("lmove"))
+}
+
+impl RedisContext {
+    /// Whether the clients that wait for a pop must be closed.
+    pub(super) fn is_isolated(&self) -> bool {
+        self.replica().leadership.leaderless_for() >= LEADERLESS_TIME_MAX
+    }
+
+    /// Waits for a step of a pop, however long it takes. If the node becomes isolated meanwhile,
+    /// only the client stops waiting.
+    pub(super) async fn outlast<T>(&self, client: &Client, step: impl Future<Output = T>) -> T {
+        let mut step = pin!(step);
+        while !client.is_killed() {
+            match tokio::time::timeout(CHECK_INTERVAL, &mut step).await {
+                Ok(result) => return result,
+                Err(_) if self.is_isolated() => client.kill(),
+                Err(_) => {}
+            }
+        }
+        step.await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kelp_redis::table;
+
+    use super::*;
+
+    #[test]
+    fn the_pops_are_those_of_lists_sets_and_sorted_sets() {
+        let pops = table::all().iter().filter(|spec| is_pop(spec));
+        let mut names: Vec<_> = pops.map(|spec| spec.name).collect();
+        names.sort_unstable();
+        assert_eq!(
+            names.join(" "),
+            "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin lmove lmpop lpop rpop \
+             rpoplpush spop zmpop zpopmax zpopmin"
+        );
+    }
+}

@@ -1,0 +1,183 @@
+//! Returns popped elements whose reply has not reached the client.
+//!
+//! The tasks are detached from their connections. They end with the outcome of their writes, which
+//! may come long after the connection was closed.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_raft::access::Credential;
+use kelp_redis::{Reply, Request};
+use tokio::sync::watch;
+
+use super::inverse::{has_elements, inverse};
+use crate::ports::connections::mailbox::{Completion, Mailbox};
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::proposal::Purpose;
+use crate::replica::proposer::outbox::WriteOutcome;
+
+/// A push that was not executed is tried for this long, in which an operator can bring back a
+/// majority. No new pops are executed meanwhile, so the elements that wait do not grow in number.
+const RETRY_TIME_MAX: Duration = Duration::from_hours(24);
+/// About as long as an election.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// How long a node that stops waits for elements to be put back: several elections.
+const STOP_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// The reply to a pop, with elements that are no longer stored.
+pub(in crate::ports::redis_port) struct Popped {
+    call: Arc<Call>,
+    reply: Bytes,
+}
+
+/// Carries a reply from a task to its session, and puts its elements back if it is dropped.
+pub(in crate::ports::redis_port) struct PutBack {
+    pub(crate) context: Arc<RedisContext>,
+    pub(crate) call: Arc<Call>,
+    pub(crate) reply: Option<Bytes>,
+}
+
+/// The pops of a connection that has ended.
+pub(in crate::ports::redis_port) struct Abandoned {
+    /// Receives the outcomes of `waiting`.
+    pub(crate) mailbox: Arc<Mailbox>,
+    /// The pops without an outcome and their slots, by their tokens.
+    pub(crate) waiting: BTreeMap<u32, (u64, Arc<Call>)>,
+    /// The replies that were not written, by their slots.
+    pub(crate) popped: BTreeMap<u64, Popped>,
+}
+
+/// The running tasks: each holds a receiver.
+#[derive(Default)]
+pub(in crate::ports::redis_port) struct PutBacks(watch::Sender<()>);
+
+impl Popped {
+    /// Returns `None` if there would be nothing to put back.
+    pub(in crate::ports::redis_port) fn of(call: &Arc<Call>, reply: &Bytes) -> Option<Self> {
+        has_elements(&call.request.commands[0], reply).then(|| Self {
+            call: Arc::clone(call),
+            reply: reply.clone(),
+        })
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.reply.len()
+    }
+
+    pub(in crate::ports::redis_port) fn put_back(self, context: &Arc<RedisContext>) {
+        let shared = Arc::clone(context);
+        context
+            .put_backs
+            .spawn(async move { self.push(&shared).await });
+    }
+
+    async fn push(mut self, context: &RedisContext) {
+        let Call {
+            database, request, ..
+        } = &*self.call;
+        let reply = Reply::decode(&mut self.reply).unwrap_or(Reply::Null);
+        for command in inverse(&request.commands[0], &reply) {
+            let command = [vec!["kelp.put-back".into()], command].concat();
+            let call = Call {
+                database: *database,
+                request: Request::command(command, request.version),
+                // The user may be gone, or may only pop.
+                credential: Credential::Node,
+            };
+            if let Err(error) = push_chunk(context, &call).await {
+                warn_of_loss(&error);
+            }
+        }
+    }
+}
+
+impl Drop for PutBack {
+    fn drop(&mut self) {
+        let reply = self.reply.take();
+        if let Some(popped) = reply.and_then(|reply| Popped::of(&self.call, &reply)) {
+            popped.put_back(&self.context);
+        }
+    }
+}
+
+impl Abandoned {
+    /// Waits for all outcomes, and then undoes the last pop first, so that a list keeps its order.
+    pub(in crate::ports::redis_port) fn put_back(mut self, context: &Arc<RedisContext>) {
+        let shared = Arc::clone(context);
+        context.put_backs.spawn(async move {
+            while !self.waiting.is_empty() {
+                self.take_outcomes(&shared).await;
+            }
+            for popped in self.popped.into_values().rev() {
+                popped.push(&shared).await;
+            }
+        });
+    }
+
+    async fn take_outcomes(&mut self, context: &RedisContext) {
+        poll_fn(|task| self.mailbox.poll_arrived(task)).await;
+        let mut completions = Vec::new();
+        self.mailbox.take(&mut completions);
+        for completion in completions {
+            if let Completion::Written { token, outcome } = completion
+                && let Some((slot, call)) = self.waiting.remove(&token)
+                && let Ok(executed) = context.executed(outcome, Purpose::Detached).await
+                && let Some(popped) = Popped::of(&call, &executed.reply)
+            {
+                self.popped.insert(slot, popped);
+            }
+        }
+    }
+}
+
+impl PutBacks {
+    /// Waits for the running tasks, before the node stops.
+    pub(in crate::ports::redis_port) async fn finish(&self) {
+        let finished = tokio::time::timeout(STOP_TIME_MAX, self.0.closed());
+        if finished.await.is_err() {
+            warn_of_loss(&kelp_redis::Error::of("the node stops"));
+        }
+    }
+
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        // Without a runtime the node has stopped.
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let running = self.0.subscribe();
+            runtime.spawn(async move {
+                work.await;
+                drop(running);
+            });
+        }
+    }
+}
+
+/// Executes the push at most once: it is repeated only when it was surely not executed.
+async fn push_chunk(context: &RedisContext, call: &Call) -> kelp_redis::Result<()> {
+    let clock = &context.port.clock;
+    let end = clock.monotonic() + RETRY_TIME_MAX;
+    loop {
+        let outcome = context.outcome_of(call, Purpose::Detached).await?;
+        if !was_not_executed(&outcome) || clock.monotonic() >= end {
+            let executed = context.executed(outcome, Purpose::Detached).await;
+            return executed?.into_result();
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+fn was_not_executed(outcome: &WriteOutcome) -> bool {
+    match outcome {
+        WriteOutcome::Done { reply, .. } => reply.status == kelp_raft::ReplyStatus::TryAgain,
+        WriteOutcome::NotExecuted(_) => true,
+        WriteOutcome::Executed | WriteOutcome::Unknown => false,
+    }
+}
+
+fn warn_of_loss(error: &kelp_redis::Error) {
+    tracing::warn!(%error, "an element that was popped for a closed Redis connection may be lost");
+}

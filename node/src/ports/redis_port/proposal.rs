@@ -1,0 +1,177 @@
+//! Takes one request through the log, outside the lane of a connection, and waits for its reply.
+
+use std::time::Duration;
+
+use kelp_raft::{
+    Command, CommandReply, LogIndex, Operation, REDIS_FEATURES, ReadError, ReplyStatus, is_digest,
+};
+use kelp_redis::{Error, Result};
+use kelp_seams::Monotonic;
+
+use super::RedisContext;
+use super::answer::{outcome_text, refusal_text};
+use super::clients::Client;
+use super::execute::{Call, Executed};
+use super::outage::WAIT_TIME_MAX;
+use super::session::REPLY_TIME_MAX;
+use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
+
+/// The pause before a write that was not executed is sent again: about one commit.
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
+
+/// Decides how long a request waits once it was sent.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose<'a> {
+    /// Until it times out.
+    Command,
+    /// Until its outcome is known. It is dropped if the client leaves before it is sent.
+    Pop(&'a Client),
+    /// Until its outcome is known; no client waits for it.
+    Detached,
+}
+
+impl RedisContext {
+    /// Executes a request through the log. Calls that are first polled in order are queued in order.
+    pub(super) async fn propose(&self, call: &Call) -> Result<Executed> {
+        self.propose_for(call, Purpose::Command).await
+    }
+
+    pub(super) async fn propose_for(&self, call: &Call, purpose: Purpose<'_>) -> Result<Executed> {
+        let outcome = self.outcome_of(call, purpose).await?;
+        self.executed(outcome, purpose).await
+    }
+
+    /// Like `propose_for`, with the outcome in place of the reply.
+    pub(super) async fn outcome_of(
+        &self,
+        call: &Call,
+        purpose: Purpose<'_>,
+    ) -> Result<WriteOutcome> {
+        let replica = self.replica();
+        if replica.raft.redis_settings().is_none()
+            && !replica
+                .raft
+                .wait_for_features(REDIS_FEATURES, REPLY_TIME_MAX)
+                .await
+        {
+            return Err(Error::new(format!(
+                "TRYAGAIN this command needs feature version {REDIS_FEATURES}, which starts once all members are upgraded and reachable; not executed"
+            )));
+        }
+        let (request, time_max) = call.encode()?;
+        let command = Operation::Redis { request }.command(call.database);
+        let since = replica.clock.monotonic();
+        loop {
+            let outcome = self.attempt(call, &command, purpose, (since, time_max));
+            let (outcome, now) = (outcome.await, replica.clock.monotonic());
+            let has_time =
+                || now + RETRY_PAUSE < since + time_max || self.keeps_waiting(since, now);
+            match outcome {
+                WriteOutcome::NotExecuted(Refusal::Overloaded)
+                | WriteOutcome::Done {
+                    reply:
+                        CommandReply {
+                            status: ReplyStatus::TryAgain,
+                            ..
+                        },
+                    ..
+                } if has_time() => tokio::time::sleep(RETRY_PAUSE).await,
+                outcome => return Ok(outcome),
+            }
+        }
+    }
+
+    /// The reply to a Redis request in the log. It is ready at once unless it is large.
+    pub(super) async fn executed(
+        &self,
+        outcome: WriteOutcome,
+        purpose: Purpose<'_>,
+    ) -> Result<Executed> {
+        let unknown = || Error::new(outcome_text(&outcome, &self.port));
+        let WriteOutcome::Done { reply, index } = &outcome else {
+            return Err(unknown());
+        };
+        if reply.value.is_empty() {
+            return Err(refusal_text(reply).map_or_else(unknown, Error::new));
+        }
+        if is_digest(reply) {
+            // Only this node's own apply has the reply.
+            let applied = self.applied(*index);
+            let _applied_or_late = match purpose {
+                Purpose::Pop(client) => self.outlast(client, applied).await,
+                Purpose::Detached => applied.await,
+                Purpose::Command if self.outage.reconnects() => {
+                    self.in_time(applied).await.ok_or_else(unknown)?
+                }
+                Purpose::Command => Ok(()),
+            };
+        }
+        let Some(whole) = self.replica().raft.whole_reply(reply, *index).await else {
+            if !matches!(purpose, Purpose::Command) {
+                tracing::warn!(%index, "the elements of a large pop are lost with its reply");
+            }
+            return Err(unknown());
+        };
+        Ok(Executed {
+            reply: whole,
+            is_blocked: matches!(
+                reply.status,
+                ReplyStatus::NotFound | ReplyStatus::ConditionFalse
+            ),
+            position: Some((*index, reply.revision)),
+        })
+    }
+
+    /// Waits until this node has applied `index`, or stops.
+    pub(super) async fn applied(&self, index: LogIndex) -> std::result::Result<(), ReadError> {
+        loop {
+            match self.replica().raft.wait_applied(index, WAIT_TIME_MAX).await {
+                Err(ReadError::Timeout) => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// Queues the command once, and waits for its outcome.
+    async fn attempt(
+        &self,
+        call: &Call,
+        command: &Command,
+        purpose: Purpose<'_>,
+        (since, time_max): (Monotonic, Duration),
+    ) -> WriteOutcome {
+        let client = match purpose {
+            Purpose::Pop(client) if client.has_left() => {
+                return WriteOutcome::NotExecuted(Refusal::DeadlinePassed);
+            }
+            Purpose::Pop(client) => Some(client),
+            Purpose::Command | Purpose::Detached => None,
+        };
+        let (replica, deadline) = (self.replica(), since + self.outage.time_max(time_max));
+        let awaits_outcome = !matches!(purpose, Purpose::Command);
+        let queued = replica.queue_as(call.credential, command, deadline, awaits_outcome);
+        let Some(mut write) = queued else {
+            return WriteOutcome::NotExecuted(Refusal::Overloaded);
+        };
+        let left = async {
+            match client {
+                Some(client) => client.left().await,
+                None => std::future::pending().await,
+            }
+        };
+        let outcome = async {
+            tokio::select! {
+                biased;
+                outcome = write.outcome() => return outcome,
+                () = left => {}
+                () = self.timed_out(since, time_max) => {}
+            }
+            write.give_up(&replica.proposer);
+            write.outcome().await
+        };
+        match client {
+            Some(client) => self.outlast(client, outcome).await,
+            None => outcome.await,
+        }
+    }
+}
