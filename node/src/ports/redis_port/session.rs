@@ -465,6 +465,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
+        self.count_closed_in_outage();
         self.abandon_pops();
         self.reset();
         self.client.details().interrupt = None;

@@ -9,7 +9,7 @@ use crate::cluster::{eventually, runtime};
 use crate::raw::metric;
 use crate::reports::operator_sees;
 
-async fn failures(http: &str, statuses: &[&str]) -> u64 {
+pub(super) async fn failures(http: &str, statuses: &[&str]) -> u64 {
     let mut sum = 0;
     for status in statuses {
         let name = format!("kelp_resp_failures_total{{status=\"{status}\"}}");

@@ -42,6 +42,8 @@ fn commands_wait_for_a_slow_leader_and_an_unknown_outcome_closes_the_connection(
             replies == ["PONG"] || is_refused(&replies[1]),
             "{replies:?}"
         );
+        let closed = metrics::failures(&cluster.nodes[0].member.http, &["outcome_unknown"]).await;
+        assert_eq!(closed, u64::from(replies == ["PONG"]), "{replies:?}");
         drop(held);
         Wire::open(address)
             .await

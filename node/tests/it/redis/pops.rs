@@ -107,10 +107,13 @@ fn check_isolated(pops: &str) {
     runtime().block_on(async {
         let mut stall = Stall::of(&cluster, pops).await;
         let leader = &cluster.nodes[stall.leader];
+        let counted = async || metrics::failures(&leader.member.http, &["no_leader"]).await;
+        let before = counted().await;
         for node in &cluster.nodes {
             leader.transport.hold_replies(&node.member.peer);
         }
         assert_eq!(stall.wire.next().await, None);
+        eventually(async || (counted().await > before).then_some(())).await;
         for node in &cluster.nodes {
             leader.transport.break_connections(&node.member.peer);
         }

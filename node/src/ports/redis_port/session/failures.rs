@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use kelp_redis::Error;
 use kelp_seams::Monotonic;
+use kelp_wire::Status;
 
 use super::{Mark, Session, Wait};
 use crate::access::{Refusal, Verdict};
@@ -69,6 +70,19 @@ impl Session {
             self.finished(mark, CommandResult::Failure);
         }
         true
+    }
+
+    /// Counts a failure if the node has closed the connection on a waiting command because it cannot
+    /// serve. Such a command gets no error that could be counted.
+    pub(super) fn count_closed_in_outage(&self) {
+        if !self.client.is_killed() || self.slots.len() == 0 {
+            return;
+        }
+        if self.context.is_isolated() {
+            self.context.metrics.failed(Status::NoLeader);
+        } else if !self.context.outage.can_serve() {
+            self.context.metrics.failed(Status::Unavailable);
+        }
     }
 
     /// Whether further commands must not run.
