@@ -52,7 +52,11 @@ impl<M: Copy, R> Lane<M, R> {
                 return Ok(Some(Status::Unavailable));
             }
             flags.has_started.store(true, Ordering::Relaxed);
-            serve(reply, limit)
+            let tried = serve(reply, limit);
+            // Until its second try, it waits for its turn again.
+            let is_over = !matches!(tried, Ok(None));
+            flags.has_started.store(is_over, Ordering::Relaxed);
+            tried
         };
         self.disk_reads.start(pending_request, Box::new(serve));
     }
