@@ -52,6 +52,7 @@ const BY_WORKLOAD: &[(&str, &str)] = &[
     ("deliver_resent_messages", "redis-pubsub"),
     ("drop_unsent_messages", "redis-pubsub"),
     ("exec_by_last_command", "redis-lists"),
+    ("pop_in_doubt", "redis-queues"),
     ("scan_without_batch", "redis-lists"),
     ("seed_by_batch", "redis-scripts"),
     ("wait_without_recheck", "redis-queues"),
