@@ -81,12 +81,11 @@ fn the_subscribers_of_stopped_restarted_and_removed_nodes_stop_counting() {
     cluster.start_node(last);
     let id = cluster.nodes[leader].id.get();
     let removal = RequestedChange::Remove { id, force: true };
-    let at = cluster.wait_for_leader();
-    crate::membership::change(&cluster, at, removal).expect("two voters remain");
-    runtime.block_on(async {
-        let mut publisher = Wire::open(&cluster.nodes[at].resp).await;
-        publisher.until(PUBLISH, ":0").await;
-    });
+    let mut publisher = runtime.block_on(Wire::open(&cluster.nodes[first].resp));
+    // Until the next election, both nodes still name the dead leader.
+    runtime.block_on(publisher.until("SET k v", "OK"));
+    crate::membership::change(&cluster, first, removal).expect("two voters remain");
+    runtime.block_on(publisher.until(PUBLISH, ":0"));
 }
 
 #[test]
