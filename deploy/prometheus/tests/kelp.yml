@@ -730,6 +730,10 @@ tests:
         values: '18120x4'
       - series: 'kelp_node_tls_lifetime_seconds{job="kelp", instance="n2", certificate="client_ports"}'
         values: '86400x4'
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: KelpCertificateExpires
+        exp_alerts: []
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertname=~"Kelp.*Expires.*", alertstate="firing"})
         eval_time: 2m
