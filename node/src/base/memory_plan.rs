@@ -122,9 +122,15 @@ impl MemoryPlan {
         })
     }
 
-    /// The work budget of a long read. A unit of work is at most a byte of memory.
+    /// The work budget of a long read. A unit of work is at most a byte of memory. Nearly the
+    /// whole budget is rounded up, so that a node with about 2 GiB answers as a larger one does.
     pub(crate) fn read_work_max(&self) -> u64 {
-        WORK_MAX.min(self.long_reads as u64)
+        let share = self.long_reads as u64;
+        if share >= WORK_MAX / 8 * 7 {
+            WORK_MAX
+        } else {
+            share
+        }
     }
 
     /// Whether the unassigned memory is enough for an entry that uses all its work budget.
@@ -180,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_large_ceiling_leaves_the_limits_of_the_protocols() {
-        for plan in [plan(2_048), MemoryPlan::default()] {
+        for plan in [plan(2_000), MemoryPlan::default()] {
             assert_eq!(plan.storage(16 * MIB), 16 * MIB);
             assert_eq!(plan.read_work_max(), WORK_MAX);
             assert_eq!(plan.reply_bytes_max(), REPLY_BYTES_MAX);
