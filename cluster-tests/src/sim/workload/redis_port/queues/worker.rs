@@ -63,12 +63,12 @@ async fn push_jobs(shared: &Shared<Queues>, session: &mut Session, key: &str) ->
 
 /// The outcome is unknown only if the pop may lose an element.
 async fn pop(session: &mut Session, link: &mut Link, key: &str) -> Outcome<Vec<Id>> {
-    let line = match session.rng().below(3) {
+    let request = match session.rng().below(3) {
         0 => format!("BRPOP {key} 0.2"),
         _ => format!("LPOP {key}"),
     };
     let (began, deadline) = (session.now_millis(), Instant::now() + HEALED_TIME_MAX);
-    let Some(replies) = link.exchange(&[command(&line)], deadline).await else {
+    let Some(replies) = link.exchange(&[command(&request)], deadline).await else {
         return Outcome::Unknown;
     };
     match session.outcome(&replies, taken) {
