@@ -19,7 +19,7 @@ const CAUSES: [(&str, Status); 17] = [
     ("TRYAGAIN this node is busy ", Status::Overloaded),
     ("TRYAGAIN ", Status::Unavailable),
     ("OOM too many queued commands", Status::BadRequest),
-    ("OOM the request needs more memory", Status::Overloaded),
+    ("OOM the request needs more memory", Status::BadRequest),
     ("OOM this node closes", Status::Overloaded),
     ("OOM ", Status::Unavailable),
     (BROKEN_READ, Status::Unavailable),
@@ -70,6 +70,8 @@ mod tests {
             ("WRONGTYPE Operation against a key", "bad_request"),
             ("ERR unknown command 'CLUSTERDOWN '", "bad_request"),
             ("OOM too many queued commands, watched", "bad_request"),
+            ("OOM the request needs more memory than", "bad_request"),
+            ("OOM this node closes the connection", "overloaded"),
         ] {
             check(Error::of(text), [expected, "bad_request"]);
         }
