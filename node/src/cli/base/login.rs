@@ -19,9 +19,9 @@ const PASSWORD_BYTES_MAX: u64 = 4_096;
 /// The longest line of a Linux terminal.
 const LINE_BYTES_MAX: usize = 4_096;
 
-/// The user whose password this process sends, and where that came from. A process has one login,
-/// also as a shell, and its refusal arrives in many places that have only the node's message.
-static SENT: OnceLock<(String, String)> = OnceLock::new();
+/// Where the password that this process sends came from. A process has one login, also as a shell,
+/// and its refusal arrives in many places that have only the node's message.
+static SENT: OnceLock<String> = OnceLock::new();
 
 /// The options that name a user and its password.
 #[derive(Default)]
@@ -73,8 +73,8 @@ impl LoginOptions {
     /// The login to send. Asks on the terminal for a password that is neither given nor saved.
     pub(crate) fn resolve(self, saved: Option<&SavedLogin>) -> Result<Option<Login>, Failure> {
         let origin = self.origin(saved.is_some());
-        if let Some(user) = saved.map(|saved| &saved.user).or(self.user.as_ref()) {
-            SENT.get_or_init(|| (user.clone(), origin));
+        if saved.is_some() || self.user.is_some() {
+            SENT.get_or_init(|| origin);
         }
         if let Some(saved) = saved {
             return Ok(Some(Login {
@@ -114,13 +114,12 @@ impl LoginOptions {
 }
 
 /// The failure for a node's message, if that refuses the password which this process has sent. A node
-/// does not say whether the user exists.
+/// does not say whether the user exists. The text omits the name, which may be a mistyped password.
 pub(crate) fn wrong_password(message: &str) -> Option<Failure> {
-    let (user, origin) = SENT.get().filter(|_| refusal::is_login_refusal(message))?;
+    let origin = SENT.get().filter(|_| refusal::is_login_refusal(message))?;
     let text = format!(
-        "login refused: wrong password for the user '{}', or that user is unknown or off; the \
-         password came from {origin}",
-        user.escape_debug()
+        "login refused: wrong password, or the user is unknown or off; the password came from \
+         {origin}"
     );
     Some(Failure::new(Exit::Refused, text))
 }

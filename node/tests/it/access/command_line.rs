@@ -55,7 +55,7 @@ fn a_wrong_password_is_called_wrong_with_its_origin() {
     kelp.add("app", "--role write");
     kelp.check("login --user app --password-file app", 0, "logged in");
     kelp.check("user passwd app --user default --password-file app", 0, "");
-    let wrong = "login refused: wrong password for the user 'app'";
+    let wrong = "login refused: wrong password";
     for command in ["get k", "status", "user whoami", "backup saved"] {
         kelp.check(command, 5, wrong);
     }
