@@ -89,7 +89,7 @@ targets! {
     redis_peer: [Files("node/testdata/v1/redis_requests.bin")],
     redis_rdb: [Files("raft/redis/testdata/rdb/*.rdb")],
     redis_reply: [Frames("reply*")],
-    redis_request: [Lines("raft/redis/testdata/examples.txt")],
+    redis_request: [Lines("raft/redis/testdata/examples*.txt")],
     redis_rows: [Lines("raft/redis/testdata/fixture.txt")],
     redis_script: [Files("raft/redis/testdata/script_seed.lua")],
     shell_line: [Files("node/testdata/v1/shell_history.txt")],

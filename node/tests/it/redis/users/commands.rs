@@ -64,6 +64,9 @@ const ROWS: &[(&str, &str, &str)] = &[
         hincrbyfloat incr incrby incrbyfloat linsert lpop lrem move rpop setbit spop xautoclaim \
         xclaim zincrby zpopmax zpopmin",
     ),
+    ("write", "w", "xackdel xdelex xnack"),
+    ("write", "x", "delifeq"),
+    ("write", "2 w 0 w 0", "msetex"),
     ("write", "x 0 get", "set"),
     ("write", "x 0 ifeq 0", "set"),
     ("write", "x incr 1 m", "zadd"),
