@@ -129,8 +129,7 @@ impl Core {
         let clock = Arc::clone(&seams.clock);
         let members = addresses::start_member_service(options, &raft, &links, &vitals);
         let disk = DiskWatch::start(options, seams, &raft, &links, reserve, &database, &vitals);
-        let redis = Registry::new(options.node, boot, Arc::clone(&clock));
-        let redis = Arc::new(redis.with_memory(&memory));
+        let redis = Registry::new(options.node, boot, Arc::clone(&clock)).with_memory(&memory);
         let alarms = Arc::new(Alarms::new(options.node));
         let fence = quarantine::start(
             (options.node, boot),

@@ -75,10 +75,10 @@ impl Registry {
     }
 
     /// Takes the limits of inboxes and tracked keys from `memory`, and counts their use there.
-    pub(crate) fn with_memory(mut self, memory: &Arc<MemoryMetrics>) -> Self {
+    pub(crate) fn with_memory(mut self, memory: &Arc<MemoryMetrics>) -> Arc<Self> {
         self.clients.memory = Arc::clone(memory);
         lock(&self.tracking).memory = Arc::clone(memory);
-        self
+        Arc::new(self)
     }
 
     /// This node's part of a command that concerns all nodes. `sender` is a client id.
