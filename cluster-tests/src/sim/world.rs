@@ -50,6 +50,9 @@ const STARVED_AFTER: Duration = Duration::from_secs(10);
 /// The length of that pause.
 const FAULT_BREAK: Duration = Duration::from_secs(3);
 
+/// A node that applies an entry later than this after its commit does not keep up with the load.
+const APPLY_LAG_MAX: Duration = Duration::from_secs(1);
+
 /// A running simulation.
 pub struct World {
     plan: Plan,
@@ -388,20 +391,38 @@ impl World {
         Ok(false)
     }
 
-    /// Like `pass_until`, for a condition that needs nodes to catch up. If they have installed
-    /// snapshots in vain, they get the same time again with the clients paused.
+    /// Like `pass_until`, for a condition that needs nodes to catch up. If the load is too much for
+    /// one, they get the same time again with the clients paused.
     ///
     /// Most plans keep so little log for a transfer that steady writes outdate each snapshot before
-    /// it is installed. That is the documented limit of `LogRetention`.
+    /// it is installed. That is the documented limit of `LogRetention`. And with tiny memtables on a slow
+    /// disk, a follower can apply more slowly than the majority commits; it then says it is not ready.
     fn pass_until_caught_up(
         &mut self,
         deadline: Duration,
         mut done: impl FnMut(&Self) -> bool,
     ) -> Result<bool, Failure> {
         let installed = self.count(Fact::SnapshotInstalled);
-        let is_done = self.pass_until(deadline, &mut done)?;
-        if is_done || self.count(Fact::SnapshotInstalled) == installed {
-            return Ok(is_done);
+        let before = self.cluster.statuses();
+        if self.pass_until(deadline.saturating_sub(APPLY_LAG_MAX), &mut done)? {
+            return Ok(true);
+        }
+        let committed = self.committed().end();
+        if self.pass_until(APPLY_LAG_MAX, &mut done)? {
+            return Ok(true);
+        }
+        // A node that has applied nothing in all that time is stuck, not slow.
+        let is_outrun = self.cluster.statuses().iter().any(|(node, status)| {
+            let advances = before
+                .get(node)
+                .is_none_or(|old| old.applied < status.applied);
+            advances
+                && status
+                    .applied
+                    .is_some_and(|applied| applied.next() < committed)
+        });
+        if !is_outrun && self.count(Fact::SnapshotInstalled) == installed {
+            return Ok(false);
         }
         self.note("clients pause");
         self.env.set_paused(true);

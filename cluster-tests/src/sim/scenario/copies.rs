@@ -13,10 +13,13 @@ use kelp_storage::{Backup, BackupFolder, Database, DatabaseOptions, MemFs, Seams
 use super::asking::ask;
 use super::{Scenario, demand, isolate, leader, others, reach, reconnect, staged};
 use crate::sim::net::Death;
-use crate::sim::states::{difference, records};
+use crate::sim::states::{Held, difference, records};
 use crate::sim::workload::ACKNOWLEDGED_PER_MINUTE_MIN;
 use crate::sim::world::World;
 use crate::sim::{Cut, Failure, NetProfile};
+
+/// The keys of audit records begin with this (docs/formats/access.md).
+const AUDIT: &[u8] = &[0x08, 0x04];
 
 /// Backups are taken from all nodes, also from one that is cut off and does not know what was acknowledged
 /// since. The last one is restored into a new cluster.
@@ -216,12 +219,16 @@ fn open(disk: Arc<dyn Vfs>, directory: &Path) -> Result<Database, String> {
     database.map_err(|error| format!("the database does not open: {error}"))
 }
 
-/// Compares the user records of `held` and `database`, and closes the database.
+/// Checks that `database` has the records of `held` and one more audit record, that of the restore or
+/// recovery. Closes the database.
 fn same(held: &StateView, database: &Database) -> Result<(), String> {
     let state = StateReader::open(database, GROUP).map_err(|error| error.to_string())?;
     let expected = records(held).map_err(|error| error.to_string())?;
-    let found = records(&state.view()).map_err(|error| error.to_string())?;
+    let mut found = records(&state.view()).map_err(|error| error.to_string())?;
     database.close();
+    let is_audit = |held: &Held| matches!(held, Held::Row((key, _)) if key.starts_with(AUDIT));
+    let newest = found.iter().rposition(is_audit);
+    found.remove(newest.ok_or("the copy has no audit record")?);
     difference(&expected, &found).map_or(Ok(()), |difference| {
         Err(format!("the copy holds something else: {difference}"))
     })

@@ -69,10 +69,10 @@ fn rolled_back(world: &mut World) -> Result<(), Failure> {
     world.cluster_mut().kill(behind, death);
     let committed = world.committed().end();
     world.demand_progress(&[old, intact], OUTAGE_MAX)?;
-    staged(
-        world.committed().end() > committed,
-        "entries that two nodes hold",
-    )?;
+    // That operation may have been a read.
+    reach(world, OUTAGE_MAX, "entries that two nodes hold", |world| {
+        world.committed().end() > committed
+    })?;
     let mut ends = [old, intact];
     rng.shuffle(&mut ends);
     for node in ends {
