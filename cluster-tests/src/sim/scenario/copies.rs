@@ -223,12 +223,17 @@ fn open(disk: Arc<dyn Vfs>, directory: &Path) -> Result<Database, String> {
 /// recovery. Closes the database.
 fn same(held: &StateView, database: &Database) -> Result<(), String> {
     let state = StateReader::open(database, GROUP).map_err(|error| error.to_string())?;
-    let expected = records(held).map_err(|error| error.to_string())?;
+    let mut expected = records(held).map_err(|error| error.to_string())?;
     let mut found = records(&state.view()).map_err(|error| error.to_string())?;
     database.close();
     let is_audit = |held: &Held| matches!(held, Held::Row((key, _)) if key.starts_with(AUDIT));
     let newest = found.iter().rposition(is_audit);
     found.remove(newest.ok_or("the copy has no audit record")?);
+    // The counts of subscribers describe connections of the old nodes, and a restore drops them.
+    let counts = kelp_redis::subscribers::span();
+    for all in [&mut expected, &mut found] {
+        all.retain(|held| !matches!(held, Held::Row((key, _)) if counts.contains(key)));
+    }
     difference(&expected, &found).map_or(Ok(()), |difference| {
         Err(format!("the copy holds something else: {difference}"))
     })
