@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 /// The guide for people who run the simulator.
-const GUIDE: &str = include_str!("../../../../docs/operations/testing.md");
+const GUIDE: &str = include_str!("../../../../docs/develop/simulator.md");
 
 #[test]
 fn each_scenario_has_a_row_in_the_guide() {

@@ -8,7 +8,7 @@ use crate::cli::dev::ports;
 use crate::config::OPTIONS;
 use crate::observe::metrics;
 
-const CLI: &str = include_str!("../../../../docs/operations/cli.md");
+const CLI: &str = include_str!("../../../../docs/use/cli.md");
 const CONFIGURATION: &str = include_str!("../../../../docs/operations/configuration.md");
 const MONITORING: &str = include_str!("../../../../docs/operations/monitoring.md");
 

@@ -7,7 +7,7 @@ use super::*;
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the page is a file")]
 fn the_manual_lists_every_command() {
-    let mut page = "# Redis commands\n\nThis page is generated from the command table. [Redis clients](redis.md) has the differences from Redis.\n".to_owned();
+    let mut page = "# Redis commands\n\nThis page is generated from the command table. [Redis clients](clients.md) has the differences from Redis.\n".to_owned();
     for group in all().iter().map(|spec| spec.group).collect::<BTreeSet<_>>() {
         write!(
             page,
@@ -26,10 +26,7 @@ fn the_manual_lists_every_command() {
             .unwrap();
         }
     }
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/operations/redis-commands.md"
-    );
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/redis/commands.md");
     if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
         std::fs::write(path, &page).unwrap();
     }
