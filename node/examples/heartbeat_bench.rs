@@ -1,5 +1,5 @@
 //! Measures what is done for every frame, datagram and request: parsing headers and telemetry,
-//! checking a heartbeat, counting a request. `scripts/bench-heartbeat` runs it.
+//! checking a heartbeat, counting a request. `cargo xtask bench heartbeat` runs it.
 //!
 //! Without arguments it prints the CPU nanoseconds and allocations of each step. With a step and a
 //! round count it runs only that step, so that the difference between two callgrind runs gives the

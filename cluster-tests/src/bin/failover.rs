@@ -1,4 +1,4 @@
-//! `scripts/bench-failover`: write downtime after a leader failure or a leadership transfer.
+//! `cargo xtask bench failover`: write downtime after a leader failure or a leadership transfer.
 //!
 //! Three nodes run in network namespaces that the script creates. One client per follower starts a
 //! write every 10 ms, without waiting for replies. Downtime is measured from the fault until a
@@ -39,7 +39,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// Healthy period before the next fault.
 const CALM: Duration = Duration::from_millis(700);
 
-/// Measures write downtime after a leader fault. Needs the namespaces of `scripts/bench-failover`.
+/// Measures write downtime after a leader fault. Needs the namespaces of `cargo xtask bench failover`.
 #[derive(Parser)]
 struct Arguments {
     /// Path of the `kelp` binary.

@@ -1,4 +1,4 @@
-//! `scripts/bench-reconnect`: how long Redis clients with passwords need after their node is killed.
+//! `cargo xtask bench reconnect`: how long Redis clients with passwords need after their node is killed.
 //!
 //! All clients are connected to the leader of three nodes. When it is killed, they all connect to the
 //! same other node, which has seen none of their passwords, log in and write a key.

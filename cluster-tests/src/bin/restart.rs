@@ -1,4 +1,4 @@
-//! `scripts/bench-restart`: how long a node with a long log takes to serve again after `kill -9`.
+//! `cargo xtask bench restart`: how long a node with a long log takes to serve again after `kill -9`.
 //!
 //! Three nodes, so that the killed one also has to find its leader. The clock runs from the start
 //! of the process until a linearizable read through that node is answered, which is after it has

@@ -1,4 +1,4 @@
-// Runs the checks of the console in order, on one cluster. scripts/check-console starts it.
+// Runs the checks of the console in order, on one cluster. scripts/checks/console starts it.
 "use strict";
 
 const path = require("node:path");
@@ -16,7 +16,7 @@ async function main() {
     options: { screenshots: { type: "string" } },
     allowPositionals: true,
   });
-  const cluster = new Cluster(positionals[0] ?? path.join(__dirname, "../../target/release/kelp"));
+  const cluster = new Cluster(positionals[0] ?? path.join(__dirname, "../../../target/release/kelp"));
   const browser = new Browser(values.screenshots);
   for (const signal of ["SIGINT", "SIGTERM"]) {
     process.once(signal, () => cluster.stop().finally(() => process.exit(1)));

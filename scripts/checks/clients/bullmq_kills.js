@@ -1,4 +1,4 @@
-// Adds and processes BullMQ jobs while scripts/redis-apps kills nodes. The arguments are the Redis ports.
+// Adds and processes BullMQ jobs while scripts/checks/redis-apps kills nodes. The arguments are the Redis ports.
 // Prints `ready` after the first job and adds jobs until its input closes. Every acknowledged job must complete. A job
 // may run again only if its worker lost a connection and its completion was not acknowledged.
 const assert = require("node:assert/strict");

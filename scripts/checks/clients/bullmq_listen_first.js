@@ -1,4 +1,4 @@
-// Preloaded by scripts/redis-apps. It makes BullMQ's `waitUntilFinished` wait until its QueueEvents is blocked in XREAD.
+// Preloaded by scripts/checks/redis-apps. It makes BullMQ's `waitUntilFinished` wait until its QueueEvents is blocked in XREAD.
 //
 // BullMQ waits only until that connection is open. It then checks the job once, and misses the end of a job that
 // finishes between the check and the first `XREAD $`. That also happens on redis-server: see

@@ -11,7 +11,7 @@ use crate::Target;
 /// Changed inputs for each target; all targets together take seconds in a debug build.
 const ROUNDS: u64 = 500;
 
-/// As for libFuzzer in `scripts/fuzz-all`.
+/// As for libFuzzer in `scripts/checks/fuzz`.
 const INPUT_BYTES_MAX: usize = 16 << 10;
 
 /// Most inputs stay valid up to their last change.

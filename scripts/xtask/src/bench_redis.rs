@@ -14,8 +14,6 @@ use figures::{Figures, Kind};
 use options::Options;
 use servers::Server;
 
-pub(crate) const HELP: &str = "compare Kelp with Redis by redis-benchmark";
-
 /// Runs the comparison and prints its table.
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     let Some(options) = Options::read(arguments)? else {

@@ -1,5 +1,6 @@
-//! Every check that a change must pass, as one command; CI runs the same stages one by one,
-//! except `package`, which is among the checks before a release.
+//! `cargo xtask check`: the stages that every change must pass, or one other check by its name.
+//!
+//! CI runs the same stages one by one, except `package`, which is among the checks before a release.
 
 use std::fmt;
 use std::path::Path;
@@ -8,13 +9,12 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::{readme, repository, storage_package, tidy};
-
-pub(crate) const HELP: &str = "every check of a change, or only the stages named";
+use crate::{readme, repository, scripts, storage_package, tidy};
 
 /// One stage: its name and what it runs in the root folder.
 struct Stage {
     name: &'static str,
+    help: &'static str,
     run: fn(&Path) -> Result<()>,
 }
 
@@ -32,36 +32,57 @@ impl fmt::Display for Skipped {
 const STAGES: &[Stage] = &[
     Stage {
         name: "format",
+        help: "`cargo fmt`",
         run: format,
     },
     Stage {
         name: "clippy",
+        help: "Clippy on all targets, without warnings",
         run: clippy,
     },
     Stage {
         name: "test",
+        help: "The README's test command",
         run: test,
     },
     Stage {
         name: "docs",
+        help: "Rustdoc, without warnings",
         run: docs,
     },
     Stage {
         name: "tidy",
+        help: "The lints of the repository",
         run: |root| tidy::check(root),
     },
     Stage {
         name: "package",
+        help: "The storage engine as another project gets it",
         run: storage_package::check,
     },
     Stage {
         name: "deny",
+        help: "Licences, sources and bans of the dependencies",
         run: deny,
     },
 ];
 
+/// A line of help for each check.
+pub(crate) fn list() -> String {
+    let stages = scripts::list(STAGES.iter().map(|stage| (stage.name, stage.help)));
+    let others = scripts::CHECKS.list();
+    format!("Without a name, all of these:\n{stages}\nOther checks:\n{others}")
+}
+
+pub(crate) fn run(words: &[String]) -> Result<()> {
+    match words.first() {
+        Some(name) if STAGES.iter().all(|stage| stage.name != name) => scripts::CHECKS.run(words),
+        _ => run_stages(words),
+    }
+}
+
 /// Runs all stages, or only those named in `arguments`, and stops at the first that fails.
-pub(crate) fn run(arguments: &[String]) -> Result<()> {
+fn run_stages(arguments: &[String]) -> Result<()> {
     let names: Vec<&str> = STAGES.iter().map(|stage| stage.name).collect();
     for argument in arguments {
         ensure!(

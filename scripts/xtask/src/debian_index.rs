@@ -8,20 +8,13 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufWriter, Write};
 
-use anyhow::{Context, bail, ensure};
-
-pub(crate) const HELP: &str = "turn `apt-cache dumpavail` on standard input into tsv records";
+use anyhow::{Context, ensure};
 
 /// The field that names a package.
 const NAME_FIELD: &[u8] = b"Package: ";
 
 /// Converts standard input to standard output and says on standard error what it found.
-pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
-    if let Some(argument) = arguments.first() {
-        bail!(
-            "unknown argument {argument}: apt-cache dumpavail | cargo xtask debian-index > packages.tsv"
-        );
-    }
+pub(crate) fn run() -> anyhow::Result<()> {
     let index = Index::read(io::stdin().lock())?;
     let mut output = BufWriter::new(io::stdout().lock());
     index.write(&mut output)?;

@@ -1,7 +1,7 @@
 //! Repository tasks: `cargo xtask <task>`.
 //!
-//! Each task is a module with `run(arguments)` and an entry in [`TASKS`]. Tasks depend on the
-//! folder layout and the README, not on Kelp's code.
+//! Each task is a variant of [`Task`]. Tasks depend on the folder layout and the README, not on
+//! Kelp's code.
 
 #![expect(
     clippy::disallowed_methods,
@@ -20,67 +20,78 @@ mod debian_index;
 mod package;
 mod readme;
 mod repository;
+mod scripts;
 mod storage_package;
 mod tidy;
 
 use std::process::ExitCode;
 
-struct Task {
-    name: &'static str,
-    help: &'static str,
-    run: fn(&[String]) -> anyhow::Result<()>,
+use anyhow::Result;
+use clap::Parser;
+
+/// Checks, benchmarks and chores of the Kelp repository.
+#[derive(Parser)]
+#[command(bin_name = "cargo xtask")]
+enum Task {
+    /// Runs a check; without a name, those that each change must pass.
+    #[command(after_help = check::list())]
+    Check {
+        /// The name of the check, and its arguments.
+        #[arg(value_name = "NAME", trailing_var_arg = true)]
+        words: Vec<String>,
+    },
+    /// Runs a benchmark.
+    #[command(arg_required_else_help = true)]
+    #[command(after_help = format!("Benchmarks:\n{}", scripts::BENCHMARKS.list()))]
+    Bench {
+        /// The name of the benchmark, and its arguments.
+        #[arg(value_name = "NAME", trailing_var_arg = true)]
+        words: Vec<String>,
+    },
+    #[command(hide = true, disable_help_flag = true)]
+    BenchRedis {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        words: Vec<String>,
+    },
+    /// Runs all of CI. Needs root on Debian, and installs the programs that it uses.
+    Ci {
+        /// Run all stages despite failures.
+        #[arg(long)]
+        keep_going: bool,
+    },
+    /// Turns `apt-cache dumpavail` on standard input into tsv records.
+    DebianIndex,
+    /// Builds the archive, the Debian package and the image of a release.
+    Package(package::Options),
+    /// Prints or runs the README's commands.
+    #[command(subcommand)]
+    Readme(readme::Action),
+    /// Lints the repository: left-over marks, module docs, links, layers and sizes.
+    Tidy,
 }
 
-const TASKS: &[Task] = &[
-    Task {
-        name: "bench-redis",
-        help: bench_redis::HELP,
-        run: bench_redis::run,
-    },
-    Task {
-        name: "check",
-        help: check::HELP,
-        run: check::run,
-    },
-    Task {
-        name: "debian-index",
-        help: debian_index::HELP,
-        run: debian_index::run,
-    },
-    Task {
-        name: "package",
-        help: package::HELP,
-        run: package::run,
-    },
-    Task {
-        name: "readme",
-        help: readme::HELP,
-        run: readme::run,
-    },
-    Task {
-        name: "tidy",
-        help: tidy::HELP,
-        run: tidy::run,
-    },
-];
-
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let chosen = arguments
-        .first()
-        .and_then(|name| TASKS.iter().find(|task| task.name == name));
-    let Some(task) = chosen else {
-        eprintln!("usage: cargo xtask <task> [arguments]");
-        for task in TASKS {
-            eprintln!("  {:<14} {}", task.name, task.help);
-        }
-        return ExitCode::from(2);
-    };
-    match (task.run)(&arguments[1..]) {
+    match run(Task::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("cargo xtask {}: {error:#}", task.name);
+            eprintln!("cargo xtask: {error:#}");
             ExitCode::FAILURE
         }
+    }
+}
+
+fn run(task: Task) -> Result<()> {
+    match task {
+        Task::Check { words } => check::run(&words),
+        Task::Bench { words } => scripts::BENCHMARKS.run(&words),
+        Task::BenchRedis { words } => bench_redis::run(&words),
+        Task::Ci { keep_going } => {
+            let flag = keep_going.then(|| "--keep-going".to_owned());
+            scripts::replace_process(".ci/run", flag.as_slice())
+        }
+        Task::DebianIndex => debian_index::run(),
+        Task::Package(options) => package::run(options),
+        Task::Readme(action) => readme::run(action),
+        Task::Tidy => tidy::check(&repository::root()?),
     }
 }

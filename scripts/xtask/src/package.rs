@@ -23,11 +23,9 @@ use crate::check::cargo;
 use crate::command::output;
 use crate::repository;
 use crates::Workspace;
-use options::Options;
+pub(crate) use options::Options;
 use program::Program;
 use tree::Tree;
-
-pub(crate) const HELP: &str = "the archive, Debian package and image of a release; see --help";
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const LICENSE: &str = env!("CARGO_PKG_LICENSE");
@@ -49,13 +47,8 @@ struct Release {
     licenses: String,
 }
 
-pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    if arguments.iter().any(|argument| argument == "--help") {
-        println!("{}", options::USAGE);
-        return Ok(());
-    }
+pub(crate) fn run(options: Options) -> Result<()> {
     // All that can fail quickly comes before the build.
-    let options = Options::parse(arguments)?;
     check_tools(&options)?;
     let root = repository::root()?;
     let time_seconds = source_time(&root)?;

@@ -21,20 +21,29 @@ mod walk;
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
+use clap::Subcommand;
 
 use crate::repository;
 use blocks::{Block, Tag};
 
-pub(crate) const HELP: &str = "the README's commands: print | walk [--extra]";
+#[derive(Clone, Copy, Subcommand)]
+pub(crate) enum Action {
+    /// Prints the commands as a script.
+    Print,
+    /// Runs the commands.
+    Walk {
+        /// Also those that need other programs or data.
+        #[arg(long)]
+        extra: bool,
+    },
+}
 
-/// Prints the README's commands as a script, or runs them.
-pub(crate) fn run(arguments: &[String]) -> Result<()> {
+pub(crate) fn run(action: Action) -> Result<()> {
     let root = repository::root()?;
     let blocks = read_blocks(&root)?;
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    match arguments.as_slice() {
-        ["print"] => {
+    match action {
+        Action::Print => {
             for block in &blocks {
                 println!(
                     "# README.md line {}: {:?}\n{}",
@@ -43,9 +52,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             }
             Ok(())
         }
-        ["walk"] => walk::walk(&root, &blocks, &[Tag::Run]),
-        ["walk", "--extra"] => walk::walk(&root, &blocks, &[Tag::Run, Tag::Extra]),
-        _ => bail!("usage: cargo xtask readme print | walk [--extra]"),
+        Action::Walk { extra: false } => walk::walk(&root, &blocks, &[Tag::Run]),
+        Action::Walk { extra: true } => walk::walk(&root, &blocks, &[Tag::Run, Tag::Extra]),
     }
 }
 

@@ -19,13 +19,6 @@ use crate::repository;
 use layers::Layers;
 use rules::Severity;
 
-pub(crate) const HELP: &str = "left-over marks, module docs, long files, functions and lines";
-
-pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    ensure!(arguments.is_empty(), "usage: cargo xtask tidy");
-    check(&repository::root()?)
-}
-
 /// Prints all findings below `root`; an error when there is a fault among them.
 pub(crate) fn check(root: &Path) -> Result<()> {
     let mut fault_count = 0_usize;

@@ -43,7 +43,7 @@ struct Found {
 pub(super) fn run(options: &Options) -> anyhow::Result<bool> {
     anyhow::ensure!(
         cfg!(kelp_mutants),
-        "this program was built without planted bugs; scripts/mutants builds one with them"
+        "this program was built without planted bugs; `cargo xtask check planted-bugs` builds one with them"
     );
     let wanted = wanted(options)?;
     let next = AtomicUsize::new(0);

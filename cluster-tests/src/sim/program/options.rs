@@ -74,7 +74,7 @@ pub(super) struct Options {
     #[arg(long)]
     pub(super) scenario: Option<String>,
     /// Count the seeds needed to find each of these planted bugs: names, "all", or
-    /// "sample:COUNT:TURN". Needs a binary built by `scripts/mutants`.
+    /// "sample:COUNT:TURN". Needs a binary built by `cargo xtask check planted-bugs`.
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["seed", "minutes"])]
     pub(super) mutants: Option<Vec<String>>,
     /// Use these fault kinds instead of the seed's choice; "none" disables faults.

@@ -33,7 +33,7 @@ pub(super) fn generator(options: &Options, name: &str, pipeline: u32, port: u16)
         let in_flight = options.clients.saturating_mul(pipeline);
         let numbers = [port, options.requests, in_flight, options.value_bytes];
         let mut command = Command::new("node");
-        command.arg("scripts/redis-clients/bullmq_rate.js");
+        command.arg("scripts/bench/bullmq_rate.js");
         command.args(numbers.map(|number| number.to_string()));
         return (command, options.requests);
     }

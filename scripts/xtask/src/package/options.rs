@@ -2,40 +2,23 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, ensure};
+use clap::Parser;
 
-pub(super) const USAGE: &str = "\
-usage: cargo xtask package [OPTIONS]
-  --binary FILE      package this build of the same commit [default: build the profile dist]
-  --out FOLDER       where the files go [default: target/packages]
-  --sign KEY         sign SHA256SUMS with this SSH key
-  --maintainer TEXT  'NAME <ADDRESS>' in the Debian package [default: the last commit's author]";
-
-#[derive(Debug, Default)]
-pub(super) struct Options {
+#[derive(Debug, Parser)]
+pub(crate) struct Options {
+    /// Package this build of the same commit; by default the profile dist is built.
+    #[arg(long, value_name = "FILE", value_parser = existing_file)]
     pub(super) binary: Option<PathBuf>,
+    /// Where the files go; by default target/packages.
+    #[arg(long, value_name = "FOLDER")]
     pub(super) out: Option<PathBuf>,
+    /// Sign SHA256SUMS with this SSH key.
+    #[arg(long, value_name = "KEY", value_parser = existing_file)]
     pub(super) sign: Option<PathBuf>,
+    /// The maintainer in the Debian package; by default the last commit's author.
+    #[arg(long, value_name = "NAME <ADDRESS>", value_parser = maintainer)]
     pub(super) maintainer: Option<String>,
-}
-
-impl Options {
-    pub(super) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self::default();
-        let mut arguments = arguments.iter();
-        while let Some(flag) = arguments.next() {
-            let value = arguments.next();
-            let value = value.with_context(|| format!("{flag} needs a value"));
-            match flag.as_str() {
-                "--binary" => options.binary = Some(existing_file(value?)?),
-                "--out" => options.out = Some(value?.into()),
-                "--sign" => options.sign = Some(existing_file(value?)?),
-                "--maintainer" => options.maintainer = Some(maintainer(value?)?),
-                _ => bail!("unknown option {flag}\n{USAGE}"),
-            }
-        }
-        Ok(options)
-    }
 }
 
 /// The absolute path, which no tool mistakes for an option or looks up in `PATH`.

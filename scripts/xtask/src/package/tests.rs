@@ -1,19 +1,24 @@
-//! The decisions of packaging. `scripts/check-packages` tests the packages themselves.
+//! The decisions of packaging. `scripts/checks/packages` tests the packages themselves.
+
+use clap::Parser as _;
 
 use super::*;
 
 #[test]
 fn wrong_options_are_refused_before_the_build() {
     for (arguments, expected) in [
-        (&["--binary"][..], "--binary needs a value"),
+        (&["--binary"][..], "a value is required for '--binary"),
         (&["--binary", "absent"], "absent is not a file"),
         (&["--sign", "src"], "src is not a file"),
-        (&["--maintainer", "Ann"], "NAME <ADDRESS>"),
-        (&["--maintainer", "A <a>\nDepends: b <c>"], "NAME <ADDRESS>"),
-        (&["--profile"], "unknown option --profile"),
+        (&["--maintainer", "Ann"], "needs 'NAME <ADDRESS>'"),
+        (
+            &["--maintainer", "A <a>\nDepends: b <c>"],
+            "needs 'NAME <ADDRESS>'",
+        ),
+        (&["--profile"], "unexpected argument '--profile'"),
     ] {
-        let arguments: Vec<_> = arguments.iter().map(ToString::to_string).collect();
-        let error = Options::parse(&arguments).unwrap_err().to_string();
+        let words = ["package"].iter().chain(arguments);
+        let error = Options::try_parse_from(words).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
 }

@@ -13,7 +13,7 @@ use super::*;
 use crate::base::durability::Durability;
 use crate::disk::vfs::read_full;
 
-/// `scripts/crash-storage` asks for more.
+/// `cargo xtask check crashes` asks for more.
 const SEEDS: Option<&str> = option_env!("KELP_CRASH_SEEDS");
 const SEEDS_USUAL: u64 = 40;
 const OPERATIONS: usize = 34;

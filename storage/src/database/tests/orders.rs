@@ -1,6 +1,6 @@
 //! Random thread interleavings of writers that share syncs, background jobs and readers.
 //!
-//! `scripts/check-orders` runs this with the locks and atomics of [shuttle](https://docs.rs/shuttle), which runs one thread
+//! `cargo xtask check orders` runs this with the locks and atomics of [shuttle](https://docs.rs/shuttle), which runs one thread
 //! at a time and chooses the next one at each of them.
 
 use std::collections::BTreeSet;

@@ -1,0 +1,148 @@
+//! The checks and benchmarks that are programs in `scripts`, by name.
+
+use std::fmt::Write as _;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use crate::repository;
+
+/// A program of the repository.
+pub(crate) struct Script {
+    /// Its name, followed by its arguments.
+    usage: &'static str,
+    help: &'static str,
+}
+
+/// The programs that `cargo xtask` runs under one task.
+pub(crate) struct Scripts {
+    /// The path of the program of a name, relative to the root.
+    path: fn(&str) -> String,
+    scripts: &'static [Script],
+}
+
+const fn script(usage: &'static str, help: &'static str) -> Script {
+    Script { usage, help }
+}
+
+#[rustfmt::skip]
+pub(crate) const CHECKS: Scripts = Scripts {
+    path: |name| match name {
+        "chaos" => "scripts/chaos".to_owned(),
+        _ => format!("scripts/checks/{name}"),
+    },
+    scripts: &[
+        script("chaos [OPTIONS]", "Kills real nodes under load; no acknowledged write may be lost"),
+        script("clocks [KELP]", "Times to live while the wall clocks jump"),
+        script("console [KELP] [OPTIONS]", "The console in a browser"),
+        script("containers [IMAGE]", "The image and the Compose cluster"),
+        script("crashes [SEEDS]", "A power loss at every sync of the storage engine"),
+        script("deploy [ACTION]", "Dashboards and alerts: static, live, faults or generate"),
+        script("fuzz [--seconds N] [TARGET...]", "The fuzz targets under libFuzzer"),
+        script("grafana KELP|--redraw|--docs", "Draws the dashboards with Grafana's components"),
+        script("install", "`cargo install` from a folder and from git"),
+        script("orders [TEST]", "Thread interleavings of the storage engine"),
+        script("packages KELP", "The archive and the Debian package, under systemd"),
+        script("planted-bugs [OPTIONS]", "The simulator must find each planted bug"),
+        script("production ARCHIVE", "The commands of the production page"),
+        script("program", "The `kelp` in the PATH runs a cluster"),
+        script("redis-apps FOLDER", "Redis applications while nodes are killed"),
+        script("redis-clients", "Real Redis clients"),
+        script("redis-cts FILE PORT", "Redis compatibility cases; empties the server at PORT"),
+        script("simulator [SEEDS]", "Determinism, all scenarios, and seeds that the commit chooses"),
+        script("upgrade [KELP [OLD]]", "A rolling upgrade under load"),
+    ],
+};
+
+#[rustfmt::skip]
+pub(crate) const BENCHMARKS: Scripts = Scripts {
+    path: |name| match name {
+        "etcd" | "redis" => format!("scripts/bench-{name}"),
+        _ => format!("scripts/bench/{name}"),
+    },
+    scripts: &[
+        script("console KELP [OPTIONS]", "What the console costs an idle cluster"),
+        script("etcd [OPTIONS]", "Three nodes beside three of etcd"),
+        script("failover [OPTIONS]", "How long writes wait after a fault of the leader"),
+        script("heartbeat", "Time, allocations and instructions per frame and heartbeat"),
+        script("reconnect [OPTIONS]", "How soon Redis clients log in again after a kill"),
+        script("redis [OPTIONS]", "One node beside redis-server"),
+        script("restart [OPTIONS]", "How soon a node with a long log serves after a kill"),
+        script("storage [OPTIONS]", "The storage engine beside other engines"),
+    ],
+};
+
+impl Script {
+    fn name(&self) -> &'static str {
+        self.usage.split(' ').next().unwrap_or_default()
+    }
+}
+
+impl Scripts {
+    /// A line of help for each program.
+    pub(crate) fn list(&self) -> String {
+        list(self.scripts.iter().map(|it| (it.usage, it.help)))
+    }
+
+    /// Replaces this process by the program that the first word names. The others are its arguments.
+    pub(crate) fn run(&self, words: &[String]) -> Result<()> {
+        let (name, arguments) = words.split_first().context("a name is missing")?;
+        let script = self.scripts.iter().find(|script| script.name() == name);
+        script.with_context(|| format!("unknown name {name}; --help lists the names"))?;
+        replace_process(&(self.path)(name), arguments)
+    }
+}
+
+/// Names and their help, in two columns.
+pub(crate) fn list<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    rows.fold(String::new(), |mut text, (name, help)| {
+        writeln!(text, "  {name:<31} {help}").expect("a String takes any text");
+        text
+    })
+}
+
+/// Runs the program at `path` in place of this one, so that it gets the signals and sets the exit
+/// code. Returns only an error.
+pub(crate) fn replace_process(path: &str, arguments: &[String]) -> Result<()> {
+    let mut command = Command::new(repository::root()?.join(path));
+    // `cargo run` describes xtask in these variables. Some build scripts watch them, and would run
+    // again in each build of the program.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
+    Err(command.args(arguments).exec()).with_context(|| format!("cannot start {path}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::os::unix::fs::PermissionsExt as _;
+    use std::path::Path;
+
+    use super::*;
+
+    fn is_program(path: &Path) -> bool {
+        let metadata = path.metadata();
+        metadata.is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o100 != 0)
+    }
+
+    #[test]
+    fn each_name_has_a_program_and_each_check_has_a_name() {
+        let root = repository::root().unwrap();
+        let mut named = BTreeSet::new();
+        for Scripts { path, scripts } in [CHECKS, BENCHMARKS] {
+            named.extend(scripts.iter().map(|script| root.join(path(script.name()))));
+        }
+        for path in &named {
+            assert!(is_program(path), "{}", path.display());
+        }
+        for entry in root.join("scripts/checks").read_dir().unwrap() {
+            let path = entry.unwrap().path();
+            assert!(path.is_dir() || named.contains(&path), "{}", path.display());
+        }
+    }
+}
