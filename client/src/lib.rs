@@ -27,11 +27,15 @@
 //! Each call is a debug-level `tracing` span, with an event for each retryable failure.
 //!
 //! Each connection runs as one task on the tokio runtime that opened it.
+//!
+//! The repository has a guide in `docs/use/client.md`.
 
 mod client;
 mod connection;
 mod endpoint;
 mod error;
+#[cfg(doctest)]
+mod guide;
 mod options;
 mod race;
 mod scan;

@@ -305,3 +305,54 @@ families! {
     CERTIFICATE_EXPIRY = Gauge "kelp_node_certificate_expiry_timestamp_seconds" []
         "Unix time at which the node's certificate expires, or its CA's if earlier; absent while unknown.";
 }
+
+#[cfg(test)]
+mod manual {
+    //! Generates the manual's list of metrics. `KELP_UPDATE_GOLDEN` writes it.
+
+    use std::fmt::Write as _;
+    use std::path::Path;
+
+    use super::ALL;
+
+    const PAGE: &str = "docs/operations/metrics.md";
+
+    /// The page is written by hand up to this line.
+    const MARK: &str = "<!-- `KELP_UPDATE_GOLDEN=1 cargo test` writes the rest. -->\n";
+
+    /// One table for each part, which is the second word of a name.
+    fn tables() -> String {
+        let mut families = ALL.to_vec();
+        families.sort_by_key(|family| family.name);
+        let part = |name: &'static str| name.split('_').nth(1).unwrap();
+        let mut text = String::new();
+        for group in families.chunk_by(|one, next| part(one.name) == part(next.name)) {
+            writeln!(text, "\n## `kelp_{}`\n", part(group[0].name)).unwrap();
+            text.push_str("| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n");
+            for family in group {
+                let kind = format!("{:?}", family.kind).to_lowercase();
+                let (name, labels, help) = (family.name, family.labels.join(", "), family.help);
+                writeln!(text, "| `{name}` | {kind} | {labels} | {help} |").unwrap();
+            }
+        }
+        text
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "the page is a file")]
+    fn the_manual_lists_every_metric() {
+        let folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+        let mut paths = folders.map(|folder| folder.join(PAGE));
+        let path = paths.find(|path| path.exists()).unwrap();
+        let page = std::fs::read_to_string(&path).unwrap();
+        let (head, listed) = page.split_once(MARK).unwrap();
+        if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
+            std::fs::write(&path, [head, MARK, &tables()].concat()).unwrap();
+        } else {
+            assert!(
+                listed == tables(),
+                "run this test with KELP_UPDATE_GOLDEN=1"
+            );
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! Compares the manual with the code: commands, flags, defaults, ports and metrics.
+//! Compares the manual with the code: commands, flags, defaults, ports, metrics and limits.
 
 use kelp_seams::SeededRng;
 
@@ -10,6 +10,7 @@ use crate::observe::metrics;
 
 const CLI: &str = include_str!("../../../../docs/use/cli.md");
 const CONFIGURATION: &str = include_str!("../../../../docs/operations/configuration.md");
+const GUARANTEES: &str = include_str!("../../../../docs/use/guarantees.md");
 const MONITORING: &str = include_str!("../../../../docs/operations/monitoring.md");
 
 fn words(page: &str) -> impl Iterator<Item = &str> {
@@ -94,4 +95,35 @@ fn every_metric_in_the_manual_exists() {
         .filter(|name| !exists(name) && *name != "kelp_docs")
         .collect();
     assert_eq!(unknown, [""; 0]);
+}
+
+#[test]
+fn the_limits_in_the_manual_are_those_of_the_code() {
+    const KIB: usize = 1 << 10;
+    const MIB: usize = 1 << 20;
+    let range_keys_max = kelp_raft::TRANSACTION_RANGE_KEYS_MAX as usize;
+    let limits = [
+        ("Key |", kelp_wire::KEY_BYTES_MAX / KIB),
+        ("Value", kelp_wire::VALUE_BYTES_MAX / MIB),
+        ("Request on", kelp_wire::FRAME_BYTES_MAX / MIB),
+        ("Operations of a batch", kelp_wire::ITEM_COUNT_MAX),
+        ("Keys that one operation", range_keys_max),
+        ("Scan page", kelp_wire::SCAN_PAGE_ENTRIES_MAX as usize),
+        ("Changes that", kelp_raft::CHANGES_BYTES_MAX / MIB),
+        ("Databases on the Redis", kelp_redis::DATABASE_COUNT.into()),
+        ("Redis reply", kelp_redis::REPLY_BYTES_MAX / MIB),
+        ("Users", kelp_raft::access::USERS_MAX),
+    ];
+    let (_, table) = GUARANTEES.split_once("\n## Limits\n").unwrap();
+    for (item, limit) in limits {
+        let (_, row) = table.split_once(&format!("\n| {item}")).unwrap();
+        let number = row
+            .split(' ')
+            .find(|word| word.starts_with(char::is_numeric));
+        assert_eq!(
+            number.unwrap().replace(',', ""),
+            limit.to_string(),
+            "{item}"
+        );
+    }
 }
