@@ -2,7 +2,7 @@
 //!
 //! Every write, also the leader's own, arrives as a sub-batch. The packer proposes as soon as it
 //! has as many commands queued as in flight. There is no timer or fixed size: a single write does
-//! not wait, and under load large entries amortize the cost of Raft (docs/benchmarks/etcd.md). On a
+//! not wait, and under load large entries amortize the cost of Raft (docs/adr/0004). On a
 //! follower Raft refuses the proposal and the packer returns that error.
 //!
 //! The [`Queue`] stays small: congestion windows limit the senders, and duplicates are dropped.
