@@ -18,7 +18,8 @@ pub(super) const HALF_CHANGED: Scenario = Scenario {
     script: half_changed,
 };
 
-/// New nodes take the places of old ones, one after the other, while clients write.
+/// New nodes take the places of old ones, one after the other, while clients write
+/// (etcd#15107).
 pub(super) const REPLACED: Scenario = Scenario {
     name: "replaced",
     about: "nodes are replaced one by one under load; those that were removed end by themselves",
