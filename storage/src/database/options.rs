@@ -31,7 +31,8 @@ pub struct DatabaseOptions {
     /// large ones need more memory and longer replay after a crash. Default 32 MiB.
     pub memtable_bytes: usize,
     /// The number of memtables per keyspace, including the active one, before writes stall. More
-    /// tolerate a slower disk but use more memory. Default 4.
+    /// tolerate a slower disk but use more memory. Writes also stall while large batches take the
+    /// memory of so many memtables, and at least 32 MiB. Default 4.
     pub memtables_max: usize,
     /// How long a write may stay unflushed. A shorter interval keeps logs shorter but creates more
     /// small tables. Default 60 s.

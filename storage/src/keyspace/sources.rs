@@ -19,6 +19,9 @@ use crate::tables::hidden::Hidden;
 use crate::tables::row_cache::{RowCache, Rows};
 use crate::tables::version::{Levels, Version};
 
+/// Less memory than this is not worth a write stall before the count of memtables causes one.
+const STALL_BYTES_MIN: usize = 32 << 20;
+
 /// An immutable list of sources.
 ///
 /// Invariants:
@@ -28,6 +31,9 @@ pub(crate) struct Sources {
     active: Arc<Memtable>,
     /// Immutable memtables, newest first.
     frozen: Vec<Arc<Memtable>>,
+    /// Their size when this list was made. Scans enlarge them later, but whether a list accepts
+    /// writes must not change: only a new list starts or ends a write stall.
+    frozen_bytes: usize,
     version: Arc<Version>,
     deleted_runs: Arc<DeletedRuns>,
     /// `None` for a pinned or staged version, which no flush updates.
@@ -46,6 +52,7 @@ impl Sources {
         Self {
             active: Arc::new(Memtable::new(start, Arc::clone(reclaimer))),
             frozen: Vec::new(),
+            frozen_bytes: 0,
             version,
             deleted_runs: Arc::default(),
             rows: None,
@@ -59,6 +66,7 @@ impl Sources {
         Self {
             active: Arc::clone(&memtables[0]),
             frozen: memtables[1..].to_vec(),
+            frozen_bytes: bytes_of(&memtables[1..]),
             version,
             deleted_runs: Arc::default(),
             rows: None,
@@ -130,8 +138,14 @@ impl Sources {
 
     /// Whether the frozen memtables and L0 are both below their write stall limits.
     pub(super) fn accept_writes(&self, limits: &Limits) -> bool {
+        self.memtables_fit(limits) && self.version.level(0).len() < limits.level_0_stop_tables
+    }
+
+    /// One batch can be many times the size of a memtable, so the count alone does not bound memory.
+    fn memtables_fit(&self, limits: &Limits) -> bool {
+        let bytes_max = limits.memtable_bytes.saturating_mul(limits.memtables_max);
         self.frozen.len() < limits.memtables_max
-            && self.version.level(0).len() < limits.level_0_stop_tables
+            && self.frozen_bytes < bytes_max.max(STALL_BYTES_MIN)
     }
 
     /// Whether any value has an expiry time.
@@ -170,7 +184,7 @@ impl Sources {
     /// The cause of the current write stall.
     pub(super) fn stall(&self, limits: &Limits) -> Stall {
         // If both are within their limits, the memtables of other keyspaces are the cause.
-        if self.frozen.len() < limits.memtables_max && !self.accept_writes(limits) {
+        if self.memtables_fit(limits) && !self.accept_writes(limits) {
             Stall::Tables
         } else {
             Stall::Memtables
@@ -188,8 +202,10 @@ impl Sources {
     /// The same sources with a fresh active memtable.
     pub(super) fn with_active_frozen(&self, reclaimer: &Arc<Reclaimer>) -> Self {
         let start = self.active.published();
+        let frozen: Vec<_> = self.memtables().cloned().collect();
         Self {
-            frozen: self.memtables().cloned().collect(),
+            frozen_bytes: bytes_of(&frozen),
+            frozen,
             deleted_runs: Arc::clone(&self.deleted_runs),
             rows: self.rows.clone(),
             ..Self::new(Arc::clone(&self.version), start, reclaimer)
@@ -202,13 +218,19 @@ impl Sources {
             let mut flushed = flushed.iter();
             !flushed.any(|flushed| Arc::ptr_eq(flushed, memtable))
         };
+        let frozen: Vec<_> = self.frozen.iter().filter(waits).cloned().collect();
         Self {
             active: Arc::clone(&self.active),
-            frozen: self.frozen.iter().filter(waits).cloned().collect(),
+            frozen_bytes: bytes_of(&frozen),
+            frozen,
             version: Arc::clone(version),
             deleted_runs: Arc::clone(&self.deleted_runs),
             rows: self.rows.clone(),
             is_dropped: self.is_dropped,
         }
     }
+}
+
+fn bytes_of(memtables: &[Arc<Memtable>]) -> usize {
+    memtables.iter().map(|memtable| memtable.bytes()).sum()
 }

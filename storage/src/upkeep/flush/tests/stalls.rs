@@ -50,6 +50,22 @@ fn a_stalled_writer_is_woken_once_by_the_flush() {
 }
 
 #[test]
+fn large_batches_stall_writes_before_the_count_of_memtables_does() {
+    let bench = Bench::new();
+    let has_room = ["a", "b"].map(|key| {
+        bench.put(key, vec![1; 16 << 20]);
+        bench.keyspace.has_room()
+    });
+    assert_eq!(has_room, [true, false]);
+    let metrics = bench.database.metrics();
+    assert_eq!((metrics.frozen_memtables, metrics.stalls), (2, 1));
+    let woken = wait(&bench);
+    bench.run();
+    assert_eq!(woken.load(Ordering::SeqCst), 1);
+    assert!(bench.database.admission_open());
+}
+
+#[test]
 fn a_full_disk_stops_the_writer_and_loses_nothing() {
     let bench = Bench::new();
     bench.faults.add(no_tables(u64::MAX));
