@@ -22,9 +22,9 @@ use crate::payload;
 use crate::state::{StateError, StateView};
 use crate::type_config::{LogPayload, TypeConfig, position_of};
 
-/// Key and value bytes after which a batch is written in the middle of a chunk. About as much as
-/// one entry may write; see `ENTRY_WORK_MAX`.
-const BATCH_BYTES_MAX: usize = 64 << 20;
+/// Key and value bytes after which a step ends in the middle of a chunk, so that a write stall can
+/// hold back the rest. That is the smallest memtable of a node with enough memory.
+const BATCH_BYTES_MAX: usize = 8 << 20;
 
 /// The largest chunk that is applied on the submitting thread: about a tenth of a millisecond.
 const INLINE_BYTES_MAX: usize = 16 << 10;
@@ -228,7 +228,7 @@ impl ApplierJob {
         Box::new(move || drop(ticket.send(Err(error))))
     }
 
-    /// Takes entries from `chunk` and applies them, up to [`STEP_WORK_MAX`].
+    /// Takes entries from `chunk` and applies them, up to [`STEP_WORK_MAX`] or [`BATCH_BYTES_MAX`].
     fn apply(&mut self, chunk: &mut Chunk, apply_mode: ApplyMode) -> Result<Vec<Done>, TaskError> {
         if self.failed {
             return Err(TaskError::FailedBefore);
@@ -239,7 +239,9 @@ impl ApplierJob {
         let mut batch = IndexedBatch::new();
         let mut applied = Vec::new();
         let (mut entries, mut work) = (std::mem::take(&mut chunk.entries).into_iter(), 0);
+        // A command may write far more than its own size, so the chunk size is no bound.
         while work < STEP_WORK_MAX
+            && batch.bytes() < BATCH_BYTES_MAX
             && let Some((entry, responder)) = entries.next()
         {
             let position = position_of(&entry.log_id);
@@ -257,8 +259,7 @@ impl ApplierJob {
             applied_bytes +=
                 usize::try_from(effects.work / WORK_PER_LOG_BYTE).unwrap_or(usize::MAX);
             applied.push((entry, effects, responder));
-            // A command may write far more than its own size, so the chunk size is no bound.
-            if has_redis || batch.bytes() >= BATCH_BYTES_MAX {
+            if has_redis {
                 let (batch, applied) = (std::mem::take(&mut batch), std::mem::take(&mut applied));
                 self.write(batch, applied, apply_mode, &mut done)?;
                 before = self.keyspace.view();
