@@ -304,6 +304,10 @@ impl Applier {
         self.mailbox.lock().large_replies.drop_unclaimed();
     }
 
+    pub(crate) fn limit_unclaimed_replies(&self, bytes_max: usize) {
+        self.mailbox.lock().large_replies.bytes_max = Some(bytes_max);
+    }
+
     pub(crate) fn take_large_reply(&self, revision: Revision) -> Option<bytes::Bytes> {
         self.mailbox.lock().large_replies.take(revision)
     }

@@ -143,6 +143,12 @@ impl MemoryPlan {
         REPLY_BYTES_MAX.min(self.long_reads / 2).min(self.replies)
     }
 
+    /// The replies of writes that apply has produced and no connection has taken yet. With a
+    /// sufficient ceiling, those of any one entry fit.
+    pub(crate) fn unclaimed_reply_bytes_max(&self) -> usize {
+        self.replies.saturating_add(self.long_reads / 2)
+    }
+
     /// The longest request.
     pub(crate) fn request_bytes_max(&self) -> usize {
         let limits = RespLimits::NODE;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::model::Revision;
 
-/// What one entry can produce.
+/// What one entry can produce below feature version 10.
 const BYTES_MAX: usize = 384 << 20;
 
 /// The revisions of 16,384 entries. An older reply belongs to a connection that was closed.
@@ -16,6 +16,8 @@ const AGE_MAX: u64 = 1 << 30;
 pub(super) struct LargeReplies {
     replies: BTreeMap<Revision, Bytes>,
     bytes: usize,
+    /// A limit of the node below [`BYTES_MAX`].
+    pub(super) bytes_max: Option<usize>,
     /// The newest reply at the last call of `drop_unclaimed`.
     seen: Option<Revision>,
 }
@@ -24,8 +26,12 @@ impl LargeReplies {
     pub(super) fn keep(&mut self, revision: Revision, reply: Bytes) {
         self.bytes += reply.len();
         self.replies.insert(revision, reply);
+        let bytes_max = self
+            .bytes_max
+            .map_or(BYTES_MAX, |bytes| bytes.min(BYTES_MAX));
         while let Some((&oldest, _)) = self.replies.first_key_value()
-            && (self.bytes > BYTES_MAX || revision.get() - oldest.get() > AGE_MAX)
+            && oldest < revision
+            && (self.bytes > bytes_max || revision.get() - oldest.get() > AGE_MAX)
         {
             self.take(oldest);
         }
@@ -51,6 +57,19 @@ impl LargeReplies {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_oldest_replies_are_dropped_beyond_the_limit_but_never_the_newest() {
+        let mut replies = LargeReplies {
+            bytes_max: Some(10),
+            ..LargeReplies::default()
+        };
+        let held = [(1, 5), (2, 5), (3, 1), (4, 11)].map(|(revision, bytes)| {
+            replies.keep(Revision::new(revision), vec![0; bytes].into());
+            replies.bytes
+        });
+        assert_eq!(held, [5, 10, 6, 11]);
+    }
 
     #[test]
     fn an_unclaimed_reply_is_dropped_at_the_second_call() {

@@ -53,6 +53,11 @@ impl Raft {
         self.inner.applier.drop_unclaimed_replies();
     }
 
+    /// Lowers the bytes of large replies that wait for [`Raft::whole_reply`]. The oldest give way.
+    pub fn limit_unclaimed_replies(&self, bytes_max: usize) {
+        self.inner.applier.limit_unclaimed_replies(bytes_max);
+    }
+
     /// The RESP reply to a Redis request that this node sent and the entry at `index` answered.
     /// A large one can be taken once, and is `None` if this node did not apply the entry in time.
     pub async fn whole_reply(&self, reply: &CommandReply, index: LogIndex) -> Option<Bytes> {

@@ -145,6 +145,8 @@ pub(crate) async fn run(port: Arc<PortContext>, resident: fn() -> Option<u64>) {
     let ceiling = plan.ceiling.filter(|_| plan.is_sufficient());
     let tight_from = ceiling.map(|ceiling| (ceiling / 100 * TIGHT_PERCENT) as u64);
     let (mut was_tight, mut unclaimed_checks) = (false, 0);
+    let raft = &port.ranges.first().raft;
+    raft.limit_unclaimed_replies(plan.unclaimed_reply_bytes_max());
     loop {
         let (now, resident) = (port.clock.monotonic(), resident());
         let is_tight = tight_from.is_some() && resident > tight_from;
@@ -171,7 +173,7 @@ pub(crate) async fn run(port: Arc<PortContext>, resident: fn() -> Option<u64>) {
             || (unclaimed_checks >= UNCLAIMED_CHECK_COUNT_SCARCE && is_scarce)
         {
             unclaimed_checks = 0;
-            port.ranges.first().raft.drop_unclaimed_replies();
+            raft.drop_unclaimed_replies();
         }
         check(budget, is_tight, now);
         tokio::time::sleep(PERIOD).await;
