@@ -16,6 +16,7 @@
 //! | 8 | the opcode `access`, credentials in commands, owners of sessions, and audit records |
 //! | 9 | the changes of Redis commands that `docs/formats/redis.md` lists for it; users with channels and databases |
 //! | 9 | deferred commands, and a work budget for each transaction (`docs/formats/entry.md`) |
+//! | 10 | limits on the bytes that a Redis request and an entry hold (`docs/formats/entry.md`) |
 
 use kelp_storage::SstableFormat;
 
@@ -89,8 +90,11 @@ pub const REDIS_FEATURES: u32 = 7;
 /// The feature version that adds users, trust decisions and audit records.
 pub const ACCESS_FEATURES: u32 = 8;
 
-/// The feature version of release 0.3.0.
+/// The first feature version of release 0.3.0.
 pub const RELEASE_0_3_FEATURES: u32 = kelp_redis::RELEASE_0_3_FEATURES;
+
+/// The feature version that limits the memory of Redis requests in apply.
+pub const HELD_BYTES_FEATURES: u32 = 10;
 
 /// The table format that all members of a group at this feature version can read.
 pub fn sstable_format(features: u32) -> SstableFormat {

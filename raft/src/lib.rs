@@ -84,8 +84,8 @@ pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit
 pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
 pub use error::{ProposeError, RaftError, ReadError, StartError};
 pub use features::{
-    ACCESS_FEATURES, KnownFeatures, REDIS_FEATURES, RELEASE_0_3_FEATURES, UnknownFeatures,
-    sstable_format,
+    ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, REDIS_FEATURES, RELEASE_0_3_FEATURES,
+    UnknownFeatures, sstable_format,
 };
 pub use inspect::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,

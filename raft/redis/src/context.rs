@@ -1,5 +1,6 @@
 //! The execution of one request: its budget, time, randomness and events.
 
+mod held;
 mod records;
 mod rows;
 
@@ -21,6 +22,9 @@ use crate::{
     Settings, Store, Value,
 };
 
+use held::Held;
+
+pub use held::HELD_BYTES_MAX;
 pub(crate) use rows::{POINT_DELETES_MAX, ROW_WORK, SEEK_WORK, WRITE_WORK};
 
 /// The work budget of a request. A unit is at most a byte of memory and a few nanoseconds, so this
@@ -29,6 +33,10 @@ pub const WORK_MAX: u64 = 512 << 20;
 
 /// The largest reply: a few million small elements.
 pub const REPLY_BYTES_MAX: usize = 128 << 20;
+
+/// A transaction copies a reply that is this many times shorter than what was read for it, because
+/// it could keep all of that in memory.
+const PINNED_FACTOR_MAX: usize = 2;
 
 /// All inputs of a request besides the store.
 #[derive(Clone, Copy, Debug)]
@@ -135,6 +143,7 @@ pub struct Context<'a> {
     needs_log: bool,
     saw_overdue: Cell<bool>,
     work: Cell<u64>,
+    held: Held,
     random_count: Cell<u64>,
     events: Vec<Event>,
     blocked: Option<Blocked>,
@@ -166,6 +175,7 @@ impl<'a> Context<'a> {
             needs_log: false,
             saw_overdue: Cell::new(false),
             work: Cell::new(0),
+            held: Held::unlimited(),
             random_count: Cell::new(0),
             events: Vec::new(),
             blocked: None,
@@ -180,6 +190,13 @@ impl<'a> Context<'a> {
     #[must_use]
     pub fn at_features(mut self, features: u32) -> Self {
         self.features = features;
+        self
+    }
+
+    /// Limits the bytes that the request may hold; see [`HELD_BYTES_MAX`]. Beyond that it is over budget.
+    #[must_use]
+    pub fn with_held_bytes_max(mut self, bytes_max: usize) -> Self {
+        self.held.bytes_max = bytes_max;
         self
     }
 
@@ -216,6 +233,7 @@ impl<'a> Context<'a> {
         let reply = match result {
             Ok(reply) if reply.bytes() <= REPLY_BYTES_MAX => reply,
             Ok(_) => self.abort(format!("ERR the reply is over {REPLY_BYTES_MAX} bytes; nothing was changed, ask for less").into()),
+            Err(Error::OverBudget) if self.held.is_exceeded() => self.abort(format!("ERR the request needs over {} bytes for its writes, messages and reply; nothing was changed, split it into smaller ones", self.held.bytes_max).into()),
             Err(Error::OverBudget) => self.abort("ERR the command reads or writes too many elements; nothing was changed, split it into smaller ones".into()),
             Err(Error::Abort(text)) => self.abort(text),
             Err(error) => return Err(error),
@@ -255,6 +273,7 @@ impl<'a> Context<'a> {
                 "ERR COMMAND and HELP are not allowed in a transaction that may write",
             ));
         }
+        self.held.start_command(spec);
         match spec.handler {
             Handler::Data(handler) => handler(self, arguments),
             // COMMAND is the only container that works without a subcommand.
@@ -297,6 +316,10 @@ impl<'a> Context<'a> {
             return self.charge(work);
         }
         Ok(())
+    }
+
+    fn check_held(&self) -> Result<()> {
+        self.held.check(self.overlay.written_bytes())
     }
 
     /// The work that was charged so far.
@@ -342,15 +365,19 @@ impl<'a> Context<'a> {
 
     /// Sends a keyspace notification for a key of the current database, if its class is enabled.
     pub(crate) fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
+        let first = self.events.len();
         self.environment
             .settings
             .notify(class, name, self.database, key, &mut self.events);
+        self.held.add_events(&self.events[first..]);
     }
 
     pub(crate) fn emit(&mut self, event: Event) -> Result<()> {
         self.has_changed_data = true;
+        self.held.add_events(std::slice::from_ref(&event));
         self.events.push(event);
-        self.charge(4 * ROW_WORK)
+        self.charge(4 * ROW_WORK)?;
+        self.check_held()
     }
 
     /// Makes the command wait, unless it is nested. Its handler returns the reply for a timeout.
@@ -411,20 +438,27 @@ impl<'a> Context<'a> {
                 error
             });
         }
-        let mut call = |command: &Vec<Bytes>| {
-            caught(
-                self.resolve(command)
-                    .and_then(|spec| self.call(spec, command)),
-            )
-        };
         match &request.commands[..] {
-            [command] if !request.is_transaction => call(command),
+            [command] if !request.is_transaction => self.run_command(command),
             commands => commands
                 .iter()
-                .map(call)
+                .map(|command| self.run_command(command))
                 .collect::<Result<_>>()
                 .map(Reply::Array),
         }
+    }
+
+    /// Runs a command whose reply is held until the request ends.
+    fn run_command(&mut self, command: &[Bytes]) -> Result<Reply> {
+        let spec = self.resolve(command);
+        let mut reply = caught(spec.and_then(|spec| self.call(spec, command)))?;
+        let bytes = reply.bytes();
+        if self.is_nested && self.held.read_bytes() / PINNED_FACTOR_MAX > bytes {
+            reply.detach();
+        }
+        self.held.add_reply(bytes);
+        self.check_held()?;
+        Ok(reply)
     }
 
     fn resolve(&self, command: &[Bytes]) -> Result<&'static Spec> {

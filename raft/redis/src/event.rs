@@ -39,6 +39,18 @@ pub enum Event {
     },
 }
 
+impl Event {
+    /// The length of the channel and content of a message; 0 for other events.
+    pub fn message_bytes(&self) -> usize {
+        match self {
+            Self::Message {
+                channel, payload, ..
+            } => channel.len() + payload.len(),
+            _ => 0,
+        }
+    }
+}
+
 /// A letter of `notify-keyspace-events`. The order is part of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are those of the Redis manual")]

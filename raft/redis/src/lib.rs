@@ -49,7 +49,9 @@ mod testing;
 mod tests;
 mod types;
 
-pub use context::{Blocked, Context, Environment, Outcome, REPLY_BYTES_MAX, WORK_MAX};
+pub use context::{
+    Blocked, Context, Environment, HELD_BYTES_MAX, Outcome, REPLY_BYTES_MAX, WORK_MAX,
+};
 pub use error::{Error, Result};
 pub use event::{Class, Event};
 pub use glob::Glob;
@@ -69,5 +71,5 @@ pub use types::stream::image::{ConsumerImage, GroupImage, PendingImage, StreamId
 /// Databases to choose from, as in Redis.
 pub const DATABASE_COUNT: u8 = 16;
 
-/// The feature version of release 0.3.0. Below it, commands write, answer and charge as in 0.2.0.
+/// The first feature version of release 0.3.0. Below it, commands write, answer and charge as in 0.2.0.
 pub const RELEASE_0_3_FEATURES: u32 = 9;

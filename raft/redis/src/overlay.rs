@@ -44,6 +44,7 @@ pub struct Overlay {
     /// What the running request replaced, oldest first.
     undo_points: Vec<(Bytes, Option<Point>)>,
     undo_spans: Vec<(Bytes, Option<Bytes>)>,
+    growth: Growth,
     /// Decides what a script call is charged. Neither a rollback nor `drain` changes it.
     pub(crate) recent_programs: RefCell<RecentPrograms>,
     /// The pending deletes that `scan_uncharged` has passed, and what it has found since then.
@@ -55,6 +56,17 @@ pub struct Overlay {
 struct Point {
     value: Option<Bytes>,
     request: u64,
+}
+
+/// What the running request has added. It decides replies, so it is part of the log format.
+#[derive(Debug, Default)]
+struct Growth {
+    /// The keys and newest values of its writes.
+    written_bytes: usize,
+    /// The writes of earlier requests that these replace.
+    replaced_bytes: usize,
+    /// The keys and spans that were not pending before.
+    count: usize,
 }
 
 impl Overlay {
@@ -81,6 +93,7 @@ impl Overlay {
     /// Starts a request. Earlier writes can no longer be rolled back.
     pub fn begin(&mut self) {
         self.request += 1;
+        self.growth = Growth::default();
         self.undo_points.clear();
         self.undo_spans.clear();
         if self.is_empty() && self.steps.take() >= UNCACHED_STEPS_MAX {
@@ -98,6 +111,7 @@ impl Overlay {
                 self.scans.forget(&(start.clone()..end.clone()));
             }
         }
+        self.growth = Growth::default();
         undo(&mut self.points, &mut self.undo_points);
         undo(&mut self.spans, &mut self.undo_spans);
     }
@@ -106,15 +120,34 @@ impl Overlay {
     pub fn set(&mut self, key: Bytes, value: Option<Bytes>) -> usize {
         self.scans.forget_key(&key);
         let request = self.request;
+        self.growth.written_bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
         let old = self.points.insert(key.clone(), Point { value, request });
         let replaced = old
             .as_ref()
             .and_then(|old| old.value.as_ref())
             .map_or(0, Bytes::len);
-        if old.as_ref().is_none_or(|old| old.request != request) {
-            self.undo_points.push((key, old));
+        match &old {
+            Some(old) if old.request == request => {
+                self.growth.written_bytes -= key.len() + replaced;
+                return replaced;
+            }
+            Some(_) => self.growth.replaced_bytes += key.len() + replaced,
+            None => self.growth.count += 1,
         }
+        self.undo_points.push((key, old));
         replaced
+    }
+
+    /// The bytes of the keys and values that the running request has written, each key once.
+    pub(crate) fn written_bytes(&self) -> usize {
+        self.growth.written_bytes
+    }
+
+    /// By how much the running request has enlarged the pending writes, if each new row takes
+    /// `row_bytes` besides its key and value.
+    pub fn added_bytes(&self, row_bytes: usize) -> usize {
+        let added = self.growth.written_bytes + self.growth.count * row_bytes;
+        added.saturating_sub(self.growth.replaced_bytes)
     }
 
     /// Deletes a range of keys.
@@ -123,6 +156,8 @@ impl Overlay {
             return;
         }
         self.scans.forget(&span);
+        self.growth.written_bytes += span.start.len() + span.end.len();
+        self.growth.count += 1;
         let covered = self.points.extract_if(span.clone(), |_, _| true);
         self.undo_points
             .extend(covered.map(|(key, old)| (key, Some(old))));

@@ -115,6 +115,17 @@ impl Reply {
         }
     }
 
+    /// Copies its strings, so that they do not keep the larger buffers that they are cut from.
+    pub(crate) fn detach(&mut self) {
+        match self {
+            Self::Bulk(text) => *text = Bytes::copy_from_slice(text),
+            Self::Array(items) | Self::Set(items) | Self::Map(items) => {
+                items.iter_mut().for_each(Self::detach);
+            }
+            _ => {}
+        }
+    }
+
     /// The encoding.
     pub fn encode(&self, version: RespVersion) -> BytesMut {
         let mut out = BytesMut::with_capacity(self.bytes() + 16);

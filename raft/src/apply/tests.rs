@@ -8,6 +8,7 @@ mod deferral;
 mod determinism;
 mod entries;
 mod expiry;
+mod memory;
 mod operations;
 mod quick;
 mod redis;

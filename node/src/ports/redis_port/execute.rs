@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::access::{CREDENTIAL_BYTES, Credential};
 use kelp_raft::{
-    COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, LogIndex, Operation, Revision, StateError, StateView,
+    COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, LogIndex, Operation, ReplyStatus, Revision,
+    StateError, StateView,
 };
 use kelp_redis::acl::Rights;
 use kelp_redis::table::Spec;
@@ -28,6 +29,7 @@ use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::LaneRefusal;
+use crate::replica::proposer::outbox::WriteOutcome;
 
 /// The largest encoded request.
 pub(super) const REQUEST_BYTES_MAX: usize =
@@ -238,7 +240,15 @@ impl RedisContext {
         {
             return Ok(executed);
         }
-        self.propose(call).await
+        let outcome = self.outcome_of(call, Purpose::Command).await?;
+        // Little work can still be too many bytes for apply, which a trial does not limit.
+        if let WriteOutcome::Done { reply, .. } = &outcome
+            && reply.status == ReplyStatus::TransactionTooLarge
+            && let Some(executed) = self.stage(call).await?
+        {
+            return Ok(executed);
+        }
+        self.executed(outcome, Purpose::Command).await
     }
 
     /// Copies a collection that is over the budget in steps. Returns `None` for other commands.

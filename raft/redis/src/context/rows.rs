@@ -26,7 +26,9 @@ const SHARED_VALUE_BYTES_MIN: usize = 2 << 10;
 impl Context<'_> {
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         let value = self.overlay.get(self.store, key)?;
-        self.charge(POINT_WORK + (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64)?;
+        let bytes = value.as_ref().map_or(0, Bytes::len);
+        self.charge(POINT_WORK + (key.len() + bytes) as u64)?;
+        self.held.add_read(bytes)?;
         Ok(value.map(|value| match value.len() {
             ..SHARED_VALUE_BYTES_MIN => Bytes::copy_from_slice(&value),
             _ => value,
@@ -44,6 +46,7 @@ impl Context<'_> {
         let charged = |row: Result<Row>| {
             let (key, value) = row?;
             self.charge(ROW_WORK + (key.len() + value.len()) as u64)?;
+            self.held.add_read(key.len() + value.len())?;
             Ok((key, value))
         };
         if !self.has_features(RELEASE_0_3_FEATURES) {
@@ -102,7 +105,7 @@ impl Context<'_> {
         self.charge(SEEK_WORK + (1 + NEW_BYTE_WORK) * (span.start.len() + span.end.len()) as u64)?;
         self.needs_log = true;
         self.overlay.delete_span(span);
-        Ok(())
+        self.check_held()
     }
 
     fn set(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
@@ -120,6 +123,7 @@ impl Context<'_> {
         let replaced = self.overlay.set(key, value);
         self.charge(
             WRITE_WORK + bytes as u64 + NEW_BYTE_WORK * bytes.saturating_sub(replaced) as u64,
-        )
+        )?;
+        self.check_held()
     }
 }

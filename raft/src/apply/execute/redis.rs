@@ -8,8 +8,8 @@ use std::cell::OnceCell;
 use bytes::Bytes;
 use kelp_redis::acl::Rights;
 use kelp_redis::{
-    Class, Context, Environment, Event, Kind, Outcome, Overlay, Reply, Request, Settings, Value,
-    WORK_MAX, Write,
+    Class, Context, Environment, Event, HELD_BYTES_MAX, Kind, Outcome, Overlay, Reply, Request,
+    Settings, Value, WORK_MAX, Write,
 };
 use kelp_seams::mutant;
 use xxhash_rust::xxh3::xxh3_64;
@@ -18,13 +18,20 @@ use super::Execution;
 use super::pending::{PendingStore, SortedBatch};
 use crate::access::AuditKind;
 use crate::changes::Change;
-use crate::features::{ACCESS_FEATURES, RELEASE_0_3_FEATURES};
+use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
 use crate::state::{EntryStore, Record, StateError, run_contained};
 
 /// No request starts once an entry has done this much work. With one more request, its new rows stay
 /// below the engine's batch limit of 1 GiB.
 const ENTRY_REDIS_WORK_MAX: u64 = 2 * WORK_MAX;
+
+/// From feature version 10, none starts once the entry's other budget, which counts bytes, is used
+/// up to this. With one more request, the entry then holds 96 MiB.
+const ENTRY_HELD_BYTES_MAX: usize = 32 << 20;
+
+/// The memory of a row or an event besides its bytes, on its way into the memtable.
+const ROW_MEMORY_BYTES: usize = 256;
 
 /// A longer reply is neither stored nor sent by the leader; its node takes it from its own apply.
 const REPLY_BYTES_MAX: usize = 64 << 10;
@@ -107,7 +114,10 @@ impl Execution<'_> {
         let Ok(request) = Request::decode(Bytes::copy_from_slice(request)) else {
             return Ok(CommandReply::of(ReplyStatus::Malformed));
         };
-        if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX {
+        let limits_bytes = self.features >= HELD_BYTES_FEATURES;
+        if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX
+            || (limits_bytes && self.work >= ENTRY_HELD_BYTES_MAX)
+        {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         if !self.confirms_absence(&request)? {
@@ -123,7 +133,17 @@ impl Execution<'_> {
         let older = rights.filter(|_| self.features < RELEASE_0_3_FEATURES);
         let older = older.and_then(Rights::as_in_release_0_2);
         let rights = older.as_ref().or(rights);
-        let outcome = self.run_redis(database, |context| context.execute_as(&request, rights))?;
+        let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
+        let outcome = self.run_redis(database, |mut context| {
+            if limits_bytes {
+                context = context.with_held_bytes_max(HELD_BYTES_MAX);
+            }
+            context.execute_as(&request, rights)
+        })?;
+        let mut value = outcome.reply.encode(request.version).freeze();
+        if limits_bytes {
+            self.work += self.bytes_held_since(first_change, first_event) + value.len();
+        }
         if outcome.has_script_flushed && self.features >= ACCESS_FEATURES {
             self.audit(
                 AuditKind::Deletion,
@@ -132,7 +152,6 @@ impl Execution<'_> {
                 SCRIPT_FLUSH.to_owned(),
             );
         }
-        let mut value = outcome.reply.encode(request.version).freeze();
         self.redis.reply_bytes += value.len();
         let is_entry_full = self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX;
         if value.len()
@@ -161,6 +180,18 @@ impl Execution<'_> {
             revision: self.revision,
             value,
         })
+    }
+
+    /// What the request that has just run holds until the end of the entry, besides its reply. Its
+    /// changes share their values with its rows, but keep them when a later request replaces those.
+    fn bytes_held_since(&self, first_change: usize, first_event: usize) -> usize {
+        let changes = self.changes[first_change..].iter().map(|change| {
+            ROW_MEMORY_BYTES + change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
+        });
+        let events = self.redis.effects.events[first_event..].iter();
+        let events = events.map(|event| ROW_MEMORY_BYTES + event.message_bytes());
+        let rows = self.redis.overlay.added_bytes(ROW_MEMORY_BYTES);
+        rows.max(changes.sum()) + events.sum::<usize>()
     }
 
     /// Moves the overlay into the batch.

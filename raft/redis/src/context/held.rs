@@ -1,0 +1,248 @@
+//! Counts the bytes that a request holds, so that apply can limit them (docs/adr/0040).
+//!
+//! The work budget alone would allow 512 MiB. The counts decide replies, so they are part of the
+//! log format: they are sums of lengths, and never depend on when a buffer is really freed.
+
+use std::cell::Cell;
+
+use crate::table::{Flag, Spec};
+use crate::{Error, Event, Result};
+
+/// The limit of apply for the rows, messages and reply of a request, and for what one of its commands
+/// collects. That is seven times the largest request, and fits a node with 512 MiB twice.
+pub const HELD_BYTES_MAX: usize = 64 << 20;
+
+/// The writes that collect what they read, for their reply or to write it again.
+const COLLECTING_WRITES: &[&str] = &[
+    "blmpop",
+    "bzmpop",
+    "copy",
+    "georadius",
+    "georadiusbymember",
+    "geosearchstore",
+    "hgetdel",
+    "hgetex",
+    "linsert",
+    "lmpop",
+    "lpop",
+    "move",
+    "rename",
+    "renamenx",
+    "rpop",
+    "sdiffstore",
+    "sinterstore",
+    "sort",
+    "spop",
+    "sunionstore",
+    "swapdb",
+    "xautoclaim",
+    "xclaim",
+    "xreadgroup",
+    "zdiffstore",
+    "zinterstore",
+    "zmpop",
+    "zpopmax",
+    "zpopmin",
+    "zrangestore",
+    "zunionstore",
+];
+
+/// The reads that can pass many large values without collecting them.
+const PASSING_READS: &[&str] = &[
+    "dbsize",
+    "exists",
+    "keys",
+    "lpos",
+    "randomkey",
+    "scan",
+    "touch",
+];
+
+/// What one request holds besides its pending writes.
+pub(super) struct Held {
+    pub(super) bytes_max: usize,
+    /// Messages, and the replies of the commands that have ended.
+    result_bytes: usize,
+    /// The newest command, and whether it is a write.
+    command: Option<(&'static str, bool)>,
+    /// What that command has read.
+    read_bytes: Cell<usize>,
+    is_exceeded: Cell<bool>,
+}
+
+impl Held {
+    pub(super) fn unlimited() -> Self {
+        Self {
+            bytes_max: usize::MAX,
+            result_bytes: 0,
+            command: None,
+            read_bytes: Cell::new(0),
+            is_exceeded: Cell::new(false),
+        }
+    }
+
+    pub(super) fn start_command(&mut self, spec: &Spec) {
+        self.command = Some((spec.name, spec.has(Flag::Write)));
+        self.read_bytes.set(0);
+    }
+
+    pub(super) fn read_bytes(&self) -> usize {
+        self.read_bytes.get()
+    }
+
+    /// Counts a read of the running command.
+    pub(super) fn add_read(&self, bytes: usize) -> Result<()> {
+        self.read_bytes.update(|sum| sum + bytes);
+        self.fail_if(self.read_bytes.get() > self.bytes_max && self.is_collecting())
+    }
+
+    pub(super) fn add_reply(&mut self, bytes: usize) {
+        self.result_bytes += bytes;
+    }
+
+    pub(super) fn add_events(&mut self, events: &[Event]) {
+        self.result_bytes += events.iter().map(Event::message_bytes).sum::<usize>();
+    }
+
+    /// Fails if the results are over the limit, together with the pending writes of the request.
+    pub(super) fn check(&self, written_bytes: usize) -> Result<()> {
+        self.fail_if(self.result_bytes + written_bytes > self.bytes_max)
+    }
+
+    /// Whether this limit, and not the work budget, has ended the request.
+    pub(super) fn is_exceeded(&self) -> bool {
+        self.is_exceeded.get()
+    }
+
+    fn is_collecting(&self) -> bool {
+        match self.command {
+            Some((name, true)) => COLLECTING_WRITES.contains(&name),
+            Some((name, false)) => !PASSING_READS.contains(&name),
+            None => false,
+        }
+    }
+
+    fn fail_if(&self, is_over: bool) -> Result<()> {
+        if is_over {
+            self.is_exceeded.set(true);
+            return Err(Error::OverBudget);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use kelp_wire::RespVersion;
+
+    use super::*;
+    use crate::testing::{Server, split};
+    use crate::{Outcome, Reply, Request, table};
+
+    /// Eight values, and a little for their keys.
+    const BYTES_MAX: usize = 8 * VALUE_BYTES + 1_000;
+    const VALUE_BYTES: usize = 10_000;
+
+    /// The strings `s0` to `s39`, and the list `l` with as many elements.
+    fn server() -> Server {
+        let (mut server, value) = (Server::new(), "x".repeat(VALUE_BYTES));
+        for number in 0..40 {
+            server.run(&format!("set s{number} {value}"));
+            server.run(&format!("rpush l {value}"));
+        }
+        server
+    }
+
+    fn transaction(server: &mut Server, lines: &[String]) -> Outcome {
+        let mut request = Request::command(Vec::new(), RespVersion::V2);
+        request.commands = lines.iter().map(|line| split(line)).collect();
+        request.is_transaction = true;
+        server.with(|context| context.with_held_bytes_max(BYTES_MAX).execute(&request))
+    }
+
+    /// `line` for each number below `count`, in place of `#`.
+    fn each(count: usize, line: &str) -> Vec<String> {
+        let with = |number: usize| line.replace('#', &number.to_string());
+        (0..count).map(with).collect()
+    }
+
+    fn on_strings(command: &str, count: usize) -> Vec<String> {
+        vec![format!("{command} {}", each(count, "s#").join(" "))]
+    }
+
+    fn script(count: usize, call: &str) -> Vec<String> {
+        let body = format!("local v = redis.call('get', 's0') for i = 1, {count} do {call} end");
+        vec![format!("eval \"{body}\" 0")]
+    }
+
+    #[test]
+    fn a_request_over_the_limit_ends_early_and_changes_nothing() {
+        let requests: [fn(usize) -> Vec<String>; 8] = [
+            |count| each(count, "copy s# c#"),
+            |count| each(count, "setrange c# 9999 x"),
+            |count| each(count, "getdel s#"),
+            |count| on_strings("mget", count),
+            |count| vec![format!("lpop l {count}")],
+            |count| vec![format!("lrange l 1 {count}")],
+            |count| script(count, "redis.call('set', i, v)"),
+            |count| script(count, "redis.call('publish', i, v)"),
+        ];
+        for request in requests {
+            let (mut server, lines) = (server(), request(39));
+            let outcome = transaction(&mut server, &lines);
+            let text = outcome.reply.encode(RespVersion::V2);
+            assert!(text.starts_with(b"-ERR the request needs over 81000 bytes"));
+            assert!(outcome.is_over_budget && outcome.events.is_empty());
+            let (reads, writes) = server.cost;
+            assert!(reads <= 30 && writes == 0, "{lines:?}: {:?}", server.cost);
+            assert!(transaction(&mut server, &request(9)).is_over_budget);
+            assert!(!transaction(&mut server, &request(8)).is_over_budget);
+        }
+    }
+
+    #[test]
+    fn values_that_are_only_passed_or_replaced_do_not_count() {
+        for lines in [
+            on_strings("del", 40),
+            on_strings("exists", 40),
+            on_strings("bitop or", 40),
+            each(1, "keys *"),
+            each(1, "lrem l 0 absent"),
+            each(40, "append s0 x"),
+            script(40, "redis.call('get', 's' .. i)"),
+            script(40, "redis.call('del', 'c') redis.call('set', 'c', v)"),
+        ] {
+            let outcome = transaction(&mut server(), &lines);
+            assert!(outcome.reply.bytes() < VALUE_BYTES, "{lines:?}");
+            assert!(!outcome.is_over_budget, "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn keyspace_notifications_count() {
+        let (mut server, key) = (Server::new(), "k".repeat(VALUE_BYTES));
+        let lines = each(10, &format!("set {key} #"));
+        assert!(!transaction(&mut server, &lines).is_over_budget);
+        server.run("kelp.configure notify-keyspace-events KEA");
+        assert!(transaction(&mut server, &lines).is_over_budget);
+    }
+
+    #[test]
+    fn a_short_reply_in_a_transaction_does_not_keep_its_value() {
+        let mut server = server();
+        let outcome = transaction(&mut server, &each(2, "getrange s# 0 1"));
+        assert_eq!(outcome.reply, Reply::bulks(["xx", "xx"].map(Bytes::from)));
+        assert!(server.store.rows.values().all(Bytes::is_unique));
+    }
+
+    #[test]
+    fn the_lists_name_writes_and_reads_of_the_table() {
+        for (names, is_write) in [(COLLECTING_WRITES, true), (PASSING_READS, false)] {
+            for name in names {
+                let spec = table::find(name.as_bytes()).expect(name);
+                assert_eq!(spec.has(Flag::Write), is_write, "{name}");
+            }
+        }
+    }
+}
