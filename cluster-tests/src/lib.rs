@@ -12,14 +12,9 @@
 
 pub mod alerts;
 pub mod chaos;
-mod dev_cluster;
 mod ledger;
-mod polling;
-mod program;
 pub mod sim;
 
-pub use dev_cluster::{ClusterNode, DevCluster};
 pub use kelp_history as history;
+pub use kelp_test_kit::{ClusterNode, DevCluster, eventually as until, kelp_program};
 pub use ledger::{Effect, Ledger, Outcome, Violation};
-pub use polling::until;
-pub use program::kelp_program;

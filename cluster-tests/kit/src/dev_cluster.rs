@@ -2,18 +2,24 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
+
+use crate::waiting::POLL_INTERVAL;
+use crate::{Process, output, send_signal};
 
 /// A killed process ends at once; noticing it takes the supervisor a moment on a busy machine.
 const END_TIMEOUT: Duration = Duration::from_secs(20);
-/// Polling interval for `cluster.json`.
-const POLL: Duration = Duration::from_millis(10);
+/// The lines of `kelp dev` that are kept until they are read; callers need only the first few.
+const UNREAD_LINES_MAX: usize = 16;
 
 /// One node as `cluster.json` describes it.
 #[derive(Clone, Debug, Deserialize)]
@@ -34,9 +40,18 @@ pub struct ClusterNode {
     pub log: PathBuf,
 }
 
-#[derive(Deserialize)]
-struct ClusterFile {
-    nodes: Vec<ClusterNode>,
+impl ClusterNode {
+    /// Sends a signal to its process.
+    ///
+    /// # Errors
+    /// When the node is down.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        let id = self.id;
+        send_signal(
+            self.pid.with_context(|| format!("node {id} is down"))?,
+            signal,
+        )
+    }
 }
 
 /// A running `kelp dev`; dropping it stops all nodes.
@@ -44,7 +59,8 @@ struct ClusterFile {
 pub struct DevCluster {
     program: PathBuf,
     directory: PathBuf,
-    parent: Child,
+    supervisor: Process,
+    printed: Mutex<Receiver<String>>,
 }
 
 impl DevCluster {
@@ -77,7 +93,11 @@ impl DevCluster {
         Self::launch(program, directory, &[], variables)
     }
 
-    fn launch(
+    /// As [`DevCluster::start_with`], with further arguments of `kelp dev`, such as `--nodes 2`.
+    ///
+    /// # Errors
+    /// As for [`DevCluster::start`].
+    pub fn launch(
         program: &Path,
         directory: &Path,
         arguments: &[&str],
@@ -93,26 +113,47 @@ impl DevCluster {
             command.args(["--base-port", "0"]);
         }
         command.stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut parent = command
-            .spawn()
-            .with_context(|| format!("cannot start {command:?}"))?;
-        let output = parent
-            .stdout
-            .take()
-            .context("stdout was asked to be a pipe")?;
+        let mut supervisor = Process::start(&mut command)?;
+        let pipe = supervisor.child().stdout.take();
+        let lines = BufReader::new(pipe.expect("it was asked to be a pipe")).lines();
+        let (sender, printed) = sync_channel(UNREAD_LINES_MAX);
+        // The pipe is always drained, so that `kelp dev` never blocks on it.
+        std::thread::spawn(move || {
+            for line in lines.map_while(Result::ok) {
+                drop(sender.try_send(line));
+            }
+        });
         let cluster = Self {
             program: program.to_path_buf(),
             directory: directory.to_path_buf(),
-            parent,
+            supervisor,
+            printed: Mutex::new(printed),
         };
-        let mut lines = BufReader::new(output).lines().map_while(Result::ok);
-        ensure!(
-            lines.any(|line| line.starts_with("ready")),
-            "kelp dev ended before it was ready"
-        );
-        // Drain the pipe, so that `kelp dev` never blocks on it.
-        std::thread::spawn(move || lines.for_each(drop));
+        let first = cluster.next_line();
+        let first = first.context("kelp dev ended before it was ready")?;
+        ensure!(first.starts_with("ready"), "kelp dev printed {first:?}");
         Ok(cluster)
+    }
+
+    /// Waits for the next line that `kelp dev` prints after `ready`; `None` when it has exited.
+    pub fn next_line(&self) -> Option<String> {
+        let printed = self.printed.lock().expect("receiving does not panic");
+        printed.recv().ok()
+    }
+
+    /// The process id of `kelp dev`, whose children are the nodes.
+    pub fn pid(&self) -> u32 {
+        self.supervisor.id()
+    }
+
+    /// All of `cluster.json`, as it is now.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn file(&self) -> Result<Value> {
+        let path = self.directory.join("cluster.json");
+        let text = std::fs::read(&path).with_context(|| path.display().to_string())?;
+        serde_json::from_slice(&text).context("cluster.json")
     }
 
     /// The nodes as `cluster.json` has them now, in the order of their ids.
@@ -120,10 +161,19 @@ impl DevCluster {
     /// # Errors
     /// When the file cannot be read.
     pub fn nodes(&self) -> Result<Vec<ClusterNode>> {
-        let path = self.directory.join("cluster.json");
-        let text = std::fs::read(&path).with_context(|| path.display().to_string())?;
-        let file: ClusterFile = serde_json::from_slice(&text).context("cluster.json")?;
-        Ok(file.nodes)
+        Vec::deserialize(&self.file()?["nodes"]).context("cluster.json")
+    }
+
+    /// A command of `kelp` against all nodes.
+    ///
+    /// # Errors
+    /// As for [`DevCluster::nodes`].
+    pub fn command(&self, arguments: &[&str]) -> Result<Command> {
+        let clients: Vec<_> = self.nodes()?.into_iter().map(|node| node.client).collect();
+        let mut command = Command::new(&self.program);
+        command.env("KELP_ENDPOINTS", clients.join(","));
+        command.args(arguments);
+        Ok(command)
     }
 
     /// The directory of the cluster.
@@ -146,12 +196,7 @@ impl DevCluster {
     /// When one of them is down already, or does not end.
     pub async fn kill(&self, ids: &[u16]) -> Result<()> {
         for &id in ids {
-            let pid = self
-                .node(id)?
-                .pid
-                .with_context(|| format!("node {id} is down"))?;
-            let pid = Pid::from_raw(i32::try_from(pid)?).context("process id 0")?;
-            rustix::process::kill_process(pid, Signal::KILL).context("kill")?;
+            self.node(id)?.signal(Signal::KILL)?;
         }
         let deadline = Instant::now() + END_TIMEOUT;
         for &id in ids {
@@ -160,7 +205,7 @@ impl DevCluster {
                     Instant::now() < deadline,
                     "node {id} was killed and does not end"
                 );
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
@@ -171,13 +216,17 @@ impl DevCluster {
     /// # Errors
     /// When it does not start.
     pub fn restart(&self, id: u16) -> Result<()> {
-        let status = Command::new(&self.program)
-            .args(["dev", "node", "start", &id.to_string(), "--dir"])
-            .arg(&self.directory)
-            .status()
-            .context("cannot start kelp")?;
-        ensure!(status.success(), "node {id} does not start: {status}");
-        Ok(())
+        self.control_node("start", id)
+    }
+
+    /// Runs `kelp dev node` with an action such as `kill` or `halt`.
+    ///
+    /// # Errors
+    /// When the command fails.
+    pub fn control_node(&self, action: &str, id: u16) -> Result<()> {
+        let mut command = Command::new(&self.program);
+        command.args(["dev", "node", action, &id.to_string(), "--dir"]);
+        output(command.arg(&self.directory)).map(drop)
     }
 
     /// Stops all nodes gracefully and waits for them.
@@ -185,26 +234,23 @@ impl DevCluster {
     /// # Errors
     /// When they do not end as asked.
     pub fn stop(mut self) -> Result<()> {
-        self.ask_to_end();
-        let status = self.parent.wait().context("cannot wait for kelp dev")?;
+        let status = self.end(Signal::TERM)?;
         ensure!(status.success(), "kelp dev ended with {status}");
         Ok(())
     }
 
-    fn ask_to_end(&self) {
-        let pid = i32::try_from(self.parent.id()).ok().and_then(Pid::from_raw);
-        if let Some(pid) = pid {
-            // It may have ended already.
-            let _ = rustix::process::kill_process(pid, Signal::TERM);
-        }
+    /// Sends a signal to `kelp dev` and waits for its exit.
+    ///
+    /// # Errors
+    /// When the system refuses either.
+    pub fn end(&mut self, signal: Signal) -> Result<ExitStatus> {
+        self.supervisor.end(signal)
     }
 }
 
 impl Drop for DevCluster {
     fn drop(&mut self) {
-        if let Ok(None) = self.parent.try_wait() {
-            self.ask_to_end();
-            let _ = self.parent.wait();
-        }
+        // After SIGKILL the nodes would outlive this call, and write into a removed directory.
+        drop(self.end(Signal::TERM));
     }
 }

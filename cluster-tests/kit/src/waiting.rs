@@ -1,0 +1,51 @@
+//! Polling with a timeout.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use tokio::time::{sleep, timeout};
+
+/// Long enough that only a hang reaches it.
+const TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Short beside an election, and long beside one check.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Polls `ask` until it returns a value.
+///
+/// # Panics
+/// When there is none within a minute.
+pub async fn eventually<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+    let asked = async {
+        loop {
+            if let Some(answer) = ask().await {
+                return answer;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    timeout(TIMEOUT, asked)
+        .await
+        .expect("it happens within a minute")
+}
+
+/// Polls until the condition holds.
+///
+/// # Panics
+/// When it does not within a minute.
+pub async fn wait_until(mut holds: impl AsyncFnMut() -> bool) {
+    eventually(async || holds().await.then_some(())).await;
+}
+
+/// Blocks until the condition holds. `what` states it, for example "node 1 answers".
+///
+/// # Errors
+/// The first error of `holds`, or that `limit` has passed.
+pub fn poll(what: &str, limit: Duration, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + limit;
+    while !holds()? {
+        ensure!(Instant::now() < deadline, "not within {limit:?}: {what}");
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
