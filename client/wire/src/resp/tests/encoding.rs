@@ -1,4 +1,4 @@
-//! Edge cases of numbers and text. Golden bytes for each reply are in `tests/resp_golden.rs`.
+//! Edge cases of numbers and text. Golden bytes for each reply are in `tests/it/resp_golden.rs`.
 
 use bytes::BytesMut;
 

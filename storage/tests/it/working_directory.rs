@@ -1,5 +1,5 @@
-//! A database opened by a relative path keeps working after a change of the working directory. A
-//! separate binary, because that change affects the whole process.
+//! A database opened by a relative path keeps working after a change of the working directory. The
+//! test is isolated, because that change affects the whole process.
 
 #![expect(
     clippy::disallowed_methods,
@@ -11,8 +11,15 @@ use std::path::Path;
 
 use kelp_storage::{Database, DatabaseOptions, ReadOnlyDatabase, Reserve, Seams, WriteBatch};
 
+use crate::process::ran_isolated;
+
 #[test]
 fn a_relative_path_holds_after_a_change_of_the_working_directory() {
+    if ran_isolated(
+        "working_directory::a_relative_path_holds_after_a_change_of_the_working_directory",
+    ) {
+        return;
+    }
     let (home, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     set_current_dir(home.path()).unwrap();
     let seams = Seams::system().unwrap();

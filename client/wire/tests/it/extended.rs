@@ -56,7 +56,7 @@ fn extended_forms_keep_their_bytes_and_plain_decoders_refuse_them() {
     assert!(WatchChanges::new(&bytes).typed().eq([Ok((change, hash))]));
     assert!(WatchChanges::new(&bytes).next().unwrap().is_err());
     assert!(ScanEntries::new(&bytes[1..]).next().unwrap().is_err());
-    assert_eq!(text, include_str!("../testdata/v1/extended.txt"));
+    assert_eq!(text, include_str!("../../testdata/v1/extended.txt"));
 }
 
 #[test]

@@ -11,6 +11,8 @@ use std::thread;
 
 use kelp_storage::{Database, Keyspace, KeyspaceKind, WriteBatch};
 
+use crate::process::ran_isolated;
+
 const KEYS: u32 = 300;
 const ROUNDS: u8 = 60;
 
@@ -43,6 +45,9 @@ fn read_round(keyspace: &Keyspace) -> u8 {
 
 #[test]
 fn readers_see_whole_batches_while_space_is_reused() {
+    if ran_isolated("kinds::readers_see_whole_batches_while_space_is_reused") {
+        return;
+    }
     for kind in [KeyspaceKind::Lsm, KeyspaceKind::Tree, KeyspaceKind::Hash] {
         let directory = tempfile::tempdir().unwrap();
         let open = || {

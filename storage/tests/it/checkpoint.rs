@@ -15,6 +15,8 @@ use kelp_storage::{
     Database, DatabaseOptions, Keyspace, RealFs, Seams, Vfs, VfsFile, VfsLock, WriteBatch,
 };
 
+use crate::process::ran_isolated;
+
 fn put(keyspace: &Keyspace, value: &'static str) {
     for key in 0..1_000_u32 {
         let mut batch = WriteBatch::new();
@@ -43,6 +45,9 @@ fn open_on(directory: &Path, vfs: Arc<dyn Vfs>) -> (Database, Keyspace) {
 
 #[test]
 fn a_checkpoint_shares_its_tables_and_stays_as_it_is() {
+    if ran_isolated("checkpoint::a_checkpoint_shares_its_tables_and_stays_as_it_is") {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let (original, copy) = (
         directory.path().join("original"),

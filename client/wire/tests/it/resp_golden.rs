@@ -8,14 +8,7 @@ use std::fmt::Write;
 use bytes::BytesMut;
 use kelp_wire::{RespEncoder, RespLimits, RespParser, RespStep, RespVersion};
 
-const GOLDEN: &str = include_str!("../testdata/v1/resp.txt");
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("strings take all writes");
-        text
-    })
-}
+const GOLDEN: &str = include_str!("../../testdata/v1/resp.txt");
 
 /// The streams of the file and the commands that they stand for, with `|` between the arguments.
 const COMMANDS: [(&str, &[u8], &[&str]); 4] = [
@@ -68,13 +61,13 @@ const REPLIES: [(&str, WriteReply); 11] = [
 fn commands_and_replies_have_their_golden_bytes() {
     let mut text = String::new();
     for (name, stream, _) in COMMANDS {
-        writeln!(text, "{name} {}", hex(stream)).unwrap();
+        writeln!(text, "{name} {:x}", BytesMut::from(stream)).unwrap();
     }
     for version in [RespVersion::V2, RespVersion::V3] {
         for (name, write) in REPLIES {
             let mut out = BytesMut::new();
             write(&mut RespEncoder::new(&mut out, version));
-            writeln!(text, "reply{}_{name} {}", version.number(), hex(&out)).unwrap();
+            writeln!(text, "reply{}_{name} {out:x}", version.number()).unwrap();
         }
     }
     assert_eq!(text, GOLDEN, "the encoders now give:\n{text}");

@@ -9,11 +9,15 @@
 use std::io::{BufRead, BufReader, Write};
 use std::ops::Bound;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use kelp_storage::{
     Database, DatabaseOptions, Direction, Durability, Keyspace, Seams, WriteBatch, WriteOptions,
 };
+
+use crate::process::test_command;
+
+const TEST: &str = "kill::a_killed_process_loses_no_acknowledged_write";
 
 /// The variable with the child's data directory; unset in the parent.
 const DIRECTORY: &str = "KELP_KILL_TEST_DIRECTORY";
@@ -82,9 +86,7 @@ fn a_killed_process_loses_no_acknowledged_write() {
     let directory = tempfile::tempdir().unwrap();
     let mut safe = 0;
     for kill in 1..=KILLS {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "a_killed_process_loses_no_acknowledged_write"])
-            .arg("--nocapture")
+        let mut child = test_command(TEST)
             .env(DIRECTORY, directory.path())
             .stdout(Stdio::piped())
             .spawn()

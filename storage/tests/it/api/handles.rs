@@ -4,9 +4,15 @@ use kelp_storage::testing::EveryCrash;
 use kelp_storage::{Database, DatabaseOptions, Durability, Error, Keyspace, OpenError, Result};
 
 use super::Machine;
+use crate::process::ran_isolated;
 
 #[test]
 fn a_keyspace_keeps_its_database_open_until_its_last_handle_is_dropped() -> Result<()> {
+    if ran_isolated(
+        "api::handles::a_keyspace_keeps_its_database_open_until_its_last_handle_is_dropped",
+    ) {
+        return Ok(());
+    }
     let directory = tempfile::tempdir()?;
     let open = || -> Result<Keyspace> { Database::builder(&directory).open()?.keyspace("a") };
     let first = open()?;

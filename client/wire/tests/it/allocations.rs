@@ -1,4 +1,6 @@
 //! Counts what decoding allocates. Nothing may be allocated between bytes and `Request`.
+//!
+//! The allocator counts for each thread, so other tests of this binary do not disturb it.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -135,13 +137,10 @@ fn redis_commands_are_parsed_and_answered_without_allocation_once_the_parser_is_
 
 #[test]
 fn heartbeats_and_telemetry_are_decoded_without_allocation() {
-    let golden = include_str!("../testdata/v1/datagrams.txt");
+    let golden = include_str!("../../testdata/v1/datagrams.txt");
     for line in golden.lines() {
         let (name, hex) = line.split_once(' ').expect("a name and a datagram");
-        let bytes: Vec<u8> = (0..hex.len())
-            .step_by(2)
-            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal"))
-            .collect();
+        let bytes = crate::unhex(hex);
         let mut decoded = 0;
         let counts = allocation_counter::measure(|| {
             let datagram = Datagram::decode(black_box(&bytes)).expect("a datagram");

@@ -8,12 +8,16 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use kelp_storage::{
     AtomicBatch, Database, DatabaseOptions, Direction, Durability, ReadOnlyDatabase, ReadView,
     Seams, WriteOptions,
 };
+
+use crate::process::test_command;
+
+const TEST: &str = "follow::a_reader_sees_every_acknowledged_batch_of_another_process";
 
 /// The variable with the child's data directory; unset in the parent.
 const DIRECTORY: &str = "KELP_FOLLOW_TEST_DIRECTORY";
@@ -91,12 +95,7 @@ fn a_reader_sees_every_acknowledged_batch_of_another_process() {
     let directory = tempfile::tempdir().unwrap();
     let (mut reader, mut seen) = (None, 0);
     for run in 1..=3 {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args([
-                "--exact",
-                "a_reader_sees_every_acknowledged_batch_of_another_process",
-            ])
-            .arg("--nocapture")
+        let mut child = test_command(TEST)
             .env(DIRECTORY, directory.path())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

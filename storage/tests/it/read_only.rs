@@ -11,11 +11,14 @@ use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::Command;
 
 use kelp_storage::{
     Database, DatabaseOptions, Inspection, OpenError, ReadOnlyDatabase, Seams, WriteBatch,
 };
+
+use crate::process::{passed, ran_isolated, test_command_of};
+
+const TEST: &str = "read_only::data_can_be_read_by_those_who_cannot_write";
 
 /// The variable with the directory that the child reads; unset in the parent.
 const DIRECTORY: &str = "KELP_READ_ONLY_TEST_DIRECTORY";
@@ -42,18 +45,12 @@ fn read_database(directory: &Path) -> String {
 
 /// Reads the database in a child process that does not run as root.
 fn read_in_child(program: &Path, directory: &Path) -> String {
-    let mut command = Command::new(program);
-    command
-        .args(["--exact", "data_can_be_read_by_those_who_cannot_write"])
-        .arg("--nocapture")
-        .env(DIRECTORY, directory);
+    let mut command = test_command_of(program, TEST);
+    command.env(DIRECTORY, directory);
     if rustix::process::geteuid().is_root() {
         command.uid(NOBODY).gid(NOBODY);
     }
-    let output = command.output().unwrap();
-    let words = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(output.status.success(), "{words}");
-    words
+    passed(&mut command)
 }
 
 fn allow(path: &Path, mode: u32) {
@@ -64,6 +61,9 @@ fn allow(path: &Path, mode: u32) {
 fn data_can_be_read_by_those_who_cannot_write() {
     if let Some(directory) = std::env::var_os(DIRECTORY) {
         return println!("{}", read_database(Path::new(&directory)));
+    }
+    if ran_isolated(TEST) {
+        return;
     }
     let home = tempfile::tempdir().unwrap();
     allow(home.path(), 0o755);

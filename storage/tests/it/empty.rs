@@ -1,4 +1,4 @@
-//! The disk and thread usage of an empty database. A separate binary, because it counts threads.
+//! The disk and thread usage of an empty database. It is isolated, because it counts threads.
 
 #![expect(
     clippy::disallowed_methods,
@@ -10,6 +10,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use kelp_storage::{Database, DatabaseOptions, Seams, WriteBatch};
+
+use crate::process::ran_isolated;
 
 const DISK_BYTES_MAX: u64 = 4 << 20;
 const THREADS_MAX: usize = 3;
@@ -26,6 +28,9 @@ fn disk_bytes(directory: &Path) -> u64 {
 
 #[test]
 fn an_empty_database_takes_little_until_it_is_written_to() {
+    if ran_isolated("empty::an_empty_database_takes_little_until_it_is_written_to") {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let before = threads();
     for name in ["first", "second"] {

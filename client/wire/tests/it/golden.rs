@@ -9,25 +9,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kelp_wire::*;
 
-const GOLDEN: &str = include_str!("../testdata/v1/frames.txt");
+use crate::golden_bytes;
+
+const GOLDEN: &str = include_str!("../../testdata/v1/frames.txt");
 
 const SOUND: &str = "what was encoded reads back";
 
 const ID: RequestId = RequestId::new(0x0102_0304);
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("strings take all writes");
-        text
-    })
-}
-
-fn unhex(text: &str) -> Vec<u8> {
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("golden files are hexadecimal"))
-        .collect()
-}
 
 /// Leaks the encoded bytes, because requests only borrow.
 fn kept(encode: impl FnOnce(&mut BytesMut) -> Result<(), RequestError>) -> &'static [u8] {
@@ -371,15 +359,15 @@ fn frames_encode_to_the_bytes_of_version_1() {
     for (name, request) in requests().into_iter().chain(composed_requests()) {
         let mut bytes = BytesMut::new();
         encode_request(&mut bytes, ID, &request).unwrap();
-        writeln!(text, "{name} {}", hex(&bytes)).unwrap();
+        writeln!(text, "{name} {bytes:x}").unwrap();
     }
     for (name, bytes) in response_frames() {
-        writeln!(text, "{name} {}", hex(&bytes)).unwrap();
+        writeln!(text, "{name} {bytes:x}").unwrap();
     }
     for (name, request) in later_requests() {
         let mut bytes = BytesMut::new();
         encode_request(&mut bytes, ID, &request).unwrap();
-        writeln!(text, "{name} {}", hex(&bytes)).unwrap();
+        writeln!(text, "{name} {bytes:x}").unwrap();
     }
     assert_eq!(text, GOLDEN, "the encoders now give:\n{text}");
 }
@@ -391,11 +379,7 @@ fn requests_of_version_1_are_still_understood() {
         .chain(composed_requests())
         .chain(later_requests())
     {
-        let line = GOLDEN
-            .lines()
-            .find_map(|line| line.strip_prefix(&format!("{name} ")))
-            .expect("every request has its line");
-        let bytes = unhex(line);
+        let bytes = golden_bytes(GOLDEN, name);
         let Ok(Decode::Frame { request: back, .. }) = decode_request(&bytes, &FrameLimits::FULL)
         else {
             panic!("{name} is no frame any more")

@@ -8,8 +8,10 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
+use crate::golden_bytes;
+
 /// Each line is a name and a datagram in hexadecimal, kept for ever.
-const GOLDEN: &str = include_str!("../testdata/v1/datagrams.txt");
+const GOLDEN: &str = include_str!("../../testdata/v1/datagrams.txt");
 
 /// A fake MAC: the length of the signed bytes, repeated.
 fn mac(signed: &[u8]) -> [u8; HEARTBEAT_MAC_BYTES] {
@@ -95,17 +97,6 @@ fn readings() -> Vec<Reading<'static>> {
         .to_vec()
 }
 
-fn golden(name: &str) -> Vec<u8> {
-    let line = GOLDEN
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{name} ")))
-        .expect("every datagram has its line");
-    (0..line.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&line[at..at + 2], 16).expect("golden files are hexadecimal"))
-        .collect()
-}
-
 #[test]
 fn datagrams_encode_to_the_bytes_of_version_1() {
     let mut telemetry = BytesMut::new();
@@ -117,20 +108,16 @@ fn datagrams_encode_to_the_bytes_of_version_1() {
     ];
     let mut text = String::new();
     for (name, bytes) in datagrams {
-        write!(text, "{name} ").unwrap();
-        for byte in bytes {
-            write!(text, "{byte:02x}").unwrap();
-        }
-        text.push('\n');
+        writeln!(text, "{name} {bytes:x}").unwrap();
     }
     assert_eq!(text, GOLDEN, "the encoders now give:\n{text}");
 }
 
 #[test]
 fn datagrams_of_version_1_are_still_understood() {
-    assert_eq!(opened(&golden("heartbeat_full")), full());
-    assert_eq!(opened(&golden("heartbeat_bare")), bare());
-    let bytes = golden("telemetry");
+    assert_eq!(opened(&golden_bytes(GOLDEN, "heartbeat_full")), full());
+    assert_eq!(opened(&golden_bytes(GOLDEN, "heartbeat_bare")), bare());
+    let bytes = golden_bytes(GOLDEN, "telemetry");
     let datagram = Datagram::decode(&bytes).unwrap();
     let back: Result<Vec<_>, _> = Telemetry::decode(&datagram).readings().collect();
     assert_eq!(back, Ok(readings()));

@@ -1,0 +1,23 @@
+//! The codecs, used from outside the crate.
+
+mod allocations;
+mod datagrams;
+mod extended;
+mod golden;
+mod resp_golden;
+mod round_trip;
+
+/// The bytes of a line of a golden file.
+fn unhex(text: &str) -> Vec<u8> {
+    (0..text.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("golden files are hexadecimal"))
+        .collect()
+}
+
+/// The bytes that the golden file `text` has for `name`.
+fn golden_bytes(text: &str, name: &str) -> Vec<u8> {
+    let mut lines = text.lines();
+    let line = lines.find_map(|line| line.strip_prefix(&format!("{name} ")));
+    unhex(line.expect("every name has its line"))
+}
