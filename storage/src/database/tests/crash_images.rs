@@ -13,9 +13,9 @@ use super::*;
 use crate::base::durability::Durability;
 use crate::disk::vfs::read_full;
 
-/// `cargo xtask check crashes` asks for more.
-const SEEDS: Option<&str> = option_env!("KELP_CRASH_SEEDS");
-const SEEDS_USUAL: u64 = 40;
+/// The variable with the count of seeds. CI and the checks of a release ask for more.
+const SEEDS_VARIABLE: &str = "KELP_CRASH_SEEDS";
+const SEEDS_USUAL: u64 = 10;
 const OPERATIONS: usize = 34;
 /// How many different disks there must be for each seed.
 const IMAGES_MIN: usize = 50;
@@ -210,8 +210,9 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
 }
 
 /// Tries every `step`th seed from `first` on.
+#[expect(clippy::disallowed_methods, reason = "a setting of this test")]
 fn check_seeds(first: u64, step: usize, kinds: fn(u64) -> Kinds) {
-    let seeds = SEEDS.map_or(SEEDS_USUAL, |seeds| {
+    let seeds = std::env::var(SEEDS_VARIABLE).map_or(SEEDS_USUAL, |seeds| {
         seeds.parse().expect("a count of seeds")
     });
     let (mut tried, mut found, mut expected) = (HashSet::new(), 0, 0);
