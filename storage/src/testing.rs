@@ -19,3 +19,6 @@ pub use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
 pub use crate::disk::vfs::{
     Crash, CrashPart, EveryCrash, Fault, FaultFs, FaultOperation, FaultRule, MemFs, SyncHook,
 };
+// For the tests of this workspace.
+#[doc(hidden)]
+pub use crate::disk::vfs::{Call, Hook, HookedFs};

@@ -177,7 +177,7 @@ fn rng() -> OsRng {
 fn seams(disk: LimitedFs) -> Seams {
     let clock = Arc::new(SystemClock::new());
     Seams {
-        vfs: Arc::new(disk),
+        vfs: disk.into_vfs(),
         clock: Arc::clone(&clock) as Arc<dyn kelp_seams::Clock>,
         rng: Arc::new(rng()),
         executor: Arc::new(ThreadExecutor::new(clock)),

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kelp_storage::{RealFs, Vfs, VfsFile, VfsLock};
+use kelp_storage::testing::{Call, Hook, HookedFs};
+use kelp_storage::{RealFs, Vfs};
 
 use crate::held_syncs::Syncs;
 
@@ -29,6 +30,10 @@ impl Default for LimitedFs {
 }
 
 impl LimitedFs {
+    pub(crate) fn into_vfs(self) -> Arc<dyn Vfs> {
+        Arc::new(HookedFs::new(RealFs, self))
+    }
+
     /// Reports the free space as unknown from now on.
     pub(crate) fn hide_free(&self) {
         self.set_free(UNKNOWN);
@@ -40,44 +45,14 @@ impl LimitedFs {
     }
 }
 
-impl Vfs for LimitedFs {
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.create_dir_all(path)
+impl Hook for LimitedFs {
+    fn before(&self, call: Call, _path: &Path) {
+        if call == Call::Sync {
+            self.syncs.wait();
+        }
     }
 
-    fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        RealFs.create(path).map(|file| self.syncs.wrap(file))
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        RealFs.open(path).map(|file| self.syncs.wrap(file))
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealFs.rename(from, to)
-    }
-
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove(path)
-    }
-
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        RealFs.exists(path)
-    }
-
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        RealFs.list(path)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        RealFs.sync_dir(path)
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
-        RealFs.lock(path)
-    }
-
-    fn free_space(&self, _path: &Path) -> io::Result<u64> {
+    fn free_space(&self, _inner: &dyn Vfs, _path: &Path) -> io::Result<u64> {
         match self.free.load(Ordering::Relaxed) {
             UNKNOWN => Err(io::ErrorKind::Unsupported.into()),
             free => Ok(free),

@@ -5,6 +5,7 @@
 //! on demand. The layer knows files and directories, and nothing of what is in them.
 
 mod fault;
+mod hooked;
 mod memory;
 mod read_only;
 mod real;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 
 use crate::base::error::OpenError;
 pub use fault::{Fault, FaultFs, FaultOperation, FaultRule};
+pub use hooked::{Call, Hook, HookedFs};
 pub use memory::{Crash, CrashPart, EveryCrash, MemFs, SyncHook};
 pub(crate) use read_only::ReadOnlyFs;
 pub use real::RealFs;

@@ -11,9 +11,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kelp_storage::{
-    Database, DatabaseOptions, Keyspace, RealFs, Seams, Vfs, VfsFile, VfsLock, WriteBatch,
-};
+use kelp_storage::testing::{Hook, HookedFs};
+use kelp_storage::{Database, DatabaseOptions, Keyspace, RealFs, Seams, Vfs, WriteBatch};
 
 use crate::process::ran_isolated;
 
@@ -81,54 +80,14 @@ fn a_checkpoint_shares_its_tables_and_stays_as_it_is() {
 /// Simulates separate disks: hard links between them fail.
 struct TwoDisks;
 
-impl Vfs for TwoDisks {
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        RealFs.create_dir_all(path)
-    }
-
-    fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        RealFs.create(path)
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        RealFs.open(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealFs.rename(from, to)
-    }
-
-    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+impl Hook for TwoDisks {
+    fn hard_link(&self, inner: &dyn Vfs, from: &Path, to: &Path) -> io::Result<()> {
         let disk = |path: &Path| path.parent().and_then(Path::parent).map(PathBuf::from);
         if disk(from) == disk(to) {
-            RealFs.hard_link(from, to)
+            inner.hard_link(from, to)
         } else {
             Err(io::ErrorKind::CrossesDevices.into())
         }
-    }
-
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        RealFs.remove(path)
-    }
-
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        RealFs.exists(path)
-    }
-
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        RealFs.list(path)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        RealFs.sync_dir(path)
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
-        RealFs.lock(path)
-    }
-
-    fn free_space(&self, path: &Path) -> io::Result<u64> {
-        RealFs.free_space(path)
     }
 }
 
@@ -137,7 +96,7 @@ fn a_later_backup_on_another_disk_copies_only_what_is_new() {
     let directory = tempfile::tempdir().unwrap();
     let original = directory.path().join("one/original");
     let backup = |day: &str| directory.path().join("other").join(day);
-    let (database, keyspace) = open_on(&original, Arc::new(TwoDisks));
+    let (database, keyspace) = open_on(&original, Arc::new(HookedFs::new(RealFs, TwoDisks)));
     put(&keyspace, "monday");
     database.checkpoint(&backup("monday")).unwrap();
     let mut batch = WriteBatch::new();

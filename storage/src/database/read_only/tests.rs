@@ -1,12 +1,12 @@
 mod damage;
-mod hooked;
+mod probe;
 mod races;
 mod writer;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use self::hooked::HookedFs;
+use self::probe::Probe;
 use self::writer::{Writer, dump};
 use super::*;
 use crate::database::tests::stage::{Stage, directory};
@@ -119,11 +119,11 @@ fn a_refresh_reads_only_what_is_new() {
             writer.flush("a");
         }
     }
-    let hooked = HookedFs::new(disk);
+    let hooked = Probe::on(disk);
     let mut reader = follow(hooked.clone());
     let mut cost = || {
         reader.refresh().unwrap();
-        let probe = &hooked.probe;
+        let probe = hooked.hook();
         [&probe.bytes_read, &probe.tables_opened].map(|count| count.swap(0, Ordering::Relaxed))
     };
     assert!(matches!(cost(), [(200_000..), 1]));

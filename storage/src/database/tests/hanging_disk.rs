@@ -1,6 +1,5 @@
 //! Reads of data in memory succeed while the disk hangs.
 
-use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -8,7 +7,7 @@ use kelp_seams::blocking;
 
 use super::*;
 use crate::base::durability::Durability;
-use crate::disk::vfs::{VfsFile, VfsLock};
+use crate::disk::vfs::{Call, Hook, HookedFs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::Cached;
 
@@ -18,30 +17,17 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than the usual block, so that each value has a block of its own.
 const VALUE_BYTES: usize = 5_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Operation {
-    Read,
-    Write,
-    Sync,
-}
-
-/// A disk on which chosen operations hang.
-#[derive(Clone)]
-struct HangingFs {
-    disk: MemFs,
-    hangs: Arc<Hangs>,
-}
-
+/// Makes chosen calls hang.
 struct Hangs {
     /// For each pair, the next such operation on a file whose name contains the string hangs.
-    chosen: Mutex<Vec<(Operation, &'static str)>>,
-    reached: Sender<Operation>,
+    chosen: Mutex<Vec<(Call, &'static str)>>,
+    reached: Sender<Call>,
     /// Disconnects when the disk resumes.
     released: Mutex<Receiver<()>>,
 }
 
-impl Hangs {
-    fn pass(&self, operation: Operation, path: &Path) {
+impl Hook for Hangs {
+    fn before(&self, operation: Call, path: &Path) {
         let name = path.to_string_lossy();
         let mut chosen = lock(&self.chosen);
         let place = chosen
@@ -58,110 +44,19 @@ impl Hangs {
     }
 }
 
-impl HangingFs {
-    fn wrap(&self, path: &Path, file: Arc<dyn VfsFile>) -> Arc<dyn VfsFile> {
-        Arc::new(HangingFile {
-            file,
-            path: path.to_owned(),
-            hangs: Arc::clone(&self.hangs),
-        })
-    }
-}
-
-impl Vfs for HangingFs {
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.disk.create_dir_all(path)
-    }
-
-    fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        Ok(self.wrap(path, self.disk.create(path)?))
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        Ok(self.wrap(path, self.disk.open(path)?))
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk.rename(from, to)
-    }
-
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove(path)
-    }
-
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.disk.exists(path)
-    }
-
-    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
-        self.disk.list(path)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.disk.sync_dir(path)
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
-        self.disk.lock(path)
-    }
-
-    fn free_space(&self, path: &Path) -> io::Result<u64> {
-        self.disk.free_space(path)
-    }
-}
-
-struct HangingFile {
-    file: Arc<dyn VfsFile>,
-    path: PathBuf,
-    hangs: Arc<Hangs>,
-}
-
-impl VfsFile for HangingFile {
-    fn read_at(&self, out: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.hangs.pass(Operation::Read, &self.path);
-        self.file.read_at(out, offset)
-    }
-
-    fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()> {
-        self.hangs.pass(Operation::Write, &self.path);
-        self.file.write_at(data, offset)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        self.hangs.pass(Operation::Sync, &self.path);
-        self.file.sync_data()
-    }
-
-    fn sync_all(&self) -> io::Result<()> {
-        self.file.sync_all()
-    }
-
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        self.file.set_len(length)
-    }
-
-    fn allocate(&self, length: u64) -> io::Result<()> {
-        self.file.allocate(length)
-    }
-
-    fn len(&self) -> io::Result<u64> {
-        self.file.len()
-    }
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A database on such a disk, with real threads.
+/// A database on a disk with that hook, with real threads.
 struct Bench {
     /// Dropped first: a database that closes waits for its jobs.
     _release: Sender<()>,
     _database: Database,
     keyspace: Keyspace,
     executor: Arc<dyn Executor>,
-    hangs: Arc<Hangs>,
-    reached: Receiver<Operation>,
+    disk: HookedFs<Hangs>,
+    reached: Receiver<Call>,
 }
 
 impl Bench {
@@ -185,17 +80,14 @@ impl Bench {
         database.close();
 
         let ((sender, reached), (release, released)) = (channel(), channel());
-        let hangs = Arc::new(Hangs {
-            chosen: Mutex::new(vec![(Operation::Write, ".sst")]),
+        let hangs = Hangs {
+            chosen: Mutex::new(vec![(Call::Write, ".sst")]),
             reached: sender,
             released: Mutex::new(released),
-        });
-        let vfs = HangingFs {
-            disk,
-            hangs: Arc::clone(&hangs),
         };
+        let disk = HookedFs::new(disk, hangs);
         let seams = Seams {
-            vfs: Arc::new(vfs),
+            vfs: Arc::new(disk.clone()),
             ..Seams::system().unwrap()
         };
         let executor = Arc::clone(&seams.executor);
@@ -205,27 +97,27 @@ impl Bench {
             keyspace: database.keyspace("test").unwrap(),
             _database: database,
             executor,
-            hangs,
+            disk,
             reached,
         };
-        bench.await_hang(Operation::Write);
+        bench.await_hang(Call::Write);
         bench
     }
 
     /// Runs `cause` on another thread and makes its next matching operation hang.
     fn hang(
         &self,
-        operation: Operation,
+        operation: Call,
         file: &'static str,
         cause: impl FnOnce(&Keyspace) + Send + 'static,
     ) {
-        lock(&self.hangs.chosen).push((operation, file));
+        lock(&self.disk.hook().chosen).push((operation, file));
         let keyspace = self.keyspace.clone();
         drop(blocking(&*self.executor, move || cause(&keyspace)));
         self.await_hang(operation);
     }
 
-    fn await_hang(&self, operation: Operation) {
+    fn await_hang(&self, operation: Call) {
         assert_eq!(self.reached.recv_timeout(TIMEOUT), Ok(operation));
     }
 
@@ -258,13 +150,13 @@ fn read_while_the_disk_hangs(flush_hangs_at: &'static str) {
     let bench = Bench::new();
     bench.answer(|keyspace| keyspace.view().get(b"warm"));
     bench.answer(|keyspace| put(keyspace, "frozen", Durability::Os));
-    bench.hang(Operation::Write, flush_hangs_at, Keyspace::flush);
+    bench.hang(Call::Write, flush_hangs_at, Keyspace::flush);
     bench.answer(|keyspace| put(keyspace, "active", Durability::Os));
     // The results of these two calls do not matter here.
-    bench.hang(Operation::Sync, ".wal", |keyspace| {
+    bench.hang(Call::Sync, ".wal", |keyspace| {
         let _ = put(keyspace, "synced", Durability::Always);
     });
-    bench.hang(Operation::Read, ".sst", |keyspace| {
+    bench.hang(Call::Read, ".sst", |keyspace| {
         let _ = keyspace.view().get(b"cold");
     });
     for key in ["active", "frozen", "warm"] {

@@ -5,17 +5,17 @@ use std::sync::{Arc, Mutex};
 
 use kelp_seams::{Rng, SeededRng};
 
-use super::hooked::HookedFs;
+use super::probe::Probe;
 use super::writer::Writer;
 use super::{follow, follow_on};
 use crate::database::tests::stage::Stage;
-use crate::disk::vfs::MemFs;
+use crate::disk::vfs::{HookedFs, MemFs};
 use crate::{Durability, OpenError, ReadOnlyDatabase};
 
 /// A writer, and a disk on which a reader meets it.
 struct Race {
     writer: Arc<Mutex<Writer>>,
-    disk: HookedFs,
+    disk: HookedFs<Probe>,
 }
 
 impl Race {
@@ -25,7 +25,7 @@ impl Race {
         writer.run(steps);
         Self {
             writer: Arc::new(Mutex::new(writer)),
-            disk: HookedFs::new(disk),
+            disk: Probe::on(disk),
         }
     }
 
@@ -40,15 +40,16 @@ impl Race {
         let newest = history.lock().unwrap().acknowledged;
         let writer = Arc::clone(&self.writer);
         self.disk
-            .set_hook(move || writer.lock().unwrap().run(steps()));
+            .hook()
+            .set_action(move || writer.lock().unwrap().run(steps()));
         let reader = read();
-        self.disk.clear_hook();
+        self.disk.hook().clear_action();
         history.lock().unwrap().find(&reader, newest);
         reader
     }
 
     fn operations(&self) -> usize {
-        self.disk.probe.operations.load(Ordering::Relaxed)
+        self.disk.hook().operations.load(Ordering::Relaxed)
     }
 }
 
@@ -113,28 +114,28 @@ fn a_reader_keeps_up_with_a_writer_that_acts_at_random() {
 #[test]
 fn the_reader_may_refresh_or_open_within_any_operation_of_the_writer() {
     let disk = MemFs::new();
-    let hooked = HookedFs::new(disk.clone());
+    let hooked = Probe::on(disk.clone());
     let mut writer = Writer::new(hooked.clone());
     let history = Arc::clone(&writer.history);
     let (mut reader, mut seen) = (follow(disk.clone()), 0);
-    hooked.set_hook(move || {
+    hooked.hook().set_action(move || {
         let history = history.lock().unwrap();
         reader.refresh().unwrap();
         seen = history.find(&reader, seen.max(history.acknowledged));
         history.find(&follow(disk.clone()), seen);
     });
     writer.run(30);
-    hooked.clear_hook();
+    hooked.hook().clear_action();
     assert!(writer.database.metrics().manifest_rolls > 0);
 }
 
 #[test]
 fn a_database_that_is_being_created_is_missing_or_empty() {
     let disk = MemFs::new();
-    let hooked = HookedFs::new(disk.clone());
+    let hooked = Probe::on(disk.clone());
     let outcomes = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&outcomes);
-    hooked.set_hook(move || {
+    hooked.hook().set_action(move || {
         let is_open = match follow_on(disk.clone()) {
             Ok(reader) => reader.keyspaces().count() == 0,
             Err(OpenError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
@@ -145,7 +146,7 @@ fn a_database_that_is_being_created_is_missing_or_empty() {
         noted.lock().unwrap().push(is_open);
     });
     let _database = Stage::new(Arc::new(hooked.clone())).open().unwrap();
-    hooked.clear_hook();
+    hooked.hook().clear_action();
     let mut outcomes = outcomes.lock().unwrap();
     outcomes.dedup();
     assert_eq!(*outcomes, [false, true]);
@@ -156,7 +157,7 @@ fn a_refresh_gives_up_if_the_manifest_never_rests_and_the_next_one_succeeds() {
     let race = Race::after(3);
     let mut reader = follow(race.disk.clone());
     let (writer, mut numbers) = (Arc::clone(&race.writer), 0..);
-    race.disk.set_hook(move || {
+    race.disk.hook().set_action(move || {
         // A round has more operations than this between its reads of the manifest.
         if numbers.next().unwrap() % 8 == 0 {
             let writer = writer.lock().unwrap();
@@ -166,7 +167,7 @@ fn a_refresh_gives_up_if_the_manifest_never_rests_and_the_next_one_succeeds() {
     });
     let error = reader.refresh().unwrap_err();
     assert!(matches!(error, OpenError::KeepsChanging { .. }), "{error}");
-    race.disk.clear_hook();
+    race.disk.hook().clear_action();
     let history = Arc::clone(&race.writer.lock().unwrap().history);
     assert_eq!(history.lock().unwrap().find(&reader, 0), 3);
     race.check(|| 0, || refreshed(reader));
