@@ -374,7 +374,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<Reply, ClientError> {
         let reply = attempts::run(&self.inner, lane, request, timeout).await?;
-        self.inner.saw(reply.token);
+        self.inner.note_token(reply.token);
         Ok(reply)
     }
 
@@ -425,7 +425,7 @@ impl Inner {
         *self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn saw(&self, token: Option<SessionToken>) {
+    fn note_token(&self, token: Option<SessionToken>) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         *seen = seen.max(token);
     }

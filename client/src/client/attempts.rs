@@ -67,7 +67,7 @@ async fn decide(
         };
         let failure = match attempt(settings, lane, request, &retries, is_numbered).await {
             Verdict::Decided(result) => return retries.decide(result),
-            Verdict::Again(failure) => failure,
+            Verdict::Retry(failure) => failure,
             Verdict::Expired(failure) => {
                 if let Some(reason) = retries.doubt.take() {
                     return Err(ClientError::OutcomeUnknown { reason });
@@ -149,7 +149,7 @@ pub(super) async fn reach(settings: &Settings, lane: &Lane) -> Result<(), Client
 
 enum Verdict {
     Decided(Result<Reply, ClientError>),
-    Again(Failure),
+    Retry(Failure),
     /// The session has expired. This attempt changed nothing.
     Expired(Failure),
 }
@@ -169,18 +169,18 @@ struct Failure {
     /// The endpoint is no client port.
     is_wrong_port: bool,
     retry_after: Option<Duration>,
-    then: Then,
+    next_node: NextNode,
 }
 
 /// The choice of node and connection after a failed attempt.
 #[derive(Clone, Copy)]
-enum Then {
+enum NextNode {
     /// Retry on the same node.
-    Stay,
+    Same,
     /// Try another node and keep this connection.
-    Pass,
+    Other,
     /// Try another node and drop this connection.
-    Leave,
+    OtherAfterClose,
 }
 
 impl Failure {
@@ -193,7 +193,7 @@ impl Failure {
     }
 
     /// No reply arrived, or the node reported an unknown outcome.
-    fn doubtful(reason: String) -> Self {
+    fn in_doubt(reason: String) -> Self {
         Self {
             in_doubt: true,
             ..Self::lost(reason)
@@ -210,7 +210,7 @@ impl Failure {
             permanent: None,
             is_wrong_port: false,
             retry_after: None,
-            then: Then::Leave,
+            next_node: NextNode::OtherAfterClose,
         }
     }
 
@@ -228,7 +228,7 @@ impl Failure {
             permanent: None,
             is_wrong_port: false,
             retry_after,
-            then: retry_after.map_or(Then::Pass, |_| Then::Stay),
+            next_node: retry_after.map_or(NextNode::Other, |_| NextNode::Same),
         }
     }
 }
@@ -244,7 +244,7 @@ async fn attempt(
         Ok(connection) => connection,
         Err(error) => {
             return match connect_failure(error) {
-                Ok(failure) => Verdict::Again(failure),
+                Ok(failure) => Verdict::Retry(failure),
                 Err(error) => Verdict::Decided(Err(error)),
             };
         }
@@ -257,7 +257,7 @@ async fn attempt(
         lane.pass(&connection);
         let address = connection.address();
         let reason = format!("{address} runs a release without Redis requests; upgrade all nodes");
-        return Verdict::Again(Failure {
+        return Verdict::Retry(Failure {
             by_node: true,
             ..Failure::lost(reason)
         });
@@ -283,15 +283,15 @@ async fn attempt(
     let request = request.with_deadline(remaining.saturating_sub(answer_time));
     let result = connection.call_extended(&request, attempt_deadline).await;
     let verdict = classify(result, kind);
-    let then = match &verdict {
-        Verdict::Decided(Err(ClientError::OutcomeUnknown { .. })) => Then::Leave,
-        Verdict::Decided(_) => Then::Stay,
-        Verdict::Again(failure) | Verdict::Expired(failure) => failure.then,
+    let next_node = match &verdict {
+        Verdict::Decided(Err(ClientError::OutcomeUnknown { .. })) => NextNode::OtherAfterClose,
+        Verdict::Decided(_) => NextNode::Same,
+        Verdict::Retry(failure) | Verdict::Expired(failure) => failure.next_node,
     };
-    match then {
-        Then::Stay => {}
-        Then::Pass => lane.pass(&connection),
-        Then::Leave => lane.leave(&connection),
+    match next_node {
+        NextNode::Same => {}
+        NextNode::Other => lane.pass(&connection),
+        NextNode::OtherAfterClose => lane.leave(&connection),
     }
     verdict
 }
@@ -315,10 +315,10 @@ fn classify(result: Result<Reply, CallError>, kind: Kind) -> Verdict {
             return Verdict::Decided(Err(ClientError::Invalid(fault)));
         }
         Err(error) if error.executed() == Executed::No || mutant!("retry_unknown_write") => {
-            return Verdict::Again(Failure::lost(error.to_string()));
+            return Verdict::Retry(Failure::lost(error.to_string()));
         }
         Err(error) if kind == Kind::Numbered => {
-            return Verdict::Again(Failure::doubtful(error.to_string()));
+            return Verdict::Retry(Failure::in_doubt(error.to_string()));
         }
         Err(error) => {
             return Verdict::Decided(Err(ClientError::OutcomeUnknown {
@@ -329,14 +329,14 @@ fn classify(result: Result<Reply, CallError>, kind: Kind) -> Verdict {
     let reason = || format!("{}: {}", reply.status, reply.error_text());
     match reply.status {
         status if !status.is_error() => Verdict::Decided(Ok(reply)),
-        status if status.is_transient() => Verdict::Again(Failure::refused(reason(), &reply)),
+        status if status.is_transient() => Verdict::Retry(Failure::refused(reason(), &reply)),
         Status::OutcomeUnknown => match kind {
-            Kind::Read => Verdict::Again(Failure::lost(reason())),
-            Kind::Numbered => Verdict::Again(Failure::doubtful(reason())),
+            Kind::Read => Verdict::Retry(Failure::lost(reason())),
+            Kind::Numbered => Verdict::Retry(Failure::in_doubt(reason())),
             Kind::Once => Verdict::Decided(Err(ClientError::OutcomeUnknown { reason: reason() })),
         },
         Status::SessionExpired if kind == Kind::Numbered => Verdict::Expired(Failure {
-            then: Then::Stay,
+            next_node: NextNode::Same,
             ..Failure::refused(reason(), &reply)
         }),
         Status::AnswerLost => Verdict::Decided(Err(ClientError::AnswerLost {

@@ -16,7 +16,7 @@ use kelp_wire::{DecodeResponse, FrameLimits, RequestId, Response, Status, decode
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::liveness::{Finding, Liveness};
+use super::liveness::{Liveness, NodeHealth};
 use super::reply::VALUE_COPY_BYTES_MAX;
 use super::shared::{Inbox, PING_ID, Shared};
 use super::{CloseReason, ConnectionOptions, tls_fault};
@@ -189,12 +189,12 @@ impl Driver {
             return Ok(());
         };
         match self.liveness.check(now, since) {
-            Finding::Healthy => {}
-            Finding::Suspect => {
+            NodeHealth::Healthy => {}
+            NodeHealth::Suspect => {
                 self.shared.ping();
                 context.waker().wake_by_ref();
             }
-            Finding::Dead => return Err(CloseReason::Silent),
+            NodeHealth::Dead => return Err(CloseReason::Silent),
         }
         Ok(())
     }

@@ -72,18 +72,17 @@ async fn open_at(
     // The task ends with the last handle: see `Handle`.
     tokio::spawn(Driver::new(Arc::clone(&shared), stream, options));
     let handle = Arc::new(Handle { shared });
-    let reply =
-        say_hello(&handle, options, deadlines.hello)
-            .await
-            .map_err(|error| match error {
-                CallError::TimedOut { .. } => timed_out(),
-                CallError::Lost { reason, .. } => lost(address, reason),
-                CallError::Invalid(fault) => ConnectError::Refused {
-                    address: address.to_owned(),
-                    status: fault.status(),
-                    message: fault.to_string(),
-                },
-            })?;
+    let reply = exchange_hello(&handle, options, deadlines.hello)
+        .await
+        .map_err(|error| match error {
+            CallError::TimedOut { .. } => timed_out(),
+            CallError::Lost { reason, .. } => lost(address, reason),
+            CallError::Invalid(fault) => ConnectError::Refused {
+                address: address.to_owned(),
+                status: fault.status(),
+                message: fault.to_string(),
+            },
+        })?;
     let hello =
         check_hello(&reply, options).map_err(|(status, message)| ConnectError::Refused {
             address: address.to_owned(),
@@ -122,7 +121,7 @@ fn lost(address: &str, reason: CloseReason) -> ConnectError {
     }
 }
 
-async fn say_hello(
+async fn exchange_hello(
     handle: &Arc<Handle>,
     options: &ConnectionOptions,
     deadline: Instant,

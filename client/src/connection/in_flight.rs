@@ -1,14 +1,14 @@
 //! The requests of one connection that the node has not answered yet: a table of slots.
 //!
-//! Pure bookkeeping: no lock, no socket. A slot has two sides that end independently: the node
-//! owes a reply or not, and a caller waits for it or not. It is free again when both have ended.
+//! Pure bookkeeping: no lock, no socket. A slot has two sides that end independently: a reply is
+//! pending or not, and a caller waits for it or not. It is free again when both have ended.
 //!
 //! ```text
-//!                 caller leaves                       reply, or the connection ends
-//! owed, awaited ───────────────▶ owed, abandoned ───────────────────────────▶ free
-//!       │ deadline                      ▲ caller takes the timeout              ▲
-//!       ├──────────▶ owed, timed out ───┘                                       │
-//!       └─ reply ──▶ answered ───────────────── caller takes it or leaves ──────┘
+//!                    caller leaves                      reply, or the connection ends
+//! pending, awaited ───────────────▶ pending, abandoned ───────────────────────────▶ free
+//!       │ deadline                         ▲ caller takes the timeout                 ▲
+//!       ├──────────▶ pending, timed out ───┘                                          │
+//!       └─ reply ──▶ answered ─────────────────────── caller takes it or leaves ──────┘
 //! ```
 
 #[cfg(test)]
@@ -44,7 +44,7 @@ impl SlotIndex {
 
 /// A request that the node has not answered yet.
 #[derive(Debug)]
-pub(super) struct Owed {
+pub(super) struct PendingRequest {
     pub(super) opcode: Opcode,
     pub(super) is_write: bool,
     pub(super) deadline: Instant,
@@ -53,7 +53,7 @@ pub(super) struct Owed {
     pub(super) frame_end: u64,
 }
 
-impl Owed {
+impl PendingRequest {
     /// Whether the request may have taken effect when `handed` bytes went to the socket and no
     /// more will.
     fn executed(&self, handed: u64) -> Executed {
@@ -75,7 +75,7 @@ enum Caller {
 
 #[derive(Debug, Default)]
 struct Slot {
-    owed: Option<Owed>,
+    pending: Option<PendingRequest>,
     caller: Caller,
     parts: Option<Box<Parts>>,
 }
@@ -83,16 +83,16 @@ struct Slot {
 /// All slots of a connection.
 ///
 /// Invariants:
-/// - `owed_count` slots have an `owed`, and their frames add up to `owed_bytes`.
-/// - `free` holds exactly the slots with neither an `owed` nor a caller.
+/// - `pending_count` slots have a `pending`, and their frames add up to `pending_bytes`.
+/// - `free` holds exactly the slots with neither a `pending` nor a caller.
 #[derive(Debug)]
 pub(super) struct InFlight {
     slots: Vec<Slot>,
     free: Vec<SlotIndex>,
-    owed_count: usize,
-    owed_bytes: usize,
+    pending_count: usize,
+    pending_bytes: usize,
     slots_max: usize,
-    owed_bytes_max: usize,
+    pending_bytes_max: usize,
 }
 
 impl InFlight {
@@ -100,10 +100,10 @@ impl InFlight {
         Self {
             slots: Vec::new(),
             free: Vec::new(),
-            owed_count: 0,
-            owed_bytes: 0,
+            pending_count: 0,
+            pending_bytes: 0,
             slots_max: requests_max.clamp(1, SLOTS_MAX),
-            owed_bytes_max: request_bytes_max,
+            pending_bytes_max: request_bytes_max,
         }
     }
 
@@ -111,7 +111,7 @@ impl InFlight {
     pub(super) fn has_capacity(&self) -> bool {
         let slots_used = self.slots.len() - self.free.len();
         slots_used < self.slots_max
-            && (self.owed_count == 0 || self.owed_bytes < self.owed_bytes_max)
+            && (self.pending_count == 0 || self.pending_bytes < self.pending_bytes_max)
     }
 
     /// The slot that [`InFlight::insert`] will fill next.
@@ -123,14 +123,14 @@ impl InFlight {
     }
 
     pub(super) fn has_pending(&self) -> bool {
-        self.owed_count > 0
+        self.pending_count > 0
     }
 
-    pub(super) fn insert(&mut self, owed: Owed) -> SlotIndex {
-        self.owed_count += 1;
-        self.owed_bytes += owed.frame_bytes;
+    pub(super) fn insert(&mut self, pending: PendingRequest) -> SlotIndex {
+        self.pending_count += 1;
+        self.pending_bytes += pending.frame_bytes;
         let slot = Slot {
-            owed: Some(owed),
+            pending: Some(pending),
             caller: Caller::Awaits(None),
             parts: None,
         };
@@ -174,7 +174,7 @@ impl InFlight {
 
     fn release_if_done(&mut self, index: SlotIndex) {
         let slot = &self.slots[index.0];
-        if slot.owed.is_none() && matches!(slot.caller, Caller::Left) {
+        if slot.pending.is_none() && matches!(slot.caller, Caller::Left) {
             self.free.push(index);
         }
     }
@@ -189,8 +189,8 @@ impl InFlight {
         let (index, slot) = SlotIndex::of(response.id)
             .and_then(|index| Some((index, self.slots.get_mut(index.0)?)))
             .ok_or(CloseReason::UnexpectedReply)?;
-        let owed = slot.owed.as_ref().ok_or(CloseReason::UnexpectedReply)?;
-        let fits = response.opcode == owed.opcode.to_byte()
+        let pending = slot.pending.as_ref().ok_or(CloseReason::UnexpectedReply)?;
+        let fits = response.opcode == pending.opcode.to_byte()
             || (response.opcode == Opcode::UNKNOWN && response.status.is_error());
         if !fits {
             return Err(CloseReason::UnexpectedReply);
@@ -220,9 +220,9 @@ impl InFlight {
         wakers: &mut Vec<Waker>,
     ) {
         let slot = &mut self.slots[index.0];
-        let owed = slot.owed.take().expect("only owed slots are settled");
-        self.owed_count -= 1;
-        self.owed_bytes -= owed.frame_bytes;
+        let pending = slot.pending.take().expect("only pending slots are settled");
+        self.pending_count -= 1;
+        self.pending_bytes -= pending.frame_bytes;
         slot.parts = None;
         give(&mut slot.caller, result, wakers);
         self.release_if_done(index);
@@ -232,20 +232,20 @@ impl InFlight {
     pub(super) fn expire(&mut self, now: Instant, handed: u64, wakers: &mut Vec<Waker>) -> Expiry {
         let mut expiry = Expiry::default();
         for slot in &mut self.slots {
-            let (Some(owed), Caller::Awaits(_)) = (&slot.owed, &slot.caller) else {
+            let (Some(pending), Caller::Awaits(_)) = (&slot.pending, &slot.caller) else {
                 continue;
             };
-            if owed.deadline <= now {
-                expiry.unsent |= owed.frame_end > handed;
-                let executed = owed.executed(handed);
+            if pending.deadline <= now {
+                expiry.unsent |= pending.frame_end > handed;
+                let executed = pending.executed(handed);
                 give(
                     &mut slot.caller,
                     Err(CallError::TimedOut { executed }),
                     wakers,
                 );
             } else {
-                let next = expiry.next.get_or_insert(owed.deadline);
-                *next = owed.deadline.min(*next);
+                let next = expiry.next.get_or_insert(pending.deadline);
+                *next = pending.deadline.min(*next);
             }
         }
         expiry
@@ -254,14 +254,14 @@ impl InFlight {
     /// Fails all requests: the connection closed after `handed` bytes were sent.
     pub(super) fn fail_all(&mut self, reason: &CloseReason, handed: u64, wakers: &mut Vec<Waker>) {
         for index in 0..self.slots.len() {
-            let Some(owed) = &self.slots[index].owed else {
+            let Some(pending) = &self.slots[index].pending else {
                 continue;
             };
             let lost = CallError::Lost {
                 reason: reason.clone(),
                 executed: match reason {
                     CloseReason::NodeStops => Executed::No,
-                    _ => owed.executed(handed),
+                    _ => pending.executed(handed),
                 },
             };
             self.settle(SlotIndex(index), Err(lost), wakers);

@@ -21,7 +21,7 @@ pub(super) struct Liveness {
 
 /// The result of a liveness check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Finding {
+pub(super) enum NodeHealth {
     /// Nothing to do until the next check.
     Healthy,
     /// The node has been silent: ping it. Returned once per period of silence.
@@ -55,14 +55,14 @@ impl Liveness {
         self.alive_at.max(pending_since) + timeout
     }
 
-    pub(super) fn check(&mut self, now: Instant, pending_since: Instant) -> Finding {
+    pub(super) fn check(&mut self, now: Instant, pending_since: Instant) -> NodeHealth {
         if now < self.next_check(pending_since) {
-            return Finding::Healthy;
+            return NodeHealth::Healthy;
         }
         if self.has_asked {
-            return Finding::Dead;
+            return NodeHealth::Dead;
         }
         self.has_asked = true;
-        Finding::Suspect
+        NodeHealth::Suspect
     }
 }

@@ -10,7 +10,7 @@ use kelp_wire::{ExtendedRequest, Request, RequestId, Response, encode_extended, 
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::in_flight::{InFlight, Owed, SlotIndex};
+use super::in_flight::{InFlight, PendingRequest, SlotIndex};
 use super::reply::Reply;
 use super::{CallError, CloseReason, ConnectionOptions};
 use kelp_wire::Executed;
@@ -104,7 +104,7 @@ impl Shared {
         if !state.in_flight.has_pending() {
             state.pending_since = Instant::now();
         }
-        let slot = state.in_flight.insert(Owed {
+        let slot = state.in_flight.insert(PendingRequest {
             opcode: request.opcode(),
             is_write: request.is_write(),
             deadline,

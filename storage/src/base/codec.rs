@@ -1,6 +1,6 @@
 //! Little-endian encoding primitives of the durable formats.
 //!
-//! [`Reader`] returns `None` on short input. [`Small`] holds an encoded record on the stack.
+//! [`Reader`] returns `None` on short input. [`StackBuffer`] holds an encoded record on the stack.
 
 /// Verifies the magic number, version and trailing CRC-32, and returns the body between them.
 ///
@@ -127,12 +127,12 @@ impl<'a> Reader<'a> {
 
 /// Up to `N` bytes, kept on the stack.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Small<const N: usize> {
+pub(crate) struct StackBuffer<const N: usize> {
     bytes: [u8; N],
     length: usize,
 }
 
-impl<const N: usize> Small<N> {
+impl<const N: usize> StackBuffer<N> {
     pub(crate) const fn new() -> Self {
         Self {
             bytes: [0; N],

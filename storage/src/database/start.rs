@@ -83,7 +83,7 @@ pub(super) fn start(
     let flusher = seams
         .executor
         .spawn_idle("wal-flusher", Box::new(Flusher(Arc::clone(&writer))));
-    start_keeper(&seams, &wal, flusher);
+    start_file_job(&seams, &wal, flusher);
     let time = Arc::clone(catalog.time());
     let commits = Arc::new(GroupCommit::new(
         Arc::clone(&wal),
@@ -149,7 +149,7 @@ pub(super) fn start(
 }
 
 /// Starts the job that creates and removes log files, and attaches it and the flusher.
-fn start_keeper(seams: &Seams, wal: &Wal, flusher: JobHandle) {
+fn start_file_job(seams: &Seams, wal: &Wal, flusher: JobHandle) {
     let notify = flusher.clone();
     let file_job = FileJob {
         files: Arc::clone(&wal.files),

@@ -31,7 +31,7 @@ pub(crate) struct KeyMerge<S: KeySource> {
     /// `None` if it must be rebuilt from the heads.
     tree: Option<LoserTree>,
     /// None before the first key.
-    given: Option<Given>,
+    yielded: Option<LastYielded>,
 }
 
 /// A key with its item from the newest source that has it.
@@ -50,7 +50,7 @@ struct Head<T> {
 }
 
 /// The last key yielded and its source. The same key in other sources is skipped.
-struct Given {
+struct LastYielded {
     place: usize,
     prefix: u64,
     key: Vec<u8>,
@@ -64,7 +64,7 @@ impl<S: KeySource> KeyMerge<S> {
             sources,
             direction,
             tree: None,
-            given: None,
+            yielded: None,
         }
     }
 
@@ -74,25 +74,25 @@ impl<S: KeySource> KeyMerge<S> {
     }
 
     pub(crate) fn next(&mut self) -> Result<Option<Newest<S::Item>>, S::Error> {
-        match &self.given {
-            Some(given) => self.advance(given.place)?,
+        match &self.yielded {
+            Some(yielded) => self.advance(yielded.place)?,
             None => self.start()?,
         }
         while let Some(place) = self.tree.as_ref().and_then(LoserTree::winner)
             && let Some(head) = self.heads[place].take()
         {
             let Head { prefix, key, item } = head;
-            if let Some(given) = &mut self.given {
-                if given.prefix == prefix && given.key == *key {
+            if let Some(yielded) = &mut self.yielded {
+                if yielded.prefix == prefix && yielded.key == *key {
                     self.advance(place)?;
                     continue;
                 }
-                (given.place, given.prefix) = (place, prefix);
-                given.key.clear();
-                given.key.extend_from_slice(&key);
+                (yielded.place, yielded.prefix) = (place, prefix);
+                yielded.key.clear();
+                yielded.key.extend_from_slice(&key);
             } else {
                 let key = key.to_vec();
-                self.given = Some(Given { place, prefix, key });
+                self.yielded = Some(LastYielded { place, prefix, key });
             }
             return Ok(Some(Newest { place, key, item }));
         }
@@ -117,10 +117,13 @@ impl<S: KeySource> KeyMerge<S> {
         let is_within = |key: &[u8]| **start <= *key && *key < **end;
         for place in first..self.sources.len() {
             // The source of the last key is advanced by the next call to `next`.
-            let given = self.given.as_ref().filter(|given| given.place == place);
-            let stands_within = match (&self.heads[place], given) {
+            let yielded = self
+                .yielded
+                .as_ref()
+                .filter(|yielded| yielded.place == place);
+            let stands_within = match (&self.heads[place], yielded) {
                 (Some(head), _) => is_within(&head.key),
-                (None, Some(given)) => is_within(&given.key),
+                (None, Some(yielded)) => is_within(&yielded.key),
                 (None, None) => false,
             };
             if stands_within {
@@ -128,7 +131,7 @@ impl<S: KeySource> KeyMerge<S> {
                     Direction::Forward => Bound::Included(end.clone()),
                     Direction::Reverse => Bound::Excluded(start.clone()),
                 });
-                if given.is_none() {
+                if yielded.is_none() {
                     self.heads[place] = head_of(&mut self.sources[place])?;
                 }
             }

@@ -84,7 +84,7 @@ impl MemoryBudget {
         let needed_flush = self.needs_flush(&accounts);
         accounts.set(id, measure());
         let Usage { active, frozen } = accounts.total;
-        let is_exhausted = accounts.are_many() && active + frozen >= self.bytes_max;
+        let is_exhausted = accounts.has_many_keyspaces() && active + frozen >= self.bytes_max;
         if !self.is_exhausted.swap(is_exhausted, Ordering::AcqRel) && is_exhausted {
             counters.count_stall();
         }
@@ -92,7 +92,7 @@ impl MemoryBudget {
     }
 
     fn needs_flush(&self, accounts: &Accounts) -> bool {
-        accounts.are_many() && accounts.total.active >= self.bytes_max / 2
+        accounts.has_many_keyspaces() && accounts.total.active >= self.bytes_max / 2
     }
 }
 
@@ -113,7 +113,7 @@ impl Keyspace {
 }
 
 impl Accounts {
-    fn are_many(&self) -> bool {
+    fn has_many_keyspaces(&self) -> bool {
         self.usages.len() > BUSY_KEYSPACES
     }
 

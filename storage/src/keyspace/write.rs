@@ -319,13 +319,13 @@ pub(crate) fn write_atomically(
 }
 
 /// A keyspace, a view of it, and the guard that tracks later writes.
-type Begun = (Keyspace, ReadView, WriteTracking);
+type TrackedView = (Keyspace, ReadView, WriteTracking);
 
 /// Begins a transaction: returns consistent views of all keyspaces, sorted by name.
 pub(crate) fn begin(
     log: &Arc<GroupCommit>,
     keyspaces: &[&Keyspace],
-) -> Result<Vec<Begun>, StorageError> {
+) -> Result<Vec<TrackedView>, StorageError> {
     let in_order = in_order(keyspaces);
     for keyspace in &in_order {
         keyspace.check_log(log)?;

@@ -14,7 +14,7 @@
 //!   '--------+----------------------------------------------------+
 //! ```
 
-mod agenda;
+mod candidates;
 mod counters;
 mod debt;
 mod full;

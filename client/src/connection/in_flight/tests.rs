@@ -35,7 +35,7 @@ fn steps() -> impl Strategy<Value = Step> {
 /// The model of a used slot.
 #[derive(Clone, Copy, Debug, Default)]
 struct Model {
-    is_owed: bool,
+    is_pending: bool,
     is_awaited: bool,
     has_result: bool,
     deadline: u64,
@@ -64,7 +64,7 @@ impl Pair {
             return;
         }
         let next = self.table.next();
-        let index = self.table.insert(Owed {
+        let index = self.table.insert(PendingRequest {
             opcode: Opcode::Get,
             is_write: false,
             deadline: self.at(self.now + deadline),
@@ -73,7 +73,7 @@ impl Pair {
         });
         assert_eq!(index, next);
         let model = Model {
-            is_owed: true,
+            is_pending: true,
             is_awaited: true,
             has_result: false,
             deadline: self.now + deadline,
@@ -91,8 +91,8 @@ impl Pair {
             .table
             .accept(&response, Bytes::copy_from_slice, &mut Vec::new());
         let slot = self.model.get_mut(&index).expect("picked from the model");
-        assert_eq!(accepted.is_ok(), slot.is_owed);
-        slot.is_owed = false;
+        assert_eq!(accepted.is_ok(), slot.is_pending);
+        slot.is_pending = false;
         slot.has_result |= slot.is_awaited;
     }
 
@@ -124,7 +124,7 @@ impl Pair {
         let now = self.at(self.now);
         self.table.expire(now, 0, &mut Vec::new());
         for slot in self.model.values_mut() {
-            slot.has_result |= slot.is_awaited && slot.is_owed && slot.deadline <= self.now;
+            slot.has_result |= slot.is_awaited && slot.is_pending && slot.deadline <= self.now;
         }
     }
 
@@ -133,7 +133,7 @@ impl Pair {
         self.table.fail_all(&reason, 0, &mut Vec::new());
         for slot in self.model.values_mut() {
             slot.has_result |= slot.is_awaited;
-            slot.is_owed = false;
+            slot.is_pending = false;
         }
     }
 
@@ -146,10 +146,11 @@ impl Pair {
             Step::Expire => self.expire(),
             Step::End => self.end(),
         }
-        self.model.retain(|_, slot| slot.is_owed || slot.is_awaited);
-        let owed = self.model.values().filter(|slot| slot.is_owed).count();
-        assert_eq!(self.table.owed_count, owed);
-        assert_eq!(self.table.owed_bytes, owed);
+        self.model
+            .retain(|_, slot| slot.is_pending || slot.is_awaited);
+        let pending = self.model.values().filter(|slot| slot.is_pending).count();
+        assert_eq!(self.table.pending_count, pending);
+        assert_eq!(self.table.pending_bytes, pending);
         assert_eq!(
             self.table.slots.len() - self.table.free.len(),
             self.model.len()

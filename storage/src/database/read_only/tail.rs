@@ -109,7 +109,7 @@ impl DatabaseTail {
                 Err(error) => return Err(error),
             };
             let position = self.progress.as_mut().and_then(|progress| {
-                progress.catalog.doubt();
+                progress.catalog.require_full_check();
                 progress.catalog.position()
             });
             let finding = Some((corruption.clone(), position));

@@ -80,7 +80,11 @@ impl MemtableCursor {
     }
 
     /// The range tombstone that covers `key` as of `sequence`. It applies to all older sources.
-    pub(crate) fn deleting(&self, key: &[u8], sequence: SequenceNumber) -> Option<(Bytes, Bytes)> {
+    pub(crate) fn covering_tombstone(
+        &self,
+        key: &[u8],
+        sequence: SequenceNumber,
+    ) -> Option<(Bytes, Bytes)> {
         let newest = self.memtable.ranges.newest(key, sequence);
         newest.map(|(_, range)| range)
     }

@@ -45,12 +45,14 @@ impl ReadView {
 #[cold]
 pub(crate) fn explain(origin: Option<&ViewOrigin>, error: StorageError) -> StorageError {
     match origin {
-        Some(origin) if may_be_of_writer(&error) && !origin.is_newest() => StorageError::Outdated,
+        Some(origin) if may_be_caused_by_writer(&error) && !origin.is_newest() => {
+            StorageError::Outdated
+        }
         _ => error,
     }
 }
 
-fn may_be_of_writer(error: &StorageError) -> bool {
+fn may_be_caused_by_writer(error: &StorageError) -> bool {
     match error {
         StorageError::Io(error) => error.kind() == io::ErrorKind::NotFound,
         // A table is removed, but never changed. Other files are changed in place.

@@ -67,10 +67,10 @@ enum Cursor {
 
 impl Cursor {
     /// This source's range tombstone that covers `key` at `sequence`.
-    fn deleting(&self, key: &[u8], sequence: SequenceNumber) -> Option<(Bytes, Bytes)> {
+    fn covering_tombstone(&self, key: &[u8], sequence: SequenceNumber) -> Option<(Bytes, Bytes)> {
         match self {
-            Self::Memtable(cursor) => cursor.deleting(key, sequence),
-            Self::Tables(cursor) => cursor.deleting(key).cloned(),
+            Self::Memtable(cursor) => cursor.covering_tombstone(key, sequence),
+            Self::Tables(cursor) => cursor.covering_tombstone(key).cloned(),
             Self::Tree(_) => None,
         }
     }
@@ -185,7 +185,7 @@ impl RangeIterator {
         }
         let mut newer = merge.sources()[..newest.place].iter().enumerate();
         let deleting = newer.find_map(|(newer, source)| {
-            let range = source.deleting(&key, self.sequence)?;
+            let range = source.covering_tombstone(&key, self.sequence)?;
             Some((newer, range))
         });
         let Some((by, range)) = deleting else {

@@ -53,11 +53,11 @@ impl PendingWrites {
     /// The transaction's own version of `key`, if it has one.
     pub(super) fn get(&self, key: &[u8]) -> Option<Pending> {
         let written = self.keys.get(key).cloned();
-        written.or_else(|| self.removing(key).map(|_| None))
+        written.or_else(|| self.removed_range_of(key).map(|_| None))
     }
 
     /// The start and the end of the removed range that contains `key`.
-    pub(super) fn removing(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
+    pub(super) fn removed_range_of(&self, key: &[u8]) -> Option<(&Bytes, &Bytes)> {
         self.last_from(key).filter(|(_, end)| *key < ***end)
     }
 

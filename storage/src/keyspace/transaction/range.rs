@@ -53,7 +53,7 @@ impl TransactionRange {
     /// Seeks past the stored keys that the transaction has removed by range.
     fn skip_removed(&mut self) {
         while let Some(Ok((key, _))) = self.stored.peek()
-            && let Some((start, end)) = self.writes.removing(key)
+            && let Some((start, end)) = self.writes.removed_range_of(key)
         {
             let rest = self.rest(match self.direction {
                 Direction::Forward => Bound::Included(end.clone()),

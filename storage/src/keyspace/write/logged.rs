@@ -8,7 +8,7 @@ use crate::base::error::StorageError;
 use crate::base::event;
 use crate::base::ids::Lsn;
 use crate::log::Durable;
-use crate::log::wal::group_commit::{GroupCommit, Reach};
+use crate::log::wal::group_commit::{GroupCommit, WaitLevel};
 
 /// A write in the write-ahead log. One thread can have many in flight: it writes with
 /// [`Durability::Buffered`] and persists only the last one.
@@ -27,7 +27,7 @@ impl Logged {
     /// [`StorageError::Poisoned`], [`StorageError::Damaged`], [`StorageError::Closed`]: the outcome
     /// is unknown.
     pub fn persist(&self) -> Result<(), StorageError> {
-        self.log.wait(self.end, Reach::Synced)
+        self.log.wait(self.end, WaitLevel::Synced)
     }
 
     /// Runs `callback` once the write is durable, on a job's thread, which it must not block.
@@ -41,10 +41,10 @@ impl Logged {
     pub(crate) fn wait(&self, durability: Durability) -> Result<(), StorageError> {
         match durability {
             Durability::Buffered => self.log.bound_queue(self.end),
-            Durability::Os => self.log.wait(self.end, Reach::Written),
+            Durability::Os => self.log.wait(self.end, WaitLevel::Written),
             Durability::Interval(interval) => {
                 self.log.sync_within(interval);
-                self.log.wait(self.end, Reach::Written)
+                self.log.wait(self.end, WaitLevel::Written)
             }
             Durability::Always => self.persist(),
         }

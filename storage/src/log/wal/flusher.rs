@@ -70,17 +70,17 @@ pub(crate) struct Writer {
 /// The result of trying to write a group.
 enum Outcome {
     /// Written or permanently failed. `io_done` runs before the callbacks.
-    Over {
+    Done {
         io_done: Option<Completion>,
         callbacks: Vec<Completion>,
     },
     /// To be retried, see [`Failure`].
-    Waits(Waits),
+    Blocked(WaitsFor),
 }
 
 /// Why nothing can be written now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Waits {
+pub(super) enum WaitsFor {
     /// The next file is being created.
     File,
     /// The disk is full.
@@ -128,12 +128,12 @@ impl Writer {
             },
         };
         match self.write_group(group) {
-            Outcome::Over { io_done, callbacks } => Step {
+            Outcome::Done { io_done, callbacks } => Step {
                 next: Next::Again,
                 completions: io_done.into_iter().chain(callbacks).collect(),
             },
-            Outcome::Waits(Waits::File) => Step::then(Next::Idle),
-            Outcome::Waits(Waits::Space) => {
+            Outcome::Blocked(WaitsFor::File) => Step::then(Next::Idle),
+            Outcome::Blocked(WaitsFor::Space) => {
                 Step::then(Next::At(self.clock.monotonic() + NO_SPACE_RETRY))
             }
         }
@@ -141,7 +141,7 @@ impl Writer {
 
     /// Writes the queued records on a waiting thread, and syncs them if `sync`. Callbacks are left
     /// for the job, which the caller must notify.
-    pub(super) fn help(&mut self, sync: bool) -> Result<(), Waits> {
+    pub(super) fn write_inline(&mut self, sync: bool) -> Result<(), WaitsFor> {
         let group = match self.pending.take() {
             Some(group) => group,
             None => match self.take_waiting(sync) {
@@ -150,14 +150,14 @@ impl Writer {
             },
         };
         match self.write_group(group) {
-            Outcome::Over { io_done, callbacks } => {
+            Outcome::Done { io_done, callbacks } => {
                 if let Some(io_done) = io_done {
                     io_done();
                 }
                 self.undelivered.extend(callbacks);
                 Ok(())
             }
-            Outcome::Waits(waits) => Err(waits),
+            Outcome::Blocked(waits) => Err(waits),
         }
     }
 
@@ -171,7 +171,7 @@ impl Writer {
         match self.write(&mut group) {
             Ok(()) => {
                 let (io_done, callbacks) = self.finish(group);
-                Outcome::Over {
+                Outcome::Done {
                     io_done: Some(io_done),
                     callbacks,
                 }
@@ -179,15 +179,15 @@ impl Writer {
             // The disk wait continues while the file job creates the file.
             Err(Failure::Busy) => {
                 self.pending = Some(group);
-                Outcome::Waits(Waits::File)
+                Outcome::Blocked(WaitsFor::File)
             }
             Err(Failure::NoSpace) => {
                 self.wal.counters.disk_wait_ended();
                 self.pending = Some(group);
                 self.wal.counters.set_disk_full(true);
-                Outcome::Waits(Waits::Space)
+                Outcome::Blocked(WaitsFor::Space)
             }
-            Err(Failure::Broken(error)) => Outcome::Over {
+            Err(Failure::Broken(error)) => Outcome::Done {
                 io_done: None,
                 callbacks: self.fail(group, error),
             },

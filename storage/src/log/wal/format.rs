@@ -203,7 +203,7 @@ impl FrameHeader {
     }
 
     /// Whether `bytes` start with the frame magic; cheap enough to test at every offset.
-    pub(crate) fn looks_like(bytes: &[u8]) -> bool {
+    pub(crate) fn has_magic(bytes: &[u8]) -> bool {
         bytes.starts_with(&FRAME_MAGIC.to_le_bytes())
     }
 }

@@ -11,7 +11,7 @@ use kelp_seams::{Clock, Monotonic};
 
 use super::Wal;
 use super::batch_record::{BatchPlace, EncodedBatch};
-use super::flusher::{Waits, Writer};
+use super::flusher::{WaitsFor, Writer};
 use crate::base::codec::long;
 use crate::base::error::StorageError;
 use crate::base::guarded_clock::GuardedClock;
@@ -26,7 +26,7 @@ const QUEUED_BYTES_MAX: usize = 8 << 20;
 
 /// The durability that a thread waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
+pub(crate) enum WaitLevel {
     /// Written to the operating system.
     Written,
     /// Synced to disk.
@@ -131,13 +131,13 @@ impl GroupCommit {
     /// Waits until all queued records are written.
     pub(crate) fn write_queued(&self) -> Result<(), StorageError> {
         let end = self.wal.lock().waiting_end();
-        self.wait(end, Reach::Written)
+        self.wait(end, WaitLevel::Written)
     }
 
     /// Waits until all queued records are synced.
     pub(crate) fn sync_queued(&self) -> Result<(), StorageError> {
         let end = self.wal.lock().end();
-        self.wait(end, Reach::Synced)
+        self.wait(end, WaitLevel::Synced)
     }
 
     /// Runs `callback` once all queued records are synced.
@@ -154,72 +154,74 @@ impl GroupCommit {
         if self.wal.counters.queued_bytes() < QUEUED_BYTES_MAX {
             return Ok(());
         }
-        self.wait(end, Reach::Written)
+        self.wait(end, WaitLevel::Written)
     }
 
-    /// Waits until everything before `end` is written or synced, according to `reach`.
+    /// Waits until everything before `end` is written or synced, according to `level`.
     ///
     /// # Errors
     /// [`StorageError::DiskFull`]: the write completes once there is space. Others: unknown
     /// outcome.
-    pub(crate) fn wait(&self, end: Lsn, reach: Reach) -> Result<(), StorageError> {
+    pub(crate) fn wait(&self, end: Lsn, level: WaitLevel) -> Result<(), StorageError> {
         self.wal.damage.check_process()?;
-        self.wait_for(end, reach)?;
+        self.wait_for(end, level)?;
         // Never acknowledge a sync on a damaged disk.
-        match reach {
-            Reach::Written => Ok(()),
-            Reach::Synced => self.wal.damage.check(),
+        match level {
+            WaitLevel::Written => Ok(()),
+            WaitLevel::Synced => self.wal.damage.check(),
         }
     }
 
-    fn wait_for(&self, end: Lsn, reach: Reach) -> Result<(), StorageError> {
+    fn wait_for(&self, end: Lsn, level: WaitLevel) -> Result<(), StorageError> {
         // Fast path: without another writer there is no need to register as a waiter.
-        if self.has_reached(end, reach) || self.help(end, reach)? && self.has_reached(end, reach) {
+        if self.has_reached(end, level)
+            || self.write_inline(end, level)? && self.has_reached(end, level)
+        {
             return Ok(());
         }
         let mut waiting = self.wal.progress.watch();
-        while !self.has_reached(end, reach) {
+        while !self.has_reached(end, level) {
             self.wal.lock().status.check()?;
-            if !self.help(end, reach)? {
+            if !self.write_inline(end, level)? {
                 waiting.next();
             }
         }
         Ok(())
     }
 
-    fn has_reached(&self, end: Lsn, reach: Reach) -> bool {
+    fn has_reached(&self, end: Lsn, level: WaitLevel) -> bool {
         let files = &self.wal.files;
-        end <= match reach {
-            Reach::Written => files.written(),
-            Reach::Synced => files.durable(),
+        end <= match level {
+            WaitLevel::Written => files.written(),
+            WaitLevel::Synced => files.durable(),
         }
     }
 
     /// Writes the queued records unless another thread is writing; false if the caller must wait.
-    fn help(&self, end: Lsn, reach: Reach) -> Result<bool, StorageError> {
+    fn write_inline(&self, end: Lsn, level: WaitLevel) -> Result<bool, StorageError> {
         let mut writer = match self.writer.try_lock() {
             Ok(writer) => writer,
             Err(TryLockError::WouldBlock) => return Ok(false),
             Err(TryLockError::Poisoned(poisoned)) => PoisonError::into_inner(poisoned),
         };
-        if self.has_reached(end, reach) {
+        if self.has_reached(end, level) {
             // Another thread has just done it; skip the redundant sync. A thread that found the
             // writer locked meanwhile must try again.
             drop(writer);
             self.wal.moved();
             return Ok(true);
         }
-        let helped = writer.help(reach == Reach::Synced);
+        let written = writer.write_inline(level == WaitLevel::Synced);
         let has_undelivered = writer.has_undelivered();
         drop(writer);
         self.wal.moved();
-        if has_undelivered || helped == Err(Waits::Space) {
+        if has_undelivered || written == Err(WaitsFor::Space) {
             self.wal.notify_flusher();
         }
-        match helped {
+        match written {
             Ok(()) => Ok(true),
-            Err(Waits::File) => Ok(false),
-            Err(Waits::Space) => Err(StorageError::DiskFull { is_visible: true }),
+            Err(WaitsFor::File) => Ok(false),
+            Err(WaitsFor::Space) => Err(StorageError::DiskFull { is_visible: true }),
         }
     }
 }
@@ -238,7 +240,7 @@ mod tests {
         let log = keyspace.log().unwrap();
         let _waiting = log.wal.progress.watch();
         let before = *log.wal.progress.lock();
-        assert!(log.help(Lsn(0), Reach::Written).unwrap());
+        assert!(log.write_inline(Lsn(0), WaitLevel::Written).unwrap());
         assert!(*log.wal.progress.lock() > before);
     }
 }

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 
-use crate::base::codec::{Reader, Small};
+use crate::base::codec::{Reader, StackBuffer};
 use crate::base::ids::LogIndex;
 use crate::log::{EntryTerm, LogNumber, LogPosition};
 
@@ -21,7 +21,7 @@ const KIND_PUT_COMMITTED: u8 = 5;
 const KIND_HEAD: u8 = 6;
 
 /// Fits every record except an append's payload; a head (8 + 9 + 64 + 5 * 25 bytes) is longest.
-pub(crate) type EncodedRecord = Small<256>;
+pub(crate) type EncodedRecord = StackBuffer<256>;
 
 /// A vote with its storage-assigned sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -74,7 +74,7 @@ impl CatalogTail {
     }
 
     /// Makes the next read check the whole manifest.
-    pub(crate) fn doubt(&mut self) {
+    pub(crate) fn require_full_check(&mut self) {
         self.is_doubted = true;
     }
 

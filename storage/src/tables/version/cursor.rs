@@ -57,7 +57,7 @@ pub(super) fn cursors(
 
 impl VersionCursor {
     /// The range tombstone of these tables that covers `key`.
-    pub(crate) fn deleting(&self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
+    pub(crate) fn covering_tombstone(&self, key: &[u8]) -> Option<&(Bytes, Bytes)> {
         let tables = self.version.level(self.level);
         let table = match self.level {
             0 => &tables[self.first],

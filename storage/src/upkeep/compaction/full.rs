@@ -11,7 +11,7 @@ use std::sync::Arc;
 use kelp_seams::Completion;
 
 use super::CompactionOptions;
-use super::agenda::{Agenda, Picked};
+use super::candidates::{Candidates, Picked};
 use super::pick::{Compaction, complete, oldest_within, rewrite};
 use super::shape::{BOTTOM, Shape, TableInfo, shape};
 use crate::base::error::StorageError;
@@ -58,13 +58,13 @@ impl FullCompactions {
     pub(super) fn pick(
         &mut self,
         catalog: &Arc<Catalog>,
-        agenda: &Agenda,
+        candidates: &Candidates,
         options: &CompactionOptions,
         completions: &mut Vec<Completion>,
     ) -> Option<Picked> {
         loop {
             let subject = Arc::clone(&self.requests.front()?.0);
-            let halted = agenda.halted(subject.handle_id()).cloned();
+            let halted = candidates.halted(subject.handle_id()).cloned();
             let version = subject.version();
             if let Some(error) = subject.check().err().or(halted) {
                 self.refuse(error);

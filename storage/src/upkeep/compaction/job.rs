@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kelp_seams::{Clock, Completion, Job, Monotonic, Next, Step};
 
-use super::agenda::{Agenda, Picked};
+use super::candidates::{Candidates, Picked};
 use super::full::FullCompactions;
 use super::pick::{Compaction, pick_from_l0};
 use super::retry::Retry;
@@ -58,7 +58,7 @@ pub(crate) struct Compactor {
     l0_forecast: Arc<L0Forecast>,
     /// When tables last left L0, or L0 became due. `None` while it is not due.
     last_drained: Option<Monotonic>,
-    agenda: Agenda,
+    candidates: Candidates,
     /// When all keyspaces with expiring values are rated again.
     expiry_poll: Monotonic,
     requested: FullCompactions,
@@ -95,7 +95,7 @@ struct Suspended {
 
 impl Work {
     /// Whether this work is independent of a merge of L0 into `base` in `version`.
-    fn is_apart_from(&self, version: &Version, base: usize) -> bool {
+    fn is_independent_of(&self, version: &Version, base: usize) -> bool {
         let levels = [self.compaction.upper_level, self.compaction.output_level];
         version.id() != self.id || !levels.contains(&base)
     }
@@ -126,7 +126,7 @@ impl Compactor {
             speed: Throughput::default(),
             l0_forecast,
             last_drained: None,
-            agenda: Agenda::new(options),
+            candidates: Candidates::new(options),
             requested: FullCompactions::default(),
             is_requested: false,
             work: None,
@@ -144,16 +144,16 @@ impl Compactor {
         let options = self.options.within(space, 0);
         let now = self.clock.monotonic();
         if now >= self.expiry_poll {
-            self.agenda.poll_expiry();
+            self.candidates.poll_expiry();
             self.expiry_poll = now + EXPIRY_POLL;
         }
-        let due = self.agenda.pick(&options);
-        self.counters.set_debt(self.agenda.debt());
+        let due = self.candidates.pick(&options);
+        self.counters.set_debt(self.candidates.debt());
         let has_turn = due.is_none() || !self.is_requested;
-        let (agenda, completions) = (&self.agenda, &mut self.completions);
+        let (candidates, completions) = (&self.candidates, &mut self.completions);
         let pick = || {
             self.requested
-                .pick(&self.catalog, agenda, &options, completions)
+                .pick(&self.catalog, candidates, &options, completions)
         };
         let requested = has_turn.then(pick).flatten();
         self.is_requested = requested.is_some();
@@ -170,7 +170,7 @@ impl Compactor {
     fn take_notices(&mut self) {
         for subject in (self.subjects)() {
             self.requested.accept(&subject);
-            self.agenda.note(subject);
+            self.candidates.note(subject);
         }
         let suspended = self.suspended.take_if(|held| held.work.is_obsolete());
         let running = self.work.take_if(|work| work.is_obsolete());
@@ -213,7 +213,7 @@ impl Compactor {
 
     /// Goes idle, or schedules the next expiry check if any value can expire.
     fn wait_for_expiry(&self) -> Next {
-        if !self.agenda.has_expiring_values() {
+        if !self.candidates.has_expiring_values() {
             return Next::Idle;
         }
         self.catalog.remember_time();
@@ -225,7 +225,7 @@ impl Compactor {
         if work.compaction.upper_level == 0 || work.run.bytes_read() < work.suspend_after {
             return None;
         }
-        self.agenda.fullest_in_level_0().find_map(|subject| {
+        self.candidates.fullest_in_level_0().find_map(|subject| {
             let version = subject.version();
             let is_urgent = version.level(0).len() * URGENT_DIVISOR >= self.options.l0_stop;
             let is_leveled = version.options().compaction == CompactionStyle::Leveled;
@@ -235,8 +235,8 @@ impl Compactor {
             let (space, written) = (self.catalog.space(), work.run.bytes_written());
             let options = self.options.within(space, written);
             let compaction = pick_from_l0(&shape(&version), &options)?;
-            let is_apart = work.is_apart_from(&version, compaction.output_level);
-            is_apart.then(|| (Arc::clone(subject), version, compaction))
+            let is_independent = work.is_independent_of(&version, compaction.output_level);
+            is_independent.then(|| (Arc::clone(subject), version, compaction))
         })
     }
 
@@ -307,15 +307,15 @@ impl Compactor {
 
     /// Updates the forecast of when tables next leave L0.
     fn forecast(&mut self, work: &Work) {
-        let mut left = work.run.left_of(work.compaction.input_bytes());
+        let mut left = work.run.remaining_bytes(work.compaction.input_bytes());
         if work.compaction.upper_level > 0 {
-            let due = self.agenda.fullest_in_level_0().filter_map(|subject| {
+            let due = self.candidates.fullest_in_level_0().filter_map(|subject| {
                 let version = subject.version();
                 let shape = shape(&version);
                 let then = shape.due_in_l0(&self.options)?;
                 // L0 must wait for this work, unless the work can be suspended.
                 let base = shape.targets(&self.options).base;
-                let before = if work.is_apart_from(&version, base) {
+                let before = if work.is_independent_of(&version, base) {
                     0
                 } else {
                     left
@@ -364,7 +364,7 @@ impl Compactor {
                 if !moved {
                     self.counters.done(read, written);
                 }
-                self.agenda.done(subject.handle_id(), compaction);
+                self.candidates.done(subject.handle_id(), compaction);
                 if self.is_requested {
                     self.requested.done(compaction);
                 }
@@ -409,7 +409,7 @@ impl Compactor {
         match failure {
             Failure::Input(error @ (SstableError::Corruption(_) | SstableError::Newer { .. })) => {
                 self.catalog.discard(files);
-                self.agenda
+                self.candidates
                     .halt(subject.handle_id(), id, error.clone().into());
                 self.counters.failed();
                 let keyspace = subject.name();
@@ -430,7 +430,7 @@ impl Compactor {
         space.note_merged(0);
         if error.is_no_space() {
             space.note_short();
-            let subjects = self.agenda.subjects();
+            let subjects = self.candidates.subjects();
             let refused = subjects.flat_map(|subject| subject.take_refused());
             self.completions.extend(refused);
         }

@@ -154,7 +154,7 @@ impl Run {
     }
 
     /// The part of `input_bytes` that is still to be merged.
-    pub(super) fn left_of(&self, input_bytes: u64) -> u64 {
+    pub(super) fn remaining_bytes(&self, input_bytes: u64) -> u64 {
         let left = u128::from(self.entries_expected.saturating_sub(self.entries_read));
         let bytes = left * u128::from(input_bytes) / u128::from(self.entries_expected.max(1));
         u64::try_from(bytes).unwrap_or(input_bytes)

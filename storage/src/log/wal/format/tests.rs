@@ -53,7 +53,7 @@ proptest! {
             predecessor_durable,
         };
         let bytes = header.encode(salt(1), offset);
-        prop_assert!(FrameHeader::looks_like(&bytes));
+        prop_assert!(FrameHeader::has_magic(&bytes));
         prop_assert_eq!(FrameHeader::decode(&bytes, salt(1), offset), Some(header));
         prop_assert_eq!(FrameHeader::decode(&bytes, salt(2), offset), None);
         if elsewhere != offset {

@@ -248,7 +248,7 @@ fn search(
         let count = read_full(file, &mut bytes, start)?;
         let found = &bytes[..count];
         for position in (0..count.min(step_bytes)).step_by(ALIGNMENT) {
-            if !FrameHeader::looks_like(&found[position..]) {
+            if !FrameHeader::has_magic(&found[position..]) {
                 continue;
             }
             let offset = start + long(position);

@@ -30,7 +30,7 @@ pub(super) type Picked = (Arc<dyn Subject>, Arc<Version>, Compaction<Table>);
 /// Holds no version, so it keeps no file on disk.
 ///
 /// Invariant: `by_score`, `by_level_0`, `expiring` and `debt` are derived from `entries`.
-pub(super) struct Agenda {
+pub(super) struct Candidates {
     options: CompactionOptions,
     entries: BTreeMap<HandleId, Entry>,
     by_score: BTreeSet<(Score, HandleId)>,
@@ -55,7 +55,7 @@ struct Entry {
     debt: u64,
 }
 
-impl Agenda {
+impl Candidates {
     pub(super) fn new(options: CompactionOptions) -> Self {
         Self {
             options,
