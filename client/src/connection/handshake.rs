@@ -138,7 +138,7 @@ async fn exchange_hello(
     };
     handle
         .try_start(&ExtendedRequest::Plain(Request::Hello(hello)), deadline)?
-        .expect("a fresh connection has room for one request")
+        .expect("a fresh connection has capacity for one request")
         .await
 }
 

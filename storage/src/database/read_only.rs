@@ -50,7 +50,7 @@ pub struct ReadOnlyDatabase {
     tail: Arc<Mutex<DatabaseTail>>,
 }
 
-/// All keyspaces at one moment.
+/// All keyspaces at one point in time.
 #[derive(Default)]
 struct Contents {
     views: BTreeMap<Arc<str>, ReadView>,

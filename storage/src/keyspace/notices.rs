@@ -1,4 +1,4 @@
-//! Tells the background jobs which keyspaces to look at.
+//! The keyspaces that the background jobs must check.
 //!
 //! A database may have tens of thousands of keyspaces, most of them idle. No job walks through all
 //! of them: a keyspace adds itself to a set here when it changes, and the job empties the set.

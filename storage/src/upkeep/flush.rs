@@ -6,7 +6,7 @@
 //! never be ahead of the log it was applied from.
 //!
 //! ```text
-//!   idle --> writing, 1 MiB a step --> waiting for the log --> committed, published, listener told
+//!   idle --> writing, 1 MiB a step --> waiting for the log --> committed, published, listener called
 //!    ^          | any failure              | log failed
 //!    |          v                          v
 //!    '---- back-off, files discarded    no flush any more

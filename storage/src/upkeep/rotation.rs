@@ -5,8 +5,8 @@ use std::ops::Bound;
 
 use crate::keyspace::notices::HandleId;
 
-/// How many unchanged keyspaces a job looks at for one decision. Most databases have fewer, so each
-/// decision sees all of them. A look takes about a microsecond.
+/// How many unchanged keyspaces a job checks for one decision. Most databases have fewer, so each
+/// decision sees all of them. A check takes about a microsecond.
 pub(super) const REVISITS_MAX: usize = 16;
 
 /// A position in a map.

@@ -51,7 +51,7 @@ impl Refresher {
     /// The state that the last refresh found. Does not wait for a running refresh.
     ///
     /// # Errors
-    /// The last refresh failed, see [`ReadOnlyDatabase::refresh`]. The job goes on trying.
+    /// The last refresh failed, see [`ReadOnlyDatabase::refresh`]. The job keeps trying.
     pub fn latest(&self) -> Result<ReadOnlyDatabase, OpenError> {
         lock(&self.latest).clone()
     }

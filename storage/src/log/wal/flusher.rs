@@ -114,12 +114,14 @@ impl Writer {
     }
 
     fn step(&mut self) -> Step {
+        // Callbacks run in the order of their groups, so these precede those of a new group.
         if self.has_undelivered() {
             return Step {
                 next: Next::Again,
                 completions: std::mem::take(&mut self.undelivered),
             };
         }
+        // A blocked group already has its place in the log; nothing may be written behind a gap.
         let group = match self.pending.take() {
             Some(group) => group,
             None => match self.take_due() {
@@ -230,11 +232,13 @@ impl Writer {
         if !group.sync {
             return Ok(());
         }
+        // Before the sync, which so makes the metadata of the zeroed blocks durable too.
         self.zero_ahead(group)?;
         self.sync(group)?;
         if mutant!("late_witness") {
             return Ok(());
         }
+        // After the sync, which it proves, and before the callbacks, which rely on that proof.
         self.write_witness(group)
     }
 
@@ -260,7 +264,9 @@ impl Writer {
             // The last frame now serves as a permanent witness.
             self.witness_at = u64::MAX;
         }
+        // Only now does this file record the last sync of the previous one, whose witness can go.
         self.cut_full_file().map_err(classify)?;
+        // After the write: a thread that waits for the operating system returns when it sees this.
         self.wal.files.set_written(group.end_lsn());
         self.wal
             .counters
@@ -281,12 +287,14 @@ impl Writer {
         if mutant!("retry_fsync") {
             synced = synced.or_else(|_| file.sync_data());
         }
+        // Never retried, also on a full disk: the system may have dropped the unwritten pages.
         synced.map_err(Failure::Broken)?;
         self.wal
             .counters
             .sync_ended(started, self.clock.monotonic());
         self.synced = self.synced.max(group.end_offset());
         self.unwitnessed = group.ends_file();
+        // After the sync: recovery refuses a log that lacks what HARDSTATE records.
         if let Some(votes) = &group.votes {
             let stored = self.hard_state.put_votes(votes, *number, self.synced);
             stored.map_err(Failure::Broken)?;
@@ -332,6 +340,7 @@ impl Writer {
     /// Returns the completion that records the finished I/O, and the callbacks to run after it.
     fn finish(&mut self, group: Group) -> (Completion, Vec<Completion>) {
         self.active_at = self.clock.monotonic();
+        // Older files may go only when the records that make them obsolete are durable.
         let retired = group.sync && self.wal.files.retire(group.live_from);
         if group.ends_early {
             self.wal.files.reset_length();
@@ -419,6 +428,7 @@ impl Job for Flusher {
         let mut writer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let step = writer.step();
         let wal = Arc::clone(&writer.wal);
+        // Unlock first: a thread that is woken tries to take the writer, and else waits again.
         drop(writer);
         wal.moved();
         step

@@ -40,7 +40,7 @@ pub(crate) enum TailRecord {
     Marks(Vec<(KeyspaceId, SequenceNumber)>),
 }
 
-/// How far to look for proof that the log goes on after a frame that is not intact.
+/// How far to look for proof that the log continues after a frame that is not intact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Search {
     /// Up to the zeros of the unused space.

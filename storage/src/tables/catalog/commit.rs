@@ -35,6 +35,7 @@ impl Catalog {
         let Some(current) = self.lock().version(id) else {
             return Ok(Committed::Declined);
         };
+        // Outside the lock, because it reads the disk. The version is therefore read again below.
         let added = self.open_tables(added, &current)?;
         let mut inner = self.lock();
         let Some(Entry { version: old, .. }) = inner.keyspaces.get(&id) else {
@@ -64,12 +65,15 @@ impl Catalog {
                 .iter()
                 .map(|(level, table)| add_table(id, *level, table)),
         );
+        // Durable before it is visible: no reader sees a state that a crash could undo.
         self.append(&mut inner, edit)?;
         let version = Arc::new(Version::new(id, old.options(), last, levels));
         inner.set_version(id, &version);
+        // Under the lock, so that versions are published in the order of their edits.
         publish(&version);
         let stays = |number| added.iter().any(|(_, table)| table.meta().number == number);
         let goes = |number| removed.iter().any(|&(_, gone)| gone == number);
+        // Last: a dead table is removed with its last reader, so no manifest may still need it.
         mark_dead(&old, |number| goes(number) && !stays(number));
         Ok(Committed::Published(version))
     }

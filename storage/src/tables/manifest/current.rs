@@ -58,6 +58,7 @@ pub(super) fn store(vfs: &dyn Vfs, directory: &Path, number: FileNumber) -> io::
     }
     let file = vfs.create(&temporary)?;
     file.write_at(&encode(number), 0)?;
+    // Before the rename, or a crash could leave CURRENT without its content.
     file.sync_all()?;
     vfs.rename(&temporary, &directory.join(FILE_NAME))?;
     vfs.sync_dir(directory)

@@ -115,6 +115,7 @@ impl ManifestWriter {
         let (offset, frame) = &loaded.last_frame;
         loaded.file.write_at(frame, *offset)?;
         loaded.file.sync_data()?;
+        // The killed process may have renamed CURRENT without syncing the directory.
         self.vfs.sync_dir(&self.directory)?;
         self.counters.bytes.store(loaded.end, Ordering::Relaxed);
         self.grown_bytes = loaded.file_bytes.saturating_mul(GROWTH);
@@ -159,8 +160,8 @@ impl ManifestWriter {
     /// # Panics
     /// If the edit does not fit.
     pub(crate) fn append(&mut self, edit: &[Record]) -> Result<(), AppendError> {
-        assert!(self.fits(edit), "the caller makes room");
-        let mut open = self.open.take().expect("there is room in a file");
+        assert!(self.fits(edit), "the caller rolls a full manifest");
+        let mut open = self.open.take().expect("the edit fits an open file");
         let mut frame = Vec::new();
         let salt = Salt::new(self.database, open.number);
         push_frame(&mut frame, &edit::encode(edit), open.end, salt);
@@ -199,6 +200,8 @@ impl ManifestWriter {
                 return Err(error.into());
             }
         };
+        // The file and its name are durable, so CURRENT may name it. After an error CURRENT names
+        // either manifest, and both stay in `stale`.
         current::store(&*self.vfs, &self.directory, number)?;
         self.stale.truncate(before);
         self.is_doubtful = false;
@@ -213,6 +216,7 @@ impl ManifestWriter {
             .bytes
             .store(long(bytes.len()), Ordering::Relaxed);
         self.counters.rolls.fetch_add(1, Ordering::Relaxed);
+        // Only now can no crash bring back a CURRENT that names one of these.
         let unneeded = self.stale.drain(..).map(FileNumber::manifest_name);
         Ok(unneeded.collect())
     }

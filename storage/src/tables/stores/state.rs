@@ -100,7 +100,7 @@ pub(crate) enum CachedValue {
     NeedsDisk,
 }
 
-/// One finding of a walk that goes on after damage.
+/// One finding of a walk that continues after damage.
 #[derive(Debug)]
 pub(crate) enum Salvaged {
     /// An intact entry of the state. Those of a tree store are ascending.

@@ -70,6 +70,7 @@ impl Install {
                 Err(error)
             }
         };
+        // Writers resume only now, when it is certain which state they build on.
         drop(replacement);
         (self.request, result)
     }

@@ -76,6 +76,7 @@ impl Job for FlushJob {
         if self.control.reclaimer().free_one() {
             next = Next::Again;
         }
+        // After the work and the freeing, so that this step wakes the waiters that it has served.
         let waiting = self.control.notices().waiters.take();
         if next == Next::Idle && waiting.iter().any(Keyspace::has_flush_waiters) {
             next = self.poll_log();
@@ -214,6 +215,8 @@ impl FlushJob {
         if mutant!("flush_ahead_of_log") {
             return self.commit(*flush, completions);
         }
+        // The edit waits for the log. Otherwise a crash could leave flushed data that is ahead of
+        // the log, such as the effects of entries that the log has lost.
         match flush.log().outcome() {
             None => {
                 self.work = Work::Flush(flush);
@@ -248,6 +251,7 @@ impl FlushJob {
                     .monotonic()
                     .saturating_duration_since(begun);
                 self.control.memtables().measured(long(freed), elapsed);
+                // After the edit: until it is durable, the log has the only copy of these writes.
                 keyspace.release_log();
                 if keyspace.is_logged() {
                     self.parts.wal.release_files();

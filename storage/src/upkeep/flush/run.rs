@@ -205,6 +205,8 @@ impl Flush {
                 if let Committed::Declined = parts.catalog.commit(self.id, change, publish)? {
                     return Ok(None);
                 }
+                // Only after the edit: on every other path, dropping the output discards its
+                // tables.
                 output.keep();
                 Ok(Some(bytes))
             }

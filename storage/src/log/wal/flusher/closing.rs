@@ -49,6 +49,7 @@ impl Writer {
         if !matches!(queue.status, Status::Open) {
             return None;
         }
+        // Under the same lock as the last take, so that no record is accepted behind the seal.
         queue.status = Status::Closed;
         let waiting = queue.is_awaited() || queue.waiting_bytes() > 0;
         if !waiting && !queue.file_is_begun() && !self.unwitnessed {
@@ -92,7 +93,7 @@ impl Writer {
                 .hard_state
                 .put_durable(group.file, group.end_offset())?,
         }
-        // The witness frames are no longer needed.
+        // Last: until the seal is durable, the witness frames are the only proof of the last sync.
         self.cut_full_file()?;
         file.set_len(group.end_offset())
     }

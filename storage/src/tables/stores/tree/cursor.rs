@@ -17,7 +17,7 @@ use crate::tables::stores::StoreCursor;
 pub(super) struct TreeCursor {
     tree: Arc<Tree>,
     direction: Direction,
-    /// Where the scan goes on, if it must descend from the root first.
+    /// Where the scan continues, if it must descend from the root first.
     seek: Option<Bound<Bytes>>,
     /// Where the scan ends.
     limit: Bound<Bytes>,
@@ -182,7 +182,7 @@ impl TreeCursor {
         }
     }
 
-    /// Goes on at `start` in `leaf`; ends the scan if there is none.
+    /// Continues at `start` in `leaf`; ends the scan if there is none.
     fn enter(&mut self, leaf: Option<Node>, start: &Bound<Bytes>) {
         self.is_last = true;
         if let Some(leaf) = &leaf {
