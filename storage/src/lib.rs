@@ -87,6 +87,8 @@
 mod base;
 #[doc(hidden)]
 pub mod benching;
+#[cfg(test)]
+mod crash_driver;
 mod database;
 mod disk;
 mod entries;

@@ -8,6 +8,7 @@ use super::stage::{Stage, directory, entry, must};
 use super::*;
 use crate::base::direction::Direction;
 use crate::base::event::Event;
+use crate::crash_driver::Crashes;
 use crate::database::inspect::Inspection;
 use crate::disk::vfs::MemFs;
 use crate::entries::batch::WriteBatch;
@@ -224,17 +225,11 @@ fn a_repair_saves_intact_data_and_reports_losses() {
     disk.corrupt(&directory().join(table), |bytes| bytes[20] ^= 1)
         .unwrap();
     // A repair that is interrupted at any point is finished by the next one.
-    let images = Arc::new(Mutex::new(vec![disk.kill_clone()]));
-    let taken = Arc::clone(&images);
-    let crashes = SeededRng::new(1);
-    disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        let images = [disk.kill_clone(), disk.crash_clone(&crashes)];
-        taken.lock().unwrap().extend(images);
-    }));
-    Database::repair(directory(), options.clone(), &repairing(&disk)).unwrap();
-    let images = std::mem::take(&mut *images.lock().unwrap());
+    let before = disk.kill_clone();
+    let repair = || Database::repair(directory(), options.clone(), &repairing(&disk)).unwrap();
+    let (_, images) = Crashes::POWER_CUT_AND_KILL.during(&disk, 1, repair);
     assert!(images.len() > 10);
-    for image in images.into_iter().chain([disk.kill_clone()]) {
+    for image in images.into_iter().chain([before, disk.kill_clone()]) {
         let check = |seams| {
             let database = Database::open(directory(), options.clone(), seams)?;
             assert_eq!(count(&database.keyspace("fresh").unwrap().view()), 2);

@@ -5,7 +5,9 @@ use kelp_seams::{Rng, SeededRng};
 
 use super::stage::{Snapshot, Stage, directory, term};
 use super::*;
+use crate::base::durability::Durability;
 use crate::base::ids::LogIndex;
+use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
 use crate::disk::vfs::MemFs;
 use crate::log::{LogEntry, LogPosition};
 
@@ -13,37 +15,13 @@ const LOGS: usize = 2;
 const OWNER: &[u8] = b"owner";
 type State = [Snapshot; LOGS];
 
-/// The states after each submission, and how many of those are durable for sure.
-#[derive(Default)]
-struct History {
-    states: Vec<State>,
-    durable: usize,
+type Image = crate::crash_driver::Image<State, Facts>;
+
+/// What an open has made durable.
+#[derive(Clone, Copy, Default)]
+struct Facts {
     boot: u64,
     bound: bool,
-}
-
-/// A disk after a power cut or a kill, and what must be on it.
-struct Image {
-    disk: MemFs,
-    /// Only the process died: what was written is visible, though perhaps not durable.
-    killed: bool,
-    durable: usize,
-    submitted: usize,
-    boot: u64,
-    bound: bool,
-}
-
-impl Image {
-    fn take(disk: MemFs, killed: bool, history: &History) -> Self {
-        Self {
-            disk,
-            killed,
-            durable: history.durable,
-            submitted: history.states.len() - 1,
-            boot: history.boot,
-            bound: history.bound,
-        }
-    }
 }
 
 struct Workload {
@@ -51,42 +29,22 @@ struct Workload {
     disk: MemFs,
     stage: Stage,
     database: Option<Database>,
-    history: Arc<Mutex<History>>,
-    images: Arc<Mutex<Vec<Image>>>,
+    driver: CrashDriver<State, Facts>,
     current: State,
     checked: usize,
 }
 
 impl Workload {
-    fn new(seed: u64) -> Self {
-        let history = History {
-            states: vec![State::default()],
-            ..History::default()
-        };
-        Self::on(MemFs::new(), history, SeededRng::new(seed))
-    }
-
-    /// Continues from a disk with a known history.
-    fn on(disk: MemFs, history: History, rng: SeededRng) -> Self {
-        let current = history.states.last().unwrap().clone();
-        let history = Arc::new(Mutex::new(history));
-        let images = Arc::new(Mutex::new(Vec::new()));
-        let crashes = SeededRng::new(rng.next_u64());
-        let (inside, taken) = (Arc::clone(&history), Arc::clone(&images));
-        disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-            let history = inside.lock().unwrap();
-            let mut taken = taken.lock().unwrap();
-            taken.push(Image::take(disk.crash_clone(&crashes), false, &history));
-            taken.push(Image::take(disk.kill_clone(), true, &history));
-        }));
-        let stage = Stage::new(Arc::new(disk.clone()));
+    /// Continues from a disk that holds `current`.
+    fn on(disk: MemFs, current: State, rng: SeededRng) -> Self {
+        let driver = CrashDriver::new(current.clone());
+        driver.watch(&disk, Crashes::POWER_CUT_AND_KILL, rng.next_u64());
         Self {
             rng,
+            stage: Stage::new(Arc::new(disk.clone())),
             disk,
-            stage,
             database: None,
-            history,
-            images,
+            driver,
             current,
             checked: 0,
         }
@@ -100,9 +58,9 @@ impl Workload {
         let database = self.database.get_or_insert_with(|| {
             let database = self.stage.open().unwrap();
             let boot = database.raise_boot().unwrap();
-            self.history.lock().unwrap().boot = boot.get();
+            self.driver.with_facts(|facts| facts.boot = boot.get());
             database.bind(OWNER).unwrap();
-            self.history.lock().unwrap().bound = true;
+            self.driver.with_facts(|facts| facts.bound = true);
             database
         });
         database
@@ -110,19 +68,8 @@ impl Workload {
             .unwrap()
     }
 
-    /// Records a submission and returns the callback that marks it durable.
-    fn submitted(&self) -> (usize, crate::log::Durable) {
-        let mut history = self.history.lock().unwrap();
-        history.states.push(self.current.clone());
-        let number = history.states.len() - 1;
-        let inside = Arc::clone(&self.history);
-        let callback = Box::new(move |result: Result<(), StorageError>| {
-            result.unwrap();
-            let mut history = inside.lock().unwrap();
-            assert!(history.durable < number, "callbacks come once and in order");
-            history.durable = number;
-        });
-        (number, callback)
+    fn submit(&self) {
+        self.driver.submit(self.current.clone());
     }
 
     fn append(&mut self, number: usize) {
@@ -143,22 +90,19 @@ impl Workload {
             index = index.next();
         }
         // Each entry is a record of its own; only the last one is known to be durable.
-        for (count, entry) in added.iter().enumerate() {
+        for entry in &added {
             self.current[number].entries.push(entry.clone());
-            if count + 1 < added.len() {
-                drop(self.submitted());
-            }
+            self.submit();
         }
-        let (_, callback) = self.submitted();
-        log.append(added, callback).unwrap();
+        log.append(added, self.driver.callback()).unwrap();
     }
 
     fn vote(&mut self, number: usize) {
         let log = self.log(number);
         let vote = self.rng.next_u64().to_le_bytes();
         self.current[number].vote = Some(Bytes::copy_from_slice(&vote));
-        let (_, callback) = self.submitted();
-        log.put_vote(&vote, callback).unwrap();
+        self.submit();
+        log.put_vote(&vote, self.driver.callback()).unwrap();
     }
 
     fn truncate(&mut self, number: usize) {
@@ -168,7 +112,7 @@ impl Workload {
         self.current[number]
             .entries
             .retain(|entry| entry.index < from);
-        drop(self.submitted());
+        self.submit();
         log.truncate_suffix(from).unwrap();
     }
 
@@ -190,7 +134,7 @@ impl Workload {
             .entries
             .retain(|entry| entry.index > through.index);
         self.current[number].purged = Some(through);
-        drop(self.submitted());
+        self.submit();
         log.discard_prefix(through).unwrap();
     }
 
@@ -201,45 +145,37 @@ impl Workload {
             return;
         }
         self.current[number].committed = Some(last);
-        drop(self.submitted());
+        self.submit();
         log.put_committed(last).unwrap();
     }
 
     fn reopen(&mut self) {
-        let everything = self.history.lock().unwrap().states.len() - 1;
         if let Some(database) = self.database.take() {
             database.close();
-            self.history.lock().unwrap().durable = everything;
+            self.driver.acknowledge(Durability::Always);
         }
     }
 
     /// Simulates a power loss and continues on the surviving data.
     fn crash(&mut self) {
         let rng = SeededRng::new(self.rng.next_u64());
-        let cut = self.disk.crash_clone(&rng);
-        let image = Image::take(cut, false, &self.history.lock().unwrap());
+        let image = self.driver.image(self.disk.crash_clone(&rng), false);
         // The image has no pending writes, so its crash clone is a copy that the open may change.
         let probe = Stage::new(Arc::new(image.disk.crash_clone(&rng)));
         let database = probe.open().unwrap();
         let found = states(&database);
-        let history = self.history.lock().unwrap();
-        assert!(
-            history.states[image.durable..].contains(&found),
-            "the state is no submission"
-        );
-        let (boot, bound) = (database.boot().get(), history.bound);
-        drop((history, database));
-        let history = History {
-            states: vec![found],
-            durable: 0,
-            boot,
-            bound,
-        };
-        let checked = self.checked;
+        assert!(image.allows(&found), "the state is no submission");
+        let boot = database.boot().get();
+        drop(database);
         *self = Self {
-            checked,
-            ..Self::on(image.disk, history, rng)
+            checked: self.checked,
+            ..Self::on(image.disk, found, rng)
         };
+        let known = Facts {
+            boot,
+            ..image.facts
+        };
+        self.driver.with_facts(|facts| *facts = known);
     }
 
     /// Kills the process, not the machine: what was written stays visible, synced or not.
@@ -254,24 +190,20 @@ impl Workload {
         drop(self.log(0));
         self.check_images();
         let found = states(self.database.as_ref().unwrap());
-        let mut history = self.history.lock().unwrap();
-        assert!(
-            history.states[history.durable..].contains(&found),
-            "the state is no submission"
-        );
-        history.states = vec![found.clone()];
-        history.durable = 0;
+        let image = self.driver.image(self.disk.clone(), true);
+        assert!(image.allows(&found), "the state is no submission");
+        // What an open has shown must survive from now on.
         self.current = found;
+        self.submit();
+        self.driver.acknowledge(Durability::Always);
     }
 
     /// Checks the disks after all power cuts since the last check.
     fn check_images(&mut self) {
-        let images = std::mem::take(&mut *self.images.lock().unwrap());
-        let history = self.history.lock().unwrap();
-        for image in &images {
-            check(image, &history, &self.rng);
+        for image in self.driver.take_images() {
+            check(&image, &self.rng);
+            self.checked += 1;
         }
-        self.checked += images.len();
     }
 
     fn act(&mut self) {
@@ -315,41 +247,35 @@ impl Shown {
     }
 
     /// No less than what was durable, no more than what was submitted.
-    fn check(&self, image: &Image, history: &History) {
-        let allowed = &history.states[image.durable..=image.submitted];
+    fn check(&self, image: &Image) {
         assert!(
-            allowed.contains(&self.states),
-            "the state is none of the submissions {}..={}, killed: {}",
-            image.durable,
-            image.submitted,
-            image.killed
+            image.allows(&self.states),
+            "the state is none of {} submissions, killed: {}",
+            image.allowed.len(),
+            image.is_kill
         );
         assert!(
-            !image.bound || self.owner.as_deref() == Some(OWNER),
+            !image.facts.bound || self.owner.as_deref() == Some(OWNER),
             "the owner is lost"
         );
-        assert!(self.boot >= image.boot, "the boot count went back");
+        assert!(self.boot >= image.facts.boot, "the boot count went back");
     }
 }
 
 /// Opens the image with power losses during and after recovery, then reopens it and writes.
-fn check(image: &Image, history: &History, rng: &SeededRng) {
-    let during: Arc<Mutex<Vec<MemFs>>> = Arc::default();
-    let (inside, crashes) = (Arc::clone(&during), SeededRng::new(rng.next_u64()));
-    image.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        inside.lock().unwrap().push(disk.crash_clone(&crashes));
-    }));
+fn check(image: &Image, rng: &SeededRng) {
     let stage = Stage::new(Arc::new(image.disk.clone()));
-    let database = stage.open().unwrap();
+    let open = || stage.open().unwrap();
+    let (database, during) = Crashes::POWER_CUT.during(&image.disk, rng.next_u64(), open);
     let shown = Shown::by(&database);
-    shown.check(image, history);
+    shown.check(image);
     let after = image.disk.crash_clone(rng);
-    for disk in std::mem::take(&mut *during.lock().unwrap()) {
+    for disk in during {
         let stage = Stage::new(Arc::new(disk));
         let database = stage.open().unwrap();
-        if image.killed {
+        if image.is_kill {
             // The interrupted open has exposed no state yet.
-            Shown::by(&database).check(image, history);
+            Shown::by(&database).check(image);
         } else {
             assert_eq!(Shown::by(&database), shown, "a repair changes nothing");
         }
@@ -385,14 +311,14 @@ fn check_writable(stage: &Stage, database: Database, found: State) {
     );
 }
 
-fn run(seed: u64, action_count: usize) -> usize {
-    let mut workload = Workload::new(seed);
-    for _ in 0..action_count {
+fn run(seed: u64) -> usize {
+    let mut workload = Workload::on(MemFs::new(), State::default(), SeededRng::new(seed));
+    for _ in 0..120 {
         workload.act();
         workload.check_images();
     }
     assert!(workload.disk.exists(directory()).unwrap());
-    workload.disk.on_sync(Arc::new(|_, _| {}));
+    stop_watching(&workload.disk);
     workload.reopen();
     workload.log(0);
     assert_eq!(
@@ -404,11 +330,7 @@ fn run(seed: u64, action_count: usize) -> usize {
 
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_durable_or_shown() {
-    let mut checked = 0;
-    for seed in 0..8 {
-        let outcome = std::panic::catch_unwind(|| run(seed, 120));
-        checked += outcome.unwrap_or_else(|_| panic!("seed {seed} fails"));
-    }
+    let checked: usize = (0..8).map(|seed| with_seed(seed, run)).sum();
     assert!(checked > 1_000, "only {checked} crashes were tried");
 }
 

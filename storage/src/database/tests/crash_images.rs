@@ -3,19 +3,15 @@
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hasher as _};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use kelp_seams::{Clock as _, Rng as _, SeededRng, WallMillis};
 
 use super::operations::{Kinds, Operation, State, Subject};
 use super::stage::Stage;
 use super::*;
-use crate::base::durability::Durability;
+use crate::crash_driver::{CrashDriver, Crashes, seed_count, with_seed};
 use crate::disk::vfs::read_full;
 
-/// The variable with the count of seeds. CI and the checks of a release ask for more.
-const SEEDS_VARIABLE: &str = "KELP_CRASH_SEEDS";
-const SEEDS_USUAL: u64 = 10;
 const OPERATIONS: usize = 34;
 /// How many different disks there must be for each seed.
 const IMAGES_MIN: usize = 50;
@@ -61,24 +57,13 @@ impl Done {
     }
 }
 
-#[derive(Default)]
-struct History {
-    /// After each operation that was begun.
-    states: Vec<State>,
-    /// How many must survive a power loss, and how many a kill.
-    durable: usize,
-    written: usize,
-    /// Checkpoints that were made, and after how many operations.
-    copies: Vec<(PathBuf, usize)>,
-}
+type Image = crate::crash_driver::Image<State, Facts>;
 
-struct Image {
-    disk: MemFs,
-    /// The newest checkpoint that must be there.
-    copy: Option<(PathBuf, usize)>,
-    /// The first and last state that recovery may yield.
-    states: (usize, usize),
-    /// The wall clock time at which the image is opened.
+#[derive(Clone, Default)]
+struct Facts {
+    /// The newest checkpoint that was made, and its state.
+    copy: Option<(PathBuf, Arc<State>)>,
+    /// The wall clock time of the crash.
     time: WallMillis,
 }
 
@@ -94,17 +79,18 @@ fn digest(disk: &MemFs) -> u64 {
 }
 
 /// Opens the disk twice and expects the same state.
-fn check(image: &Image, states: &[State], kinds: Kinds) {
+fn check(image: &Image, kinds: Kinds) {
     let stage = Stage::new(Arc::new(image.disk.clone()));
-    stage.clock.set_wall(image.time);
+    // A clock that was set back brings nothing back that a compaction has removed.
+    let set_back = image.is_kill.then_some(WallMillis::new(0));
+    stage.clock.set_wall(set_back.unwrap_or(image.facts.time));
     let subject = Subject::open(&stage, &options(), kinds);
     let found = subject.state();
-    let (first, last) = image.states;
-    let mut possible = states[first..=last].to_vec();
+    let mut possible = image.allowed.clone();
     possible.retain(|state| found.is(state));
     if possible.is_empty() {
-        let place = format!("after a crash, none of the states {first} to {last}");
-        found.check(&states[last], &place);
+        let place = format!("after a crash, none of {} states", image.allowed.len());
+        found.check(image.allowed.last().unwrap(), &place);
     }
     stage.idle();
     subject.database.close();
@@ -114,9 +100,9 @@ fn check(image: &Image, states: &[State], kinds: Kinds) {
         possible.iter().any(|state| again.is(state)),
         "the second open finds something else"
     );
-    if let Some((target, made)) = &image.copy {
+    if let Some((target, state)) = &image.facts.copy {
         let found = Subject::copied(&stage, target, kinds);
-        found.check(&states[*made], "in a checkpoint");
+        found.check(state, "in a checkpoint");
     }
 }
 
@@ -127,56 +113,21 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
     let stage = Stage::new(Arc::new(disk.clone()));
     let mut subject = Subject::open(&stage, &options(), kinds);
     stage.idle();
-    let history = History {
-        states: vec![State::default()],
-        ..History::default()
-    };
-    let history = Arc::new(Mutex::new(history));
-    let images = Arc::new(Mutex::new(Vec::new()));
-    let (begun, taken) = (Arc::clone(&history), Arc::clone(&images));
-    let crashes = SeededRng::new(rng.next_u64());
+    let driver = CrashDriver::new(State::default());
     let clock = Arc::clone(&stage.clock);
-    disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        let history = begun.lock().unwrap();
-        let last = history.states.len() - 1;
-        let copy = history.copies.last();
-        taken.lock().unwrap().extend([
-            Image {
-                disk: disk.crash_clone(&crashes),
-                copy: copy.cloned(),
-                states: (history.durable, last),
-                time: clock.wall(),
-            },
-            Image {
-                disk: disk.kill_clone(),
-                copy: copy.cloned(),
-                states: (history.written, last),
-                // A clock that was set back brings nothing back that a compaction has removed.
-                time: WallMillis::new(0),
-            },
-        ]);
-    }));
+    let observe = move |facts: &mut Facts| facts.time = clock.wall();
+    driver.watch_with(&disk, Crashes::POWER_CUT_AND_KILL, rng.next_u64(), observe);
     let (mut found, mut done) = (0, Done::default());
     for step in 0..OPERATIONS {
         let operation = operation(step, &rng, kinds);
-        {
-            let mut history = history.lock().unwrap();
-            let mut next = history.states.last().unwrap().clone();
-            operation.apply(&mut next);
-            history.states.push(next);
-        }
+        let mut next = driver.last();
+        operation.apply(&mut next);
+        driver.submit(next.clone());
         subject.run(&stage, &operation);
-        {
-            let mut history = history.lock().unwrap();
-            let last = history.states.len() - 1;
-            match operation.durability() {
-                Durability::Always => (history.durable, history.written) = (last, last),
-                Durability::Buffered => {}
-                Durability::Os | Durability::Interval(_) => history.written = last,
-            }
-            if let Operation::Checkpoint(target) = &operation {
-                history.copies.push((target.clone(), last));
-            }
+        driver.acknowledge(operation.durability());
+        if let Operation::Checkpoint(target) = &operation {
+            let copy = (target.clone(), Arc::new(next.clone()));
+            driver.with_facts(|facts| facts.copy = Some(copy));
         }
         stage.idle();
         if step % 12 == 11 {
@@ -184,14 +135,12 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
             subject.database.close();
             subject = Subject::open(&stage, &options(), kinds);
         }
-        let history = history.lock().unwrap();
-        let place = format!("after {operation:?}");
         subject
             .state()
-            .check(history.states.last().unwrap(), &place);
-        for image in images.lock().unwrap().drain(..) {
+            .check(&next, &format!("after {operation:?}"));
+        for image in driver.take_images() {
             if tried.insert(digest(&image.disk)) {
-                check(&image, &history.states, kinds);
+                check(&image, kinds);
                 found += 1;
             }
         }
@@ -210,16 +159,11 @@ fn run(seed: u64, kinds: Kinds, tried: &mut HashSet<u64>) -> usize {
 }
 
 /// Tries every `step`th seed from `first` on.
-#[expect(clippy::disallowed_methods, reason = "a setting of this test")]
 fn check_seeds(first: u64, step: usize, kinds: fn(u64) -> Kinds) {
-    let seeds = std::env::var(SEEDS_VARIABLE).map_or(SEEDS_USUAL, |seeds| {
-        seeds.parse().expect("a count of seeds")
-    });
     let (mut tried, mut found, mut expected) = (HashSet::new(), 0, 0);
-    for seed in (first..seeds).step_by(step) {
+    for seed in (first..seed_count()).step_by(step) {
         expected += IMAGES_MIN;
-        let run = AssertUnwindSafe(|| run(seed, kinds(seed), &mut tried));
-        found += catch_unwind(run).unwrap_or_else(|_| panic!("seed {seed} fails"));
+        found += with_seed(seed, |seed| run(seed, kinds(seed), &mut tried));
     }
     assert!(found >= expected, "only {found} disks were tried");
 }

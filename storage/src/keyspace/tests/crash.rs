@@ -8,35 +8,18 @@ use kelp_seams::Rng;
 
 use super::*;
 use crate::base::durability::Durability;
+use crate::crash_driver::{CrashDriver, Crashes, seed_count, with_seed};
 
 const NAMES: [&str; 2] = ["left", "right"];
 
 type Content = [BTreeMap<Bytes, Bytes>; 2];
-
-/// The content after each batch, and how many of them are safe.
-#[derive(Clone, Default)]
-struct History {
-    states: Vec<Content>,
-    /// How many must survive a kill.
-    written: usize,
-    /// How many must survive a power loss.
-    synced: usize,
-}
-
-struct Image {
-    disk: MemFs,
-    written_at_least: usize,
-    written_at_most: usize,
-}
 
 struct Workload {
     rng: SeededRng,
     stage: Stage,
     database: Database,
     keyspaces: [Keyspace; 2],
-    history: Arc<Mutex<History>>,
-    images: Arc<Mutex<Vec<Image>>>,
-    seen: usize,
+    driver: CrashDriver<Content>,
 }
 
 fn content(database: &Database) -> Content {
@@ -56,28 +39,8 @@ impl Workload {
     fn new(seed: u64) -> Self {
         let disk = MemFs::new();
         let rng = SeededRng::new(seed);
-        let history = History {
-            states: vec![Content::default()],
-            ..History::default()
-        };
-        let history = Arc::new(Mutex::new(history));
-        let images = Arc::<Mutex<Vec<Image>>>::default();
-        let crashes = SeededRng::new(rng.next_u64());
-        let (known, taken) = (Arc::clone(&history), Arc::clone(&images));
-        disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-            let known = known.lock().unwrap();
-            let mut taken = taken.lock().unwrap();
-            let disks = [
-                (disk.crash_clone(&crashes), known.synced),
-                (disk.kill_clone(), known.written),
-            ];
-            taken.extend(disks.map(|(disk, written_at_least)| Image {
-                disk,
-                written_at_least,
-                // The batch in flight is not in the history yet.
-                written_at_most: known.states.len(),
-            }));
-        }));
+        let driver = CrashDriver::new(Content::default());
+        driver.watch(&disk, Crashes::POWER_CUT_AND_KILL, rng.next_u64());
         let stage = Stage::new(Arc::new(disk));
         let database = stage.open().unwrap();
         let keyspaces = NAMES.map(|name| database.keyspace(name).unwrap());
@@ -86,9 +49,7 @@ impl Workload {
             stage,
             database,
             keyspaces,
-            history,
-            images,
-            seen: 0,
+            driver,
         }
     }
 
@@ -97,7 +58,7 @@ impl Workload {
     }
 
     fn write(&self) {
-        let mut state = self.history.lock().unwrap().states.last().unwrap().clone();
+        let mut state = self.driver.last();
         let mut batch = AtomicBatch::new();
         for _ in 0..=self.below(6) {
             let side = usize::from(self.below(2) == 0);
@@ -120,20 +81,13 @@ impl Workload {
             Durability::Always,
             Durability::Interval(Duration::from_millis(5)),
         ][usize::try_from(self.below(4)).unwrap()];
-        // An image that is taken during the write may have it.
-        self.history.lock().unwrap().states.push(state);
+        self.driver.submit(state);
         let written = self.database.write(batch, WriteOptions::new(durability));
         written.unwrap();
-        let mut history = self.history.lock().unwrap();
-        let count = history.states.len() - 1;
-        match durability {
-            Durability::Buffered => {}
-            Durability::Os | Durability::Interval(_) => history.written = count,
-            Durability::Always => (history.written, history.synced) = (count, count),
-        }
+        self.driver.acknowledge(durability);
     }
 
-    fn step(&mut self) {
+    fn step(&self) {
         match self.below(12) {
             0 => self.keyspaces[usize::from(self.below(2) == 0)].flush(),
             1 => drop(self.stage.executor.run_until_idle()),
@@ -151,57 +105,39 @@ impl Workload {
         self.check_images();
     }
 
-    fn check_images(&mut self) {
-        let images = std::mem::take(&mut *self.images.lock().unwrap());
-        for image in images {
-            self.seen += 1;
-            let states = &self.history.lock().unwrap().states;
-            let first = check(&image, states, image.written_at_least);
+    fn check_images(&self) {
+        for image in self.driver.take_images() {
+            let shown = check(&image.disk, &image.allowed);
             // Data visible after an open must survive the next crash.
-            let next = Image {
-                disk: image.disk.crash_clone(&self.rng),
-                ..image
-            };
-            check(&next, states, first);
+            check(&image.disk.crash_clone(&self.rng), &image.allowed[shown..]);
         }
     }
 }
 
-/// Opens the disk and returns the index of the recovered state.
-fn check(image: &Image, states: &[Content], at_least: usize) -> usize {
-    let stage = Stage::new(Arc::new(image.disk.clone()));
+/// Opens the disk and returns the index of the recovered state in `allowed`.
+fn check(disk: &MemFs, allowed: &[Arc<Content>]) -> usize {
+    let stage = Stage::new(Arc::new(disk.clone()));
     let found = content(&stage.open().unwrap());
-    let possible = at_least..states.len().min(image.written_at_most);
     // The latest one that is equal: a batch may change nothing.
-    let at = possible.clone().rev().find(|at| states[*at] == found);
-    at.unwrap_or_else(|| {
-        let elsewhere = states.iter().rposition(|state| *state == found);
-        panic!("the content is that after batch {elsewhere:?}, not one of {possible:?}")
-    })
+    let at = allowed.iter().rposition(|state| **state == found);
+    at.expect("the content is that after an allowed batch")
+}
+
+/// Returns the number of images checked.
+fn run(seed: u64) -> usize {
+    let workload = Workload::new(seed);
+    for _ in 0..60 {
+        workload.step();
+    }
+    workload.database.close();
+    let found = content(&workload.stage.open().unwrap());
+    assert!(found == workload.driver.last(), "a close keeps all batches");
+    workload.driver.taken_count()
 }
 
 #[test]
 fn a_crash_leaves_what_was_after_some_batch() {
-    let mut images = 0;
-    for seed in 0..40 {
-        let mut workload = Workload::new(seed);
-        for _ in 0..60 {
-            workload.step();
-        }
-        images += workload.seen;
-        workload.database.close();
-        let expected = workload
-            .history
-            .lock()
-            .unwrap()
-            .states
-            .last()
-            .unwrap()
-            .clone();
-        assert!(
-            content(&workload.stage.open().unwrap()) == expected,
-            "seed {seed}"
-        );
-    }
-    assert!(images > 2_000, "only {images} crashes");
+    let seeds = seed_count();
+    let images: usize = (0..seeds).map(|seed| with_seed(seed, run)).sum();
+    assert!(images as u64 > 50 * seeds, "only {images} crashes");
 }

@@ -1,11 +1,10 @@
 //! A crash at every sync of a clear or drop, and a fault at every operation.
 
-use std::sync::Mutex;
-
 use kelp_seams::SeededRng;
 
 use super::*;
 use crate::base::durability::Durability;
+use crate::crash_driver::Crashes;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Removal {
@@ -77,25 +76,19 @@ fn check_image(image: MemFs) -> (bool, bool) {
 fn a_crash_at_any_sync_keeps_all_of_a_removal_or_none() {
     for removal in [Removal::Clear, Removal::Drop] {
         let site = prepared();
-        let images = Arc::new(Mutex::new(Vec::new()));
-        let taken = Arc::clone(&images);
-        site.disk.on_sync(Arc::new(move |sync, disk| {
-            let crashes = (0..4).map(|seed| disk.crash_clone(&SeededRng::new(sync * 4 + seed)));
-            let mut taken = taken.lock().unwrap();
-            taken.extend(crashes.chain([disk.kill_clone()]));
-        }));
-        let outcomes = || {
-            let images = std::mem::take(&mut *images.lock().unwrap());
-            images.into_iter().map(check_image).collect::<Vec<_>>()
+        let outcomes = |work: &dyn Fn()| -> Vec<_> {
+            let seed = site.disk.sync_count();
+            let ((), images) = Crashes::power_cuts_and_kill(4).during(&site.disk, seed, work);
+            images.into_iter().map(check_image).collect()
         };
-        remove(&site, removal).unwrap();
-        let during = outcomes();
+        let during = outcomes(&|| remove(&site, removal).unwrap());
         assert!(during.contains(&(false, false)) && during.contains(&(true, false)));
-        site.run();
-        write_after(&site).unwrap();
-        site.keyspace("a").flush();
-        site.run();
-        let after = outcomes();
+        let after = outcomes(&|| {
+            site.run();
+            write_after(&site).unwrap();
+            site.keyspace("a").flush();
+            site.run();
+        });
         assert!(after.iter().all(|(is_removed, _)| *is_removed));
         assert_eq!(after.last(), Some(&(true, true)));
     }

@@ -1,6 +1,7 @@
 //! How stores reuse disk space and give it back.
 
 use super::*;
+use crate::crash_driver::Crashes;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule};
 
 #[test]
@@ -122,14 +123,7 @@ fn clear_and_drop_remove_the_store() {
 /// Calls `work`, and expects every crash during it to recover the contents that the fixture has.
 fn check_crashes(fixture: &Fixture, work: impl FnOnce()) -> usize {
     fixture.database.sync().unwrap();
-    let images = Arc::new(Mutex::new(Vec::new()));
-    let (taken, crashes) = (Arc::clone(&images), SeededRng::new(1));
-    fixture.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        let images = [disk.crash_clone(&crashes), disk.kill_clone()];
-        taken.lock().unwrap().extend(images);
-    }));
-    work();
-    let images = std::mem::take(&mut *images.lock().unwrap());
+    let ((), images) = Crashes::POWER_CUT_AND_KILL.during(&fixture.disk, 1, work);
     for image in &images {
         assert!(reopened(image.clone(), fixture.keyspace.kind()) == fixture.expected);
     }

@@ -1,38 +1,22 @@
 //! Power loss and process kill at every sync of seeded flushes, merges, installs and manifest
 //! rolls. Recovery must yield a prefix of the edits that includes all acknowledged ones.
 
-use std::sync::Mutex;
-
 use kelp_seams::{Rng, SeededRng};
 
 use super::fixture::*;
+use crate::base::durability::Durability;
+use crate::crash_driver::{CrashDriver, Crashes, Image, with_seed};
 use crate::disk::vfs::MemFs;
 use crate::tables::catalog::*;
 use crate::tables::pinned::PinnedVersion;
 use crate::upkeep::staging::Staging;
 
-/// The states after each edit that was begun, and how many of those were acknowledged.
-#[derive(Default)]
-struct History {
-    states: Vec<Shape>,
-    acknowledged: usize,
-}
-
-/// A disk after a crash, and what must be on it.
-struct Image {
-    disk: MemFs,
-    acknowledged: usize,
-    begun: usize,
-}
-
 struct Workload {
     rng: SeededRng,
     fixture: Fixture,
     catalog: Arc<Catalog>,
-    history: Arc<Mutex<History>>,
-    images: Arc<Mutex<Vec<Image>>>,
+    driver: CrashDriver<Shape>,
     sequence: u64,
-    checked: usize,
 }
 
 impl Workload {
@@ -40,33 +24,14 @@ impl Workload {
         let rng = SeededRng::new(seed);
         let fixture = Fixture::new(MemFs::new());
         let catalog = fixture.open().unwrap();
-        let history = History {
-            states: vec![shape(&state(&catalog))],
-            acknowledged: 0,
-        };
-        let history = Arc::new(Mutex::new(history));
-        let images = Arc::new(Mutex::new(Vec::new()));
-        let crashes = SeededRng::new(rng.next_u64());
-        let (inside, taken) = (Arc::clone(&history), Arc::clone(&images));
-        fixture.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-            let history = inside.lock().unwrap();
-            let mut taken = taken.lock().unwrap();
-            for disk in [disk.crash_clone(&crashes), disk.kill_clone()] {
-                taken.push(Image {
-                    disk,
-                    acknowledged: history.acknowledged,
-                    begun: history.states.len() - 1,
-                });
-            }
-        }));
+        let driver = CrashDriver::new(shape(&state(&catalog)));
+        driver.watch(&fixture.disk, Crashes::POWER_CUT_AND_KILL, rng.next_u64());
         Self {
             rng,
             fixture,
             catalog,
-            history,
-            images,
+            driver,
             sequence: 0,
-            checked: 0,
         }
     }
 
@@ -76,11 +41,10 @@ impl Workload {
 
     /// Does an edit that leads to `expected`.
     fn edit(&self, expected: &Shape, edit: impl FnOnce() -> Committed) {
-        self.history.lock().unwrap().states.push(expected.clone());
+        self.driver.submit(expected.clone());
         let version = published(edit());
         assert_eq!(shape(&version), *expected);
-        let mut history = self.history.lock().unwrap();
-        history.acknowledged = history.states.len() - 1;
+        self.driver.acknowledge(Durability::Always);
     }
 
     fn flush(&mut self) {
@@ -164,36 +128,23 @@ impl Workload {
             }
         }
     }
-
-    fn check_images(&mut self) {
-        let images = std::mem::take(&mut *self.images.lock().unwrap());
-        let history = self.history.lock().unwrap();
-        for image in &images {
-            check(image, &history, &self.rng);
-        }
-        self.checked += images.len();
-    }
 }
 
 /// Opens the image with power losses during and after recovery, then reopens and edits it.
-fn check(image: &Image, history: &History, rng: &SeededRng) {
-    let allowed = &history.states[image.acknowledged..=image.begun];
-    let during: Arc<Mutex<Vec<MemFs>>> = Arc::default();
-    let (inside, crashes) = (Arc::clone(&during), SeededRng::new(rng.next_u64()));
-    image.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        inside.lock().unwrap().push(disk.crash_clone(&crashes));
-    }));
-    let fixture = Fixture::new(image.disk.clone());
-    let catalog = fixture.open().unwrap();
+fn check(image: &Image<Shape>, rng: &SeededRng) {
+    let open = || {
+        let fixture = Fixture::new(image.disk.clone());
+        (fixture.open().unwrap(), fixture)
+    };
+    let ((catalog, fixture), during) = Crashes::POWER_CUT.during(&image.disk, rng.next_u64(), open);
     let shown = shape(&state(&catalog));
-    assert!(allowed.contains(&shown), "{shown:?} is none of the edits");
+    assert!(image.allows(&shown), "{shown:?} is none of the edits");
     assert_exact_files(&fixture, &catalog);
-    image.disk.on_sync(Arc::new(|_, _| {}));
     let after = image.disk.crash_clone(rng);
-    for disk in std::mem::take(&mut *during.lock().unwrap()) {
+    for disk in during {
         let catalog = Fixture::new(disk).open().unwrap();
         let found = shape(&state(&catalog));
-        assert!(allowed.contains(&found), "{found:?} is none of the edits");
+        assert!(image.allows(&found), "{found:?} is none of the edits");
     }
     let fixture = Fixture::new(after);
     let catalog = fixture.open().unwrap();
@@ -216,23 +167,24 @@ fn assert_exact_files(fixture: &Fixture, catalog: &Catalog) {
     assert_eq!(names.len(), tables + 2, "{names:?}");
 }
 
-fn run(seed: u64, action_count: usize) -> (usize, u64) {
+fn run(seed: u64) -> (usize, u64) {
     let mut workload = Workload::new(seed);
     let mut rolls = 0;
-    for _ in 0..action_count {
+    for _ in 0..60 {
         workload.act();
-        workload.check_images();
+        for image in workload.driver.take_images() {
+            check(&image, &workload.rng);
+        }
         rolls = rolls.max(workload.catalog.metrics().manifest_rolls);
     }
-    (workload.checked, rolls)
+    (workload.driver.taken_count(), rolls)
 }
 
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_acknowledged() {
     let (mut checked, mut rolls) = (0, 0);
     for seed in 0..12 {
-        let outcome = std::panic::catch_unwind(|| run(seed, 60));
-        let outcome = outcome.unwrap_or_else(|_| panic!("seed {seed} fails"));
+        let outcome = with_seed(seed, run);
         checked += outcome.0;
         rolls += outcome.1;
     }
@@ -243,15 +195,8 @@ fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_with_all_that_was_acknowledge
 #[test]
 fn a_power_cut_or_kill_at_any_sync_of_the_first_open_is_opened_again() {
     let disk = MemFs::new();
-    let images: Arc<Mutex<Vec<MemFs>>> = Arc::default();
-    let (inside, crashes) = (Arc::clone(&images), SeededRng::new(5));
-    disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        let mut images = inside.lock().unwrap();
-        images.extend((0..20).map(|_| disk.crash_clone(&crashes)));
-        images.push(disk.kill_clone());
-    }));
-    drop(Fixture::new(disk).open().unwrap());
-    let images = std::mem::take(&mut *images.lock().unwrap());
+    let open = || drop(Fixture::new(disk.clone()).open().unwrap());
+    let ((), images) = Crashes::power_cuts_and_kill(20).during(&disk, 5, open);
     assert!(images.len() > 80);
     for disk in images {
         let fixture = Fixture::new(disk);

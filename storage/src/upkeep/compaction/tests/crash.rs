@@ -3,23 +3,21 @@
 //! Recovery must end at a batch boundary, include every reported flush, and be repeatable.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::{Rng, SeededRng};
 
 use super::database::{Model, Subject, check_all, directory, open, open_over};
+use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 
 /// The state after each batch, by the sequence number of its last operation.
 type History = BTreeMap<u64, Model>;
 
-struct Image {
-    disk: MemFs,
-    /// The number up to which a flush was reported.
-    flushed: u64,
-}
+/// Its fact is the number up to which a flush was reported.
+type Image = crate::crash_driver::Image<(), u64>;
 
 /// Opens the image, checks it, cuts the power again, opens it again, and goes on.
 fn check(image: &Image, history: &History, rng: &SeededRng) {
@@ -27,11 +25,7 @@ fn check(image: &Image, history: &History, rng: &SeededRng) {
     let keyspace = database.unlogged_keyspace("state").unwrap();
     let view = keyspace.view();
     let shown = view.sequence().get();
-    assert!(
-        shown >= image.flushed,
-        "{shown} is before {}",
-        image.flushed
-    );
+    assert!(shown >= image.facts, "{shown} is before {}", image.facts);
     let model = &history[&shown];
     check_all(&view, model);
     let cut = image.disk.crash_clone(rng);
@@ -100,58 +94,42 @@ fn check_files(subject: &Subject) {
     assert_eq!(manifests.count(), 1);
 }
 
-fn run(seed: u64, fails: bool) -> (usize, u64, u64) {
+fn run(seed: u64) {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk.clone());
     let opened = open_over(Arc::new(faults.clone()));
     let mut subject = Subject::of(disk.clone(), opened, seed, 300);
     subject.settle();
-    let history = Arc::new(Mutex::new(History::from([(0, Model::new())])));
-    let flushed = Arc::new(Mutex::new(0));
-    let (inside, keyspace) = (Arc::clone(&flushed), subject.keyspace.clone());
+    let mut history = History::from([(0, Model::new())]);
+    let driver = CrashDriver::<(), u64>::new(());
+    let (inside, keyspace) = (driver.clone(), subject.keyspace.clone());
     subject.keyspace.on_flushed(Arc::new(move || {
-        *inside.lock().unwrap() = keyspace.sources().version().last_sequence().get();
+        let last = keyspace.sources().version().last_sequence().get();
+        inside.with_facts(|flushed| *flushed = last);
     }));
-    let images = Arc::new(Mutex::new(Vec::new()));
-    let (taken, promised) = (Arc::clone(&images), Arc::clone(&flushed));
-    let crashes = SeededRng::new(subject.rng.next_u64());
-    disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        let flushed = *promised.lock().unwrap();
-        let clones = [disk.crash_clone(&crashes), disk.kill_clone()];
-        taken
-            .lock()
-            .unwrap()
-            .extend(clones.map(|disk| Image { disk, flushed }));
-    }));
-    let (mut checked, rng) = (0, SeededRng::new(seed));
+    driver.watch(&disk, Crashes::POWER_CUT_AND_KILL, subject.rng.next_u64());
+    let rng = SeededRng::new(seed);
     for _ in 0..80 {
-        if fails {
-            // Long enough for every pause after a failure.
-            subject.clock.advance(Duration::from_secs(20));
-            if subject.below(3) == 0 {
-                faults.add(random_fault(&subject.rng));
-            }
+        // Long enough for every pause after a failure.
+        subject.clock.advance(Duration::from_secs(20));
+        if subject.below(3) == 0 {
+            faults.add(random_fault(&subject.rng));
         }
         subject.write();
         let sequence = subject.keyspace.view().sequence().get();
-        history
-            .lock()
-            .unwrap()
-            .insert(sequence, subject.model.clone());
+        history.insert(sequence, subject.model.clone());
         match subject.below(3) {
             0 => drop(subject.executor.run_until_idle()),
             1 => drop(subject.executor.step_one()),
             _ if subject.below(4) == 0 => subject.settle(),
             _ => {}
         }
-        let taken = std::mem::take(&mut *images.lock().unwrap());
-        checked += taken.len();
-        for image in &taken {
-            check(image, &history.lock().unwrap(), &rng);
+        for image in driver.take_images() {
+            check(&image, &history, &rng);
         }
     }
     let metrics = subject.database.metrics();
-    disk.on_sync(Arc::new(|_, _| {}));
+    stop_watching(&disk);
     faults.clear();
     for _ in 0..3 {
         subject.clock.advance(Duration::from_secs(20));
@@ -159,20 +137,19 @@ fn run(seed: u64, fails: bool) -> (usize, u64, u64) {
     }
     assert_eq!(subject.database.metrics().memtables, 0);
     let failures = metrics.flush_failures + metrics.compaction_failures;
-    assert_eq!(failures > 0, fails);
+    assert!(failures > 0);
     check_all(&subject.keyspace.view(), &subject.model);
     check_files(&subject);
-    (checked, metrics.compactions, metrics.manifest_rolls)
+    let (checked, rolls) = (driver.taken_count(), metrics.manifest_rolls);
+    assert!(
+        checked > 100 && rolls > 2,
+        "only {checked} crashes were tried, with {rolls} manifests"
+    );
 }
 
 #[test]
 fn a_power_cut_or_kill_of_a_disk_that_fails_loses_nothing_that_was_flushed() {
     for seed in 0..2 {
-        let outcome = std::panic::catch_unwind(|| run(seed, true));
-        let (checked, _, rolls) = outcome.unwrap_or_else(|_| panic!("seed {seed} fails"));
-        assert!(
-            checked > 100 && rolls > 2,
-            "only {checked} crashes were tried, with {rolls} manifests"
-        );
+        with_seed(seed, run);
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use kelp_seams::{Clock, Executor, ManualClock, Rng, SeededRng, SteppedExecutor};
 
 use crate::base::direction::Direction;
+use crate::crash_driver::with_seed;
 use crate::database::{Database, DatabaseOptions, Seams};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{MemFs, Vfs};
@@ -288,8 +289,7 @@ fn run(seed: u64, actions: usize) -> usize {
 #[test]
 fn random_operations_match_the_model_across_compactions() {
     for seed in 0..4 {
-        let outcome = std::panic::catch_unwind(|| run(seed, 1_500));
-        let levels = outcome.unwrap_or_else(|_| panic!("seed {seed} fails"));
+        let levels = with_seed(seed, |seed| run(seed, 1_500));
         assert!(levels >= 3, "seed {seed} has {levels} levels below L0");
     }
 }

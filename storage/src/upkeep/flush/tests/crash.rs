@@ -2,11 +2,11 @@
 //! keyspace. The keyspace must recover to a prefix of the entries, never ahead of the log.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use kelp_seams::Rng;
 
 use super::*;
+use crate::crash_driver::{CrashDriver, Crashes, with_seed};
 
 /// Operations of each entry: the applied record, one put and one delete.
 const OPERATIONS: u64 = 3;
@@ -42,18 +42,13 @@ fn apply(keyspace: &Keyspace, index: u64) {
     keyspace.write(batch).unwrap();
 }
 
-/// A disk after a crash, and the number of entries known to be flushed.
-struct Image {
-    disk: MemFs,
-    flushed: u64,
-    submitted: u64,
-}
+type Image = crate::crash_driver::Image<(), Entries>;
 
-#[derive(Default)]
-struct History {
+/// The numbers of entries known to be flushed, and submitted.
+#[derive(Clone, Copy, Default)]
+struct Entries {
     flushed: u64,
     submitted: u64,
-    images: Vec<Image>,
 }
 
 /// Returns the number of applied entries on `disk`, after checking keyspace and log against it.
@@ -86,11 +81,10 @@ fn check_shown(disk: &MemFs) -> u64 {
 
 fn check(image: &Image, rng: &dyn Rng) {
     let shown = check_shown(&image.disk);
+    let Entries { flushed, submitted } = image.facts;
     assert!(
-        (image.flushed..=image.submitted).contains(&shown),
-        "{shown} of {} entries, {} were flushed",
-        image.submitted,
-        image.flushed
+        (flushed..=submitted).contains(&shown),
+        "{shown} of {submitted} entries, {flushed} were flushed"
     );
     let again = check_shown(&image.disk.crash_clone(rng));
     assert_eq!(again, shown, "what was shown is durable");
@@ -100,32 +94,20 @@ fn check(image: &Image, rng: &dyn Rng) {
 fn run(seed: u64) -> usize {
     let rng = SeededRng::new(seed);
     let bench = Bench::new();
-    let history = Arc::new(Mutex::new(History::default()));
-    let (inside, crashes) = (Arc::clone(&history), SeededRng::new(seed + 1_000));
-    bench.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-        let mut history = inside.lock().unwrap();
-        for disk in [disk.crash_clone(&crashes), disk.kill_clone()] {
-            let (flushed, submitted) = (history.flushed, history.submitted);
-            history.images.push(Image {
-                disk,
-                flushed,
-                submitted,
-            });
-        }
-    }));
-    let (inside, pinned) = (Arc::clone(&history), bench.keyspace.clone());
+    let driver = CrashDriver::<(), Entries>::new(());
+    driver.watch(&bench.disk, Crashes::POWER_CUT_AND_KILL, seed + 1_000);
+    let (inside, pinned) = (driver.clone(), bench.keyspace.clone());
     bench.keyspace.on_flushed(Arc::new(move || {
         let last = pinned.sources().version().last_sequence().get();
-        inside.lock().unwrap().flushed = last / OPERATIONS;
+        inside.with_facts(|entries| entries.flushed = last / OPERATIONS);
     }));
     let log = bench.database.log(LogNumber::new(0)).unwrap();
     let mut index = 0;
-    let mut checked = 0;
     for _ in 0..250 {
         match rng.next_u64() % 16 {
             0..8 => {
                 log.append(vec![entry(index, vec![1; 60])], must()).unwrap();
-                history.lock().unwrap().submitted = index + 1;
+                driver.with_facts(|entries| entries.submitted = index + 1);
                 apply(&bench.keyspace, index);
                 index += 1;
             }
@@ -146,24 +128,18 @@ fn run(seed: u64) -> usize {
                 bench.stage.clock.advance(Duration::from_millis(100));
             }
         }
-        let images = std::mem::take(&mut history.lock().unwrap().images);
-        checked += images.len();
-        for image in &images {
-            check(image, &rng);
+        for image in driver.take_images() {
+            check(&image, &rng);
         }
     }
     // Closing the database writes the queued records.
     bench.faults.clear();
-    checked
+    driver.taken_count()
 }
 
 #[test]
 fn a_power_cut_or_kill_at_any_sync_leaves_a_prefix_that_the_log_holds() {
-    let mut checked = 0;
-    for seed in 0..6 {
-        let outcome = std::panic::catch_unwind(|| run(seed));
-        checked += outcome.unwrap_or_else(|_| panic!("seed {seed} fails"));
-    }
+    let checked: usize = (0..6).map(|seed| with_seed(seed, run)).sum();
     assert!(checked > 500, "only {checked} crashes were tried");
 }
 

@@ -9,32 +9,23 @@
 //! Recovery must yield a submitted state that includes everything reported durable. The keyspace
 //! must be a prefix of the log that includes everything flushed.
 
-use std::sync::Mutex;
-
 use super::*;
+use crate::crash_driver::{CrashDriver, Crashes, stop_watching};
 use crate::database::tests::stage::{Snapshot, position};
-use crate::disk::vfs::EveryCrash;
 use crate::log::{Durable, Log, LogEntry};
 
-/// How many outcomes of a crash are tried.
-#[derive(Clone, Copy, Debug)]
-struct Sampling {
-    /// Up to this many outcomes, all are tried.
-    all_max: usize,
-    /// The number of samples otherwise.
-    samples: u64,
-}
-
 /// For at most two operations: eight times as many as any sync leaves.
-const SAMPLING_SHORT: Sampling = Sampling {
-    all_max: 4_096,
-    samples: 200,
+const SAMPLING_SHORT: Crashes = Crashes {
+    outcomes_max: 4_096,
+    power_cuts: 200,
+    kill: false,
 };
 
 /// For three operations.
-const SAMPLING_LONG: Sampling = Sampling {
-    all_max: 128,
-    samples: 120,
+const SAMPLING_LONG: Crashes = Crashes {
+    outcomes_max: 128,
+    power_cuts: 120,
+    kill: false,
 };
 
 /// An entry that does not fit into what is left of a log file.
@@ -63,26 +54,19 @@ const OPERATIONS: [Operation; 7] = [
     Operation::Roll,
 ];
 
-/// The expected state after recovery.
-#[derive(Clone, Default)]
+type Image = crate::crash_driver::Image<Snapshot, Facts>;
+
+/// What must be durable besides the log.
+#[derive(Clone, Copy, Default)]
 struct Facts {
-    states: Vec<Snapshot>,
-    durable: usize,
     flushed: u64,
     bound: bool,
-}
-
-/// A disk after a power cut.
-struct Image {
-    disk: MemFs,
-    facts: Facts,
 }
 
 struct History {
     bench: Bench,
     log: Log,
-    facts: Arc<Mutex<Facts>>,
-    images: Arc<Mutex<Vec<Image>>>,
+    driver: CrashDriver<Snapshot, Facts>,
     entries: u64,
     votes: u8,
 }
@@ -91,21 +75,16 @@ impl History {
     fn new() -> Self {
         let bench = Bench::new();
         let log = bench.database.log(LogNumber::new(0)).unwrap();
-        let facts = Facts {
-            states: vec![Snapshot::of(&log)],
-            ..Facts::default()
-        };
-        let facts = Arc::new(Mutex::new(facts));
-        let (inside, keyspace) = (Arc::clone(&facts), bench.keyspace.clone());
+        let driver = CrashDriver::<_, Facts>::new(Snapshot::of(&log));
+        let (inside, keyspace) = (driver.clone(), bench.keyspace.clone());
         bench.keyspace.on_flushed(Arc::new(move || {
             let last = keyspace.sources().version().last_sequence().get();
-            inside.lock().unwrap().flushed = last;
+            inside.with_facts(|facts| facts.flushed = last);
         }));
         let mut history = Self {
             bench,
             log,
-            facts,
-            images: Arc::default(),
+            driver,
             entries: 0,
             votes: 0,
         };
@@ -114,42 +93,12 @@ impl History {
         history
     }
 
-    /// Cuts the power at each sync from now on.
-    fn watch(&self, sampling: Sampling) {
-        let (facts, images) = (Arc::clone(&self.facts), Arc::clone(&self.images));
-        self.bench
-            .disk
-            .on_sync(Arc::new(move |ordinal, disk: &MemFs| {
-                let facts = facts.lock().unwrap().clone();
-                let cut = crashes(disk, sampling, ordinal)
-                    .into_iter()
-                    .map(|disk| Image {
-                        disk,
-                        facts: facts.clone(),
-                    });
-                images.lock().unwrap().extend(cut);
-            }));
-    }
-
-    /// Stops taking crash images.
-    fn stop_watching(&self) {
-        self.bench.disk.on_sync(Arc::new(|_, _| {}));
-    }
-
     /// Applies `change` to the log and `shown` to the model.
     fn submit(&self, change: impl FnOnce(&Log, Durable), shown: impl FnOnce(&mut Snapshot)) {
-        let mut facts = self.facts.lock().unwrap();
-        let mut next = facts.states.last().unwrap().clone();
+        let mut next = self.driver.last();
         shown(&mut next);
-        facts.states.push(next);
-        let number = facts.states.len() - 1;
-        drop(facts);
-        let inside = Arc::clone(&self.facts);
-        let callback = move |result: Result<(), StorageError>| {
-            result.unwrap();
-            inside.lock().unwrap().durable = number;
-        };
-        change(&self.log, Box::new(callback));
+        self.driver.submit(next);
+        change(&self.log, self.driver.callback());
     }
 
     fn append(&mut self, bytes: usize) {
@@ -175,7 +124,7 @@ impl History {
 
     /// Discards the flushed log entries.
     fn purge(&self) {
-        let Some(last) = self.facts.lock().unwrap().flushed.checked_sub(1) else {
+        let Some(last) = self.driver.with_facts(|facts| facts.flushed.checked_sub(1)) else {
             return;
         };
         let through = position(last);
@@ -208,9 +157,9 @@ impl History {
                 }
             }
             Operation::Bind => {
-                if !self.facts.lock().unwrap().bound {
+                if !self.driver.with_facts(|facts| facts.bound) {
                     self.bench.database.bind(OWNER).unwrap();
-                    self.facts.lock().unwrap().bound = true;
+                    self.driver.with_facts(|facts| facts.bound = true);
                 }
             }
             Operation::Roll => self.append(LARGE_ENTRY_BYTES),
@@ -219,34 +168,15 @@ impl History {
     }
 }
 
-/// The disk after power cuts: all ways of losing what is pending, or some.
-fn crashes(disk: &MemFs, sampling: Sampling, seed: u64) -> Vec<MemFs> {
-    let mut every = EveryCrash::new();
-    let mut disks = Vec::new();
-    loop {
-        disks.push(disk.crash_before(u64::MAX, &mut every));
-        if !every.advance() {
-            return disks;
-        }
-        if disks.len() == sampling.all_max {
-            break;
-        }
-    }
-    let rng = SeededRng::new(seed);
-    let drawn = (0..sampling.samples).map(|_| disk.crash_clone(&rng));
-    drawn.collect()
-}
-
 fn check(image: &Image) {
     let facts = &image.facts;
     let bench = Bench::on(image.disk.clone());
     let log = bench.database.log(LogNumber::new(0)).unwrap();
     let shown = Snapshot::of(&log);
     assert!(
-        facts.states[facts.durable..].contains(&shown),
-        "{shown:?} is no submission since number {} of {:?}",
-        facts.durable,
-        facts.states
+        image.allows(&shown),
+        "{shown:?} is none of {:?}",
+        image.allowed
     );
     if facts.bound {
         assert_eq!(bench.database.owner().as_deref(), Some(OWNER));
@@ -268,19 +198,19 @@ fn check(image: &Image) {
 }
 
 /// Runs `before`, then checks and counts the crashes of `last` (and of the close, if it is alone).
-fn run(before: &[Operation], last: Operation, sampling: Sampling) -> usize {
+fn run(before: &[Operation], last: Operation, sampling: Crashes) -> usize {
     let mut history = History::new();
     for operation in before {
         history.act(*operation);
     }
-    history.watch(sampling);
+    let (driver, disk) = (history.driver.clone(), history.bench.disk.clone());
+    driver.watch(&disk, sampling, disk.sync_count());
     history.act(last);
     if !before.is_empty() {
-        history.stop_watching();
+        stop_watching(&disk);
     }
-    let images = Arc::clone(&history.images);
     drop(history);
-    let images = std::mem::take(&mut *images.lock().unwrap());
+    let images = driver.take_images();
     for image in &images {
         let checked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| check(image)));
         checked.unwrap_or_else(|_| panic!("a crash in {last:?} after {before:?} is not survived"));

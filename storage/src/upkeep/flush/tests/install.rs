@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 
 use super::*;
+use crate::crash_driver::{CrashDriver, Crashes, Image};
 use crate::tables::pinned::PinnedVersion;
 use crate::tables::staged::StagedVersion;
 
@@ -166,12 +167,8 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
         bench.flush();
         let old = all(&bench);
         let staged = stage(&bench, &pinned).unwrap();
-        let images = Arc::new(Mutex::new(Vec::new()));
-        let (inside, crashes) = (Arc::clone(&images), SeededRng::new(seed + 100));
-        bench.disk.on_sync(Arc::new(move |_, disk: &MemFs| {
-            let pair = [disk.crash_clone(&crashes), disk.kill_clone()];
-            inside.lock().unwrap().extend(pair);
-        }));
+        let driver = CrashDriver::<()>::new(());
+        driver.watch(&bench.disk, Crashes::POWER_CUT_AND_KILL, seed + 100);
         let outcomes = install(&bench, staged);
         let mut certain = false;
         for step in 0..60 {
@@ -182,7 +179,7 @@ fn a_power_cut_or_kill_at_any_sync_of_an_install_leaves_the_old_state_or_the_new
             }
             bench.stage.executor.step_one();
             let was_certain = std::mem::replace(&mut certain, succeeded(&outcomes));
-            for disk in std::mem::take(&mut *images.lock().unwrap()) {
+            for Image { disk, .. } in driver.take_images() {
                 let image = Bench::on(disk.clone());
                 let mut found = all(&image);
                 found.retain(|(key, _)| key != "meanwhile");
