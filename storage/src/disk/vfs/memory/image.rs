@@ -28,10 +28,13 @@ impl Image {
     pub(super) fn write(&mut self, offset: u64, data: &[u8]) {
         let start = index(offset);
         let end = start + data.len();
-        if self.stored.len() < end {
-            self.stored.resize(end, 0);
+        // `Vec::resize` writes byte by byte in a test build, where it took most of the time.
+        if let Some(gap) = start.checked_sub(self.stored.len()) {
+            self.stored.extend_from_slice(&vec![0; gap]);
         }
-        self.stored[start..end].copy_from_slice(data);
+        let (inside, beyond) = data.split_at(data.len().min(self.stored.len() - start));
+        self.stored[start..start + inside.len()].copy_from_slice(inside);
+        self.stored.extend_from_slice(beyond);
         self.length = self.length.max(position(end));
     }
 
