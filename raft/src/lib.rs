@@ -36,6 +36,7 @@ mod changes;
 mod clocks;
 mod codec;
 mod confirmation;
+mod conflict;
 mod error;
 mod failover;
 mod features;

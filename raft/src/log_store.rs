@@ -24,6 +24,7 @@ use tokio::sync::oneshot;
 
 use crate::applier::ReadAhead;
 use crate::confirmation::SubmittedVote;
+use crate::conflict::{CommittedElsewhere, TermBoundaries};
 use crate::payload;
 use crate::sole_voter::SoleVoter;
 use crate::sync_mode::LogSync;
@@ -42,6 +43,7 @@ pub(crate) struct LogStore {
     executor: Arc<dyn Executor>,
     submitted_vote: Arc<SubmittedVote>,
     sole_voter: Arc<SoleVoter>,
+    term_boundaries: Arc<TermBoundaries>,
     sync: Arc<LogSync>,
     read_ahead: Option<ReadAhead>,
 }
@@ -59,6 +61,7 @@ impl LogStore {
             executor: Arc::clone(&seams.executor),
             submitted_vote: Arc::default(),
             sole_voter: Arc::default(),
+            term_boundaries: Arc::default(),
             read_ahead: None,
         }
     }
@@ -75,6 +78,10 @@ impl LogStore {
 
     pub(crate) fn sole_voter(&self) -> Arc<SoleVoter> {
         Arc::clone(&self.sole_voter)
+    }
+
+    pub(crate) fn term_boundaries(&self) -> Arc<TermBoundaries> {
+        Arc::clone(&self.term_boundaries)
     }
 
     /// The last vote submitted to the log. Initialized when openraft reads the vote at startup.
@@ -136,23 +143,6 @@ impl LogStore {
             .map_or(present_end, |first| first.index.get());
         start.max(present_start)..end.min(present_end)
     }
-}
-
-/// The words by which [`CommittedElsewhere`] is recognized after openraft has made a text of it.
-pub(crate) const COMMITTED_ELSEWHERE: &str =
-    "are committed here, and the leader holds others in their place";
-
-/// A leader conflicts with committed entries. This is possible only if nodes lost acknowledged
-/// data.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "entries {from} to {committed} {COMMITTED_ELSEWHERE}: the disks of \
-     other nodes went back to an earlier state. This node holds what they lost: do not rebuild or remove it; \
-     docs/operations/members.md"
-)]
-struct CommittedElsewhere {
-    committed: LogIndex,
-    from: u64,
 }
 
 fn decode_entry(entry: LogEntry) -> Result<RaftEntry, io::Error> {
@@ -317,8 +307,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let from = last.map_or(0, |last| last.index + 1);
         let committed = self.log.committed().map(|committed| committed.index);
-        if let Some(committed) = committed.filter(|committed| committed.get() >= from) {
-            return Err(io::Error::other(CommittedElsewhere { committed, from }));
+        if let Some(through) = committed.filter(|committed| committed.get() >= from) {
+            return Err(io::Error::other(CommittedElsewhere { through }));
         }
         self.log
             .truncate_suffix(LogIndex::new(from))
@@ -326,9 +316,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, through: LogId) -> Result<(), io::Error> {
-        self.log
-            .discard_prefix(position_of(&through))
-            .map_err(storage_error)
+        let through = position_of(&through);
+        self.term_boundaries.note_discard(&self.log, through.index);
+        self.log.discard_prefix(through).map_err(storage_error)
     }
 }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::Stream;
+use futures_util::future::try_join_all;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
@@ -25,12 +26,14 @@ use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
 use crate::bus::PeerClass;
 use crate::codec::CodecError;
+use crate::conflict::TermBoundaries;
 use crate::links::Links;
+use crate::log_store::LogStore;
 use crate::message::{self, RaftKind};
 use crate::model::NodeId;
 use crate::snapshot::{self, Image, Shipping, Snapshot};
 use crate::sole_voter::SoleVoter;
-use crate::type_config::{MemberNode, TypeConfig, Vote, node_of};
+use crate::type_config::{MemberNode, TypeConfig, Vote, empty_append, node_of};
 
 use pipeline::Pipeline;
 use window::Window;
@@ -40,18 +43,16 @@ pub(crate) struct Network {
     links: Arc<Links>,
     shipping: Arc<Shipping>,
     sole_voter: Arc<SoleVoter>,
+    term_boundaries: Arc<TermBoundaries>,
 }
 
 impl Network {
-    pub(crate) fn new(
-        links: Arc<Links>,
-        shipping: Arc<Shipping>,
-        sole_voter: Arc<SoleVoter>,
-    ) -> Self {
+    pub(crate) fn new(links: Arc<Links>, shipping: Arc<Shipping>, store: &LogStore) -> Self {
         Self {
             links,
             shipping,
-            sole_voter,
+            sole_voter: store.sole_voter(),
+            term_boundaries: store.term_boundaries(),
         }
     }
 
@@ -60,6 +61,7 @@ impl Network {
         Client {
             links: Arc::clone(&self.links),
             shipping: Arc::clone(&self.shipping),
+            term_boundaries: Arc::clone(&self.term_boundaries),
             target: node_of(target),
             append_class: class,
             window: Window::default(),
@@ -87,6 +89,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub(crate) struct Client {
     links: Arc<Links>,
     shipping: Arc<Shipping>,
+    term_boundaries: Arc<TermBoundaries>,
     target: NodeId,
     append_class: PeerClass,
     window: Window,
@@ -99,6 +102,21 @@ impl Client {
             PeerClass::Control => self.links.heartbeat_deadline(),
             _ => self.links.append_deadline(bytes),
         }
+    }
+
+    /// Sends each term boundary as the commit index of a heartbeat, which every release accepts.
+    /// A peer that has committed other entries refuses it.
+    async fn announce_term_boundaries(&self, vote: Vote) -> Result<(), RPCError<TypeConfig>> {
+        let (links, deadline) = (&self.links, self.links.append_deadline(0));
+        let calls = self.term_boundaries.ids().into_iter().map(|id| {
+            let bytes = message::encode_append(links.group, &empty_append(vote, Some(id)));
+            let kind = RaftKind::Append;
+            links.call(self.target, PeerClass::Control, kind, bytes, deadline)
+        });
+        let replies = try_join_all(calls).await;
+        replies
+            .map(drop)
+            .map_err(|error| links.rpc_error(error, self.target, RPCTypes::AppendEntries, deadline))
     }
 
     /// A small request on the control connection.
@@ -190,6 +208,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         // Its timeout covers the entire transfer, which is useless for large states.
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        self.announce_term_boundaries(vote).await?;
         snapshot::send(
             &self.links,
             &self.shipping,

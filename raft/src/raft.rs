@@ -13,6 +13,7 @@ mod redis;
 mod start;
 mod status;
 mod sync;
+mod transfer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -218,7 +219,7 @@ impl Raft {
     ///
     /// The target must have all of the leader's entries, so under write load this may need retries.
     /// Once the transfer starts, this node refuses writes; if the target then fails, the group
-    /// waits for an election.
+    /// waits for an election, which this node can also win.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), RaftError> {
         let deadline = self.inner.links.timing.election_max.saturating_mul(2);
         let status = self.status();
@@ -237,15 +238,7 @@ impl Raft {
             return Ok(());
         }
         self.wait_matched(to, deadline).await?;
-        let now = self.inner.clock.monotonic();
-        self.inner.contact.note_transfer(status.node, now);
-        let triggered = self
-            .inner
-            .raft
-            .trigger()
-            .transfer_leader(raft_node(to))
-            .await;
-        triggered.map_err(|_| RaftError::Stopped)?;
+        self.start_transfer(to, deadline).await?;
         let mut metrics = self.inner.raft.server_metrics();
         let own = raft_node(status.node);
         let changed = async {

@@ -15,6 +15,7 @@ use openraft::raft::{AppendEntriesResponse, VoteResponse};
 use crate::backlog::Backlog;
 use crate::bus::{HandleError, PeerClass, PeerHandler};
 use crate::confirmation::SubmittedVote;
+use crate::conflict::ConflictCheck;
 use crate::failover::Failover;
 use crate::features::KnownFeatures;
 use crate::message::{self, EnvelopeError, PeerReply, PeerRequest, RaftKind, SnapshotReply};
@@ -30,7 +31,7 @@ pub(crate) struct LeaderContact {
     last: Mutex<Option<(NodeId, Monotonic)>>,
     before: Mutex<Option<(NodeId, Monotonic)>>,
     transferred: Mutex<Option<(NodeId, Monotonic)>>,
-    /// The commit index in the last accepted message.
+    /// The highest commit index in an accepted message.
     committed: Mutex<Option<LogIndex>>,
 }
 
@@ -40,6 +41,11 @@ impl LeaderContact {
         if let Some(earlier) = earlier.filter(|(heard, _)| *heard != leader) {
             *lock(&self.before) = Some(earlier);
         }
+    }
+
+    fn note_committed(&self, committed: Option<LogIndex>) {
+        let mut highest = lock(&self.committed);
+        *highest = committed.max(*highest);
     }
 
     /// Records that `leader` started a leadership transfer.
@@ -63,7 +69,7 @@ impl LeaderContact {
             .or_else(|| lock(&self.before).filter(is_other))
     }
 
-    /// The commit index that a leader last sent, even if this node lacks the entry.
+    /// The highest commit index that a leader has sent, even if this node lacks the entry.
     pub(crate) fn committed(&self) -> Option<LogIndex> {
         *lock(&self.committed)
     }
@@ -87,6 +93,7 @@ pub(crate) struct Server {
     pub(crate) raft: OpenRaft,
     pub(crate) reads: Arc<ReadIndex>,
     pub(crate) backlog: Backlog,
+    pub(crate) conflicts: ConflictCheck,
     pub(crate) snapshots: Arc<Receiver>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) contact: Arc<LeaderContact>,
@@ -153,6 +160,7 @@ impl Server {
     fn append(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let mut request = message::decode_append(body).map_err(|error| malformed(&error))?;
         check_sender(from, &request.vote)?;
+        self.conflicts.append(&request)?;
         let previous = request.prev_log_id;
         let last_before = previous.map(|previous| LogIndex::new(previous.index));
         let is_refused = !request.entries.is_empty() && self.backlog.is_full_after(last_before);
@@ -170,7 +178,7 @@ impl Server {
             let reply = tokio::task::unconstrained(raft.append_entries(request)).await;
             let reply = reply.map_err(stopped)?;
             if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
-                *lock(&contact.committed) = committed;
+                contact.note_committed(committed);
                 contact.note(from, clock.monotonic());
             }
             let reply = match reply {
@@ -237,6 +245,7 @@ impl Server {
             let message = format!("node {from} cannot lead with a snapshot at {last:?}");
             return Err(HandleError::Malformed(message));
         }
+        self.conflicts.snapshot(last)?;
         let snapshots = Arc::clone(&self.snapshots);
         let answer = async move { Ok(reply(&snapshots.begin(from, begin).await)) };
         Ok(answer.boxed())

@@ -7,6 +7,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use kelp_storage::{EntryTerm, LogIndex, LogPosition};
+use openraft::raft::AppendEntriesRequest;
 
 use crate::model::{EntryOutcome, Member, NodeId, StampMillis};
 
@@ -79,6 +80,22 @@ impl MemberNode {
             stays_learner: self.stays_learner,
             join_by: self.join_by,
         }
+    }
+}
+
+/// An id that no node has, below all others.
+pub(crate) const NO_NODE: u64 = 0;
+
+/// An append without entries that matches every log.
+pub(crate) fn empty_append(
+    vote: Vote,
+    leader_commit: Option<LogId>,
+) -> AppendEntriesRequest<TypeConfig> {
+    AppendEntriesRequest {
+        vote,
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit,
     }
 }
 

@@ -28,9 +28,14 @@ pub(crate) use pass_on::{PassOnParts, pass_on};
 /// The remedy for a quarantined node.
 pub(crate) fn replacement_text(kind: DamageKind) -> &'static str {
     match kind {
-        DamageKind::Corrupt | DamageKind::Diverged => {
+        DamageKind::Corrupt => {
             "the other members hold its data: `kelp rebuild` throws this copy away and lets the node \
              begin anew; docs/operations/bad-data.md"
+        }
+        DamageKind::Diverged => {
+            "if the disks of other members were rolled back, this node may hold the only copy of \
+             some writes: keep its directory. Otherwise the other members hold its data: `kelp rebuild` \
+             throws this copy away; docs/operations/bad-data.md"
         }
         DamageKind::Unreadable => {
             "look at the disk and at the system's log: when it reads again, remove the file \

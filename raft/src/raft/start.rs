@@ -19,6 +19,7 @@ use crate::backlog::Backlog;
 use crate::changes::Changes;
 use crate::clocks::{self, MemberClocks, ReplicatedClock};
 use crate::codec::{CodecError, Reader};
+use crate::conflict::ConflictCheck;
 use crate::error::StartError;
 use crate::failover::Failover;
 use crate::links::Links;
@@ -58,6 +59,7 @@ impl Raft {
         let store = LogStore::new(log.clone(), &parts.seams, parts.database.directory());
         let unflushed = Arc::new(Unflushed::new(options.retention.flush_bytes));
         let changes = Changes::new(options.changes_bytes_max);
+        let conflicts = ConflictCheck::new(&log, store.submitted_vote())?;
         let counts = Arc::clone(&unflushed);
         let opened = recovery::open_state(&options, &parts, &log, &store, counts, changes.clone());
         let (applier, state, start) = opened.await?;
@@ -103,6 +105,7 @@ impl Raft {
                 progress: progress.clone(),
                 unapplied_max: fixed.unapplied_max,
             },
+            conflicts,
             snapshots: Arc::new(snapshots),
             clock: Arc::clone(&clock),
             contact: Arc::clone(&contact),
@@ -122,7 +125,7 @@ impl Raft {
             epoch: epoch.clone(),
         };
         tokio::spawn(retention.run());
-        let inner = Inner {
+        let inner = Arc::new(Inner {
             raft,
             links,
             log,
@@ -144,10 +147,8 @@ impl Raft {
             reads_waited: AtomicU64::new(0),
             changing_members: tokio::sync::Mutex::new(()),
             log_ends: super::members::lag::RecentLogEnds::default(),
-        };
-        let raft = Self {
-            inner: Arc::new(inner),
-        };
+        });
+        let raft = Self { inner };
         tokio::spawn(upkeep::run(raft.clone()));
         tokio::spawn(clocks::follow_leader(raft.clone(), time));
         Ok(raft)
@@ -201,7 +202,7 @@ async fn open_raft(
     store: &LogStore,
     machine: StateMachine,
 ) -> Result<OpenRaft, StartError> {
-    let network = Network::new(Arc::clone(links), Arc::clone(shipping), store.sole_voter());
+    let network = Network::new(Arc::clone(links), Arc::clone(shipping), store);
     OpenRaft::new(
         raft_node(options.node),
         config,

@@ -11,11 +11,11 @@ use openraft::{Instant, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
 use super::Raft;
+use crate::conflict::COMMITTED_ELSEWHERE;
 use crate::features::UnknownFeatures;
-use crate::log_store::COMMITTED_ELSEWHERE;
 use crate::model::{LogIndex, Member, NodeId, Term};
 use crate::snapshot::SnapshotTransfer;
-use crate::type_config::{LogId, MemberNode, StoredMembership, TypeConfig, node_of};
+use crate::type_config::{LogId, MemberNode, NO_NODE, StoredMembership, TypeConfig, node_of};
 
 /// A replica's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,13 +159,13 @@ impl Raft {
         let snapshots = self.snapshot_status(metrics.snapshot, metrics.purged);
         let replication = metrics.replication.unwrap_or_default().into_iter();
         let replication = replication.filter(|(peer, _)| *peer != metrics.id);
+        let voted = metrics.vote.leader_id;
         RaftStatus {
             node,
             role,
             term: Term::new(metrics.current_term),
             // Term 0 holds a placeholder vote.
-            voted_for: (metrics.vote.leader_id.term > 0)
-                .then(|| node_of(metrics.vote.leader_id.node_id)),
+            voted_for: (voted.term > 0 && voted.node_id != NO_NODE).then(|| node_of(voted.node_id)),
             leader,
             leader_contact,
             last_log: metrics.last_log_index.map(LogIndex::new),
@@ -252,6 +252,9 @@ impl Raft {
         tokio::select! {
             reason = self.core_stopped() => reason,
             () = self.inner.reads.broken() => StopReason::Panicked,
+            conflict = self.inner.server.conflicts.found() => {
+                StopReason::CommittedElsewhere(conflict.to_string())
+            }
             unknown = self.inner.server.snapshots.outdated() => StopReason::Features(unknown),
         }
     }

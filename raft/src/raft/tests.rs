@@ -10,6 +10,7 @@ mod leader_restore;
 mod proposals;
 mod reads;
 mod replication;
+mod rollback;
 mod slow_followers;
 mod snapshots;
 mod sole_voter;

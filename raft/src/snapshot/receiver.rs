@@ -19,6 +19,7 @@ use std::time::Duration;
 use kelp_seams::{Clock, Executor, Monotonic, Rng, WorkLost};
 use kelp_storage::{Database, Keyspace, Staging};
 use openraft::async_runtime::WatchReceiver;
+use openraft::raft::AppendEntriesResponse;
 use tokio::sync::{Mutex, watch};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -31,7 +32,7 @@ use crate::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, Transfer
 use crate::model::NodeId;
 use crate::state::StateView;
 use crate::state_machine::OpenRaft;
-use crate::type_config::Vote;
+use crate::type_config::{Vote, empty_append};
 
 /// How long a finish request waits before it replies `Working`. Well below the sender's timeout.
 const WORKING_AFTER: Duration = Duration::from_secs(1);
@@ -356,7 +357,18 @@ impl Receiver {
             snapshot: Image::Staged(staged),
         };
         let answer = self.parts.raft.install_full_snapshot(vote, snapshot).await;
-        Ok(answer.map_err(|error| error.to_string())?.vote)
+        let answer = answer.map_err(|error| error.to_string())?.vote;
+        // openraft skips a snapshot of entries that are committed here, and then answers although
+        // they may not be durable. The leader would take a later power loss for a disk rollback.
+        // The reply to an append waits for the log.
+        if answer == vote {
+            let flushed = self.parts.raft.append_entries(empty_append(vote, None));
+            let flushed = flushed.await.map_err(|error| error.to_string())?;
+            if let AppendEntriesResponse::HigherVote(higher) = flushed {
+                return Ok(higher);
+            }
+        }
+        Ok(answer)
     }
 
     /// Drops a transfer on the blocking pool, since that deletes files.

@@ -204,6 +204,11 @@ impl Cluster {
         running.unwrap_or_else(|| &self.disks[&node]).clone()
     }
 
+    /// Gives a node that is down another disk.
+    pub(crate) fn replace_disk(&mut self, node: NodeId, disk: MemFs) {
+        self.disks.insert(node, disk).unwrap();
+    }
+
     /// Starts a node that is down on the disk it left.
     pub(crate) async fn restart(&mut self, node: NodeId) {
         let disk = self.disks.remove(&node).unwrap();

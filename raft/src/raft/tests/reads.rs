@@ -125,6 +125,19 @@ async fn leadership_is_transferred_to_the_target() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_only_voter_writes_again_after_a_transfer_that_nobody_takes() {
+    let mut cluster = Cluster::start(ClusterOptions::new(1)).await;
+    let raft = cluster.raft(cluster.leader().await).clone();
+    let term = raft.status().term;
+    // As if the target had been removed right after `transfer_leader` checked it.
+    let started = raft.start_transfer(NodeId::new(2), Duration::from_secs(1));
+    started.await.unwrap();
+    let written = tokio::time::timeout(Duration::from_secs(10), cluster.put("key", "value"));
+    written.await.unwrap();
+    assert!(raft.status().term > term);
+}
+
+#[tokio::test(start_paused = true)]
 async fn contact_with_the_leader_is_measured() {
     let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
     cluster.put("key", "value").await;

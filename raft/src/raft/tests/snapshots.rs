@@ -10,7 +10,7 @@ use crate::bus::PeerClass;
 use crate::message::{self, PeerRequest, Position, RaftKind};
 use crate::retention::LogRetention;
 use crate::state::ScanRange;
-use crate::testing::{Cluster, ClusterOptions, Verdict, attempt, eventually, put};
+use crate::testing::{Cluster, ClusterOptions, Part, Verdict, attempt, eventually, put};
 
 /// Values that fill a memtable of the tests in a few hundred writes.
 const VALUE: &str = "a value of some length, so that a few hundred of them are many tables";
@@ -18,13 +18,13 @@ const VALUE: &str = "a value of some length, so that a few hundred of them are m
 /// Longer than the delay between a flush and the purge. openraft keeps entries that a connection
 /// attempt may still send, so a down peer delays the purge until the next attempt. Writing during
 /// the pause would make the amount to purge unpredictable.
-const PURGE_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const PURGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The error of a full disk.
 const ENOSPC: i32 = 28;
 
 /// A group with minimal log retention.
-fn minimal_retention(node_count: u16) -> ClusterOptions {
+pub(super) fn minimal_retention(node_count: u16) -> ClusterOptions {
     ClusterOptions {
         retention: LogRetention {
             kept_bytes: 2 << 10,
@@ -281,4 +281,36 @@ async fn an_install_ends_the_preference_for_a_snapshot_that_the_node_was_sending
     assert_present(&cluster, &keys).await;
     assert_eq!(cluster.raft(victim).status().snapshots.installed, 1);
     assert!(shipping.preferred().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_of_committed_entries_is_acknowledged_only_when_they_are_durable() {
+    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
+    cluster.settle().await;
+    let leader = cluster.leader().await;
+    let receiver = follower(&cluster, leader);
+    cluster.pause(receiver, Part::Disk, true);
+    cluster.put("key", "value").await;
+    let status = || cluster.raft(receiver).status();
+    let last = cluster.raft(leader).status().last_log;
+    eventually("the commit", || (status().committed == last).then_some(())).await;
+
+    let raft = cluster.raft(leader);
+    raft.pin_applied_state(PURGE_PAUSE).await.unwrap();
+    let Inner {
+        links,
+        shipping,
+        executor,
+        ..
+    } = &*raft.inner;
+    let pinned = crate::snapshot::pinned(&**executor, raft.inner.state.keyspace());
+    let (snapshot, never) = (pinned.await.unwrap().unwrap(), std::future::pending());
+    let vote = raft.inner.server.submitted_vote.get().unwrap();
+    let sent = crate::snapshot::send(links, shipping, receiver, vote, snapshot, never);
+    let mut sent = std::pin::pin!(sent);
+    let early = tokio::time::timeout(Duration::from_secs(5), &mut sent).await;
+    assert!(early.is_err(), "acknowledged before the sync");
+    assert!(status().snapshots.received_bytes > 0);
+    cluster.pause(receiver, Part::Disk, false);
+    assert_eq!(sent.await.unwrap().vote, vote);
 }
