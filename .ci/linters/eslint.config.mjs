@@ -5,6 +5,6 @@ import globals from "globals";
 /** @type {import("eslint").Linter.Config[]} */
 export default [
   js.configs.recommended,
-  { files: ["node/console/**"], languageOptions: { globals: globals.browser } },
-  { ignores: ["node/console/**"], languageOptions: { globals: globals.node } },
+  { files: ["node/console/page/**"], languageOptions: { globals: globals.browser } },
+  { ignores: ["node/console/page/**"], languageOptions: { globals: globals.node } },
 ];

@@ -1,32 +1,33 @@
-//! The Kelp process: listeners, forwarding, peers, metrics and the command line.
+//! Kelp as a library: the server, the console and the command line under one name.
+//!
+//! This crate only joins those below it. ARCHITECTURE.md says which one has what.
 
-mod access;
-mod base;
-#[doc(hidden)]
-pub mod benching;
-pub mod cli;
-pub mod config;
-#[doc(hidden)]
-pub mod fuzzing;
-#[cfg(test)]
-mod golden;
 pub mod node;
-pub mod observe;
-pub mod peer;
-mod ports;
-mod replica;
-mod security;
-pub use observe::{reports, status_report};
-pub use ports::{administration, backup, http, members};
-pub use replica::features;
-pub use security::{certs, tls};
 
-/// A development cluster and a node, as their commands run them.
-pub mod process {
-    pub use crate::cli::base::identity::ProcessIdentity;
-    pub use crate::cli::dev::cluster::{DevOptions, run as run_dev};
-    pub use crate::cli::dev::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
-    pub use crate::cli::dev::control::{Action, request};
-    pub use crate::cli::dev::growth::add_node;
-    pub use crate::cli::host::start::process::run as run_start;
+#[doc(inline)]
+pub use kelp_cli::process;
+#[doc(hidden)]
+pub use kelp_server::benching;
+#[doc(inline)]
+pub use kelp_server::{
+    administration, backup, certs, config, features, http, members, observe, peer, reports,
+    status_report, tls,
+};
+
+/// The command line interface.
+pub mod cli {
+    #[doc(inline)]
+    pub use kelp_cli::{ClientArgs, OutputFormat, main, record};
+    #[doc(inline)]
+    pub use kelp_command::{Exit, Failure, failure};
+}
+
+/// Fuzzing entry points for private decoders. Not part of the stable API.
+#[doc(hidden)]
+pub mod fuzzing {
+    pub use kelp_cli::fuzzing::shell_line;
+    pub use kelp_console::fuzzing::console;
+    pub use kelp_server::fuzzing::{
+        certificates, peers_slot, positions, redis_message, user_rules,
+    };
 }

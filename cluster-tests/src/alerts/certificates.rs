@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kelp_node::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock as _, ManualClock, OsRng, SystemClock, WallMillis};
+use kelp_server::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{DAY, HEALTHY_SAMPLES, INTERVAL, ask, sample};

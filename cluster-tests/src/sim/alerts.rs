@@ -115,7 +115,7 @@ fn usual(plan: &Plan) -> super::setup::Knobs {
         timing: Timing::default(),
         database: DatabaseOptions {
             scrub_interval: None,
-            ..kelp_node::node::database_options()
+            ..kelp_server::node::database_options()
         },
         disk_free_min: 0,
         retention: LogRetention::default(),

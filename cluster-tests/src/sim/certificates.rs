@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::Tls;
-use kelp_node::certs::{Bundle, BundleKind};
-use kelp_node::tls::{ClientAuth, PortTls, TlsMaterial};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::Clock;
+use kelp_server::certs::{Bundle, BundleKind};
+use kelp_server::tls::{ClientAuth, PortTls, TlsMaterial};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;

@@ -114,7 +114,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "ask_no_seeds",
-        place: "node/src/node/core.rs",
+        place: "node/server/src/node/core.rs",
         bug: "A node that hears of no leader asks only where the others were before.",
         shows_under: &[],
         finder: "the scenario `moved-cluster`",
@@ -129,7 +129,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "deliver_resent_messages",
-        place: "node/src/ports/redis_port/publish.rs",
+        place: "node/server/src/ports/redis_port/publish.rs",
         bug: "A node delivers published messages again when their sender repeats the batch.",
         shows_under: &[],
         finder: "a subscriber gets a message twice",
@@ -144,14 +144,14 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "drop_unsent_messages",
-        place: "node/src/ports/redis_port/publish.rs",
+        place: "node/server/src/ports/redis_port/publish.rs",
         bug: "Published messages are dropped when the call to another node fails.",
         shows_under: &[],
         finder: "a connected subscriber misses a message",
     },
     Mutant {
         name: "exec_by_last_command",
-        place: "node/src/ports/redis_port/session/transaction.rs",
+        place: "node/server/src/ports/redis_port/session/transaction.rs",
         bug: "A transaction that ends with a read runs on a read view, which drops its writes.",
         shows_under: &[],
         finder: "an acknowledged append is lost",
@@ -180,14 +180,14 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "forget_last_address",
-        place: "node/src/peer/addresses.rs",
+        place: "node/server/src/peer/addresses.rs",
         bug: "Each dial looks up the name again. Without a name service, a new leader gets no links.",
         shows_under: &[FaultKind::Names],
         finder: "a write and a read through each healthy node",
     },
     Mutant {
         name: "forget_uncertain_copy",
-        place: "node/src/replica/proposer/sender.rs",
+        place: "node/server/src/replica/proposer/sender.rs",
         bug: "A sub-batch whose hand-over broke off counts as never sent. Once there is \
               no leader its writes are refused as surely not executed, and the copy executes \
               later.",
@@ -203,7 +203,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "join_ridden_batch",
-        place: "node/src/ports/connections/lane.rs",
+        place: "node/server/src/ports/connections/lane.rs",
         bug: "A write joins the sub-batch that an earlier read of its key waits for, so the \
               read sees it.",
         shows_under: &[],
@@ -233,7 +233,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "keep_wrong_address",
-        place: "node/src/peer/addresses.rs",
+        place: "node/server/src/peer/addresses.rs",
         bug: "A node that has once found a peer never returns to its name.",
         shows_under: &[FaultKind::Names],
         finder: "a write and a read through each healthy node",
@@ -300,7 +300,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "pop_in_doubt",
-        place: "node/src/replica/proposer.rs",
+        place: "node/server/src/replica/proposer.rs",
         bug: "A pop that was sent is answered INDOUBT at its deadline, and commits later.",
         shows_under: &[],
         finder: "a popped element is lost",
@@ -316,7 +316,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "raise_without_all",
-        place: "node/src/replica/features/raise.rs",
+        place: "node/server/src/replica/features/raise.rs",
         bug: "A leader takes a member that does not answer for one that knows all. It comes \
               back with an older program, and is refused.",
         shows_under: &[],
@@ -354,7 +354,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "read_without_deadline",
-        place: "node/src/ports/connections/lane.rs",
+        place: "node/server/src/ports/connections/lane.rs",
         bug: "A read in a failed round joins the next one, whatever its deadline.",
         shows_under: &[],
         finder: "an answer to each call within its deadline",
@@ -390,7 +390,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "reply_before_apply",
-        place: "node/src/replica/proposer/packer.rs",
+        place: "node/server/src/replica/proposer/packer.rs",
         bug: "Writes are answered as done when their entry is proposed, before a majority \
               has it and before it is applied.",
         shows_under: &[
@@ -403,7 +403,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "resend_late_writes",
-        place: "node/src/replica/proposer.rs",
+        place: "node/server/src/replica/proposer.rs",
         bug: "A late answer to a forwarded write counts as a lost one. All that has none is sent again, \
               a fixed amount at a time, and only the leader says what became of it. When that much takes \
               longer to commit than the answer may, nothing is acknowledged any more.",
@@ -590,7 +590,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "trust_hung_disk",
-        place: "node/src/node/watchdog.rs",
+        place: "node/server/src/node/watchdog.rs",
         bug: "Nobody asks whether the disk answers. A leader whose disk hangs goes on leading until \
               its memory is full.",
         shows_under: &[],
@@ -598,7 +598,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "trust_old_disk",
-        place: "node/src/replica/rollback/exchange.rs",
+        place: "node/server/src/replica/rollback/exchange.rs",
         bug: "A node takes part although others know that its disk was further. A majority forgets with it \
               what was acknowledged.",
         shows_under: &[],
@@ -606,7 +606,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "trust_own_state",
-        place: "node/src/replica/integrity/compare.rs",
+        place: "node/server/src/replica/integrity/compare.rs",
         bug: "A replica that finds a majority with another state than its own goes on with \
               its own.",
         shows_under: &[],
@@ -622,7 +622,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "wait_without_recheck",
-        place: "node/src/ports/redis_port/blocking/queues.rs",
+        place: "node/server/src/ports/redis_port/blocking/queues.rs",
         bug: "A blocking pop misses a push between its read and the start of its wait.",
         shows_under: &[],
         finder: "a client still waits after a push",
@@ -636,7 +636,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "watch_only_revisions",
-        place: "node/src/ports/redis_port/session/transaction.rs",
+        place: "node/server/src/ports/redis_port/session/transaction.rs",
         bug: "EXEC does not check whether an absent key was created and removed again.",
         shows_under: &[],
         finder: "EXEC runs after its watched key was created and removed",

@@ -29,9 +29,9 @@ mod tests;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use kelp_client::Transport;
-use kelp_node::peer::PeerMesh;
 use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_server::peer::PeerMesh;
 
 use super::{Host, SimRng, Trace};
 use mesh::NodeMesh;

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kelp_node::node::{Node, NodeNetwork, NodeOptions, ReplicaWatcher, StartError};
 use kelp_raft::{KnownFeatures, NodeId, Raft};
 use kelp_seams::Clock;
+use kelp_server::node::{Node, NodeNetwork, NodeOptions, ReplicaWatcher, StartError};
 use kelp_storage::{Database, OpenError, Seams};
 use tokio::sync::{oneshot, watch};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::time::Duration;
 
-use kelp_node::features::KNOWN_FEATURES;
-use kelp_node::node::EntryLimits;
 use kelp_raft::{LogRetention, Timing};
+use kelp_server::features::KNOWN_FEATURES;
+use kelp_server::node::EntryLimits;
 use kelp_storage::{DatabaseOptions, SstableFormat};
 
 use super::SimRng;

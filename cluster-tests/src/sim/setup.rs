@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kelp_node::node::{EntryLimits, NodeLimits, NodeOptions, TelemetryMode};
-use kelp_node::tls::PortTls;
 use kelp_raft::{
     ClusterId, KnownFeatures, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing,
 };
+use kelp_server::node::{EntryLimits, NodeLimits, NodeOptions, TelemetryMode};
+use kelp_server::tls::PortTls;
 use kelp_storage::DatabaseOptions;
 
 use super::certificates;

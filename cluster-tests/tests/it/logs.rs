@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use kelp_client::{Client, Operation, Transaction};
 use kelp_cluster_tests::{ClusterNode, DevCluster, kelp_program, until};
-use kelp_node::status_report::StatusReport;
+use kelp_server::status_report::StatusReport;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::Command;

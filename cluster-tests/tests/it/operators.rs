@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use kelp_client::Client;
 use kelp_cluster_tests::{ClusterNode, DevCluster, kelp_program, until};
-use kelp_node::status_report::StatusReport;
+use kelp_server::status_report::StatusReport;
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 

@@ -1,32 +1,15 @@
-//! `kelp bench`: measures throughput and latency.
-//!
-//! Each client is one connection with a fixed number of requests in flight. All run on one thread,
-//! because the cluster may share the machine. Without `--rate` the load is closed-loop. With it,
-//! latency counts from the scheduled send time, which avoids coordinated omission.
+//! `kelp bench`: its arguments. `kelp_transfer` sends the load.
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
+use futures_util::FutureExt as _;
+use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_server::config::quantity::{parse_bytes, parse_duration};
+use kelp_transfer::bench::{self, Load, Pace, Setup, Span, WorkloadOptions};
 use kelp_wire::VALUE_BYTES_MAX;
 
-use super::base::ClientArgs;
-use super::base::Environment;
-use super::base::Exit;
-use super::base::Failure;
-use super::base::OutputFormat;
-use super::base::client_runtime;
-use super::base::console;
-use crate::config::quantity::{parse_bytes, parse_duration};
-
-mod load;
-mod report;
-mod request;
-mod watcher;
-mod workload;
-
-use load::{Load, Pace, Span};
-use report::{Report, Setup};
-use workload::{Distribution, WorkloadOptions};
+use super::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -116,6 +99,15 @@ pub(super) struct BenchArgs {
     client: ClientArgs,
 }
 
+/// How keys are chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Distribution {
+    /// Every key equally often
+    Uniform,
+    /// A few hot keys and many cold ones (Zipf, exponent 0.99)
+    Zipf,
+}
+
 const EXAMPLES: &str = "\
 A write counts once it is durable on a majority. The keys are not deleted afterwards: use
 --prefix to separate them from your data.
@@ -147,10 +139,14 @@ pub(super) fn run(
             "--reads and --txns are more than 100 percent together",
         ));
     }
+    let distribution = match args.distribution {
+        Distribution::Uniform => bench::Distribution::Uniform,
+        Distribution::Zipf => bench::Distribution::Zipf,
+    };
     let workload = WorkloadOptions {
         seed: args.seed,
         keys: args.keys,
-        distribution: args.distribution,
+        distribution,
         read_percent: args.reads,
         txn_percent: args.txns,
         value_bytes,
@@ -163,7 +159,7 @@ pub(super) fn run(
         outstanding: u32::from(args.clients) * u32::from(args.pipeline),
         value_bytes: args.value_bytes,
         keys: args.keys,
-        distribution: args.distribution.word(),
+        distribution: distribution.word(),
         read_percent: args.reads,
         txn_percent: args.txns,
         watchers: args.watchers,
@@ -178,30 +174,27 @@ pub(super) fn run(
             None => Span::Time(args.duration),
         },
     };
-    let load = Load {
-        target: &target,
-        pipeline: args.pipeline,
-        workload,
+    let connect = |index: usize| {
+        target
+            .connect(&target.endpoints[index % target.endpoints.len()])
+            .boxed_local()
     };
-    let measured = client_runtime()?.block_on(async {
-        let connections = load.connect(args.clients).await?;
-        let watchers = load.connect(args.watchers).await?;
-        if args.load {
-            load.fill(&connections).await?;
-        }
-        tokio::select! {
-            measured = load.measure(&connections, &watchers, &pace) => {
-                load::check_allowed(&connections)?;
-                load::check_allowed(&watchers).map(|()| measured)
-            }
-            _ = tokio::signal::ctrl_c() => Err(Failure::new(Exit::Interrupted, "interrupted")),
-        }
-    })?;
-    let report = Report::new(setup, &measured);
+    let report = bench::run(
+        setup,
+        &pace,
+        &Load {
+            connect: &connect,
+            consistency: target.consistency,
+            timeout: target.timeout,
+            pipeline: args.pipeline,
+            workload,
+            fills_first: args.load,
+        },
+    )?;
     let text = match target.output {
         OutputFormat::Table => report.table(),
         OutputFormat::Json | OutputFormat::Raw => report.json(),
     };
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     report.verdict()
 }

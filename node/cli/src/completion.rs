@@ -2,10 +2,8 @@
 
 use clap::Args;
 use clap_complete::{Shell, generate};
+use kelp_command::{Exit, Failure, terminal};
 
-use super::base::Exit;
-use super::base::Failure;
-use super::base::console;
 use super::command;
 
 #[derive(Debug, Args)]
@@ -23,6 +21,6 @@ pub(super) struct CompletionArgs {
 pub(super) fn run(args: &CompletionArgs) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     generate(args.shell, &mut command(), "kelp", &mut script);
-    console::data(&script)?;
+    terminal::data(&script)?;
     Ok(Exit::Done)
 }

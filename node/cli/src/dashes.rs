@@ -135,7 +135,7 @@ fn is_like_option(text: &OsStr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::command;
+    use crate::command;
 
     fn parsed(words: &[&str]) -> Result<Vec<OsString>, Refusal> {
         let words: Vec<_> = words.iter().map(OsString::from).collect();

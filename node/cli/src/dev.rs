@@ -27,15 +27,10 @@ pub(crate) mod test_writes;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
-
-use super::base::Exit;
-use super::base::Failure;
-use super::base::client_runtime;
-use super::base::console;
-use cluster::DevOptions;
-use cluster::NODES_MAX;
+use cluster::{DevOptions, NODES_MAX};
 use control::Order;
 use growth::add_node;
+use kelp_command::{Exit, Failure, client_runtime, terminal};
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
@@ -150,7 +145,7 @@ pub(super) fn run(args: DevArgs) -> Result<Exit, Failure> {
                         node.client,
                         node.resp.as_deref().unwrap_or("-")
                     );
-                    console::data(text.as_bytes())?;
+                    terminal::data(text.as_bytes())?;
                     runtime.block_on(growth::show_join(&args.dir, &node))?;
                     return Ok(Exit::Done);
                 }

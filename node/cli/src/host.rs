@@ -1,13 +1,10 @@
 //! Commands for the node of this host: they run it, or work on its files while it is stopped.
 
-pub(crate) mod background;
 pub(crate) mod certs;
 pub(crate) mod config;
 pub(crate) mod debug;
 pub(crate) mod health;
-pub(crate) mod origin;
 pub(crate) mod rebuild;
 pub(crate) mod recover;
-pub(crate) mod removal;
 pub(crate) mod restore;
 pub(crate) mod start;

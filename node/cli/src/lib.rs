@@ -11,27 +11,40 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 mod access;
-pub(crate) mod base;
+mod base;
 mod bench;
 mod cluster;
 mod completion;
 mod dashes;
 mod data;
-pub(crate) mod dev;
-pub(crate) mod host;
+mod dev;
+#[doc(hidden)]
+pub mod fuzzing;
+mod host;
 mod man;
-pub(crate) mod shell;
-pub(crate) mod transfer;
+mod shell;
+mod transfer;
 
 use access::{audit, auth, login, user};
-pub use base::{ClientArgs, Exit, Failure, OutputFormat, failure};
-use base::{Environment, console};
+pub use base::{ClientArgs, OutputFormat};
 use cluster::{doctor, leader, member, slowlog, status, top};
 use dashes::Refusal;
 use data::{batch, cas, del, expire, get, incr, persist, put, scan, ttl, txn, watch};
 use host::{certs, config, debug, health, rebuild, recover, restore, start};
+use kelp_command::{Environment, Exit, Failure, terminal};
 pub use transfer::record;
 use transfer::{backup, export, import};
+
+/// A development cluster and a node, as their commands run them.
+pub mod process {
+    pub use kelp_command::ProcessIdentity;
+
+    pub use crate::dev::cluster::{DevOptions, run as run_dev};
+    pub use crate::dev::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
+    pub use crate::dev::control::{Action, request};
+    pub use crate::dev::growth::add_node;
+    pub use crate::host::start::run_node as run_start;
+}
 
 /// Kelp: a replicated, ordered key-value store in one binary.
 ///
@@ -173,7 +186,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, environment: Environment<'
         Ok(exit) => exit,
         Err(failure) => {
             if !failure.message.is_empty() {
-                console::message(&failure);
+                terminal::message(&failure);
             }
             failure.exit
         }
@@ -246,7 +259,7 @@ fn refuse(refusal: &Refusal) -> Exit {
         _ => {
             let hint = refusal.hint.map(|hint| format!("; {hint}"));
             let line = usage_line(&error.to_string());
-            console::message(format!("{line}{}", hint.unwrap_or_default()));
+            terminal::message(format!("{line}{}", hint.unwrap_or_default()));
             Exit::Usage
         }
     }

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::{Args, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
+use kelp_command::{Exit, Failure, files};
 
-use super::base::{Exit, Failure, files};
 use super::command;
 
 #[derive(Debug, Args)]

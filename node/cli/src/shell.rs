@@ -16,17 +16,18 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 
 use clap::{Args, FromArgMatches};
-
-use super::base::connection::Target;
-use super::base::mode::Mode;
-use super::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console};
-use super::base::{interruption, words};
-use super::dashes::{self, Refusal};
-use super::{Cli, Command, command, dispatch, refuse};
-use crate::base::progress;
 use history::History;
 use input::{Input, Line, Place, Script};
+use kelp_command::mode::Mode;
+use kelp_command::{
+    Environment, Exit, Failure, client_runtime, interruption, progress, terminal, words,
+};
 use prompt::Prompt;
+
+use super::base::ClientArgs;
+use super::base::connection::Target;
+use super::dashes::{self, Refusal};
+use super::{Cli, Command, command, dispatch, refuse};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -67,7 +68,9 @@ pub(super) fn run(
     match client_runtime()?.block_on(discovery::connect(&target, !args.no_discovery)) {
         Ok(found) => target = found,
         // The user may be about to start the cluster.
-        Err(failure) if is_prompt && failure.exit == Exit::Unavailable => console::message(failure),
+        Err(failure) if is_prompt && failure.exit == Exit::Unavailable => {
+            terminal::message(failure)
+        }
         Err(failure) => return Err(failure),
     }
     let mut shell = Shell {
@@ -84,8 +87,8 @@ pub(super) fn run(
     interruption::prepare_command()?;
     let path = History::path(environment).filter(|_| !args.no_history);
     let mut prompt = Prompt::open(path.as_deref(), &shell.target)?;
-    console::message(format!("using {}", shell.target.endpoints.join(",")));
-    console::message("`help` lists the commands, Tab completes, Ctrl-D exits");
+    terminal::message(format!("using {}", shell.target.endpoints.join(",")));
+    terminal::message("`help` lists the commands, Tab completes, Ctrl-D exits");
     shell.run_all(&mut prompt, false).map(|_| Exit::Done)
 }
 
@@ -127,7 +130,7 @@ impl Shell<'_> {
             };
             let exit = exit.unwrap_or_else(|failure| {
                 if !failure.message.is_empty() {
-                    console::message(&failure);
+                    terminal::message(&failure);
                 }
                 failure.exit
             });
@@ -175,7 +178,7 @@ impl Shell<'_> {
     fn execute(&mut self, request: Request, input: &mut dyn Input) -> Result<Exit, Failure> {
         match request {
             Request::Nothing | Request::Exit => {}
-            Request::Help => console::data(commands::help(&self.grammar).as_bytes())?,
+            Request::Help => terminal::data(commands::help(&self.grammar).as_bytes())?,
             Request::Use(database) => self.target.database = database,
             Request::Run(name, cli) => return self.run_command(&name, *cli, input),
             Request::Refused(refusal) => return Ok(refuse(&refusal)),
@@ -210,7 +213,7 @@ impl Shell<'_> {
                 return failure;
             }
             // The terminal has echoed ^C.
-            console::end_line();
+            terminal::end_line();
             // Other messages say how far the command came.
             if commands::may_change(name) && failure == interruption::interrupted() {
                 failure.hint("a change that was already sent may still be executed")

@@ -1,6 +1,7 @@
 //! The command line grammar and its usage errors.
 
 mod manual;
+mod refusals;
 
 use super::*;
 

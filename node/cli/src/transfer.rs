@@ -4,4 +4,3 @@ pub(crate) mod backup;
 pub(crate) mod export;
 pub(crate) mod import;
 pub mod record;
-mod redis_call;

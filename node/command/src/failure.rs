@@ -3,6 +3,14 @@
 use std::io;
 use std::process::ExitCode;
 
+use kelp_redis::rdb::RdbError;
+use kelp_storage::OpenError;
+
+mod client;
+
+#[doc(hidden)]
+pub use client::{unreached_hint, with_hint};
+
 /// The exit codes of every command. `kelp status` gives 1 and 2 its own meaning: degraded, and no
 /// quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,8 +139,21 @@ impl Failure {
     }
 }
 
+impl From<OpenError> for Failure {
+    fn from(error: OpenError) -> Self {
+        Self::caused(Exit::Refused, &error)
+    }
+}
+
+impl From<RdbError> for Failure {
+    fn from(error: RdbError) -> Self {
+        Self::caused(Exit::Usage, &error)
+    }
+}
+
 /// Advice for an unusable `--dir`.
-pub(crate) fn directory_hint(kind: io::ErrorKind) -> &'static str {
+#[doc(hidden)]
+pub fn directory_hint(kind: io::ErrorKind) -> &'static str {
     match kind {
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
             "a part of that path is a file: choose another with --dir"
@@ -144,7 +165,8 @@ pub(crate) fn directory_hint(kind: io::ErrorKind) -> &'static str {
 }
 
 /// The text of an I/O error, starting in lower case and without the OS error code.
-pub(crate) fn plain(error: &io::Error) -> String {
+#[doc(hidden)]
+pub fn plain(error: &io::Error) -> String {
     lower_first(&without_number(&error.to_string()))
 }
 

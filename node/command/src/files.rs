@@ -19,7 +19,7 @@ use kelp_storage::{RealFs, Vfs};
 const MODE_PRIVATE: u32 = 0o700;
 
 /// Reads a whole file of at most `bytes_max` bytes.
-pub(crate) fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
+pub fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(bytes_max.saturating_add(1))
@@ -34,7 +34,7 @@ pub(crate) fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Reads the last `bytes_max` bytes of a file.
-pub(crate) fn read_tail(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
+pub fn read_tail(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(bytes_max)))?;
@@ -43,29 +43,29 @@ pub(crate) fn read_tail(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-pub(crate) fn open(path: &Path) -> io::Result<File> {
+pub fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
 /// Creates or truncates a file.
-pub(crate) fn create(path: &Path) -> io::Result<File> {
+pub fn create(path: &Path) -> io::Result<File> {
     File::create(path)
 }
 
 /// Opens a file for appending, creating it if absent.
-pub(crate) fn append(path: &Path) -> io::Result<File> {
+pub fn append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
 /// Like `append`; a new file and its directory are accessible only to the owner.
-pub(crate) fn append_privately(path: &Path) -> io::Result<File> {
+pub fn append_privately(path: &Path) -> io::Result<File> {
     path.parent().map_or(Ok(()), create_directory)?;
     let mut options = OpenOptions::new();
     options.create(true).append(true).mode(0o600).open(path)
 }
 
 /// Atomically and durably replaces `path` with `contents`.
-pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
+pub fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     let staged = PathBuf::from(name);
@@ -78,7 +78,7 @@ pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
 
 /// Like `write_atomically`, for a secret: the file is never accessible to other users. Creates its
 /// directory.
-pub(crate) fn write_privately(path: &Path, contents: &[u8]) -> io::Result<()> {
+pub fn write_privately(path: &Path, contents: &[u8]) -> io::Result<()> {
     path.parent().map_or(Ok(()), create_directory)?;
     let staged = path.with_added_extension(format!("{}.new", std::process::id()));
     remove(&staged)?;
@@ -94,13 +94,13 @@ pub(crate) fn write_privately(path: &Path, contents: &[u8]) -> io::Result<()> {
 }
 
 /// Whether only the owner has access to a file.
-pub(crate) fn is_private(path: &Path) -> io::Result<bool> {
+pub fn is_private(path: &Path) -> io::Result<bool> {
     let mode = fs::metadata(path)?.permissions().mode() & 0o777;
     Ok(mode & !MODE_PRIVATE == 0)
 }
 
 /// Makes the directory entry of `path` durable.
-pub(crate) fn sync_directory_of(path: &Path) -> io::Result<()> {
+pub fn sync_directory_of(path: &Path) -> io::Result<()> {
     let parent = path
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty());
@@ -108,7 +108,7 @@ pub(crate) fn sync_directory_of(path: &Path) -> io::Result<()> {
 }
 
 /// Creates a directory and its parents, accessible only to the owner.
-pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+pub fn create_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new()
         .recursive(true)
         .mode(MODE_PRIVATE)
@@ -116,13 +116,13 @@ pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Creates a directory and its parents, with the access that the umask allows.
-pub(crate) fn create_shared_directory(path: &Path) -> io::Result<()> {
+pub fn create_shared_directory(path: &Path) -> io::Result<()> {
     fs::create_dir_all(path)
 }
 
 /// The place for large temporary files: `TMPDIR`, or `/var/tmp` if it is writable, or `/tmp`.
 /// Many systems keep `/tmp` in memory.
-pub(crate) fn temporary_on_disk() -> PathBuf {
+pub fn temporary_on_disk() -> PathBuf {
     let on_disk = Path::new("/var/tmp");
     match std::env::var_os("TMPDIR").filter(|path| !path.is_empty()) {
         Some(path) => path.into(),
@@ -132,12 +132,12 @@ pub(crate) fn temporary_on_disk() -> PathBuf {
 }
 
 /// Creates a private directory; fails with `AlreadyExists` if it exists.
-pub(crate) fn create_new_directory(path: &Path) -> io::Result<()> {
+pub fn create_new_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(MODE_PRIVATE).create(path)
 }
 
 /// Like `create_new_directory`, but accepts an existing empty one, such as a mount point.
-pub(crate) fn create_empty_directory(path: &Path) -> io::Result<()> {
+pub fn create_empty_directory(path: &Path) -> io::Result<()> {
     match create_new_directory(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && list(path)?.is_empty() => {
             Ok(())
@@ -147,28 +147,28 @@ pub(crate) fn create_empty_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Removes a directory recursively.
-pub(crate) fn remove_directory(path: &Path) -> io::Result<()> {
+pub fn remove_directory(path: &Path) -> io::Result<()> {
     fs::remove_dir_all(path)
 }
 
 /// Removes a file if it exists.
-pub(crate) fn remove(path: &Path) -> io::Result<()> {
+pub fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
     }
 }
 
-pub(crate) fn exists(path: &Path) -> bool {
+pub fn exists(path: &Path) -> bool {
     path.exists()
 }
 
-pub(crate) fn length(path: &Path) -> io::Result<u64> {
+pub fn length(path: &Path) -> io::Result<u64> {
     Ok(fs::metadata(path)?.len())
 }
 
 /// The creation time of a file; `None` if the file system does not record it.
-pub(crate) fn born(path: &Path) -> io::Result<Option<SystemTime>> {
+pub fn born(path: &Path) -> io::Result<Option<SystemTime>> {
     match fs::metadata(path)?.created() {
         Ok(born) => Ok(Some(born)),
         Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(None),
@@ -177,29 +177,29 @@ pub(crate) fn born(path: &Path) -> io::Result<Option<SystemTime>> {
 }
 
 /// Writes `contents` to the empty `file` at `path`, then syncs the file and its directory.
-pub(crate) fn write_durably(mut file: &File, path: &Path, contents: &[u8]) -> io::Result<()> {
+pub fn write_durably(mut file: &File, path: &Path, contents: &[u8]) -> io::Result<()> {
     file.write_all(contents)?;
     file.sync_all()?;
     sync_directory_of(path)
 }
 
 /// Shortens a file to `length` bytes.
-pub(crate) fn cut(path: &Path, length: u64) -> io::Result<()> {
+pub fn cut(path: &Path, length: u64) -> io::Result<()> {
     OpenOptions::new().write(true).open(path)?.set_len(length)
 }
 
 /// The names in a directory, sorted, as [`Vfs::list`] gives them.
-pub(crate) fn list(path: &Path) -> io::Result<Vec<String>> {
+pub fn list(path: &Path) -> io::Result<Vec<String>> {
     RealFs.list(path)
 }
 
 /// The canonical path, with links resolved.
-pub(crate) fn absolute(path: &Path) -> io::Result<PathBuf> {
+pub fn absolute(path: &Path) -> io::Result<PathBuf> {
     fs::canonicalize(path)
 }
 
 /// Locks `path` until the returned file is dropped; `None` if another process holds the lock.
-pub(crate) fn lock(path: &Path) -> io::Result<Option<File>> {
+pub fn lock(path: &Path) -> io::Result<Option<File>> {
     let file = OpenOptions::new()
         .create(true)
         .truncate(false)

@@ -6,7 +6,7 @@ use std::path::Path;
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
-use super::files;
+use crate::files;
 
 /// A process and when it started, in clock ticks since boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ impl ProcessIdentity {
 }
 
 /// Signals a child that has not been reaped, so its pid cannot have been reused.
-pub(crate) fn send(pid: u32, signal: Signal) -> io::Result<()> {
+pub fn send(pid: u32, signal: Signal) -> io::Result<()> {
     let pid = i32::try_from(pid)
         .ok()
         .and_then(Pid::from_raw)
@@ -71,7 +71,7 @@ pub(crate) fn send(pid: u32, signal: Signal) -> io::Result<()> {
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// User plus system CPU time of this process; 0 if unavailable.
-pub(crate) fn cpu_seconds() -> f64 {
+pub fn cpu_seconds() -> f64 {
     let stat = files::read(Path::new("/proc/self/stat"), STAT_BYTES_MAX).unwrap_or_default();
     parse_cpu_ticks(&String::from_utf8_lossy(&stat)).map_or(0.0, |ticks| ticks / TICKS_PER_SECOND)
 }

@@ -6,9 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use kelp_seams::{SystemClock, ThreadExecutor, blocking};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::Exit;
-use super::Failure;
-use super::mode::Mode;
+use crate::mode::Mode;
+use crate::{Exit, Failure};
 
 /// How many [`Interruption`]s exist.
 static COUNT: AtomicUsize = AtomicUsize::new(0);
@@ -17,14 +16,14 @@ static COUNT: AtomicUsize = AtomicUsize::new(0);
 ///
 /// A handler stays for the life of the process. So a shell gets none for the signals that must end
 /// it: SIGTERM, and with piped input also SIGINT.
-pub(crate) struct Interruption {
+pub struct Interruption {
     interrupt: Option<Signal>,
     terminate: Option<Signal>,
 }
 
 impl Interruption {
     /// Installs the handlers, so that the signals no longer kill the process.
-    pub(crate) fn new() -> Result<Self, Failure> {
+    pub fn new() -> Result<Self, Failure> {
         let mode = Mode::current();
         let interrupt = (mode != Mode::Script).then(|| listen(SignalKind::interrupt()));
         let terminate = (mode == Mode::Command).then(|| listen(SignalKind::terminate()));
@@ -37,7 +36,7 @@ impl Interruption {
     }
 
     /// Waits for either signal.
-    pub(crate) async fn next(&mut self) -> Failure {
+    pub async fn next(&mut self) -> Failure {
         let receive = async |signal: &mut Option<Signal>| match signal {
             Some(signal) => signal.recv().await,
             None => std::future::pending().await,
@@ -56,7 +55,7 @@ impl Drop for Interruption {
 }
 
 /// At the shell's prompt, Ctrl-C cancels `work`, unless that has an [`Interruption`] of its own.
-pub(super) async fn cancellable<T>(
+pub(crate) async fn cancellable<T>(
     mut work: impl Future<Output = Result<T, Failure>> + Unpin,
 ) -> Result<T, Failure> {
     if Mode::current() != Mode::Prompt {
@@ -75,7 +74,7 @@ pub(super) async fn cancellable<T>(
 }
 
 /// At the shell's prompt, takes over SIGINT, and drops one that came after the last command ended.
-pub(crate) fn prepare_command() -> Result<(), Failure> {
+pub fn prepare_command() -> Result<(), Failure> {
     if Mode::current() != Mode::Prompt {
         return Ok(());
     }
@@ -91,7 +90,7 @@ pub(crate) fn prepare_command() -> Result<(), Failure> {
 }
 
 /// The failure of a command that Ctrl-C has stopped.
-pub(crate) fn interrupted() -> Failure {
+pub fn interrupted() -> Failure {
     Failure::new(Exit::Interrupted, "interrupted")
 }
 
@@ -100,15 +99,15 @@ fn listen(kind: SignalKind) -> Result<Signal, Failure> {
 }
 
 /// Threads for blocking work, such as writing to a full pipe, so that signals are still handled.
-pub(crate) struct BlockingPool(ThreadExecutor);
+pub struct BlockingPool(ThreadExecutor);
 
 impl BlockingPool {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self(ThreadExecutor::new(Arc::new(SystemClock::new())))
     }
 
     /// Runs `work` on another thread and waits for it.
-    pub(crate) async fn run<T: Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 /// Bytes in JSON: a string if UTF-8, else `{"b64": ".."}`. An integer is read as its digits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub(crate) enum JsonBytes {
+pub enum JsonBytes {
     /// UTF-8.
     Text(String),
     /// Anything else.
@@ -22,7 +22,7 @@ pub(crate) enum JsonBytes {
 
 impl JsonBytes {
     /// The canonical form of some bytes.
-    pub(crate) fn of(bytes: &[u8]) -> Self {
+    pub fn of(bytes: &[u8]) -> Self {
         match str::from_utf8(bytes) {
             Ok(text) => Self::Text(text.to_owned()),
             Err(_) => Self::binary(bytes),
@@ -30,13 +30,13 @@ impl JsonBytes {
     }
 
     /// Base64, also for UTF-8.
-    pub(crate) fn binary(bytes: &[u8]) -> Self {
+    pub fn binary(bytes: &[u8]) -> Self {
         Self::Binary {
             b64: BASE64.encode(bytes),
         }
     }
 
-    pub(crate) fn decode(self) -> Result<Vec<u8>, DecodeError> {
+    pub fn decode(self) -> Result<Vec<u8>, DecodeError> {
         match self {
             Self::Text(text) => Ok(text.into_bytes()),
             Self::Binary { b64 } => BASE64.decode(b64),

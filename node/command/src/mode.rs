@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 /// How commands reach this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub enum Mode {
     /// One command, from the arguments.
     Command,
     /// `kelp shell` on a terminal: Ctrl-C cancels a command.
@@ -17,17 +17,17 @@ pub(crate) enum Mode {
 static MODE: OnceLock<Mode> = OnceLock::new();
 
 impl Mode {
-    pub(crate) fn current() -> Self {
+    pub fn current() -> Self {
         MODE.get().copied().unwrap_or(Self::Command)
     }
 
     /// Holds for the rest of the process.
-    pub(crate) fn enter(self) {
+    pub fn enter(self) {
         let entered = *MODE.get_or_init(|| self);
         assert_eq!(entered, self, "a process runs one shell");
     }
 
-    pub(crate) fn is_shell(self) -> bool {
+    pub fn is_shell(self) -> bool {
         self != Self::Command
     }
 }

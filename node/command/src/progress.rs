@@ -18,13 +18,13 @@ const TICK: Duration = Duration::from_millis(120);
 static SHOWN: Mutex<Option<WeakProgressBar>> = Mutex::new(None);
 
 /// A progress bar. It is hidden unless standard error is a terminal, and erased on drop.
-pub(crate) struct Progress {
+pub struct Progress {
     bar: ProgressBar,
 }
 
 /// What a stage counts, with the total where it is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Measure {
+pub enum Measure {
     /// Only the time that passes.
     Time,
     Bytes(Option<u64>),
@@ -34,7 +34,7 @@ pub(crate) enum Measure {
 
 impl Progress {
     /// Shows the first stage.
-    pub(crate) fn start(label: &str, measure: Measure) -> Self {
+    pub fn start(label: &str, measure: Measure) -> Self {
         // A background job would draw over the prompt of the user's shell.
         if tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground != getpgrp()) {
             return Self::hidden();
@@ -49,17 +49,17 @@ impl Progress {
     }
 
     /// A bar that shows nothing, also on a terminal.
-    pub(crate) fn hidden() -> Self {
+    pub fn hidden() -> Self {
         let bar = ProgressBar::hidden();
         Self { bar }
     }
 
-    pub(crate) fn is_hidden(&self) -> bool {
+    pub fn is_hidden(&self) -> bool {
         self.bar.is_hidden()
     }
 
     /// Shows that `done` of a stage is done. A new label starts a new stage.
-    pub(crate) fn stage(&self, label: &str, measure: Measure, done: u64) {
+    pub fn stage(&self, label: &str, measure: Measure, done: u64) {
         if self.is_hidden() {
             return;
         }
@@ -88,12 +88,12 @@ impl Progress {
     }
 
     /// Adds to the amount that is done.
-    pub(crate) fn advance(&self, amount: u64) {
+    pub fn advance(&self, amount: u64) {
         self.bar.inc(amount);
     }
 
     /// Sets the amount that is done, and a note behind it.
-    pub(crate) fn show(&self, done: u64, note: impl FnOnce() -> String) {
+    pub fn show(&self, done: u64, note: impl FnOnce() -> String) {
         if !self.is_hidden() {
             self.bar.set_position(done);
             self.bar.set_message(note());
@@ -101,7 +101,7 @@ impl Progress {
     }
 
     /// Draws the last amount and erases the bar.
-    pub(crate) fn finish(&self) {
+    pub fn finish(&self) {
         self.bar.force_draw();
         erase(&self.bar);
     }
@@ -128,7 +128,7 @@ impl Measure {
 }
 
 /// Erases the bar of a command that was cancelled while one of its threads still holds the bar.
-pub(crate) fn erase_shown() {
+pub fn erase_shown() {
     if let Some(bar) = shown() {
         erase(&bar);
     }
@@ -145,7 +145,7 @@ fn shown() -> Option<ProgressBar> {
 }
 
 /// Standard error. Each write must be whole lines, which appear above the bar.
-pub(crate) struct Messages;
+pub struct Messages;
 
 impl Write for Messages {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {

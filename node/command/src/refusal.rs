@@ -1,6 +1,14 @@
 //! Advice for a refused login or a missing right. The protocol has one status for both, so the
 //! node's message decides.
 
+use std::sync::OnceLock;
+
+use crate::{Exit, Failure};
+
+/// Where the password that this process sends came from. A process has one login, also as a shell,
+/// and its refusal arrives in many places that have only the node's message.
+static PASSWORD_ORIGIN: OnceLock<String> = OnceLock::new();
+
 /// What a node says about a user that lacks a right.
 const DENIALS: [&str; 2] = ["has no permissions to", "No permissions to"];
 
@@ -21,22 +29,22 @@ const ROLES: [(&str, &str); 9] = [
 ];
 
 /// Whether the message is about a missing right.
-pub(crate) fn is_denial(message: &str) -> bool {
+pub fn is_denial(message: &str) -> bool {
     DENIALS.iter().any(|denial| message.contains(denial))
 }
 
 /// Whether the message refuses a login, or a connection without one.
-pub(crate) fn is_login_refusal(message: &str) -> bool {
+pub fn is_login_refusal(message: &str) -> bool {
     message.contains("login refused")
 }
 
 /// Whether a node has read a request about users or certificates as a change of members.
-pub(crate) fn is_of_older_node(message: &str) -> bool {
+pub fn is_of_older_node(message: &str) -> bool {
     message.starts_with("not a change of members") || message.starts_with("a change of over")
 }
 
 /// The advice if the message is about a login or a right.
-pub(crate) fn hint(message: &str) -> Option<&'static str> {
+pub fn hint(message: &str) -> Option<&'static str> {
     if is_login_refusal(message) {
         return Some("see --user, --password-file, --certs and `kelp login`");
     }
@@ -45,22 +53,20 @@ pub(crate) fn hint(message: &str) -> Option<&'static str> {
     is_denial(message).then_some(hint)
 }
 
-#[cfg(test)]
-mod tests {
-    use kelp_redis::acl::{Action, Denial};
+/// Records where the password of this process came from, for [`wrong_password`].
+pub fn note_password_origin(origin: String) {
+    PASSWORD_ORIGIN.get_or_init(|| origin);
+}
 
-    use super::*;
-    use crate::access::Refusal;
-
-    #[test]
-    fn the_messages_of_a_node_are_recognized() {
-        let advice = |denial: Denial| hint(&Refusal::Denied(denial.into()).text("ann")).unwrap();
-        for action in Action::ALL.iter().skip(Action::Status as usize) {
-            assert!(advice(Denial::Command(action.name())).contains("role"));
-        }
-        assert!(advice(Denial::Range).contains("whoami"));
-        assert!(advice(Denial::Key("k".into())).contains("whoami"));
-        assert!(hint(&Refusal::WrongLogin.text("")).is_some());
-        assert_eq!(hint("node 3 is the last voter"), None);
-    }
+/// The failure for a node's message, if that refuses the password which this process has sent. A node
+/// does not say whether the user exists. The text omits the name, which may be a mistyped password.
+pub fn wrong_password(message: &str) -> Option<Failure> {
+    let origin = PASSWORD_ORIGIN
+        .get()
+        .filter(|_| is_login_refusal(message))?;
+    let text = format!(
+        "login refused: wrong password, or the user is unknown or off; the password came from \
+         {origin}"
+    );
+    Some(Failure::new(Exit::Refused, text))
 }

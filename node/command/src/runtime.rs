@@ -2,14 +2,13 @@
 
 use tokio::runtime::{Builder, Runtime};
 
-use super::interruption;
-use super::{Exit, Failure};
+use crate::{Exit, Failure, interruption};
 
 /// Dropping it closes all connections, and does not wait for a name lookup that hangs.
-pub(crate) struct ClientRuntime(Option<Runtime>);
+pub struct ClientRuntime(Option<Runtime>);
 
 /// A runtime for commands that talk to a cluster. One thread serves all their connections.
-pub(crate) fn client_runtime() -> Result<ClientRuntime, Failure> {
+pub fn client_runtime() -> Result<ClientRuntime, Failure> {
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime =
         runtime.map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
@@ -18,7 +17,7 @@ pub(crate) fn client_runtime() -> Result<ClientRuntime, Failure> {
 
 impl ClientRuntime {
     /// Runs `work` to its end, or until Ctrl-C cancels it.
-    pub(crate) fn block_on<T>(
+    pub fn block_on<T>(
         &self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::failure::Failure;
-use super::mode::Mode;
-use super::words::printable;
-use crate::base::progress::Messages;
+use crate::Failure;
+use crate::mode::Mode;
+use crate::progress::Messages;
+use crate::words::printable;
 
 /// How often to check whether standard output is closed.
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -27,7 +27,7 @@ const COLUMNS_DEFAULT: u16 = 80;
 static LINE_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// Prints one line to standard error, ignoring write errors.
-pub(crate) fn message(line: impl Display) {
+pub fn message(line: impl Display) {
     let mut line = match LINE_NUMBER.load(Ordering::Relaxed) {
         0 => format!("kelp: {line}\n"),
         number => format!("kelp: line {number}: {line}\n"),
@@ -39,17 +39,17 @@ pub(crate) fn message(line: impl Display) {
 }
 
 /// Makes all later messages name this line of the input.
-pub(crate) fn name_line(number: u64) {
+pub fn name_line(number: u64) {
     LINE_NUMBER.store(number, Ordering::Relaxed);
 }
 
 /// Moves to a new line on standard error, ignoring write errors.
-pub(crate) fn end_line() {
+pub fn end_line() {
     drop(Messages.write_all(b"\n"));
 }
 
 /// Writes data to standard output and flushes it.
-pub(crate) fn data(bytes: &[u8]) -> Result<(), Failure> {
+pub fn data(bytes: &[u8]) -> Result<(), Failure> {
     Output
         .write_all(bytes)
         .and_then(|()| Output.flush())
@@ -57,7 +57,7 @@ pub(crate) fn data(bytes: &[u8]) -> Result<(), Failure> {
 }
 
 /// Standard output. A write must not end within a character.
-pub(crate) struct Output;
+pub struct Output;
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -75,19 +75,19 @@ impl Write for Output {
 }
 
 /// Whether standard output is the terminal of a shell, which no script reads.
-pub(crate) fn is_shell_screen() -> bool {
+pub fn is_shell_screen() -> bool {
     Mode::current().is_shell() && io::stdout().is_terminal()
 }
 
 /// The width of the terminal on standard output.
-pub(crate) fn columns() -> usize {
+pub fn columns() -> usize {
     let size = rustix::termios::tcgetwinsize(io::stdout()).ok();
     let columns = size.map(|size| size.ws_col).filter(|columns| *columns > 0);
     usize::from(columns.unwrap_or(COLUMNS_DEFAULT))
 }
 
 /// Clears the screen if standard output is a terminal.
-pub(crate) fn clear() -> Result<(), Failure> {
+pub fn clear() -> Result<(), Failure> {
     if io::stdout().is_terminal() {
         let written = io::stdout().write_all(CLEAR);
         written.map_err(|error| Failure::output(&error))?;
@@ -96,7 +96,7 @@ pub(crate) fn clear() -> Result<(), Failure> {
 }
 
 /// Standard input, for a file or value that is named `-`.
-pub(crate) fn input() -> Result<io::Stdin, Failure> {
+pub fn input() -> Result<io::Stdin, Failure> {
     if Mode::current().is_shell() {
         return Err(Failure::usage(
             "- means standard input, which holds the shell's commands: give a file or the value",
@@ -106,7 +106,7 @@ pub(crate) fn input() -> Result<io::Stdin, Failure> {
 }
 
 /// Resolves when the reader of standard output exits, as with `| head`. Never resolves for files.
-pub(crate) async fn reader_gone() {
+pub async fn reader_gone() {
     let mut interval = tokio::time::interval(READER_CHECK_INTERVAL);
     while !is_reader_gone() {
         interval.tick().await;

@@ -10,15 +10,15 @@ const OPERATORS: [&[u8]; 4] = [b"|", b"<", b">", b">>"];
 
 /// One word, without its quotes and escapes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Word {
-    pub(crate) bytes: Vec<u8>,
+pub struct Word {
+    pub bytes: Vec<u8>,
     /// Its offset in the line.
-    pub(crate) start: usize,
+    pub start: usize,
 }
 
 /// A line that is not a sequence of words. No variant quotes the line, which may hold a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum WordError {
+pub enum WordError {
     #[error("a quote is not closed")]
     Unclosed,
     #[error("a closing quote must end its word; in double quotes, write a quote as \\\"")]
@@ -30,7 +30,7 @@ pub(crate) enum WordError {
 }
 
 /// Splits a line. A line that starts with `#` has no words.
-pub(crate) fn split(line: &[u8]) -> Result<Vec<Vec<u8>>, WordError> {
+pub fn split(line: &[u8]) -> Result<Vec<Vec<u8>>, WordError> {
     let mut lexer = Lexer::new(line);
     let words = lexer.words()?;
     if lexer.is_open {
@@ -40,7 +40,7 @@ pub(crate) fn split(line: &[u8]) -> Result<Vec<Vec<u8>>, WordError> {
 }
 
 /// Splits a line that is being typed into its finished words and the last one, which may be empty.
-pub(crate) fn split_unfinished(line: &[u8]) -> Result<(Vec<Word>, Word), WordError> {
+pub fn split_unfinished(line: &[u8]) -> Result<(Vec<Word>, Word), WordError> {
     let mut lexer = Lexer::new(line);
     let mut words = lexer.words()?;
     let is_in_word = lexer.is_open || !line.last().is_some_and(u8::is_ascii_whitespace);
@@ -52,7 +52,7 @@ pub(crate) fn split_unfinished(line: &[u8]) -> Result<(Vec<Word>, Word), WordErr
 }
 
 /// Writes bytes as one word that is safe to show, and that [`split`] reads back.
-pub(crate) fn quote(bytes: &[u8]) -> String {
+pub fn quote(bytes: &[u8]) -> String {
     let mut word = quote_unfinished(bytes);
     if word.starts_with('"') {
         word.push('"');
@@ -61,7 +61,7 @@ pub(crate) fn quote(bytes: &[u8]) -> String {
 }
 
 /// Like [`quote`], without a closing quote, so that the user can type on.
-pub(crate) fn quote_unfinished(bytes: &[u8]) -> String {
+pub fn quote_unfinished(bytes: &[u8]) -> String {
     let is_plain = |letter: char| {
         !letter.is_whitespace() && !is_unprintable(letter) && !"\"'\\".contains(letter)
     };
@@ -82,7 +82,7 @@ pub(crate) fn quote_unfinished(bytes: &[u8]) -> String {
 }
 
 /// Escapes all that a terminal would obey or hide, except line feeds and tabs.
-pub(crate) fn printable(bytes: &[u8]) -> String {
+pub fn printable(bytes: &[u8]) -> String {
     escaped(bytes, |letter| {
         is_unprintable(letter) && !"\n\t".contains(letter)
     })
@@ -216,7 +216,7 @@ impl<'a> Lexer<'a> {
 }
 
 /// Checks the laws of this module on any input.
-pub(crate) fn check_any(bytes: &[u8]) {
+pub fn check_any(bytes: &[u8]) {
     let word = quote(bytes);
     assert!(!word.contains(is_unprintable), "{word:?}");
     assert_eq!(split(word.as_bytes()), Ok(vec![bytes.to_vec()]));

@@ -1,47 +1,41 @@
-//! The console and its JSON API on a node. Format: docs/operations/http.md.
+//! The steps of a request to the console of a node.
 //!
 //! ```text
 //! request -> connection slot -> guard -> file
 //!                                     '-> identity -> right -> handler of routes::ENDPOINTS
 //! ```
 
-pub(super) mod cluster;
-pub(super) mod keys;
-pub(super) mod login;
+pub(crate) mod cluster;
+pub(crate) mod keys;
+pub(crate) mod login;
 mod rounds;
-pub(super) mod sessions;
+pub(crate) mod sessions;
 mod slots;
-pub(super) mod slow;
+pub(crate) mod slow;
 #[cfg(test)]
 mod tests;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::extract::Request;
 use axum::http::header::{CONNECTION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use futures_util::future::BoxFuture;
-use kelp_client::Transport;
-use kelp_redis::acl::{Action, Denial, Rights};
-use kelp_seams::Rng;
-
-use super::client::{CHALLENGE, Client};
-use super::guard::{self, Guarded, KELP_REQUEST, Site};
-use super::routes::ENDPOINTS;
-use super::{ApiError, console_file, wrong_method};
-use crate::access::{Checked, Gate, Refusal};
-use crate::observe::history::History;
-use crate::peer::heartbeat::Heartbeats;
-use crate::ports::connections::PortContext;
 use cluster::Collected;
+use futures_util::future::BoxFuture;
+use kelp_redis::acl::{Action, Denial, Rights};
+use kelp_server::access::{Checked, Gate, Refusal};
+use kelp_server::ports::connections::PortContext;
+use kelp_server::ports::http::{CHALLENGE, Client, Console, ConsoleParts};
 use rounds::Rounds;
 use sessions::Sessions;
-use slots::Slots;
+use slots::{ConnectionSlot, Slots};
 use slow::SlowRequests;
 
-pub(super) use slots::ConnectionSlot;
+use crate::guard::{Guarded, KELP_REQUEST, Site};
+use crate::routes::ENDPOINTS;
+use crate::{ApiError, console_file, guard, wrong_method};
 
 const ADVICE: &str = "if that is a name of the node, start it with --http-name and that name";
 
@@ -50,16 +44,16 @@ const TLS_ONLY: &str = "this port needs https, because it does not listen on loo
     with --insecure";
 
 /// One method of one path.
-pub(super) struct Endpoint {
-    pub(super) method: Method,
-    pub(super) path: &'static str,
-    pub(super) needs: Needs,
-    pub(super) handler: fn(Call) -> BoxFuture<'static, Result<Response, ApiError>>,
+pub(crate) struct Endpoint {
+    pub(crate) method: Method,
+    pub(crate) path: &'static str,
+    pub(crate) needs: Needs,
+    pub(crate) handler: fn(Call) -> BoxFuture<'static, Result<Response, ApiError>>,
 }
 
 /// What is checked before a handler runs.
 #[derive(Clone, Copy)]
-pub(super) enum Needs {
+pub(crate) enum Needs {
     /// Nothing. The gate has only the identity of the connection.
     Nothing,
     /// This right.
@@ -70,12 +64,12 @@ pub(super) enum Needs {
 }
 
 /// One request, as a handler gets it.
-pub(super) struct Call {
-    pub(super) request: Guarded,
+pub(crate) struct Call {
+    pub(crate) request: Guarded,
     /// The caller: by Basic credentials, a session cookie or a certificate.
-    pub(super) gate: Gate,
+    pub(crate) gate: Gate,
     /// The parts of the node, as the client ports have them.
-    pub(super) node: Arc<PortContext>,
+    pub(crate) node: Arc<PortContext>,
     api: Arc<Api>,
     is_tls: bool,
     has_session: bool,
@@ -83,7 +77,7 @@ pub(super) struct Call {
 
 impl Call {
     /// Decides on the request like [`Gate::decide`], and waits for the verdict.
-    pub(super) async fn check(
+    pub(crate) async fn check(
         &mut self,
         check: impl Fn(&Rights) -> Result<Checked, Denial>,
     ) -> Result<(), ApiError> {
@@ -94,52 +88,52 @@ impl Call {
         verdict.map_err(|refusal| self.refused(&refusal))
     }
 
-    pub(super) fn refused(&self, refusal: &Refusal) -> ApiError {
+    pub(crate) fn refused(&self, refusal: &Refusal) -> ApiError {
         ApiError::refused(refusal, self.gate.user_name())
     }
 }
 
-/// What the API needs beside the node's shared parts.
-pub(crate) struct ApiOptions {
-    /// The address that the port listens on.
-    pub(crate) address: SocketAddr,
-    /// Further hosts that clients reach the port by.
-    pub(crate) names: Vec<String>,
-    pub(crate) rng: Arc<dyn Rng>,
-    pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) heartbeats: Arc<Heartbeats>,
-    pub(crate) history: Arc<History>,
-}
-
 /// The state of the API of one node.
 pub(crate) struct Api {
-    node: Arc<PortContext>,
-    options: ApiOptions,
+    parts: ConsoleParts,
     cluster: Rounds<Collected>,
     slow: Rounds<SlowRequests>,
     sessions: Sessions,
     slots: Slots,
 }
 
-impl Api {
-    pub(crate) fn new(node: Arc<PortContext>, options: ApiOptions) -> Arc<Self> {
-        Arc::new(Self {
-            cluster: Rounds::default(),
-            slow: Rounds::default(),
-            sessions: Sessions::default(),
-            slots: Slots::new(),
-            node,
-            options,
-        })
-    }
+/// Makes the console of a node.
+pub fn open(parts: ConsoleParts) -> Arc<dyn Console> {
+    Arc::new(Api {
+        parts,
+        cluster: Rounds::default(),
+        slow: Rounds::default(),
+        sessions: Sessions::default(),
+        slots: Slots::new(),
+    })
+}
 
+impl Console for Api {
+    fn router(self: Arc<Self>, client: Arc<Client>) -> Router {
+        let slot = Arc::new(ConnectionSlot::new());
+        Router::new()
+            .fallback(move |request| async move { self.answer(&client, &slot, request).await })
+    }
+}
+
+impl Api {
     /// Answers a request for any path but the metrics and the probes.
-    pub(super) async fn answer(self: Arc<Self>, client: &Client, request: Request) -> Response {
+    async fn answer(
+        self: Arc<Self>,
+        client: &Client,
+        slot: &ConnectionSlot,
+        request: Request,
+    ) -> Response {
         if client.is_probe_only {
             client.note_plaintext();
             return closing(refusal(ApiError::forbidden("tls_required", TLS_ONLY)));
         }
-        if !self.slots.take(&client.slot).await {
+        if !self.slots.take(slot).await {
             let message = "too many connections use the console; try again";
             return closing(refusal(ApiError::busy(message)));
         }
@@ -155,7 +149,7 @@ impl Api {
             let challenge = HeaderValue::from_static(CHALLENGE);
             response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
         }
-        if self.slots.may_keep(&client.slot) {
+        if self.slots.may_keep(slot) {
             response
         } else {
             closing(response)
@@ -164,12 +158,12 @@ impl Api {
 
     /// The hosts of this node. Its member addresses can change while it runs.
     fn names(&self) -> Vec<String> {
-        let mut names = self.options.names.clone();
-        let address = self.options.address;
+        let mut names = self.parts.names.clone();
+        let address = self.parts.address;
         // Browsers connect to 0.0.0.0 as to loopback, but do not protect it like loopback.
         names.extend((!address.ip().is_unspecified()).then(|| address.to_string()));
-        let mut members = self.node.ranges.first().raft.status().members;
-        if let Some(own) = members.remove(&self.node.node) {
+        let mut members = self.parts.node.ranges.first().raft.status().members;
+        if let Some(own) = members.remove(&self.parts.node.node) {
             names.extend([own.http, own.client, own.peer]);
         }
         names
@@ -193,8 +187,8 @@ impl Api {
         };
         let mut call = Call {
             request,
-            gate: Gate::new(&self.node.access, client.peer.clone()),
-            node: Arc::clone(&self.node),
+            gate: Gate::new(&self.parts.node.access, client.peer.clone()),
+            node: Arc::clone(&self.parts.node),
             api: Arc::clone(self),
             is_tls: client.is_tls,
             has_session: false,

@@ -3,27 +3,29 @@
 use axum::http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use kelp_server::access::Refusal;
 use kelp_wire::Executed;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::access::Refusal;
-
 /// A refused or failed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ApiError {
-    pub(crate) status: StatusCode,
+pub struct ApiError {
+    /// The status of the response.
+    pub status: StatusCode,
     /// A stable word for programs.
-    pub(crate) code: &'static str,
-    pub(crate) message: String,
-    pub(crate) executed: Executed,
+    pub code: &'static str,
+    /// One sentence for a person.
+    pub message: String,
+    /// Whether the request had an effect.
+    pub executed: Executed,
     /// Further fields of the answer, beside `error`.
-    pub(crate) beside: Map<String, Value>,
+    pub beside: Map<String, Value>,
 }
 
 impl ApiError {
     /// An error of a request that was not executed.
-    pub(crate) fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
+    pub fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
         Self {
             status,
             code,
@@ -37,25 +39,29 @@ impl ApiError {
         Self::new(StatusCode::BAD_REQUEST, "bad_request", message)
     }
 
-    pub(crate) fn forbidden(code: &'static str, message: impl Into<String>) -> Self {
+    /// 403: the caller may not do this.
+    pub fn forbidden(code: &'static str, message: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, code, message)
     }
 
-    pub(crate) fn not_found() -> Self {
+    /// 404: there is no such path.
+    pub fn not_found() -> Self {
         let message = "no such path; docs/operations/http.md lists them";
         Self::new(StatusCode::NOT_FOUND, "not_found", message)
     }
 
-    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+    /// 503: the cluster cannot answer now.
+    pub fn unavailable(message: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
     }
 
-    pub(crate) fn busy(message: impl Into<String>) -> Self {
+    /// 503: a limit of this port is reached.
+    pub fn busy(message: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "busy", message)
     }
 
     /// The error for a refusal of a client of `user`.
-    pub(crate) fn refused(refusal: &Refusal, user: &str) -> Self {
+    pub fn refused(refusal: &Refusal, user: &str) -> Self {
         let message = refusal.text(user);
         match refusal {
             Refusal::NoLogin => Self::new(StatusCode::UNAUTHORIZED, "login_required", message),
@@ -84,7 +90,7 @@ impl IntoResponse for ApiError {
 }
 
 /// The 405 answer of a path that takes only the `allowed` methods. GET includes HEAD.
-pub(crate) fn wrong_method<'a>(allowed: impl IntoIterator<Item = &'a Method>) -> Response {
+pub fn wrong_method<'a>(allowed: impl IntoIterator<Item = &'a Method>) -> Response {
     let names = allowed.into_iter().map(|method| match method.as_str() {
         "GET" => "GET, HEAD",
         name => name,
@@ -96,7 +102,7 @@ pub(crate) fn wrong_method<'a>(allowed: impl IntoIterator<Item = &'a Method>) ->
 }
 
 /// A 200 answer with one line of JSON.
-pub(crate) fn json_response(body: &impl Serialize) -> Response {
+pub fn json_response(body: &impl Serialize) -> Response {
     let mut text = serde_json::to_vec(body).expect("answers have only text as keys of objects");
     text.push(b'\n');
     ([(CONTENT_TYPE, "application/json")], text).into_response()

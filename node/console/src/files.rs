@@ -1,12 +1,12 @@
-//! The files of the console, embedded from `node/console`.
+//! The files of the console, embedded from `node/console/page`.
 
 use axum::http::Method;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 
-use super::guard::is_read;
-use super::wrong_method;
+use crate::guard::is_read;
+use crate::wrong_method;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -15,11 +15,7 @@ macro_rules! file {
         file!(concat!("/console/", $name), $name, $kind)
     };
     ($path:expr, $name:literal, $kind:expr) => {
-        (
-            $path,
-            $kind,
-            include_str!(concat!("../../../console/", $name)),
-        )
+        ($path, $kind, include_str!(concat!("../page/", $name)))
     };
 }
 
@@ -34,7 +30,7 @@ const FILES: &[(&str, &str, &str)] = &[
 ];
 
 /// The answer if the request's path is that of a file. The files hold no data and need no login.
-pub(crate) fn console_file(head: &Parts) -> Option<Response> {
+pub fn console_file(head: &Parts) -> Option<Response> {
     let (_, kind, text) = FILES.iter().find(|(path, ..)| *path == head.uri.path())?;
     Some(if is_read(&head.method) {
         ([(CONTENT_TYPE, *kind)], *text).into_response()

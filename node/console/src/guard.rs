@@ -4,7 +4,6 @@
 //! `Host` stops DNS rebinding. `Origin` and `Sec-Fetch-Site` stop requests of other sites. A
 //! browser sends `Kelp-Request` to another origin only after a preflight, which is always refused.
 
-mod hosts;
 #[cfg(test)]
 mod tests;
 
@@ -18,15 +17,14 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
+use kelp_server::ports::http::hosts;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::{ApiError, Query};
-
-pub(crate) use hosts::{host_of, is_loopback};
+use crate::{ApiError, Query};
 
 /// The header that marks a request as made by a program, or by a page of this origin.
-pub(crate) const KELP_REQUEST: &str = "kelp-request";
+pub const KELP_REQUEST: &str = "kelp-request";
 
 /// Far more than a person edits in a page. Larger values go through the client ports.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
@@ -49,26 +47,26 @@ const ANSWER_HEADERS: [(&str, &str); 6] = [
 
 /// The server that a request has reached.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Site<'a> {
+pub struct Site<'a> {
     /// Its hosts beside `localhost` and the loopback addresses, each with or without a port.
-    pub(crate) names: &'a [String],
+    pub names: &'a [String],
     /// What a client that uses another host should do.
-    pub(crate) advice: &'static str,
+    pub advice: &'static str,
     /// Whether the connection is encrypted.
-    pub(crate) is_tls: bool,
+    pub is_tls: bool,
 }
 
 /// A request that has passed the guard, with its whole body.
 #[derive(Debug)]
-pub(crate) struct Guarded {
-    pub(crate) head: Parts,
+pub struct Guarded {
+    pub head: Parts,
     /// Empty, or declared as JSON.
-    pub(crate) body: Bytes,
+    pub body: Bytes,
 }
 
 impl Guarded {
     /// The parameters. Take those that you know, then call [`Query::finish`].
-    pub(crate) fn query(&self) -> Result<Query, ApiError> {
+    pub fn query(&self) -> Result<Query, ApiError> {
         Query::parse(self.head.uri.query().unwrap_or_default())
     }
 
@@ -84,7 +82,7 @@ impl Guarded {
 }
 
 /// Checks a request, lets `handle` answer it, and adds the headers that every answer needs.
-pub(crate) async fn guarded<F>(
+pub async fn guarded<F>(
     site: Site<'_>,
     request: Request,
     handle: impl FnOnce(Guarded) -> F,
@@ -122,7 +120,7 @@ fn check(site: Site<'_>, head: &Parts) -> Result<(), ApiError> {
         return Err(ApiError::forbidden("foreign_host", message));
     };
     if !hosts::is_known(authority, site.names) {
-        let (host, advice) = (host_of(authority).unwrap_or(authority), site.advice);
+        let (host, advice) = (hosts::host_of(authority).unwrap_or(authority), site.advice);
         let message = format!("this server does not answer to the host {host}: {advice}");
         return Err(ApiError::forbidden("foreign_host", message));
     }

@@ -5,11 +5,11 @@ use std::str::FromStr;
 
 use percent_encoding::percent_decode;
 
-use super::ApiError;
+use crate::ApiError;
 
 /// The parameters that a handler has not taken yet.
 #[derive(Debug, Default)]
-pub(crate) struct Query(BTreeMap<String, Vec<u8>>);
+pub struct Query(BTreeMap<String, Vec<u8>>);
 
 impl Query {
     /// Reads the text after `?`. A name without `=` has an empty value.
@@ -43,7 +43,7 @@ impl Query {
     }
 
     /// Refuses a parameter that was not taken: a misspelt condition must not be ignored.
-    pub(crate) fn finish(&self) -> Result<(), ApiError> {
+    pub fn finish(&self) -> Result<(), ApiError> {
         let unknown = self.0.keys().next();
         unknown.map_or(Ok(()), |name| Err(wrong(name, "is unknown")))
     }

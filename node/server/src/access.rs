@@ -45,7 +45,9 @@ pub use audit::AuditEntry;
 pub(crate) use audit::log_records;
 pub(crate) use changes::{AccessError, Actor, enable_if_required};
 pub(crate) use edit::UserEdit;
-pub(crate) use gate::{Checked, Gate, Verdict};
+pub use gate::Checked;
+pub use gate::Gate;
+pub(crate) use gate::Verdict;
 pub(crate) use logins::HASHING_JOB;
 pub(crate) use lookup::{USER_LOOKUP, answer_lookup, confirm_at_start, read_any_lookup};
 pub(crate) use openness::{Reach, report_openness};
@@ -72,7 +74,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
 /// Why a login or a request is refused. It was not executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub enum Refusal {
     /// The connection has no user.
     NoLogin,
     /// The user is unknown or off, or the password is wrong. Clients must not learn which.
@@ -87,7 +89,7 @@ pub(crate) enum Refusal {
 
 impl Refusal {
     /// The message for a client of `user`, without an error code.
-    pub(crate) fn text(&self, user: &str) -> String {
+    pub fn text(&self, user: &str) -> String {
         match self {
             Self::NoLogin | Self::WrongLogin => {
                 "login refused: give a user and its password, or the certificate of a user".into()
@@ -119,7 +121,7 @@ pub(crate) struct AccessParts {
 }
 
 /// The access control of one node, shared by all ports.
-pub(crate) struct Access {
+pub struct Access {
     parts: AccessParts,
     tables: watch::Receiver<Arc<AccessTable>>,
     logins: Logins,
@@ -154,7 +156,7 @@ impl Access {
         })
     }
 
-    pub(crate) fn certificates(&self) -> &Arc<Certificates> {
+    pub fn certificates(&self) -> &Arc<Certificates> {
         &self.parts.certificates
     }
 

@@ -8,11 +8,13 @@
 
 pub mod layers;
 pub mod members;
-pub(crate) mod memory;
+#[doc(hidden)]
+pub mod memory;
 pub mod options;
 pub mod quantity;
 pub mod settings;
-pub(crate) mod variables;
+#[doc(hidden)]
+pub mod variables;
 
 pub use layers::{Layers, Merged, Origin, Value};
 pub use members::MemberSettings;

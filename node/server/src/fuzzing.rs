@@ -9,7 +9,6 @@ use kelp_seams::ManualClock;
 
 use crate::access::{UserEdit, read_any_lookup};
 use crate::ports::administration::AccessRequest;
-use crate::ports::http::{self, Query};
 use crate::ports::redis_port::Registry;
 use crate::replica::{certificates, rollback};
 
@@ -36,25 +35,8 @@ pub fn user_rules(bytes: &[u8]) {
     read_any_lookup(bytes);
 }
 
-/// Splits and quotes `bytes` as a line of the shell, and reads them as its history file.
-pub fn shell_line(bytes: &[u8]) {
-    crate::cli::base::words::check_any(bytes);
-    crate::cli::shell::history::check_any(bytes);
-}
-
 /// Handles the body of a Redis peer message on a node without clients. Returns whether it is valid.
 pub fn redis_message(bytes: &Bytes) -> bool {
     let registry = Registry::new(NodeId::new(1), Boot::new(1), Arc::new(ManualClock::new()));
     registry.answer_peer(NodeId::new(2), bytes.clone()).is_ok()
-}
-
-/// Reads `bytes` as the console's inputs: a member's report, a change of a key, a query, a host.
-pub fn console(bytes: &[u8]) {
-    http::read_any_report(bytes);
-    http::read_any_change(bytes);
-    let text = String::from_utf8_lossy(bytes);
-    drop(Query::parse(&text));
-    if let Some(host) = http::guard::host_of(&text) {
-        assert!(!host.contains(['/', '@', '?', '#']), "{host} is no host");
-    }
 }

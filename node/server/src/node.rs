@@ -30,6 +30,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use futures_util::future::BoxFuture;
 use kelp_raft::{
     APPEND_ENTRIES_MAX, ClusterId, GroupId, KnownFeatures, LogRetention, Member, NodeId, Raft,
     StopReason, Timing,
@@ -40,7 +41,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::peer::{PeerLinks, PeerServer, emptied_text};
-use crate::ports::http::ReadinessSource;
+use crate::ports::http::{OpenConsole, ReadinessSource};
 use crate::replica::Replica;
 use crate::replica::quarantine::Fence;
 use crate::replica::rollback::Gate;
@@ -57,7 +58,8 @@ pub use error::{Port, StartError};
 pub use network::{NodeNetwork, ReplicaWatcher};
 
 /// The one Raft group that there is today.
-pub(crate) const GROUP: GroupId = GroupId::new(0);
+#[doc(hidden)]
+pub const GROUP: GroupId = GroupId::new(0);
 
 /// The configuration of a node.
 pub struct NodeOptions {
@@ -129,6 +131,9 @@ pub struct NodeExtras {
     /// The memory ceiling of the process in bytes. Below 1 GiB it also scales down
     /// [`NodeOptions::database`]. With `None`, only [`NodeLimits`] apply.
     pub memory_bytes: Option<u64>,
+    /// Makes the console on the HTTP port; `None` leaves it out.
+    #[doc(hidden)]
+    pub console: Option<OpenConsole>,
 }
 
 /// The storage sizes that alerts and dashboards assume. Memtables are smaller and more numerous
@@ -279,17 +284,31 @@ impl Node {
     /// # Errors
     /// Those of [`Node::start`].
     pub async fn start_with(
-        mut options: NodeOptions,
+        options: NodeOptions,
         seams: Seams,
         network: NodeNetwork,
         extras: NodeExtras,
     ) -> Result<Self, StartError> {
-        let memory = startup::memory::plan(&mut options, extras.memory_bytes);
-        let core = Core::start(&options, &seams, network, memory).await?;
-        let mut writers = core.start_writes(options.node, &seams);
-        writers.extend(startup::integrity::start(&core, &options));
-        let refusal = core.start_search(&options);
-        Ok(core.open_ports(options, seams, extras, writers, refusal))
+        Self::starting(options, seams, network, extras).await
+    }
+
+    /// An `async fn` is compiled in the crate that awaits it, with all the tasks that it spawns.
+    /// The box keeps the node's code in this crate, where it is compiled once and optimised.
+    #[inline(never)]
+    fn starting(
+        mut options: NodeOptions,
+        seams: Seams,
+        network: NodeNetwork,
+        extras: NodeExtras,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let memory = startup::memory::plan(&mut options, extras.memory_bytes);
+            let core = Core::start(&options, &seams, network, memory).await?;
+            let mut writers = core.start_writes(options.node, &seams);
+            writers.extend(startup::integrity::start(&core, &options));
+            let refusal = core.start_search(&options);
+            Ok(core.open_ports(options, seams, extras, writers, refusal))
+        })
     }
 
     /// The replica, for white-box tests.

@@ -23,9 +23,11 @@ use crate::security::tls::TlsMaterial;
 
 mod access;
 mod certificate;
-pub(crate) mod cluster_view;
+#[doc(hidden)]
+pub mod cluster_view;
 mod collect;
-pub(crate) mod history;
+#[doc(hidden)]
+pub mod history;
 mod leader;
 pub mod logs;
 mod memory;
@@ -53,7 +55,10 @@ pub use ports::ConnectionMetrics;
 pub use requests::RequestMetrics;
 pub use resp::RespMetrics;
 pub(crate) use resp::{CommandResult, ReadAhead};
-pub(crate) use traffic::{FAILURES, RequestKind};
+#[doc(hidden)]
+pub use traffic::FAILURES;
+#[doc(hidden)]
+pub use traffic::RequestKind;
 
 /// The metrics of one node. Cheap to clone.
 #[derive(Clone)]

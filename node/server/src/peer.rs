@@ -21,7 +21,8 @@ mod context;
 mod dial;
 mod directory;
 mod frame;
-pub(crate) mod heartbeat;
+#[doc(hidden)]
+pub mod heartbeat;
 mod link;
 mod links;
 mod mesh;

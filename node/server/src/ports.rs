@@ -2,8 +2,8 @@
 
 pub mod administration;
 pub mod backup;
-pub(crate) mod client_port;
-pub(crate) mod connections;
+pub mod client_port;
+pub mod connections;
 pub mod http;
 pub mod members;
 pub(crate) mod redis_port;

@@ -1,4 +1,4 @@
-//! `kelp start`: runs one node, from validated settings to graceful shutdown.
+//! The process of `kelp start`: runs one node, from validated settings to graceful shutdown.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,45 +7,44 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::PriorityExecutor;
+pub use failure::fenced;
+use failure::{end_failure, listen_failure, start_failure};
 use kelp_client::{TokioTransport, Transport as _};
+use kelp_command::{Exit, Failure, files, progress};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SyncMode, SyncModeError, Timing};
 use kelp_seams::{Clock, OsRng, SystemClock, THREAD_STACK_BYTES, ThreadExecutor};
 use kelp_storage::{DatabaseOptions, RealFs, Seams};
 use rustix::process::Signal;
+use shutdown::Shutdown;
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
-use crate::base::{descriptors, progress};
-use crate::cli::base::failure::{Exit, Failure};
-use crate::config::{MemberSettings, NodeSettings, StartSettings, memory};
+use crate::base::descriptors;
+use crate::config::{MemberSettings, NodeSettings, StartSettings, memory, variables};
 use crate::node::{
     EntryLimits, Node, NodeExtras, NodeLimits, NodeNetwork, NodeOptions, RedisListener, Refusal,
-    RespOutage, database_options, resident_memory,
+    database_options, resident_memory,
 };
 use crate::observe::logs;
-use crate::ports::http::HealthPort;
+use crate::ports::http::{HealthPort, OpenConsole};
 use crate::replica::features::KNOWN_FEATURES;
 use crate::replica::quarantine::replacement_text;
 use crate::security::certs::Identity;
 use crate::security::tls::{CertificateFiles, PortTls, TlsMaterial};
 
-use crate::cli::base::files;
-use crate::cli::cluster::join;
-use crate::cli::host::background::PriorityExecutor;
-use crate::cli::host::{origin, removal};
-use failure::{end_failure, listen_failure, start_failure};
-use shutdown::Shutdown;
-
-pub(crate) use failure::fenced;
-
+mod background;
+pub mod catch_up;
 mod failure;
 mod hangup;
+pub mod origin;
+pub mod removal;
 mod shutdown;
 
 /// The time a failed node gets to close its database, so that a hung disk cannot block the exit.
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
 /// This file marks a directory that holds, or is about to hold, a node's data.
-pub(crate) const IDENTITY_FILE: &str = "IDENTITY";
+pub const IDENTITY_FILE: &str = "IDENTITY";
 /// The ALPN protocols of the client port.
 const CLIENT_ALPN: &[&[u8]] = &[b"kelp/1"];
 /// The ALPN protocols of the HTTP port.
@@ -57,27 +56,12 @@ const HTTP_ALPN: &[&[u8]] = &[b"http/1.1"];
 /// `Usage` for unusable certificates or members, `Unavailable` for a taken port or an address that this
 /// host does not have, `Refused` for a data directory that is not this node's, in use or not writable,
 /// `Failed` for a node or a disk that failed and may work after a new start.
-pub fn run(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure> {
-    let settings = StartSettings {
-        node: settings.clone(),
-        health: None,
-        resp_cluster: None,
-        features: KNOWN_FEATURES,
-        resp_outage: RespOutage::default(),
-        sync: SyncMode::Always,
-        workers: None,
-        certificates: CertificateFiles::new(&settings.certs),
-        auth: false,
-        max_clients: NodeLimits::default().connection_count_max,
-        memory: None,
-        http_names: Vec::new(),
-    };
-    run_process(&settings, parent)
-}
-
-/// Like [`run`], plus process-level settings such as the health port.
-pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Result<Exit, Failure> {
-    let (process, settings) = (settings, &settings.node);
+pub fn run(
+    process: &StartSettings,
+    parent: Option<u32>,
+    console: OpenConsole,
+) -> Result<Exit, Failure> {
+    let settings = &process.node;
     if let Some(parent) = parent {
         die_with(parent)?;
     }
@@ -90,7 +74,7 @@ pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Resu
             "feature_version_max is set: the node refuses a cluster above it, as an older program does"
         );
     }
-    for problem in super::misspelt_variables() {
+    for problem in variables::misspelt() {
         tracing::warn!(problem, "an environment variable is ignored");
     }
     let runtime = Builder::new_multi_thread()
@@ -99,16 +83,34 @@ pub(crate) fn run_process(settings: &StartSettings, parent: Option<u32>) -> Resu
         .enable_all()
         .build()
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
-    let end = runtime.block_on(serve(process, parent.is_some()));
+    let end = runtime.block_on(serve(process, parent.is_some(), console));
     // Everything essential is closed. Do not let a hung disk block the exit.
     runtime.shutdown_background();
     progress::erase_shown();
     end
 }
 
+/// The settings of a process that has only the options of `node`.
+pub fn default_settings(node: &NodeSettings) -> StartSettings {
+    StartSettings {
+        node: node.clone(),
+        health: None,
+        resp_cluster: None,
+        features: KNOWN_FEATURES,
+        resp_outage: crate::node::RespOutage::default(),
+        sync: SyncMode::Always,
+        workers: None,
+        certificates: CertificateFiles::new(&node.certs),
+        auth: false,
+        max_clients: NodeLimits::default().connection_count_max,
+        memory: None,
+        http_names: Vec::new(),
+    }
+}
+
 /// The worker threads for each of `node_count` nodes on this machine. One core per node is left to
 /// the log writer, the applier and flushes; a worker for it too was slower (docs/adr/0022).
-pub(crate) fn workers_per_node(node_count: usize) -> usize {
+pub fn workers_per_node(node_count: usize) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     (cores / node_count).saturating_sub(1).max(1)
 }
@@ -127,7 +129,11 @@ fn die_with(parent: u32) -> Result<(), Failure> {
     }
 }
 
-async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failure> {
+async fn serve(
+    process: &StartSettings,
+    has_parent: bool,
+    console: OpenConsole,
+) -> Result<Exit, Failure> {
     let settings = &process.node;
     let mut shutdown = Shutdown::new(has_parent)
         .map_err(|error| Failure::new(Exit::Refused, format!("cannot start: {error}")))?;
@@ -149,6 +155,7 @@ async fn serve(process: &StartSettings, has_parent: bool) -> Result<Exit, Failur
         is_auth_required: process.auth,
         http_names: process.http_names.clone(),
         memory_bytes: Some(memory_ceiling(process.memory)?),
+        console: Some(console),
     };
     let network = NodeNetwork::new(Arc::new(TokioTransport));
     let running = tokio::select! {
@@ -228,7 +235,7 @@ fn memory_ceiling(given: Option<u64>) -> Result<u64, Failure> {
 /// On a terminal, shows how far a node without data has caught up.
 fn show_join(node: &Node, log_format: logs::LogFormat) {
     if log_format == logs::LogFormat::Human && node.raft().status().applied.is_none() {
-        join::show_own(node.raft());
+        catch_up::show_own(node.raft());
     }
 }
 
@@ -252,7 +259,7 @@ async fn open_health(address: Option<SocketAddr>) -> Result<Option<HealthPort>, 
 }
 
 /// The real disk, threads and randomness.
-pub(crate) fn seams(clock: Arc<dyn Clock>) -> Result<Seams, Failure> {
+pub fn seams(clock: Arc<dyn Clock>) -> Result<Seams, Failure> {
     let rng = OsRng::open()
         .map_err(|error| Failure::new(Exit::Refused, format!("/dev/urandom: {error}")))?;
     Ok(Seams {
@@ -264,7 +271,7 @@ pub(crate) fn seams(clock: Arc<dyn Clock>) -> Result<Seams, Failure> {
 }
 
 /// Loads the certificates in a directory, with the node and cluster ids that they name.
-pub(crate) fn identity(
+pub fn identity(
     certs: &Path,
     clock: Arc<dyn Clock>,
 ) -> Result<(TlsMaterial, NodeId, ClusterId), Failure> {

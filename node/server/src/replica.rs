@@ -31,10 +31,10 @@ use proposer::packer::Packer;
 use proposer::{Proposer, own_write};
 
 /// One Raft group on this node, without node-wide parts such as ports, links and the disk.
-pub(crate) struct Replica {
+pub struct Replica {
     pub(crate) group: GroupId,
     /// The log and the state.
-    pub(crate) raft: Raft,
+    pub raft: Raft,
     /// Takes the writes of this node.
     pub(crate) proposer: Arc<Proposer>,
     /// Makes log entries of the writes of all nodes while this one leads.

@@ -14,8 +14,6 @@ mod exactly_once;
 mod examples;
 mod expiry;
 mod frames;
-#[path = "../../src/golden.rs"]
-mod golden;
 mod heartbeats;
 mod held_syncs;
 mod holding_executor;

@@ -92,7 +92,7 @@ impl Destination {
     /// A buffered writer.
     pub(crate) fn writer(&self) -> Box<dyn Write + '_> {
         match self {
-            Self::StandardOutput => Box::new(BufWriter::new(super::console::Output)),
+            Self::StandardOutput => Box::new(BufWriter::new(kelp_command::terminal::Output)),
             Self::Stream { output, .. } => Box::new(BufWriter::new(output)),
             Self::File(staged) => Box::new(BufWriter::new(&staged.output)),
         }
@@ -200,7 +200,7 @@ impl StagedFile {
             }
         };
         if is_replaced {
-            return super::files::sync_directory_of(&self.file);
+            return kelp_command::files::sync_directory_of(&self.file);
         }
         self.overwrite()?;
         fs::remove_file(&self.part)

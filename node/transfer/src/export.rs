@@ -6,24 +6,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clap::Args;
 use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
-use kelp_client::{Client, CollectionType, Scan, ScanOptions, ScanRange, ScanRecord, Typed};
+use kelp_client::{
+    Client, CollectionType, RequestOptions, Scan, ScanOptions, ScanRange, ScanRecord, Typed,
+};
+use kelp_command::interruption::{BlockingPool, Interruption};
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Exit, Failure, client_runtime, files, terminal};
 use kelp_wire::key_after_prefix;
 use tokio::time::Instant;
 
-use super::import::progress::count;
-use super::record::RecordFormat;
-use super::record::decode;
-use super::record::encode;
-use super::record::escape;
-use super::record::unescape;
-use crate::base::progress::{Measure, Progress};
-use crate::cli::base::connection::Target;
-use crate::cli::base::destination::{Destination, Place, StagedFile};
-use crate::cli::base::interruption::{BlockingPool, Interruption};
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
+use crate::destination::{Destination, Place, StagedFile};
+use crate::import::progress::count;
+use crate::record::{Format, decode, encode, escape, unescape};
 
 mod collection;
 mod deadlines;
@@ -31,42 +27,23 @@ mod deadlines;
 use collection::CollectionReader;
 use deadlines::Deadlines;
 
-#[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
-pub(crate) struct ExportArgs {
-    /// The file, pipe or device; standard output when absent or -
-    file: Option<PathBuf>,
-    /// Record format [default: jsonl for *.jsonl, *.ndjson and *.json, else tsv]
-    #[arg(long, value_enum)]
-    format: Option<RecordFormat>,
-    /// Export only keys with this prefix
-    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
-    prefix: Option<OsString>,
-    /// Also export the expiry times of keys
-    #[arg(long)]
-    deadlines: bool,
-    /// Resume an interrupted export to FILE
-    #[arg(long, requires = "file", conflicts_with = "resume_after")]
-    resume: bool,
-    /// Start after this key, as printed by an interrupted export to standard output or a pipe
-    /// (escapes: \t \n \r \\ \xHH)
-    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
-    resume_after: Option<String>,
-    #[command(flatten)]
-    client: ClientArgs,
+/// What to export, and where to.
+#[derive(Debug)]
+pub struct ExportOptions {
+    /// The file, pipe or device; `None` and `-` are standard output.
+    pub file: Option<PathBuf>,
+    /// `None` takes the format from the file's name.
+    pub format: Option<Format>,
+    pub prefix: Option<OsString>,
+    /// Whether the expiry times of keys are exported.
+    pub deadlines: bool,
+    /// Continues the part file of an interrupted export.
+    pub resume: bool,
+    /// Starts after this key, which is escaped as in tsv.
+    pub resume_after: Option<String>,
+    /// The database and the consistency of the reads.
+    pub request: RequestOptions,
 }
-
-const EXAMPLES: &str = "\
-Records are written in key order and in a canonical form, so exports of equal data are
-identical. `kelp import` reads them back. An export is not a snapshot: it may include only some
-concurrent writes. Without --deadlines, imported keys never expire. Output goes to FILE.part,
-which replaces FILE when complete; --resume continues it. Pipes and devices are streamed to.
-Only jsonl holds Redis collections: tsv names those that it omits, and the exit code is 1.
-
-Examples:
-  kelp export backup.tsv
-  kelp export --prefix user: --format jsonl | gzip > users.jsonl.gz
-  kelp export backup.tsv --resume";
 
 /// Large enough for few round trips, small enough to lose little on an interruption.
 const PAGE_BYTES: u32 = 1 << 20;
@@ -81,19 +58,18 @@ const NAMED_MAX: u64 = 20;
 /// A scanned key with its expiry time, if that is exported.
 type Found = (Typed<ScanRecord>, Option<u64>);
 
-pub(crate) fn run(
-    args: ExportArgs,
-    above: ClientArgs,
-    environment: Environment<'_>,
-) -> Result<Exit, Failure> {
-    let target = args.client.clone().resolve(above, environment)?;
-    let file = args.file.as_deref().filter(|file| *file != Path::new("-"));
+/// Exports to the end, or until a signal or an error stops it.
+pub fn run(options: ExportOptions, client: &Client) -> Result<Exit, Failure> {
+    let file = options
+        .file
+        .as_deref()
+        .filter(|file| *file != Path::new("-"));
     let name = file.map(Path::to_string_lossy).unwrap_or_default();
-    let format = args.format.unwrap_or_else(|| RecordFormat::of_name(&name));
+    let format = options.format.unwrap_or_else(|| Format::of_name(&name));
     let broken = |error: io::Error| Failure::file(Exit::Usage, Path::new(&*name), &error);
     let place = file.map_or(Ok(Place::StandardOutput), Place::of);
     let place = place.map_err(broken)?;
-    let after = match (&args.resume_after, &place) {
+    let after = match (&options.resume_after, &place) {
         (Some(_), Place::File(_)) => {
             let text =
                 "--resume-after is for pipes and standard output: a file goes on with --resume";
@@ -103,17 +79,19 @@ pub(crate) fn run(
             unescape(text.as_bytes())
                 .map_err(|error| Failure::usage(format!("--resume-after: {error}")))?,
         ),
-        (None, Place::File(file)) if args.resume => last_key(&StagedFile::part_of(file), format)?,
-        (None, _) if args.resume => {
+        (None, Place::File(file)) if options.resume => {
+            last_key(&StagedFile::part_of(file), format)?
+        }
+        (None, _) if options.resume => {
             let text = "--resume is for files: a pipe goes on with --resume-after";
             return Err(Failure::usage(text));
         }
         (None, _) => None,
     };
     if let Place::File(_) = place
-        && let Some(name_warning) = name_warning(&name, args.format.is_some())
+        && let Some(name_warning) = name_warning(&name, options.format.is_some())
     {
-        console::message(name_warning);
+        terminal::message(name_warning);
     }
     let destination = Destination::open(place, after.is_some()).map_err(|error| {
         let failure = broken(error);
@@ -124,13 +102,13 @@ pub(crate) fn run(
         }
     })?;
     let export = Export {
-        range: range(args.prefix, after.as_deref()),
+        range: range(options.prefix, after.as_deref()),
         format,
-        has_deadlines: args.deadlines,
+        has_deadlines: options.deadlines,
         destination: Arc::new(destination),
         pool: BlockingPool::new(),
     };
-    client_runtime()?.block_on(export.run(&target))
+    client_runtime()?.block_on(export.run(client, options.request))
 }
 
 /// A warning if the file extension suggests a format that the export does not write.
@@ -170,7 +148,7 @@ fn range(prefix: Option<OsString>, after: Option<&[u8]>) -> ScanRange {
 }
 
 /// Truncates a part file after its last complete record and returns that key; `None` to restart.
-fn last_key(part: &Path, format: RecordFormat) -> Result<Option<Vec<u8>>, Failure> {
+fn last_key(part: &Path, format: Format) -> Result<Option<Vec<u8>>, Failure> {
     let broken = |error: io::Error| Failure::file(Exit::Usage, part, &error);
     if !files::exists(part) {
         return Err(Failure::usage(format!(
@@ -213,7 +191,7 @@ fn last_key(part: &Path, format: RecordFormat) -> Result<Option<Vec<u8>>, Failur
 /// The parameters of an export.
 struct Export {
     range: ScanRange,
-    format: RecordFormat,
+    format: Format,
     has_deadlines: bool,
     destination: Arc<Destination>,
     pool: BlockingPool,
@@ -242,15 +220,13 @@ impl Output<'_> {
     fn omit(&mut self, key: &[u8], kind: CollectionType) {
         self.buffered.omitted += 1;
         if self.buffered.omitted <= NAMED_MAX {
-            console::message(format!("the {} '{}' is omitted", kind.name(), escape(key)));
+            terminal::message(format!("the {} '{}' is omitted", kind.name(), escape(key)));
         }
     }
 }
 
 impl Export {
-    async fn run(self, target: &Target) -> Result<Exit, Failure> {
-        let client = target.client()?;
-        let request = target.request_options();
+    async fn run(self, client: &Client, request: RequestOptions) -> Result<Exit, Failure> {
         let scan = client.scan(ScanOptions {
             range: self.range.clone(),
             page_bytes_max: Some(PAGE_BYTES),
@@ -274,7 +250,7 @@ impl Export {
             progress: &progress,
         };
         let ended = tokio::select! {
-            ended = self.pages(&client, scan, deadlines, &mut output) => ended,
+            ended = self.pages(client, scan, deadlines, &mut output) => ended,
             failure = interruption.next() => Err(failure),
         };
         progress.finish();
@@ -282,7 +258,7 @@ impl Export {
         match ended {
             Ok(()) => {
                 complete(&self.destination)?;
-                console::message(format!(
+                terminal::message(format!(
                     "exported {}, {} in {:.1} s",
                     count(done.records),
                     HumanBytes(done.bytes),
@@ -341,7 +317,7 @@ impl Export {
         output: &mut Output<'_>,
     ) -> Result<(), Failure> {
         let readers = found.iter().filter_map(|((record, kind), _)| {
-            let kind = kind.filter(|_| self.format == RecordFormat::Jsonl)?;
+            let kind = kind.filter(|_| self.format == Format::Jsonl)?;
             Some(CollectionReader::open(
                 client,
                 record,
@@ -381,7 +357,7 @@ impl Export {
             output.buffered.records += u64::from(!part.has_more);
         }
         if reader.has_changed {
-            console::message(format!(
+            terminal::message(format!(
                 "'{}' changed while it was read: elements may be missing or repeated",
                 escape(key)
             ));

@@ -11,26 +11,25 @@
 use std::fmt::Write as _;
 use std::str;
 
-use clap::ValueEnum;
+use kelp_command::json_bytes::JsonBytes;
 use serde::Serialize;
 
 pub(crate) mod collection;
 mod json;
 mod reader;
 
-pub(crate) use json::JsonBytes;
-pub(crate) use reader::{Columns, Layout, ReadError, RecordReader};
+pub use json::bytes_of;
+pub use reader::Columns;
+pub(crate) use reader::{Layout, ReadError, RecordReader};
 
 /// How records are written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum RecordFormat {
-    /// KEY TAB VALUE, with \t \n \r \\ \xHH escapes
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
     Tsv,
-    /// {"key":"..","value":".."}, with {"b64":".."} for bytes that are not UTF-8
     Jsonl,
 }
 
-impl RecordFormat {
+impl Format {
     /// The format that a file's name suggests.
     pub(crate) fn of_name(name: &str) -> Self {
         let json = [".jsonl", ".ndjson", ".json"];
@@ -62,7 +61,7 @@ impl Record {
 
 /// Why a line is not a valid record.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RecordError {
+pub enum RecordError {
     #[error("no tab between key and value")]
     NoTab,
     /// A tab or carriage return inside a value.
@@ -92,15 +91,15 @@ pub(crate) enum RecordError {
 const TSV_EXPIRES: &[u8] = b"expires_ms=";
 
 /// Appends the line of a record, with its line feed.
-pub(crate) fn encode(
-    format: RecordFormat,
+pub fn encode(
+    format: Format,
     key: &[u8],
     value: &[u8],
     expires_ms: Option<u64>,
     out: &mut Vec<u8>,
 ) {
     match format {
-        RecordFormat::Tsv => {
+        Format::Tsv => {
             // At the start of a file, a reader would take U+FEFF for a byte order mark.
             let rest = key.strip_prefix("\u{feff}".as_bytes());
             if rest.is_some() {
@@ -115,7 +114,7 @@ pub(crate) fn encode(
                 out.extend_from_slice(time.to_string().as_bytes());
             }
         }
-        RecordFormat::Jsonl => {
+        Format::Jsonl => {
             let record = JsonRecord {
                 key: JsonBytes::of(key),
                 value: JsonBytes::of(value),
@@ -137,10 +136,10 @@ struct JsonRecord {
 }
 
 /// Reads one line, given without its line feed.
-pub(crate) fn decode(format: RecordFormat, line: &[u8]) -> Result<Record, RecordError> {
+pub(crate) fn decode(format: Format, line: &[u8]) -> Result<Record, RecordError> {
     match format {
-        RecordFormat::Tsv => decode_tsv(line),
-        RecordFormat::Jsonl => json::decode(line, &Columns::default()),
+        Format::Tsv => decode_tsv(line),
+        Format::Jsonl => json::decode(line, &Columns::default()),
     }
 }
 
@@ -174,7 +173,7 @@ fn parse_time(text: &[u8]) -> Result<u64, RecordError> {
 }
 
 /// Escapes bytes for tsv.
-pub(crate) fn escape(bytes: &[u8]) -> String {
+pub fn escape(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
@@ -199,7 +198,7 @@ fn escape_byte(byte: u32, text: &mut String) {
 }
 
 /// The inverse of `escape`.
-pub(crate) fn unescape(text: &[u8]) -> Result<Vec<u8>, RecordError> {
+pub fn unescape(text: &[u8]) -> Result<Vec<u8>, RecordError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text;
     while let Some((first, behind)) = rest.split_first() {

@@ -12,10 +12,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8};
-
-use super::Exit;
-use super::Failure;
-use super::files;
+use kelp_command::{Exit, Failure, files};
 
 mod encoding;
 mod unpacked;
@@ -23,7 +20,7 @@ mod unpacked;
 use encoding::{Recoded, encoding_of};
 use unpacked::{Compression, ZstdFrames};
 
-pub(crate) type Input = Box<dyn BufRead + Send>;
+pub type Input = Box<dyn BufRead + Send>;
 
 /// Format detection reads the first line, up to this length.
 const HEAD_BYTES_MAX: usize = 64 << 10;
@@ -31,8 +28,8 @@ const BUFFER_BYTES: usize = 64 << 10;
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// UTF-8 text. The first `fill_buf` returns the complete first line, up to 64 KiB.
-pub(crate) struct Text {
-    pub(crate) input: Input,
+pub struct Text {
+    pub input: Input,
     /// Whether text offsets equal file offsets.
     pub(crate) is_as_saved: bool,
 }
@@ -42,7 +39,7 @@ impl Text {
     ///
     /// # Errors
     /// `InvalidData` if the input is not text or its encoding is ambiguous.
-    pub(crate) fn open(input: Input, named: Option<&'static Encoding>) -> io::Result<Self> {
+    pub fn open(input: Input, named: Option<&'static Encoding>) -> io::Result<Self> {
         Self::decode(Unpacked::open(input)?, named)
     }
 
@@ -122,14 +119,17 @@ fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
 }
 
 /// The text without its byte order mark.
-pub(crate) fn without_bom(text: &[u8]) -> &[u8] {
+pub fn without_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix(MARK).unwrap_or(text)
 }
 
 /// Reads a whole text of at most `bytes_max` bytes, without its byte order mark; `-` is standard input.
-pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
+pub fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
     let (name, input): (Cow<'_, str>, Input) = if path == Path::new("-") {
-        ("standard input".into(), buffered(super::console::input()?))
+        (
+            "standard input".into(),
+            buffered(kelp_command::terminal::input()?),
+        )
     } else {
         let file = files::open(path).map_err(|error| Failure::file(Exit::Usage, path, &error))?;
         (path.to_string_lossy(), buffered(file))

@@ -24,7 +24,7 @@ pub(super) const SLOW_COMMITS: Scenario = Scenario {
             election_min: Duration::from_secs(2),
             election_max: Duration::from_secs(4),
         };
-        plan.knobs.entries = kelp_node::node::EntryLimits::default();
+        plan.knobs.entries = kelp_server::node::EntryLimits::default();
         let database = &mut plan.knobs.database;
         database.wal_file_bytes = 4 << 20;
         database.memtable_bytes = 4 << 20;

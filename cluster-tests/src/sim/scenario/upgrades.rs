@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kelp_node::features::{FIRST_RELEASE_FEATURES as OLD, KNOWN_FEATURES};
 use kelp_raft::{KnownFeatures, NodeId};
+use kelp_server::features::{FIRST_RELEASE_FEATURES as OLD, KNOWN_FEATURES};
 
 use super::asking::Reads;
 use super::{Scenario, demand, others};

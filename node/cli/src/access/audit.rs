@@ -1,12 +1,13 @@
 //! `kelp audit`: shows who changed the cluster or deleted many keys.
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure};
+use kelp_server::ports::administration::{AccessRequest, AuditEntry};
 use time::OffsetDateTime;
 
 use super::output::{print, table};
 use super::request::send;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, OutputFormat};
-use crate::ports::administration::{AccessRequest, AuditEntry};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -1,12 +1,13 @@
 //! `kelp auth`: turns authentication on or off for the whole cluster.
 
 use clap::{Args, Subcommand};
+use kelp_command::{Environment, Exit, Failure};
+use kelp_server::ports::administration::{AccessRequest, AuthInfo, Changed};
 use serde::Serialize;
 
 use super::output::print;
 use super::request::send;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure};
-use crate::ports::administration::{AccessRequest, AuthInfo, Changed};
+use crate::base::ClientArgs;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure, files, terminal};
+use kelp_server::ports::administration::{AccessRequest, UserInfo};
 
 use super::output::printable;
 use super::request::send_and_identify;
-use crate::cli::base::saved_logins::{SavedLogin, SavedLogins};
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, console, files};
-use crate::ports::administration::{AccessRequest, UserInfo};
+use crate::base::ClientArgs;
+use crate::base::saved_logins::{SavedLogin, SavedLogins};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -70,7 +71,7 @@ pub(crate) fn log_in(
         password: login.password,
     });
     logins.write(&path)?;
-    console::message(message);
+    terminal::message(message);
     Ok(Exit::Done)
 }
 

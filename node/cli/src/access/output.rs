@@ -1,9 +1,10 @@
 //! Prints texts that users chose, so that a terminal shows them and does not obey them.
 
 use comfy_table::{Table, presets};
+use kelp_command::{Exit, Failure, terminal};
 use serde::Serialize;
 
-use crate::cli::base::{Exit, Failure, OutputFormat, console};
+use crate::base::OutputFormat;
 
 /// Prints `value` as one line of JSON, or else the text.
 pub(super) fn print(
@@ -18,7 +19,7 @@ pub(super) fn print(
             json + "\n"
         }
     };
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(Exit::Done)
 }
 

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use kelp_client::wire::Request;
 use kelp_client::{ClientError, Executed, Status};
+use kelp_command::refusal::is_of_older_node;
+use kelp_command::{Exit, Failure, client_runtime};
 use kelp_raft::ClusterId;
+use kelp_server::ports::administration::{AccessRequest, CertsRequest};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use super::output::printable;
-use crate::cli::base::connection::Target;
-use crate::cli::base::refusal::is_of_older_node;
-use crate::cli::base::{Exit, Failure, client_runtime};
-use crate::ports::administration::{AccessRequest, CertsRequest};
+use crate::base::connection::Target;
 
 /// Longer than a node takes to make or refuse a change.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
@@ -28,7 +28,7 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Sends a request and decodes its reply.
-pub(in crate::cli) fn send<T: DeserializeOwned>(
+pub(crate) fn send<T: DeserializeOwned>(
     target: &Target,
     request: &AccessRequest,
 ) -> Result<T, Failure> {

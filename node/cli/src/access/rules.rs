@@ -5,9 +5,8 @@ use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use kelp_command::Failure;
 use kelp_redis::acl::{KeyAccess, KeyRule};
-
-use crate::cli::base::Failure;
 
 /// Release 0.2.0 does not know this rule.
 pub(super) const ALL_DATABASES: &str = "alldbs";

@@ -3,15 +3,16 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_server::ports::administration::{AccessRequest, Changed, UserInfo};
 use serde::Serialize;
 
 use super::output::{print, printable, table};
 use super::request::send;
 use super::rules::{ALL_DATABASES, RightsArgs};
-use crate::cli::base::connection::Target;
-use crate::cli::base::login::{ask_password, read_password};
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, OutputFormat, console};
-use crate::ports::administration::{AccessRequest, Changed, UserInfo};
+use crate::base::connection::Target;
+use crate::base::login::{ask_password, read_password};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -270,18 +271,18 @@ fn change(
     request: &AccessRequest,
     done: &str,
 ) -> Result<Exit, Failure> {
-    let Changed { password } = send(target, request)?;
+    let Changed { password, .. } = send(target, request)?;
     let password = password.as_deref();
     let printed = match target.output {
         OutputFormat::Json => {
             print(target.output, &Outcome { name, password }, String::new).map(drop)
         }
-        OutputFormat::Raw => console::data(password.unwrap_or_default().as_bytes()),
+        OutputFormat::Raw => terminal::data(password.unwrap_or_default().as_bytes()),
         OutputFormat::Table => {
             let note = password.map_or("", |_| "; its password is shown only this once");
-            console::message(format!("{done} the user {}{note}", printable(name)));
+            terminal::message(format!("{done} the user {}{note}", printable(name)));
             password.map_or(Ok(()), |password| {
-                console::data(format!("{password}\n").as_bytes())
+                terminal::data(format!("{password}\n").as_bytes())
             })
         }
     };
@@ -324,7 +325,7 @@ fn list(target: &Target) -> Result<Exit, Failure> {
 
 fn show(target: &Target, user: &UserInfo) -> Result<Exit, Failure> {
     if target.output == OutputFormat::Raw {
-        return console::data(format!("{}\n", user.name).as_bytes()).map(|()| Exit::Done);
+        return terminal::data(format!("{}\n", user.name).as_bytes()).map(|()| Exit::Done);
     }
     print(target.output, user, || {
         let rows = FIELDS.into_iter().zip(cells(user));

@@ -1,4 +1,4 @@
-//! Connection options (endpoints, TLS, login, timeouts) and the exit codes of failed calls.
+//! Connection options (endpoints, TLS, login, timeouts), and the clients that they make.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -7,20 +7,17 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use kelp_client::{
     Client, ClientBuilder, ClientError, ConnectError, Connection, ConnectionOptions, Consistency,
-    Executed, Login, NOT_THE_CLIENT_PORT, RequestOptions, Status, Tls, TokioTransport,
+    Login, RequestOptions, Tls, TokioTransport,
 };
+use kelp_command::failure::with_hint;
+use kelp_command::{Environment, Exit, Failure};
 use kelp_raft::ClusterId;
+use kelp_server::config::quantity::parse_duration;
 use tokio::time::Instant;
 
-use super::Environment;
-use super::Exit;
-use super::Failure;
-use super::login::{self, LoginOptions};
-use super::mode::Mode;
-use super::refusal;
+use super::login::LoginOptions;
 use super::saved_logins::SavedLogins;
 use super::tls_files::TlsFiles;
-use crate::config::quantity::parse_duration;
 
 /// The client address of a node with default settings.
 const ENDPOINT_DEFAULT: &str = "127.0.0.1:4800";
@@ -30,8 +27,6 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// How old a stale read may be when no age is given.
 const STALE_DEFAULT: Duration = Duration::from_secs(1);
-
-const CLIENT_PORT_HINT: &str = "--endpoints takes the client port, which is 4800 by default";
 
 /// Options of all commands that connect to a cluster; valid before or after the command name.
 #[derive(Clone, Debug, Default, Args)]
@@ -392,78 +387,6 @@ fn parse_consistency(text: &str) -> Result<Consistency, Failure> {
                 "--consistency: '{text}' is neither linearizable nor stale nor stale:MS"
             ))
         })
-}
-
-/// Advice after no endpoint has led to a node.
-pub(crate) fn unreached_hint(reason: &str) -> &'static str {
-    if reason.contains(NOT_THE_CLIENT_PORT) {
-        CLIENT_PORT_HINT
-    } else {
-        "is a node running there? `kelp dev` or `kelp start` starts one; --endpoints names others"
-    }
-}
-
-/// Adds advice to a refusal, unless the node's message already contains it.
-fn with_hint(failure: Failure, status: Status) -> Failure {
-    match status {
-        // The client port takes connections without a certificate, except in release 0.1.0.
-        Status::Refused if failure.message.contains("CertificateRequired") => failure
-            .hint(format!(
-                "the peer port of a node answers like this: {CLIENT_PORT_HINT}"
-            ))
-            .hint("otherwise see --ca, --cert and --key"),
-        Status::Refused if !failure.message.contains("--ca") => {
-            failure.hint("see --ca, --cert and --key")
-        }
-        Status::WrongCluster if Mode::current().is_shell() => {
-            failure.hint("another cluster answers now: start the shell again")
-        }
-        Status::WrongCluster => failure
-            .hint("the saved login is for another cluster: run `kelp logout` or `kelp login`"),
-        _ => failure,
-    }
-}
-
-impl From<&ClientError> for Failure {
-    fn from(error: &ClientError) -> Self {
-        match error {
-            ClientError::Configuration { .. } => Self::usage(error.to_string()),
-            ClientError::Unavailable {
-                reached, reason, ..
-            } => {
-                let hint = if *reached {
-                    "see `kelp status`, or name other nodes with --endpoints"
-                } else {
-                    unreached_hint(reason)
-                };
-                Self::new(Exit::Unavailable, error.to_string()).hint(hint)
-            }
-            ClientError::OutcomeUnknown { .. } => Self::new(
-                Exit::Unknown,
-                format!("{error}; read before you write again: it may have been executed"),
-            ),
-            ClientError::Refused { status, message } => {
-                if let Some(failure) = login::wrong_password(message) {
-                    return failure;
-                }
-                if let Some(hint) = refusal::hint(message).filter(|_| *status == Status::Refused) {
-                    return Self::new(Exit::Refused, message).hint(hint);
-                }
-                let exit = match status {
-                    Status::BadRequest | Status::Unsupported => Exit::Usage,
-                    _ => Exit::Refused,
-                };
-                with_hint(Self::new(exit, error.to_string()), *status)
-            }
-            other => Self::new(
-                match other.executed() {
-                    Executed::Unknown => Exit::Unknown,
-                    Executed::No | Executed::Yes => Exit::Refused,
-                },
-                other.to_string(),
-            ),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -4,24 +4,20 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use kelp_client::Login;
+use kelp_command::failure::plain;
+use kelp_command::{Environment, Exit, Failure, refusal};
+use kelp_transfer::text;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
-use super::failure::plain;
 use super::saved_logins::SavedLogin;
-use super::{Environment, Exit, Failure, refusal, text};
 
 /// Far above any password, and far below what a node buffers before a login.
 const PASSWORD_BYTES_MAX: u64 = 4_096;
 
 /// The longest line of a Linux terminal.
 const LINE_BYTES_MAX: usize = 4_096;
-
-/// Where the password that this process sends came from. A process has one login, also as a shell,
-/// and its refusal arrives in many places that have only the node's message.
-static SENT: OnceLock<String> = OnceLock::new();
 
 /// The options that name a user and its password.
 #[derive(Default)]
@@ -74,7 +70,7 @@ impl LoginOptions {
     pub(crate) fn resolve(self, saved: Option<&SavedLogin>) -> Result<Option<Login>, Failure> {
         let origin = self.origin(saved.is_some());
         if saved.is_some() || self.user.is_some() {
-            SENT.get_or_init(|| origin);
+            refusal::note_password_origin(origin);
         }
         if let Some(saved) = saved {
             return Ok(Some(Login {
@@ -111,17 +107,6 @@ impl LoginOptions {
             None => "the prompt".to_owned(),
         }
     }
-}
-
-/// The failure for a node's message, if that refuses the password which this process has sent. A node
-/// does not say whether the user exists. The text omits the name, which may be a mistyped password.
-pub(crate) fn wrong_password(message: &str) -> Option<Failure> {
-    let origin = SENT.get().filter(|_| refusal::is_login_refusal(message))?;
-    let text = format!(
-        "login refused: wrong password, or the user is unknown or off; the password came from \
-         {origin}"
-    );
-    Some(Failure::new(Exit::Refused, text))
 }
 
 /// Reads a password from a file; `-` is standard input.

@@ -5,10 +5,10 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use kelp_command::{Environment, Exit, Failure, files};
 use kelp_raft::ClusterId;
+use kelp_transfer::text;
 use serde::{Deserialize, Serialize};
-
-use super::{Environment, Exit, Failure, files, text};
 
 const VERSION: u32 = 1;
 

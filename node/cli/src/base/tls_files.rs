@@ -4,14 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kelp_client::Tls;
+use kelp_command::{Exit, Failure, files};
 use kelp_seams::SystemClock;
+use kelp_server::security::certs::pem;
+use kelp_server::security::tls::bundle_tls;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
-
-use super::{Exit, Failure, files};
-use crate::security::certs::pem;
-use crate::security::tls::bundle_tls;
 
 /// Far above any certificate or key.
 const PEM_BYTES_MAX: u64 = 1 << 20;

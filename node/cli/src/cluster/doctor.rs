@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure, client_runtime, files, terminal};
 use kelp_seams::{Clock as _, SystemClock};
+use kelp_server::observe::cluster_view::Answer;
+use kelp_server::observe::reports::ReportKind;
 
-use super::status::ask_members_for;
-use super::status::texts;
-use crate::cli::base::connection::Target;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console, files};
-use crate::observe::cluster_view::Answer;
-use crate::observe::reports::ReportKind;
+use super::status::{ask_members_for, texts};
+use crate::base::ClientArgs;
+use crate::base::connection::Target;
 
 const ABOUT: &str = "\
 What `kelp doctor` has collected of a cluster: how its nodes see themselves and each other (status.txt, status.json,
@@ -51,8 +51,8 @@ pub(crate) fn run(
     for (name, content) in &findings.files {
         write(&out.join(name), content)?;
     }
-    console::data(findings.summary.as_bytes())?;
-    console::message(format!(
+    terminal::data(findings.summary.as_bytes())?;
+    terminal::message(format!(
         "wrote the diagnostic report to {}; there are no keys or values in it",
         out.display()
     ));

@@ -1,15 +1,14 @@
 //! `kelp leader`: shows the leader or transfers leadership.
 
 use clap::{Args, Subcommand};
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_server::ports::members::{ChangeRequest, RequestedChange};
 use serde::Serialize;
 
 use super::member::request_change;
 use super::status::ask_members;
-use crate::cli::base::connection::Target;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::ports::members::{ChangeRequest, RequestedChange};
+use crate::base::connection::Target;
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 pub(crate) struct LeaderArgs {
@@ -88,6 +87,6 @@ fn print(target: &Target, leader: u16) -> Result<Exit, Failure> {
         }
         OutputFormat::Raw => format!("{leader}\n"),
     };
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(Exit::Done)
 }

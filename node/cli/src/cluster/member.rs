@@ -5,19 +5,18 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use comfy_table::{Table, presets};
 use kelp_client::{ClientError, RequestOptions, Status};
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Environment, Exit, Failure, client_runtime, refusal, terminal};
+use kelp_server::config::MemberSettings;
+use kelp_server::config::quantity::parse_duration;
+use kelp_server::observe::cluster_view::states;
+use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
 use serde::Serialize;
 
 use super::join::Join;
 use super::status::ask_members;
-use crate::base::progress::{Measure, Progress};
-use crate::cli::base::connection::Target;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
-};
-use crate::config::MemberSettings;
-use crate::config::quantity::parse_duration;
-use crate::observe::cluster_view::states;
-use crate::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
+use crate::base::connection::Target;
+use crate::base::{ClientArgs, OutputFormat};
 
 /// A change of voters takes two log rounds, plus a leadership transfer if the leader is removed.
 const CHANGE_TIMEOUT_MIN: Duration = Duration::from_secs(15);
@@ -159,7 +158,7 @@ pub(crate) fn run(
                     silence_max: None,
                 };
                 client_runtime()?.block_on(join.wait(&target))?;
-                console::message(format!("node {} has joined", done.id));
+                terminal::message(format!("node {} has joined", done.id));
             }
             Ok(Exit::Done)
         }
@@ -287,10 +286,10 @@ pub(crate) fn request_change(
 
 fn print(target: &Target, done: &ChangeDone, text: &str) -> Result<Exit, Failure> {
     match target.output {
-        OutputFormat::Table => console::data(text.as_bytes())?,
+        OutputFormat::Table => terminal::data(text.as_bytes())?,
         OutputFormat::Json | OutputFormat::Raw => {
             let json = serde_json::to_string(done).expect("numbers always encode");
-            console::data(format!("{json}\n").as_bytes())?;
+            terminal::data(format!("{json}\n").as_bytes())?;
         }
     }
     Ok(Exit::Done)
@@ -326,7 +325,7 @@ fn list(target: &Target) -> Result<Exit, Failure> {
             format!("{json}\n")
         }
     };
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(Exit::Done)
 }
 

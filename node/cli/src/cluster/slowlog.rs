@@ -3,12 +3,11 @@
 use std::fmt::Write;
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_server::observe::reports::{ReportKind, SlowRequest};
 
 use super::status::ask_members_for;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::observe::reports::{ReportKind, SlowRequest};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -39,7 +38,7 @@ pub(crate) fn run(
                 Ok(log) => {
                     requests.extend(SlowRequest::decode_all(node, log).map_err(not_understood)?);
                 }
-                Err(reason) => console::message(format!("node {node} unavailable: {reason}")),
+                Err(reason) => terminal::message(format!("node {node} unavailable: {reason}")),
             }
         }
         Ok::<_, Failure>(requests)
@@ -52,7 +51,7 @@ pub(crate) fn run(
         }
         OutputFormat::Table => table(&requests),
     };
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(Exit::Done)
 }
 

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_server::observe::cluster_view::{Answer, ClusterView, Health};
+use kelp_server::observe::status_report::StatusReport;
 use tokio::time::{Instant, sleep};
 
-use crate::cli::base::connection::Target;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::observe::cluster_view::{Answer, ClusterView, Health};
-use crate::observe::status_report::StatusReport;
+use crate::base::connection::Target;
+use crate::base::{ClientArgs, OutputFormat};
 
 mod ask;
 
@@ -49,7 +48,7 @@ pub(crate) fn run(
         OutputFormat::Table => view.table(),
         OutputFormat::Json | OutputFormat::Raw => view.json(),
     };
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(exit(view.health()))
 }
 

@@ -6,25 +6,23 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{Table, presets};
 use indicatif::HumanBytes;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_server::config::quantity::parse_duration;
+use kelp_server::observe::cluster_view::Answer;
+use kelp_server::observe::metrics::{
+    CLIENT_REQUEST_DURATION, CLIENT_REQUESTS, Family, REQUEST_DURATION, REQUESTS,
+    RESP_COMMAND_DURATION, RESP_COMMANDS, RESP_FAILURES, WAL_SYNC_DURATION, WAL_WRITTEN_BYTES,
+};
+use kelp_server::observe::reports::ReportKind;
+use kelp_server::observe::{FAILURES, RequestKind};
 use kelp_wire::{Opcode, Status};
 use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::samples::Samples;
-use super::samples::label;
+use super::samples::{Samples, label};
 use super::status::ask_members_for;
-use crate::cli::base::connection::Target;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::config::quantity::parse_duration;
-use crate::observe::cluster_view::Answer;
-use crate::observe::metrics::{
-    CLIENT_REQUEST_DURATION, CLIENT_REQUESTS, Family, REQUEST_DURATION, REQUESTS,
-    RESP_COMMAND_DURATION, RESP_COMMANDS, RESP_FAILURES, WAL_SYNC_DURATION, WAL_WRITTEN_BYTES,
-};
-use crate::observe::reports::ReportKind;
-use crate::observe::{FAILURES, RequestKind};
+use crate::base::connection::Target;
+use crate::base::{ClientArgs, OutputFormat};
 
 /// Faster polling loads the nodes for little benefit.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
@@ -191,11 +189,11 @@ fn show(output: OutputFormat, activities: &[Activity]) -> Result<(), Failure> {
             format!("{json}\n")
         }
         OutputFormat::Table => {
-            console::clear()?;
+            terminal::clear()?;
             table(activities)
         }
     };
-    console::data(text.as_bytes())
+    terminal::data(text.as_bytes())
 }
 
 fn table(activities: &[Activity]) -> String {
@@ -265,10 +263,10 @@ fn bytes(count: Option<f64>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use kelp_server::testing::up;
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::observe::cluster_view::tests::up;
 
     /// The series that every release has.
     const RELEASED: &str = r#"

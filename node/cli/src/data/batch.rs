@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::txn::script;
 use super::txn::script::Script;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -47,7 +46,7 @@ pub(crate) fn run(
     })?;
     if target.output == OutputFormat::Json {
         let line = json!({ "revision": written.revision.get() });
-        console::data(format!("{line}\n").as_bytes())?;
+        terminal::data(format!("{line}\n").as_bytes())?;
     }
     Ok(Exit::Done)
 }

@@ -5,15 +5,13 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::{RequestOptions, Swapped};
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::expire::TtlArgs;
-use super::txn::script::Expected;
-use super::txn::script::Test;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::cli::transfer::record::escape;
+use super::txn::script::{Expected, Test};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -83,7 +81,7 @@ pub(crate) fn run(
     };
     if target.output == OutputFormat::Json {
         let line = json!({ "done": done, "revision": revision.get() });
-        console::data(format!("{line}\n").as_bytes())?;
+        terminal::data(format!("{line}\n").as_bytes())?;
     }
     if done {
         return Ok(Exit::Done);

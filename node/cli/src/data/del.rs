@@ -4,12 +4,11 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::get::absent;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -44,7 +43,7 @@ pub(crate) fn run(
             "existed": deleted.existed,
             "revision": deleted.revision.map(kelp_client::Revision::get),
         });
-        console::data(format!("{line}\n").as_bytes())?;
+        terminal::data(format!("{line}\n").as_bytes())?;
     }
     if deleted.existed {
         Ok(Exit::Done)

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 use kelp_client::{Expiry, RequestOptions};
+use kelp_command::{Environment, Exit, Failure, client_runtime};
+use kelp_server::config::quantity::{QuantityError, parse_duration};
 
 use super::get::absent;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime};
-use crate::config::quantity::{QuantityError, parse_duration};
+use crate::base::ClientArgs;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -5,13 +5,13 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::{CollectionType, Record};
+use kelp_command::json_bytes::JsonBytes;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::ttl::millis;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::cli::transfer::record::{JsonBytes, escape};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -52,7 +52,7 @@ pub(crate) fn run(
     })?;
     match record {
         Some(record) => {
-            console::data(&printed(&key, &record, target.output))?;
+            terminal::data(&printed(&key, &record, target.output))?;
             Ok(Exit::Done)
         }
         None => Err(absent(&key)),

@@ -5,12 +5,11 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::RequestOptions;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::expire::TtlArgs;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -58,6 +57,6 @@ pub(crate) fn run(
         }
         OutputFormat::Table | OutputFormat::Raw => sum.value.to_string(),
     };
-    console::data(format!("{line}\n").as_bytes())?;
+    terminal::data(format!("{line}\n").as_bytes())?;
     Ok(Exit::Done)
 }

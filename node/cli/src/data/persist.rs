@@ -4,9 +4,10 @@ use std::ffi::OsString;
 
 use clap::Args;
 use kelp_client::Expiry;
+use kelp_command::{Environment, Exit, Failure};
 
 use super::expire;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure};
+use crate::base::ClientArgs;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

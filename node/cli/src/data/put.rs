@@ -6,13 +6,12 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use kelp_client::RequestOptions;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
 use kelp_wire::VALUE_BYTES_MAX;
 use serde_json::json;
 
 use super::expire::TtlArgs;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -46,7 +45,7 @@ pub(crate) fn run(
     let target = args.client.resolve(above, environment)?;
     let key = args.key.into_vec();
     let value = match args.value.into_vec() {
-        text if text == b"-" => read_value(console::input()?.lock())?,
+        text if text == b"-" => read_value(terminal::input()?.lock())?,
         text => text,
     };
     let written = client_runtime()?.block_on(async {
@@ -60,7 +59,7 @@ pub(crate) fn run(
     })?;
     if target.output == OutputFormat::Json {
         let line = json!({ "revision": written.revision.get() });
-        console::data(format!("{line}\n").as_bytes())?;
+        terminal::data(format!("{line}\n").as_bytes())?;
     }
     Ok(Exit::Done)
 }

@@ -9,12 +9,12 @@ use std::os::unix::ffi::OsStringExt;
 use bytes::Bytes;
 use clap::Args;
 use kelp_client::{CollectionType, Revision, ScanOptions, ScanRange, ScanRecord};
+use kelp_command::json_bytes::JsonBytes;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_transfer::record::escape;
 use serde_json::json;
 
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::cli::transfer::record::{JsonBytes, escape};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -77,12 +77,12 @@ pub(crate) fn run(
         request: target.request_options(),
         ..ScanOptions::default()
     };
-    if console::is_shell_screen() && target.output == OutputFormat::Table {
+    if terminal::is_shell_screen() && target.output == OutputFormat::Table {
         return client_runtime()?.block_on(table::print(&target, options));
     }
     client_runtime()?.block_on(async {
         let mut scan = target.client()?.scan(options);
-        let mut output = BufWriter::new(console::Output);
+        let mut output = BufWriter::new(terminal::Output);
         while let Some(page) = scan
             .next_typed_page()
             .await
@@ -132,7 +132,7 @@ fn write_collection(
         _ if keys_only => write_record(output, record, format, true),
         OutputFormat::Table => writeln!(output, "{key}\t\ttype={name}"),
         OutputFormat::Raw => {
-            console::message(format!(
+            terminal::message(format!(
                 "the {name} '{key}' is omitted: it has no plain value"
             ));
             Ok(())

@@ -5,13 +5,12 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
 use clap::Args;
+use kelp_command::json_bytes::JsonBytes;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
 use serde_json::json;
 
 use super::get::absent;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::cli::transfer::record::JsonBytes;
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -49,7 +48,7 @@ pub(crate) fn run(
         (_, Some(left)) => format!("{}ms", millis(left)),
         (_, None) => "never".to_owned(),
     };
-    console::data(format!("{line}\n").as_bytes())?;
+    terminal::data(format!("{line}\n").as_bytes())?;
     Ok(Exit::Done)
 }
 

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kelp_client::{Operation, Outcome, RequestOptions, Revision, Transacted, Transaction};
+use kelp_command::json_bytes::JsonBytes;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_transfer::record::{Format, encode};
+use script::Script;
 use serde_json::{Value, json};
 
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::cli::transfer::record::{JsonBytes, RecordFormat, encode};
-use script::Script;
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -74,7 +74,7 @@ pub(crate) fn run(
         OutputFormat::Json => format!("{}\n", as_json(&done, &operations)).into_bytes(),
         OutputFormat::Table | OutputFormat::Raw => as_records(&done, &operations),
     };
-    console::data(&printed)?;
+    terminal::data(&printed)?;
     if done.succeeded {
         Ok(Exit::Done)
     } else {
@@ -101,7 +101,7 @@ fn as_records(done: &Transacted, operations: &[Operation<'_>]) -> Vec<u8> {
     let mut lines = Vec::new();
     for (operation, outcome) in operations.iter().zip(&done.results) {
         if let (Operation::Get { key }, Outcome::Found(Some(record))) = (operation, outcome) {
-            encode(RecordFormat::Tsv, key, &record.value, None, &mut lines);
+            encode(Format::Tsv, key, &record.value, None, &mut lines);
         }
     }
     lines

@@ -6,14 +6,14 @@ use std::os::unix::ffi::OsStringExt;
 use bytes::Bytes;
 use clap::Args;
 use kelp_client::{Change, ClientError, Revision, Status, Typed, Watch, WatchOptions, WatchedKeys};
+use kelp_command::interruption::{BlockingPool, Interruption};
+use kelp_command::json_bytes::JsonBytes;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_transfer::record::escape;
 use serde_json::json;
 
 use super::scan::collection_json;
-use crate::cli::base::interruption::{BlockingPool, Interruption};
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console,
-};
-use crate::cli::transfer::record::{JsonBytes, escape};
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -74,7 +74,7 @@ pub(crate) fn run(
                 ended => return ended,
             },
             failure = interruption.next() => failure,
-            () = console::reader_gone() => return Ok(Exit::Done),
+            () = terminal::reader_gone() => return Ok(Exit::Done),
         };
         Err(match printed {
             Some(revision) => failure.hint(format!("go on with --after {}", revision.get())),
@@ -99,7 +99,7 @@ async fn print(
             Err(error @ ClientError::Unavailable { .. }) if printed.is_some() => {
                 if !is_waiting {
                     let revision = printed.map_or(0, Revision::get);
-                    console::message(format!(
+                    terminal::message(format!(
                         "the watch waits for a node and resumes after revision {revision}: {error}"
                     ));
                 }
@@ -117,7 +117,7 @@ async fn print(
             }
         };
         if is_waiting {
-            console::message("the watch goes on");
+            terminal::message("the watch goes on");
             is_waiting = false;
         }
         let wanted = usize::try_from(left).unwrap_or(usize::MAX);
@@ -125,7 +125,7 @@ async fn print(
         let lines: Vec<String> = lines.map(|change| typed_line(change, format)).collect();
         left -= u64::try_from(lines.len()).expect("a length of memory fits");
         if !lines.is_empty() {
-            let written = pool.run(move || console::data(lines.concat().as_bytes()));
+            let written = pool.run(move || terminal::data(lines.concat().as_bytes()));
             written.await??;
         }
         *printed = Some(revision);

@@ -4,12 +4,11 @@ use std::io;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 
+use kelp_command::{files, identity};
 use rustix::process::Signal;
 use serde::Serialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, timeout_at};
-
-use crate::cli::base::{files, identity};
 
 /// Environment variables that would conflict with the supervisor's arguments.
 const VARIABLES_WITHHELD: [&str; 3] = ["KELP_CONFIG", "KELP_JOIN", "KELP_MEMBER"];

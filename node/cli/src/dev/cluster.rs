@@ -7,26 +7,21 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use kelp_command::{Exit, Failure, files, terminal};
 use kelp_raft::NodeId;
 use kelp_seams::{OsRng, Rng, SystemClock};
+use kelp_server::process::{origin, removal, workers_per_node};
+use kelp_server::security::certs;
+use kelp_server::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
 
 use super::child::NodeProcess;
-use super::cluster_file::CLUSTER_FILE;
-use super::cluster_file::ClusterFile;
-use super::cluster_file::ClusterNode;
+use super::cluster_file::{CLUSTER_FILE, ClusterFile, ClusterNode};
 use super::http::ConsolePort;
 use super::layout::Layout;
 use super::ports;
 use super::ports::NodePorts;
 use super::signals::Signals;
-use super::supervisor::Started;
-use super::supervisor::Supervisor;
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::{console, files};
-use crate::cli::host::start::process::workers_per_node;
-use crate::cli::host::{origin, removal};
-use crate::security::certs;
-use crate::security::certs::{Authority, LEAF_LIFETIME, NodeRequest};
+use super::supervisor::{Started, Supervisor};
 
 /// Electing takes a second; re-applying a long log after a restart takes more.
 const READY_DEADLINE: Duration = Duration::from_mins(1);
@@ -249,12 +244,12 @@ impl ClusterDir {
         }
         let path = self.layout.root();
         if keep {
-            console::message(format!(
+            terminal::message(format!(
                 "kept {path}: `kelp dev --dir {path}` resumes it",
                 path = path.display()
             ));
         } else if let Err(error) = files::remove_directory(path) {
-            console::message(format!("cannot remove {}: {error}", path.display()));
+            terminal::message(format!("cannot remove {}: {error}", path.display()));
         }
     }
 }

@@ -3,9 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kelp_command::files;
 use serde::{Deserialize, Serialize};
-
-use crate::cli::base::files;
 
 /// The name of the file in the directory of a development cluster.
 pub const CLUSTER_FILE: &str = "cluster.json";

@@ -7,15 +7,14 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use kelp_command::identity::ProcessIdentity;
+use kelp_command::{Exit, Failure, files};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
 use super::child::ProcessState;
 use super::cluster_file::ClusterFile;
 use super::layout::Layout;
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::files;
-use crate::cli::base::identity::ProcessIdentity;
 
 /// What to do with one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

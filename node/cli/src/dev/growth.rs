@@ -6,24 +6,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use kelp_client::{Client, RequestOptions};
+use kelp_command::{Exit, Failure, files, terminal};
 use kelp_raft::NodeId;
 use kelp_seams::SystemClock;
+use kelp_server::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
+use kelp_server::security::certs::{Authority, NodeRequest};
 
-use super::cluster::NODES_MAX;
-use super::cluster::broken;
-use super::cluster::rng;
-use super::cluster_file::ClusterFile;
-use super::cluster_file::ClusterNode;
-use super::control;
+use super::cluster::{NODES_MAX, broken, rng};
+use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::Order;
 use super::layout::Layout;
-use super::ports;
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::tls_files::tls_of_bundle;
-use crate::cli::base::{ClientArgs, console, files};
-use crate::cli::cluster::join::Join;
-use crate::ports::members::{ChangeDone, ChangeRequest, RequestedChange, RequestedMember};
-use crate::security::certs::{Authority, NodeRequest};
+use super::{control, ports};
+use crate::base::ClientArgs;
+use crate::base::tls_files::tls_of_bundle;
+use crate::cluster::join::Join;
 
 /// A description is a few hundred bytes.
 const DESCRIPTION_BYTES_MAX: u64 = 64 << 10;
@@ -109,8 +105,8 @@ pub(crate) async fn show_join(directory: &Path, node: &ClusterNode) -> Result<()
     };
     // The node has been added, so the exit code is the same as without a terminal.
     match followed.await {
-        Ok(()) => console::message(format!("node {} has joined", node.id)),
-        Err(failure) => console::message(failure),
+        Ok(()) => terminal::message(format!("node {} has joined", node.id)),
+        Err(failure) => terminal::message(failure),
     }
     Ok(())
 }

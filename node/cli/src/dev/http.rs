@@ -21,7 +21,16 @@ use axum::extract::{Request, State};
 use axum::http::header::{CONNECTION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use callers::{Callers, Identity, Right};
+use exchange::NodeRequest;
+use forward::Forwarder;
 use kelp_client::{Executed, Listener, TokioTransport, Transport as _};
+use kelp_command::failure::plain;
+use kelp_command::{Exit, Failure, terminal};
+use kelp_console::guard::{Guarded, KELP_REQUEST, Site};
+use kelp_console::{ApiError, console_file, guard, json_response, wrong_method};
+use kelp_server::base::accept::AcceptLoop;
+use kelp_server::ports::http::{CHALLENGE, connections};
 use serde_json::{Map, Value, json};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 
@@ -32,16 +41,6 @@ use super::layout::Layout;
 use super::overview::Overview;
 use super::supervisor::Ordered;
 use super::test_writes::{TestWrites, conflict};
-use crate::base::accept::AcceptLoop;
-use crate::cli::base::failure::plain;
-use crate::cli::base::{Exit, Failure, console};
-use crate::ports::http::guard::{self, Guarded, KELP_REQUEST, Site};
-use crate::ports::http::{
-    ApiError, CHALLENGE, connections, console_file, json_response, wrong_method,
-};
-use callers::{Callers, Identity, Right};
-use exchange::NodeRequest;
-use forward::Forwarder;
 
 /// A browser opens six.
 const CONNECTIONS_MAX: usize = 64;
@@ -130,7 +129,7 @@ async fn listen(port: u16) -> io::Result<(Box<dyn Listener>, SocketAddr)> {
     let listener = match at(port).await {
         Err(error) if port != 0 => {
             let reason = plain(&error);
-            console::message(format!("port {port}: {reason}; the console takes another"));
+            terminal::message(format!("port {port}: {reason}; the console takes another"));
             at(0).await?
         }
         listener => listener?,

@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 
 use kelp_seams::{Clock, SystemClock};
+use kelp_server::base::lock::lock;
 use serde::Serialize;
 use tokio::sync::watch;
 
 use super::child::{NodeProcess, ProcessState};
 use super::cluster_file::ClusterNode;
 use super::control::Order;
-use crate::base::lock::lock;
 
 /// Each poll of a page sends them all. They are a person's last clicks, so few are enough.
 const EVENTS_MAX: usize = 32;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kelp_client::Client;
+use kelp_command::Failure;
+use kelp_server::observe::status_report::{ReportedRole, StatusReport};
 use tokio::time::sleep;
 
-use crate::cli::base::Failure;
-use crate::cli::base::tls_files::tls_of_bundle;
-use crate::observe::status_report::{ReportedRole, StatusReport};
+use crate::base::tls_files::tls_of_bundle;
 
 const POLL: Duration = Duration::from_millis(50);
 /// A node that needs longer than this to answer is not ready.

@@ -2,9 +2,8 @@
 
 use std::io;
 
+use kelp_command::Exit;
 use tokio::signal::unix::{self, SignalKind};
-
-use crate::cli::base::failure::Exit;
 
 /// The signals that the supervisor handles.
 pub(crate) struct Signals {

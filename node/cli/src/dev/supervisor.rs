@@ -9,23 +9,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_command::{Exit, Failure, files, terminal};
+use kelp_server::process::{fenced, removal};
+pub(crate) use orders::Ordered;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::child::NodeProcess;
-use super::cluster_file::ClusterFile;
-use super::cluster_file::ClusterNode;
+use super::cluster_file::{ClusterFile, ClusterNode};
 use super::control::ControlInbox;
 use super::layout::Layout;
 use super::overview::{NodeView, Overview};
 use super::readiness;
 use super::signals::{Event, Signals};
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::{console, files};
-use crate::cli::host::removal;
-use crate::cli::host::start::process::fenced;
-
-pub(crate) use orders::Ordered;
 
 /// A node that has not stopped after this time is killed. Longer than the default `--stop-grace`.
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(8);
@@ -171,7 +167,7 @@ impl Supervisor {
             return Err(fenced.swap_remove(0));
         }
         for failure in fenced {
-            console::message(failure.message);
+            terminal::message(failure.message);
         }
         Ok(())
     }
@@ -275,7 +271,7 @@ impl Supervisor {
             changed = true;
             if removal::is_removed(&node.data) {
                 let (id, data) = (node.process.id, node.data.display());
-                console::message(format!(
+                terminal::message(format!(
                     "node {id} was removed from the cluster and has ended; {data} can be deleted"
                 ));
                 self.overview.note(Some(id), "was removed and has ended");
@@ -301,7 +297,7 @@ impl Supervisor {
                     self.layout.root().display()
                 ),
             };
-            console::message(format!("node {id} ended, {status}: {next}"));
+            terminal::message(format!("node {id} ended, {status}: {next}"));
             self.overview.note(Some(id), &format!("ended, {status}"));
         }
         self.forget_removed();

@@ -10,16 +10,15 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use kelp_client::{Client, ClientError, Executed, Login, Status};
+use kelp_console::ApiError;
+use kelp_server::base::lock::lock;
+pub(crate) use tally::Report;
+use tally::Tally;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::child::ProcessState;
 use super::overview::{NodeView, Overview};
-use crate::base::lock::lock;
-use crate::ports::http::ApiError;
-use tally::Tally;
-
-pub(crate) use tally::Report;
 
 const KEY: &str = "kelp-dev/test-writes";
 

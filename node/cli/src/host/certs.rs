@@ -7,14 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
+use kelp_command::{Environment, Exit, Failure, terminal};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{OsRng, Rng, SystemClock};
-
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, console};
-use crate::security::certs::{
+use kelp_server::security::certs::{
     Authority, CertsError, Identity, NodeRequest, describe, is_internal_name, layout, pem,
     random_cluster, summarize_der,
 };
+
+use crate::base::ClientArgs;
 
 /// A day, the unit in which lifetimes are given.
 const DAY: Duration = Duration::from_hours(24);
@@ -145,8 +146,8 @@ fn init(args: &InitArgs) -> Result<Exit, Failure> {
     Authority::generate_for(cluster, DAY * args.days, &SystemClock::new(), &rng)
         .and_then(|authority| authority.beside(&previous).write(&args.ca_dir))
         .map_err(|error| refused(&error))?;
-    console::data(format!("{cluster}\n").as_bytes())?;
-    console::message(format!("made the authority in {dir}: {next}"));
+    terminal::data(format!("{cluster}\n").as_bytes())?;
+    terminal::message(format!("made the authority in {dir}: {next}"));
     Ok(Exit::Done)
 }
 
@@ -230,7 +231,7 @@ fn rng() -> Result<OsRng, Failure> {
 }
 
 fn say_issued(out: &Path) {
-    console::message(format!("wrote the bundle to {}", out.display()));
+    terminal::message(format!("wrote the bundle to {}", out.display()));
 }
 
 fn refused(error: &CertsError) -> Failure {

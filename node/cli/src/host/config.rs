@@ -3,12 +3,11 @@
 use std::fmt::Write as _;
 
 use clap::{Args, Subcommand, ValueEnum};
+use kelp_command::{Environment, Exit, Failure, terminal};
+use kelp_server::config::{Merged, variables};
 use serde_json::json;
 
-use super::start::OptionArgs;
-use super::start::{misspelt_variables, settings};
-use crate::cli::base::{Environment, Exit, Failure, console};
-use crate::config::Merged;
+use super::start::{OptionArgs, settings};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -53,21 +52,21 @@ pub(crate) fn run(args: ConfigArgs, environment: Environment<'_>) -> Result<Exit
     match args.command {
         ConfigCommand::Check { options } => {
             settings(&options, environment)?;
-            let warnings = misspelt_variables();
+            let warnings = variables::misspelt();
             if warnings.is_empty() {
-                console::message("the configuration is sound");
+                terminal::message("the configuration is sound");
             }
-            warnings.iter().for_each(console::message);
+            warnings.iter().for_each(terminal::message);
             Ok(Exit::Done)
         }
         ConfigCommand::Show { options, output } => {
             let merged = options.merge(environment)?;
-            misspelt_variables().iter().for_each(console::message);
+            variables::misspelt().iter().for_each(terminal::message);
             let text = match output {
                 ShowFormat::Table => table(&merged),
                 ShowFormat::Json => json_text(&merged),
             };
-            console::data(text.as_bytes())?;
+            terminal::data(text.as_bytes())?;
             Ok(Exit::Done)
         }
     }

@@ -4,9 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
-use kelp_storage::{Inspection, OpenError, RealFs};
-
-use crate::cli::base::{Exit, Failure, console};
+use kelp_command::{Exit, Failure, terminal};
+use kelp_storage::{Inspection, RealFs};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -86,11 +85,5 @@ fn inspect(directory: &Path) -> Result<Inspection, Failure> {
 }
 
 fn say(line: String) -> Result<(), Failure> {
-    console::data((line + "\n").as_bytes())
-}
-
-impl From<OpenError> for Failure {
-    fn from(error: OpenError) -> Self {
-        Self::caused(Exit::Refused, &error)
-    }
+    terminal::data((line + "\n").as_bytes())
 }

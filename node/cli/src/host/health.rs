@@ -3,10 +3,9 @@
 pub(crate) mod probe;
 
 use clap::Args;
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
 
-use super::start::OptionArgs;
-use super::start::settings;
-use crate::cli::base::{Environment, Exit, Failure, client_runtime, console};
+use super::start::{OptionArgs, settings};
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -26,7 +25,7 @@ Examples:
 pub(crate) fn run(args: &HealthArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     let settings = settings(&args.options, environment)?;
     let health = client_runtime()?.block_on(probe::ask(&settings.node))?;
-    console::data(health.text.as_bytes())?;
+    terminal::data(health.text.as_bytes())?;
     Ok(if health.is_ready {
         Exit::Done
     } else {

@@ -5,15 +5,16 @@ pub(crate) mod directory;
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::base::progress::{Measure, Progress};
-use crate::cli::base::connection::Target;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, client_runtime, console};
-use crate::cli::cluster::member::request_change;
-use crate::cli::cluster::status::ask_members;
-use crate::config::MemberSettings;
-use crate::ports::members::{ChangeRequest, RequestedChange, RequestedMember};
 use directory::Rebuild;
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Environment, Exit, Failure, client_runtime, terminal};
+use kelp_server::config::MemberSettings;
+use kelp_server::ports::members::{ChangeRequest, RequestedChange, RequestedMember};
+
+use crate::base::ClientArgs;
+use crate::base::connection::Target;
+use crate::cluster::member::request_change;
+use crate::cluster::status::ask_members;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -66,7 +67,7 @@ pub(crate) fn run(
         "node {node} has no data any more and may come back: start it as before, and it copies all from the \
          others\n"
     );
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(Exit::Done)
 }
 

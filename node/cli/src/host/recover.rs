@@ -5,8 +5,7 @@ mod survivor;
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::cli::base::{Exit, Failure, console};
+use kelp_command::{Exit, Failure, terminal};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -28,6 +27,6 @@ pub(crate) struct RecoverArgs {
 
 pub(crate) fn run(args: &RecoverArgs) -> Result<Exit, Failure> {
     let text = survivor::run(&args.dir, args.is_unsafe)?;
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(Exit::Done)
 }

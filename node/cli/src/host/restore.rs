@@ -5,9 +5,8 @@ mod directory;
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::cli::base::{Exit, Failure, console};
 use directory::Restoring;
+use kelp_command::{Exit, Failure, terminal};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -59,6 +58,6 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<Exit, Failure> {
         args.dir.display(),
         args.certs.display()
     );
-    console::data(text.as_bytes())?;
+    terminal::data(text.as_bytes())?;
     Ok(Exit::Done)
 }

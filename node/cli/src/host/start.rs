@@ -1,17 +1,15 @@
 //! `kelp start`: arguments of one node, made from the table of options.
 
-pub(crate) mod process;
-
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
-
-use crate::cli::base::{Environment, Exit, Failure, text};
-use crate::config::options::Shape;
-use crate::config::{Layers, Merged, OPTIONS, StartSettings, variables};
-use process::run_process;
+use kelp_command::{Environment, Exit, Failure};
+use kelp_server::config::options::Shape;
+use kelp_server::config::{Layers, Merged, NodeSettings, OPTIONS, StartSettings, variables};
+use kelp_server::process;
+use kelp_transfer::text;
 
 /// Far above any configuration that a person writes.
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
@@ -150,19 +148,25 @@ pub(crate) fn settings(
     let merged = options.merge(environment)?;
     StartSettings::check(&merged).map_err(|problems| {
         let failure = Failure::usage(problems.to_string());
-        misspelt_variables().iter().fold(failure, Failure::hint)
+        variables::misspelt().iter().fold(failure, Failure::hint)
     })
-}
-
-/// A message for each variable of this process that is nearly an option.
-pub(crate) fn misspelt_variables() -> Vec<String> {
-    let messages = std::env::vars_os().filter_map(|(variable, value)| {
-        variables::misspelling(&variable.to_string_lossy(), &value.to_string_lossy())
-    });
-    messages.collect()
 }
 
 pub(crate) fn run(args: &StartArgs, environment: Environment<'_>) -> Result<Exit, Failure> {
     let settings = settings(&args.options, environment)?;
-    run_process(&settings, args.parent)
+    process::run(&settings, args.parent, kelp_console::open)
+}
+
+/// Runs one node until it is signalled, its parent exits, or it fails.
+///
+/// # Errors
+/// `Usage` for unusable certificates or members, `Unavailable` for a taken port or an address that this
+/// host does not have, `Refused` for a data directory that is not this node's, in use or not writable,
+/// `Failed` for a node or a disk that failed and may work after a new start.
+pub fn run_node(settings: &NodeSettings, parent: Option<u32>) -> Result<Exit, Failure> {
+    process::run(
+        &process::default_settings(settings),
+        parent,
+        kelp_console::open,
+    )
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::cli::base::Failure;
+use kelp_command::Failure;
 
 /// The commands that run, by topic.
 const TOPICS: [(&str, &[&str]); 4] = [
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn every_command_either_runs_or_is_refused_with_a_reason() {
-        let grammar = crate::cli::command();
+        let grammar = crate::command();
         let mut known: Vec<_> = grammar
             .get_subcommands()
             .map(clap::Command::get_name)

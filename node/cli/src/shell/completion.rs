@@ -3,16 +3,17 @@
 mod keys;
 
 use clap::{Arg, Command};
+use kelp_command::words;
+use kelp_command::words::Word;
+use keys::Found;
 use rustyline::Context;
 use rustyline::completion::{Completer, Pair};
 
 use super::commands;
 use super::input::Place;
-use crate::cli::base::connection::Target;
-use crate::cli::base::words::{self, Word};
-use crate::cli::dashes;
-use crate::cli::data::scan::table::cut;
-use keys::Found;
+use crate::base::connection::Target;
+use crate::dashes;
+use crate::data::scan::table::cut;
 
 /// The connection options that a line may set.
 const LINE_OPTIONS: [&str; 3] = ["timeout", "consistency", "output"];
@@ -41,7 +42,7 @@ enum Expected {
 
 impl Completion {
     pub(super) fn new(target: Target) -> Self {
-        let mut grammar = crate::cli::command();
+        let mut grammar = crate::command();
         grammar.build();
         Self {
             grammar,
@@ -213,7 +214,7 @@ mod tests {
 
     #[test]
     fn the_grammar_decides_what_is_completed() {
-        let mut grammar = crate::cli::command();
+        let mut grammar = crate::command();
         grammar.build();
         let found = |line: &str| {
             let (before, last) = words::split_unfinished(line.as_bytes()).unwrap();

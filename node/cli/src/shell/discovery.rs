@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kelp_client::ClientError;
+use kelp_command::refusal::is_denial;
+use kelp_command::{Exit, Failure};
 use kelp_raft::ClusterId;
+use kelp_server::observe::status_report::StatusReport;
 
-use crate::cli::base::connection::Target;
-use crate::cli::base::refusal::is_denial;
-use crate::cli::base::{Exit, Failure};
-use crate::observe::status_report::StatusReport;
+use crate::base::connection::Target;
 
 /// How long a member may delay the start, unless `--timeout` says otherwise.
 const MEMBER_TIME_MAX: Duration = Duration::from_secs(2);

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use crate::cli::base::{Environment, Exit, Failure, files, words};
+use kelp_command::{Environment, Exit, Failure, files, words};
 
 const HEADER: &str = "# kelp shell history 1\n";
 

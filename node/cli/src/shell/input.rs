@@ -2,10 +2,12 @@
 
 use std::io::{self, BufRead, BufReader, Read};
 
-use crate::cli::base::connection::Target;
-use crate::cli::base::failure::plain;
-use crate::cli::base::text::{self, Text};
-use crate::cli::base::{Exit, Failure, console};
+use kelp_command::failure::plain;
+use kelp_command::{Exit, Failure, terminal};
+use kelp_transfer::text;
+use kelp_transfer::text::Text;
+
+use crate::base::connection::Target;
 
 /// The longest line or block: above the largest write with each byte written as `\xHH`.
 const TEXT_BYTES_MAX: usize = 64 << 20;
@@ -111,14 +113,14 @@ impl Input for Script {
             return Ok(Line::End);
         }
         if place == Place::Command {
-            console::name_line(self.number + 1);
+            terminal::name_line(self.number + 1);
         }
         self.next()
     }
 
     fn skip_rest(&mut self) {
         if !self.is_skipped {
-            console::message("stopped: the following lines were not run");
+            terminal::message("stopped: the following lines were not run");
         }
         self.is_skipped = true;
     }

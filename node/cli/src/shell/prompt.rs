@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
+use kelp_command::{Exit, Failure, terminal};
 use rustyline::error::ReadlineError;
 use rustyline::history::MemHistory;
 use rustyline::{Behavior, CompletionType, Config, Editor};
@@ -11,8 +12,7 @@ use rustyline::{Behavior, CompletionType, Config, Editor};
 use super::completion::Completion;
 use super::history::{self, History, Keep};
 use super::input::{Input, Line, Place};
-use crate::cli::base::connection::Target;
-use crate::cli::base::{Exit, Failure, console};
+use crate::base::connection::Target;
 
 pub(super) struct Prompt {
     editor: Editor<Completion, MemHistory>,
@@ -79,7 +79,7 @@ impl Input for Prompt {
                 }
                 Err(ReadlineError::Eof) => return Ok(Line::End),
                 Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
-                    console::message("the input is not UTF-8; write other bytes as \\xHH");
+                    terminal::message("the input is not UTF-8; write other bytes as \\xHH");
                     return Ok(Line::Cancelled);
                 }
                 Err(error) => return Err(unusable(&error)),
@@ -109,14 +109,14 @@ impl Input for Prompt {
 
     fn skip_rest(&mut self) {
         if !self.pasted.is_empty() {
-            console::message("the rest of the pasted lines was not run");
+            terminal::message("the rest of the pasted lines was not run");
         }
         self.pasted.clear();
     }
 }
 
 fn report_unsaved(failure: Failure) {
-    console::message(failure.hint("the history is not saved"));
+    terminal::message(failure.hint("the history is not saved"));
 }
 
 fn unusable(error: &ReadlineError) -> Failure {

@@ -1,12 +1,12 @@
 //! Compares the manual with the code: commands, flags, defaults, ports, metrics and limits.
 
 use kelp_seams::SeededRng;
+use kelp_server::config::OPTIONS;
+use kelp_server::observe::metrics;
 
-use crate::cli::command;
-use crate::cli::dev::cluster::{BASE_PORT, RESP_PORT};
-use crate::cli::dev::ports;
-use crate::config::OPTIONS;
-use crate::observe::metrics;
+use crate::command;
+use crate::dev::cluster::{BASE_PORT, RESP_PORT};
+use crate::dev::ports;
 
 const CLI: &str = include_str!("../../../../docs/use/cli.md");
 const CONFIGURATION: &str = include_str!("../../../../docs/operations/configuration.md");

@@ -6,16 +6,15 @@ use std::sync::Arc;
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
 use kelp_client::{ClientError, Consistency};
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Environment, Exit, Failure, client_runtime, refusal, terminal};
 use kelp_raft::ClusterId;
+use kelp_server::ports::backup::{Received, StaleStep, TakeError, TakeOptions, take_with};
 use kelp_storage::{Backup, BackupError, BackupFolder, RealFs};
 use serde::Serialize;
 
-use crate::base::progress::{Measure, Progress};
-use crate::cli::base::connection::Target;
-use crate::cli::base::{
-    ClientArgs, Environment, Exit, Failure, OutputFormat, client_runtime, console, refusal,
-};
-use crate::ports::backup::{Received, StaleStep, TakeError, TakeOptions, take_with};
+use crate::base::connection::Target;
+use crate::base::{ClientArgs, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(
@@ -98,7 +97,7 @@ pub(crate) fn run(
             let Received { taken, repaired } =
                 client_runtime()?.block_on(take_from_any(&target, &folder, options))?;
             for name in repaired {
-                console::message(format!(
+                terminal::message(format!(
                     "{name} of the earlier backup was damaged or missing, and was copied again"
                 ));
             }
@@ -140,7 +139,7 @@ async fn take_from_any(
             Err(TakeError::Client(ClientError::Refused { message, .. }))
                 if refusal::hint(&message).is_some() =>
             {
-                if let Some(failure) = crate::cli::base::login::wrong_password(&message) {
+                if let Some(failure) = refusal::wrong_password(&message) {
                     return Err(failure);
                 }
                 let needs = "it needs the role backup, or the roles operate and read on all keys";
@@ -219,6 +218,6 @@ fn print(output: OutputFormat, summary: &BackupSummary) -> Result<Exit, Failure>
             )
         }
     };
-    console::data(format!("{text}\n").as_bytes())?;
+    terminal::data(format!("{text}\n").as_bytes())?;
     Ok(Exit::Done)
 }

@@ -7,21 +7,22 @@ mod tests;
 
 use axum::http::header::HOST;
 use axum::response::Response;
+pub(super) use collected::Collected;
+use collected::Heard;
+pub(crate) use collected::read_any_report;
 use futures_util::future::join_all;
+use kelp_server::observe::cluster_view::{ClusterView, Health};
+use kelp_server::observe::history::{
+    DiskFigures, Event, RecentRequest, SERIES, SampleRing, Samples,
+};
+use kelp_server::observe::status_report::ReportedMember;
+use kelp_server::ports::http::hosts::{host_of, is_loopback};
 use serde::Serialize;
 
 use super::login::Caller;
 use super::rounds::Unanswered;
 use super::{Api, Call};
-use crate::observe::cluster_view::{ClusterView, Health};
-use crate::observe::history::{DiskFigures, Event, RecentRequest, SERIES, SampleRing, Samples};
-use crate::observe::status_report::ReportedMember;
-use crate::ports::http::guard::{host_of, is_loopback};
-use crate::ports::http::{ApiError, Query, json_response};
-use collected::Heard;
-
-pub(super) use collected::Collected;
-pub(crate) use collected::read_any_report;
+use crate::{ApiError, Query, json_response};
 
 /// The answer.
 #[derive(Serialize)]
@@ -65,7 +66,7 @@ struct Reached<'a> {
     is_insecure: bool,
 }
 
-pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError> {
+pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
     let wanted = Wanted::of(call.request.query()?)?;
     let (mut round, is_due) = call.api.cluster.join().await;
     if is_due {
@@ -77,7 +78,7 @@ pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError
         node: call.node.node.get(),
         authority: host.and_then(|host| host.to_str().ok()).unwrap_or_default(),
         is_tls: call.is_tls,
-        is_insecure: !call.is_tls && !call.api.options.address.ip().is_loopback(),
+        is_insecure: !call.is_tls && !call.api.parts.address.ip().is_loopback(),
     };
     let caller = Caller::new(call.rights()?, call.has_session);
     let now_ms = call.node.clock.wall().get();
@@ -87,9 +88,9 @@ pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError
 
 /// Asks all members for what is new since their last answer.
 async fn renew(api: &Api, collected: &mut Collected) {
-    let (own, clock) = (api.node.node.get(), &api.node.clock);
-    let (began_ms, history) = (clock.wall().get(), &api.options.history);
-    let status = api.node.view.status();
+    let (own, clock) = (api.parts.node.node.get(), &api.parts.node.clock);
+    let (began_ms, history) = (clock.wall().get(), &api.parts.history);
+    let status = api.parts.node.view.status();
     let (cluster_id, mut members) = (
         status.report.cluster_id.clone(),
         status.report.members.clone(),

@@ -15,22 +15,22 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use change::{Deletion, Write};
+use database::Database;
+use kelp_command::json_bytes::JsonBytes;
+use kelp_server::access::Checked;
+use kelp_server::ports::client_port::with_client;
 use kelp_wire::{CollectionType, Revision};
+use rows::Position;
 use serde::Serialize;
 
 use super::Call;
-use crate::access::Checked;
-use crate::base::json_bytes::JsonBytes;
-use crate::ports::client_port::with_client;
-use crate::ports::http::{ApiError, Query, json_response};
-use change::{Deletion, Write};
-use database::Database;
-use rows::Position;
+use crate::{ApiError, Query, json_response};
 
 type Answer = Result<Response, ApiError>;
 
 /// `GET /api/v1/keys`
-pub(in crate::ports::http) async fn list(call: Call) -> Answer {
+pub(crate) async fn list(call: Call) -> Answer {
     let mut query = call.request.query()?;
     let prefix = bytes(&mut query, "prefix")?.unwrap_or_default();
     let cursor = base64url(&mut query, "cursor")?.unwrap_or_default();
@@ -42,7 +42,7 @@ pub(in crate::ports::http) async fn list(call: Call) -> Answer {
 }
 
 /// `GET /api/v1/key`
-pub(in crate::ports::http) async fn get(call: Call) -> Answer {
+pub(crate) async fn get(call: Call) -> Answer {
     let (key, mut query) = key(&call)?;
     let position: Position = query.parsed("cursor")?.unwrap_or_default();
     as_caller(call, query, |database| async move {
@@ -53,7 +53,7 @@ pub(in crate::ports::http) async fn get(call: Call) -> Answer {
 }
 
 /// `GET /api/v1/key/download`
-pub(in crate::ports::http) async fn download(call: Call) -> Answer {
+pub(crate) async fn download(call: Call) -> Answer {
     let (key, query) = key(&call)?;
     let share = call.node.budget.share();
     as_caller(call, query, |database| async move {
@@ -63,7 +63,7 @@ pub(in crate::ports::http) async fn download(call: Call) -> Answer {
 }
 
 /// `PUT /api/v1/key`
-pub(in crate::ports::http) async fn put(call: Call) -> Answer {
+pub(crate) async fn put(call: Call) -> Answer {
     let (key, query) = key(&call)?;
     let write: Write = call.request.json(Write::SHAPE)?;
     as_caller(call, query, |database| async move {
@@ -73,7 +73,7 @@ pub(in crate::ports::http) async fn put(call: Call) -> Answer {
 }
 
 /// `DELETE /api/v1/key`
-pub(in crate::ports::http) async fn delete(call: Call) -> Answer {
+pub(crate) async fn delete(call: Call) -> Answer {
     let (key, query) = key(&call)?;
     let deletion = if call.request.body.is_empty() {
         Deletion::default()

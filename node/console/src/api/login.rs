@@ -5,24 +5,29 @@ use axum::http::header::{AUTHORIZATION, COOKIE, SET_COOKIE};
 use axum::response::{IntoResponse, Response};
 use kelp_raft::access::Credential;
 use kelp_redis::acl::{Action, KeyAccess, Rights};
+use kelp_server::access::{Checked, Refusal};
+use kelp_server::ports::http::client;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Call;
 use super::sessions::SESSION_TIME;
-use crate::access::{Checked, Refusal};
-use crate::ports::http::guard::Guarded;
-use crate::ports::http::{ApiError, client, json_response};
+use crate::guard::Guarded;
+use crate::{ApiError, json_response};
 
+/// The body of a login request.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct LoginBody {
-    pub(crate) user: String,
-    pub(crate) password: String,
+pub struct LoginBody {
+    /// The user's name.
+    pub user: String,
+    /// The password, in plain text.
+    pub password: String,
 }
 
 impl LoginBody {
-    pub(crate) fn read(request: &Guarded) -> Result<Self, ApiError> {
+    /// Reads the body, and refuses a query.
+    pub fn read(request: &Guarded) -> Result<Self, ApiError> {
         request.query()?.finish()?;
         request.json(r#"{"user":TEXT,"password":TEXT}"#)
     }
@@ -112,7 +117,7 @@ pub(super) async fn identify(call: &mut Call) -> Result<(), ApiError> {
 }
 
 /// `POST /api/v1/login`
-pub(in crate::ports::http) async fn log_in(mut call: Call) -> Result<Response, ApiError> {
+pub(crate) async fn log_in(mut call: Call) -> Result<Response, ApiError> {
     let login = LoginBody::read(&call.request)?;
     let (user, password) = (login.user.as_bytes(), login.password.as_bytes());
     let logged_in = call.gate.settle(|gate| gate.log_in(user, password)).await;
@@ -127,19 +132,19 @@ pub(in crate::ports::http) async fn log_in(mut call: Call) -> Result<Response, A
     let Some(user) = user else {
         return Ok(response);
     };
-    let (rng, now) = (&*call.api.options.rng, call.node.clock.monotonic());
+    let (rng, now) = (&*call.api.parts.rng, call.node.clock.monotonic());
     let token = call.api.sessions.begin(user.name(), credential, rng, now);
     Ok(call.with_cookie(&token, SESSION_TIME.as_secs(), response))
 }
 
 /// `POST /api/v1/logout`
-pub(in crate::ports::http) fn log_out(call: &Call) -> Response {
+pub(crate) fn log_out(call: &Call) -> Response {
     call.end_sessions();
     call.with_cookie("", 0, json_response(&json!({})))
 }
 
 /// `GET /api/v1/caller`
-pub(in crate::ports::http) async fn caller(mut call: Call) -> Result<Response, ApiError> {
+pub(crate) async fn caller(mut call: Call) -> Result<Response, ApiError> {
     call.request.query()?.finish()?;
     call.check(|_| Ok(Checked::Finally)).await?;
     let caller = Caller::new(call.rights()?, call.has_session);
@@ -147,13 +152,13 @@ pub(in crate::ports::http) async fn caller(mut call: Call) -> Result<Response, A
 }
 
 /// The value of a Set-Cookie header for a session.
-pub(crate) fn cookie(name: &str, token: &str, seconds: u64, is_tls: bool) -> String {
+pub fn cookie(name: &str, token: &str, seconds: u64, is_tls: bool) -> String {
     let secure = if is_tls { "; Secure" } else { "" };
     format!("{name}={token}; Path=/api/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}")
 }
 
 /// The values of the cookies with this name (RFC 6265). Those of other servers need not be text.
-pub(crate) fn cookies<'a>(headers: &'a HeaderMap, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
+pub fn cookies<'a>(headers: &'a HeaderMap, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
     let lines = headers.get_all(COOKIE).into_iter();
     let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     pairs.filter_map(|pair| {

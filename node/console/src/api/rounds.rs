@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use kelp_raft::NodeId;
+use kelp_server::peer::heartbeat::HeartbeatState;
 use kelp_wire::Status;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 use super::Api;
-use crate::peer::heartbeat::HeartbeatState;
 
 /// A result is reused for this long. Just under a second, so that a page that polls each second
 /// never gets the same one twice.
@@ -68,9 +68,9 @@ pub(super) enum Unanswered {
 impl Api {
     /// Asks another member for a report. One whose heartbeats have stopped costs 50 ms at most.
     pub(super) async fn ask(&self, node: u16, request: String) -> Result<String, Unanswered> {
-        let (node, members) = (NodeId::new(node), &self.node.members);
+        let (node, members) = (NodeId::new(node), &self.parts.node.members);
         let heartbeats = || {
-            let mut peers = self.options.heartbeats.peers().into_iter();
+            let mut peers = self.parts.heartbeats.peers().into_iter();
             let peer = peers.find(|peer| peer.node == node);
             peer.map_or((HeartbeatState::Waiting, None), |peer| {
                 (peer.state, peer.age)

@@ -10,12 +10,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kelp_raft::access::Credential;
 use kelp_seams::{Monotonic, Rng};
+use kelp_server::base::lock::lock;
 use sha2::{Digest, Sha256};
 
-use crate::base::lock::lock;
-
 /// A working day.
-pub(crate) const SESSION_TIME: Duration = Duration::from_hours(12);
+pub const SESSION_TIME: Duration = Duration::from_hours(12);
 
 /// Far more than the people who watch one node.
 const COUNT_MAX: usize = 1_024;
@@ -24,7 +23,7 @@ const COUNT_MAX: usize = 1_024;
 const COUNT_PER_USER_MAX: usize = 32;
 
 /// The oldest first. `kelp dev` has another type of credential.
-pub(crate) struct Sessions<C = Credential>(Mutex<VecDeque<Session<C>>>);
+pub struct Sessions<C = Credential>(Mutex<VecDeque<Session<C>>>);
 
 struct Session<C> {
     /// Hashes are compared, so that the time of a comparison says nothing about a token.
@@ -42,7 +41,7 @@ impl<C> Default for Sessions<C> {
 
 impl<C: Clone> Sessions<C> {
     /// Returns the token of a new session.
-    pub(crate) fn begin(&self, user: &str, credential: C, rng: &dyn Rng, now: Monotonic) -> String {
+    pub fn begin(&self, user: &str, credential: C, rng: &dyn Rng, now: Monotonic) -> String {
         let mut random = [0; 32];
         rng.fill(&mut random);
         let token = URL_SAFE_NO_PAD.encode(random);
@@ -65,13 +64,15 @@ impl<C: Clone> Sessions<C> {
         token
     }
 
-    pub(crate) fn find(&self, token: &[u8], now: Monotonic) -> Option<C> {
+    /// The credential of the session of `token`, unless it has ended.
+    pub fn find(&self, token: &[u8], now: Monotonic) -> Option<C> {
         let (token_hash, sessions) = (hash(token), lock(&self.0));
         let session = sessions.iter().find(|own| own.token_hash == token_hash)?;
         (now < session.ends).then(|| session.credential.clone())
     }
 
-    pub(crate) fn end(&self, token: &[u8]) {
+    /// Ends the session of `token`, if there is one.
+    pub fn end(&self, token: &[u8]) {
         let token_hash = hash(token);
         lock(&self.0).retain(|session| session.token_hash != token_hash);
     }

@@ -5,10 +5,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use kelp_server::ports::http::connections::CONNECTION_TIME_MAX;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
-
-use crate::ports::http::connections::CONNECTION_TIME_MAX;
 
 /// A quarter of the port's connections. A tab polls on one, and loads its files on up to six.
 const SLOT_COUNT: usize = 16;
@@ -22,13 +21,13 @@ const WAIT_MAX: Duration = Duration::from_millis(500);
 pub(super) struct Slots(Arc<Semaphore>);
 
 /// The slot of one connection, once it has taken one.
-pub(in crate::ports::http) struct ConnectionSlot {
+pub(crate) struct ConnectionSlot {
     permit: OnceLock<OwnedSemaphorePermit>,
     opened: Instant,
 }
 
 impl ConnectionSlot {
-    pub(in crate::ports::http) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             permit: OnceLock::new(),
             opened: Instant::now(),

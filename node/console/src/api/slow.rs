@@ -3,12 +3,12 @@
 use axum::response::Response;
 use futures_util::future::join_all;
 use kelp_redis::acl::{Action, KeyAccess, KeyRule, Rights};
+use kelp_server::observe::reports::{ReportKind, ReportRequest, SlowRequest};
+use kelp_server::ports::connections::KeyStart;
 use serde::Serialize;
 
 use super::{Api, Call};
-use crate::observe::reports::{ReportKind, ReportRequest, SlowRequest};
-use crate::ports::connections::KeyStart;
-use crate::ports::http::{ApiError, json_response};
+use crate::{ApiError, json_response};
 
 /// The answer.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -17,7 +17,7 @@ pub(super) struct SlowRequests {
     missing: Vec<u16>,
 }
 
-pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError> {
+pub(crate) async fn get(call: Call) -> Result<Response, ApiError> {
     call.request.query()?.finish()?;
     let (mut round, is_due) = call.api.slow.join().await;
     if is_due {
@@ -28,8 +28,8 @@ pub(in crate::ports::http) async fn get(call: Call) -> Result<Response, ApiError
 }
 
 async fn collect(api: &Api) -> SlowRequests {
-    let own = api.node.node.get();
-    let members = api.node.ranges.first().raft.status().members;
+    let own = api.parts.node.node.get();
+    let members = api.parts.node.ranges.first().raft.status().members;
     let others = members.keys().map(|id| id.get()).filter(|id| *id != own);
     let logs = join_all(others.map(|node| async move {
         let report = ReportKind::SlowLog;
@@ -37,7 +37,10 @@ async fn collect(api: &Api) -> SlowRequests {
         (node, log.ok())
     }));
     let mut logs = logs.await;
-    logs.push((own, Some(api.node.reports.report(ReportKind::SlowLog))));
+    logs.push((
+        own,
+        Some(api.parts.node.reports.report(ReportKind::SlowLog)),
+    ));
     SlowRequests::of(logs)
 }
 
@@ -85,7 +88,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::ports::http::api::tests::{check_golden, rights};
+    use crate::api::tests::{check_golden, rights};
 
     fn log(ago_ms: u64, key: &str) -> String {
         let entry = json!({

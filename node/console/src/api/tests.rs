@@ -15,7 +15,7 @@ pub(super) fn rights(rules: &str) -> Rights {
 
 pub(super) fn check_golden(name: &str, answer: &impl Serialize) {
     let text = serde_json::to_string_pretty(answer).unwrap() + "\n";
-    crate::golden::check(name, text.as_bytes());
+    kelp_server::golden::check(name, text.as_bytes());
 }
 
 #[tokio::test]
@@ -27,5 +27,5 @@ async fn an_error_says_whether_the_request_was_executed() {
     let response = error.into_response();
     assert_eq!(response.headers()["retry-after"], "1");
     let body = axum::body::to_bytes(response.into_body(), usize::MAX).await;
-    crate::golden::check("http_error.json", &body.unwrap());
+    kelp_server::golden::check("http_error.json", &body.unwrap());
 }

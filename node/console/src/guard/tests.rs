@@ -151,7 +151,7 @@ fn an_error_about_a_body_quotes_nothing_of_it() {
 proptest! {
     #[test]
     fn a_host_is_what_a_url_parser_finds(text in r"[a-c0-2.:@/\[\]#?% é]{0,12}") {
-        if let Some(host) = host_of(&text) {
+        if let Some(host) = hosts::host_of(&text) {
             let uri: axum::http::Uri = format!("http://{text}/").parse().unwrap();
             prop_assert_eq!(uri.host().unwrap().trim_matches(['[', ']']), host);
         }

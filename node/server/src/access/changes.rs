@@ -34,8 +34,8 @@ const DESCRIPTION_BYTES_MAX: usize = 2_048;
 
 /// The client that causes a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Actor {
-    pub(crate) credential: Credential,
+pub struct Actor {
+    pub credential: Credential,
     /// `None` for the node itself.
     pub(crate) address: Option<SocketAddr>,
 }

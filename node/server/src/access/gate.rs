@@ -25,7 +25,7 @@ use starting::Asked;
 
 /// Where an allowed request is checked for the last time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Checked {
+pub enum Checked {
     /// Again on its view or in apply, or it needs no right.
     Again,
     /// Only here, so the table should be the newest. It only reports, and is allowed without a leader.
@@ -36,7 +36,7 @@ pub(crate) enum Checked {
 
 /// The decision about a request or a login.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Allowed,
     /// Present it again once [`Gate::poll`] is ready.
     Later,
@@ -58,7 +58,7 @@ enum Waited {
 ///
 /// Invariant: `user` is the user of `credential` in the table that `tables` has last seen.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(crate) struct Gate {
+pub struct Gate {
     access: Arc<Access>,
     peer: Peer,
     tables: watch::Receiver<Arc<AccessTable>>,
@@ -83,7 +83,7 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    pub(crate) fn new(access: &Arc<Access>, peer: Peer) -> Self {
+    pub fn new(access: &Arc<Access>, peer: Peer) -> Self {
         let mut gate = Self {
             access: Arc::clone(access),
             peer,
@@ -110,7 +110,7 @@ impl Gate {
 
     /// The user; `None` before a login, and once it is off or its credential is removed.
     #[inline]
-    pub(crate) fn user(&self) -> Option<&Arc<User>> {
+    pub fn user(&self) -> Option<&Arc<User>> {
         self.user.as_ref()
     }
 
@@ -122,7 +122,7 @@ impl Gate {
     }
 
     /// The name of the user, for messages.
-    pub(crate) fn user_name(&self) -> &str {
+    pub fn user_name(&self) -> &str {
         self.user().map_or("", |user| user.name())
     }
 
@@ -148,7 +148,7 @@ impl Gate {
     }
 
     /// The client, for checks and changes that outlast the request.
-    pub(crate) fn actor(&self) -> Actor {
+    pub fn actor(&self) -> Actor {
         Actor {
             credential: self.credential,
             address: Some(self.peer.address),
@@ -176,10 +176,7 @@ impl Gate {
 
     /// Decides on a request. `check` is the port's one function that knows its right and keys.
     #[inline]
-    pub(crate) fn decide(
-        &mut self,
-        check: impl Fn(&Rights) -> Result<Checked, MissingRight>,
-    ) -> Verdict {
+    pub fn decide(&mut self, check: impl Fn(&Rights) -> Result<Checked, MissingRight>) -> Verdict {
         if self.is_starting
             && let Some(verdict) = self.hold_back(&check)
         {
@@ -214,7 +211,7 @@ impl Gate {
     }
 
     /// Decides on a login. If it is refused, the connection keeps its user.
-    pub(crate) fn log_in(&mut self, name: &[u8], password: &[u8]) -> Verdict {
+    pub fn log_in(&mut self, name: &[u8], password: &[u8]) -> Verdict {
         if self.is_ended {
             return Verdict::Refused(Refusal::NoLogin);
         }
@@ -296,10 +293,7 @@ impl Gate {
     }
 
     /// Runs `decide` or `log_in` to its end, for a port that serves one request at a time.
-    pub(crate) async fn settle(
-        &mut self,
-        decide: impl Fn(&mut Self) -> Verdict,
-    ) -> Result<(), Refusal> {
+    pub async fn settle(&mut self, decide: impl Fn(&mut Self) -> Verdict) -> Result<(), Refusal> {
         loop {
             self.refresh();
             match decide(self) {

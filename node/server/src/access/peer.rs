@@ -9,7 +9,7 @@ use crate::security::tls::{ClientCertificate, PortStream, PortTls};
 
 /// What is known about a client before its first request.
 #[derive(Clone, Debug)]
-pub(crate) struct Peer {
+pub struct Peer {
     pub(crate) port: PortKind,
     pub(crate) address: SocketAddr,
     pub(crate) certificate: Option<Arc<ClientCertificate>>,

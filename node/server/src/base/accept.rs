@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An open port.
-pub(crate) struct AcceptLoop {
+pub struct AcceptLoop {
     listener: Box<dyn Listener>,
     port: &'static str,
     log: LogLimit,
@@ -26,7 +26,7 @@ pub(crate) struct AcceptLoop {
 
 impl AcceptLoop {
     /// Accepts on `listener`; `port` names it in the log.
-    pub(crate) fn new(listener: Box<dyn Listener>, port: &'static str) -> Self {
+    pub fn new(listener: Box<dyn Listener>, port: &'static str) -> Self {
         Self {
             listener,
             port,

@@ -29,7 +29,8 @@ pub struct MemberSettings {
 impl MemberSettings {
     /// A member of `--join`: `[NAME=]HOST:PORT`, the peer address. The client port is one below,
     /// the HTTP port one above.
-    pub(crate) fn of_join(id: u16, text: &str) -> Result<Self, String> {
+    #[doc(hidden)]
+    pub fn of_join(id: u16, text: &str) -> Result<Self, String> {
         let Some((name, peer)) = text.split_once('=') else {
             return Self::of_peer(id, text);
         };

@@ -14,7 +14,7 @@ const MARGIN_DIVISOR: u64 = 10;
 const MACHINE_DIVISOR: u64 = 4;
 
 /// Parses a value; `None` for `auto`.
-pub(crate) fn parse(text: &str) -> Result<Option<u64>, String> {
+pub fn parse(text: &str) -> Result<Option<u64>, String> {
     if text == "auto" {
         return Ok(None);
     }
@@ -32,7 +32,7 @@ pub(crate) fn parse(text: &str) -> Result<Option<u64>, String> {
     clippy::disallowed_methods,
     reason = "the system's pages about this process are no files on a disk"
 )]
-pub(crate) fn automatic() -> Option<(u64, &'static str)> {
+pub fn automatic() -> Option<(u64, &'static str)> {
     detect(&|path| std::fs::read_to_string(path).ok())
 }
 

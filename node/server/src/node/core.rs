@@ -344,7 +344,9 @@ impl Core {
             observer: observer.clone(),
             readiness: Arc::clone(&readiness),
             access: Some(Arc::clone(&port.access)),
-            api: Some(self.api(&port, history, extras.http_names, &seams)),
+            console: extras
+                .console
+                .map(|open| open(self.console_parts(&port, history, extras.http_names, &seams))),
         };
         let (stop_ports, stop) = watch::channel(false);
         let client_ports = ClientPorts {

@@ -20,33 +20,33 @@ use checker::{Checker, behind};
 
 /// The result of querying one member.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
-    pub(crate) member: ReportedMember,
+pub struct Answer {
+    pub member: ReportedMember,
     /// `None` if the member did not answer.
-    pub(crate) report: Option<StatusReport>,
+    pub report: Option<StatusReport>,
     /// `None` also if the member is too old to have users.
-    pub(crate) access: Option<ReportedAccess>,
+    pub access: Option<ReportedAccess>,
     /// The release that the member runs; `None` if it did not answer.
-    pub(crate) version: Option<String>,
+    pub version: Option<String>,
     /// `None` also if the member is too old to report it.
-    pub(crate) certificate_lifetime_s: Option<u64>,
+    pub certificate_lifetime_s: Option<u64>,
     /// Why it is too far behind to answer reads, by its own report.
-    pub(crate) behind: Option<String>,
+    pub behind: Option<String>,
     /// Why there is no answer.
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
     /// The additional reports or their errors, in request order.
-    pub(crate) reported: Vec<Result<String, String>>,
+    pub reported: Vec<Result<String, String>>,
 }
 
 /// The one-word state of each member, in the order of `answers`.
-pub(crate) fn states(answers: &[Answer]) -> Vec<&'static str> {
+pub fn states(answers: &[Answer]) -> Vec<&'static str> {
     let checker = Checker::new(answers);
     answers.iter().map(|answer| checker.state(answer)).collect()
 }
 
 impl Answer {
     /// A member that answered.
-    pub(crate) fn heard(member: ReportedMember, status: FullStatus) -> Self {
+    pub fn heard(member: ReportedMember, status: FullStatus) -> Self {
         Self {
             member,
             version: Some(status.release().to_owned()),
@@ -60,7 +60,7 @@ impl Answer {
     }
 
     /// A member that did not answer.
-    pub(crate) fn silent(member: ReportedMember, failure: String) -> Self {
+    pub fn silent(member: ReportedMember, failure: String) -> Self {
         Self {
             member,
             report: None,
@@ -74,14 +74,14 @@ impl Answer {
     }
 
     /// The additional report at this index, or its error.
-    pub(crate) fn reported(&self, place: usize) -> Result<&str, &str> {
+    pub fn reported(&self, place: usize) -> Result<&str, &str> {
         match self.reported.get(place) {
             Some(reported) => reported.as_deref().map_err(String::as_str),
             None => Err(self.failure.as_deref().unwrap_or("no answer")),
         }
     }
 
-    pub(crate) fn role(&self) -> &'static str {
+    pub fn role(&self) -> &'static str {
         match self.report.as_ref().map(|report| report.role) {
             Some(ReportedRole::Leader) => "leader",
             Some(ReportedRole::Follower) => "follower",
@@ -94,7 +94,7 @@ impl Answer {
 
 /// The JSON of `kelp status`: its shape is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct ClusterView {
+pub struct ClusterView {
     cluster_id: String,
     leader: Option<u16>,
     term: u64,
@@ -149,7 +149,7 @@ const BLOCKED_NAMED_MAX: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Health {
+pub enum Health {
     /// Every node is up, has its expected role under one leader, and is caught up.
     Healthy,
     /// The cluster serves requests but has a problem.
@@ -160,7 +160,7 @@ pub(crate) enum Health {
 
 impl ClusterView {
     /// Joins the answers of all members. There is at least one report among them.
-    pub(crate) fn new(cluster_id: String, answers: &[Answer]) -> Self {
+    pub fn new(cluster_id: String, answers: &[Answer]) -> Self {
         let reports: Vec<&StatusReport> = answers
             .iter()
             .filter_map(|answer| answer.report.as_ref())
@@ -193,18 +193,18 @@ impl ClusterView {
         }
     }
 
-    pub(crate) fn health(&self) -> Health {
+    pub fn health(&self) -> Health {
         self.health
     }
 
     /// One line of JSON.
-    pub(crate) fn json(&self) -> String {
+    pub fn json(&self) -> String {
         let text = serde_json::to_string(self).expect("numbers and texts always encode");
         format!("{text}\n")
     }
 
     /// A table with a one-line summary above it.
-    pub(crate) fn table(&self) -> String {
+    pub fn table(&self) -> String {
         let mut table = Table::new();
         table.load_style(presets::NOTHING).set_header([
             "NODE",
@@ -247,7 +247,7 @@ impl ClusterView {
     }
 
     /// Warnings for the operator, one per line.
-    pub(crate) fn notes(&self) -> String {
+    pub fn notes(&self) -> String {
         let quarantined = self.quarantined.iter().map(|quarantined| {
             let ReportedQuarantine {
                 node,
@@ -291,7 +291,7 @@ impl ClusterView {
     }
 
     /// The summary in one line.
-    pub(crate) fn headline(&self) -> String {
+    pub fn headline(&self) -> String {
         let up = self.nodes.iter().filter(|node| node.state == "up").count();
         let health = match self.health {
             Health::Healthy => "healthy".to_owned(),

@@ -23,16 +23,20 @@ use crate::replica::Replica;
 use events::{EventLog, Facts};
 use sampler::Reading;
 
-pub(crate) use events::{EVENT_COUNT_MAX, Event};
-pub(crate) use report::{DiskFigures, RecentReport, RecentRequest};
-pub(crate) use ring::{SampleRing, Samples};
-pub(crate) use sampler::SERIES;
+pub use events::EVENT_COUNT_MAX;
+pub use events::Event;
+pub use report::DiskFigures;
+pub use report::RecentReport;
+pub use report::RecentRequest;
+pub use ring::SampleRing;
+pub use ring::Samples;
+pub use sampler::SERIES;
 
 /// A sample is taken this long after the full second, so that a timer's rounding cannot repeat one.
 const SAMPLE_DELAY_MS: u64 = 5;
 
 /// The samples and events of this node.
-pub(crate) struct History {
+pub struct History {
     observer: Observer,
     samples: Mutex<SampleRing>,
     events: Mutex<EventLog>,
@@ -81,7 +85,7 @@ impl History {
     }
 
     /// The report with the samples and events of the last `seconds`.
-    pub(crate) fn report(&self, seconds: u32, status: FullStatus) -> RecentReport {
+    pub fn report(&self, seconds: u32, status: FullStatus) -> RecentReport {
         let sources = &self.observer.inner.sources;
         let now_ms = sources.wall().get();
         let after = (now_ms / 1_000).saturating_sub(seconds.into());
@@ -105,7 +109,7 @@ impl History {
     }
 
     /// The events that are this node's opinion, such as a silent peer. No report has them.
-    pub(crate) fn local_events(&self) -> Vec<Event> {
+    pub fn local_events(&self) -> Vec<Event> {
         lock(&self.events).local()
     }
 }

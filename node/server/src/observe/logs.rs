@@ -5,16 +5,16 @@
 //! default enables. `lines` rate-limits repeated lines.
 
 mod lines;
+mod targets;
 
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use kelp_command::progress::Messages;
 use kelp_seams::SystemClock;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
-
-use crate::base::progress::Messages;
 
 /// The environment variable that holds the filter.
 pub const FILTER_VARIABLE: &str = "KELP_LOG";
@@ -23,7 +23,6 @@ pub const FILTER_VARIABLE: &str = "KELP_LOG";
 pub const FILTER_DEFAULT: &str = "info";
 
 pub use lines::AUDIT_TARGET;
-
 use lines::LimitedLines;
 
 /// The format of log lines.
@@ -98,7 +97,7 @@ fn parse_filter(filter: &str) -> Result<EnvFilter, LogsError> {
         filter => filter,
     };
     let parse = |text: &str| {
-        let parsed = EnvFilter::builder().parse(text);
+        let parsed = EnvFilter::builder().parse(targets::with_crates(text));
         parsed.map_err(|source| LogsError::Filter {
             filter: filter.to_owned(),
             source,

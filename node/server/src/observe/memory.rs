@@ -10,7 +10,7 @@ use crate::base::memory_plan::MemoryPlan;
 
 /// The gauges are also what the limits are checked against.
 #[derive(Debug, Default)]
-pub(crate) struct MemoryMetrics {
+pub struct MemoryMetrics {
     pub(crate) plan: MemoryPlan,
     /// Bytes of large requests that are arriving, and of pipelines that were read ahead.
     pub(crate) input: AtomicUsize,
@@ -32,7 +32,7 @@ impl MemoryMetrics {
     }
 
     /// Counts a request that got an error for lack of memory.
-    pub(crate) fn count_refusal(&self) {
+    pub fn count_refusal(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
 

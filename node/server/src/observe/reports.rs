@@ -48,25 +48,26 @@ impl ReportRequest {
 
 /// An entry of the report [`ReportKind::SlowLog`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SlowRequest<Key = String> {
+#[doc(hidden)]
+pub struct SlowRequest<Key = String> {
     /// The report omits it.
     #[serde(default)]
-    pub(crate) node: u16,
-    pub(crate) ago_ms: u64,
-    pub(crate) took_ms: u64,
-    pub(crate) operation: String,
-    pub(crate) status: String,
-    pub(crate) request_bytes: u64,
+    pub node: u16,
+    pub ago_ms: u64,
+    pub took_ms: u64,
+    pub operation: String,
+    pub status: String,
+    pub request_bytes: u64,
     /// The start of the key, escaped. It is optional for a reader that may hide it.
-    pub(crate) key: Key,
+    pub key: Key,
     /// The client that sent it; older nodes omit this.
     #[serde(default)]
-    pub(crate) client: String,
+    pub client: String,
 }
 
 impl<Key: DeserializeOwned> SlowRequest<Key> {
     /// Reads the report of `node`.
-    pub(crate) fn decode_all(node: u16, report: &str) -> serde_json::Result<Vec<Self>> {
+    pub fn decode_all(node: u16, report: &str) -> serde_json::Result<Vec<Self>> {
         let mut requests: Vec<Self> = serde_json::from_str(report)?;
         for request in &mut requests {
             request.node = node;
@@ -76,7 +77,9 @@ impl<Key: DeserializeOwned> SlowRequest<Key> {
 }
 
 /// Produces the reports of this node.
-pub(crate) trait Reports: Send + Sync + 'static {
+#[doc(hidden)]
+#[doc(hidden)]
+pub trait Reports: Send + Sync + 'static {
     fn report(&self, kind: ReportKind) -> String;
     /// The report for the console of another node.
     fn recent(&self, request: RecentRequest) -> String;

@@ -202,22 +202,23 @@ impl StatusReport {
 
 /// The whole reply: the report, and the parts that its public fields do not cover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FullStatus {
+#[doc(hidden)]
+pub struct FullStatus {
     #[serde(flatten)]
-    pub(crate) report: StatusReport,
+    pub report: StatusReport,
     /// Absent in reports of older nodes.
     #[serde(default)]
-    pub(crate) access: Option<ReportedAccess>,
+    pub access: Option<ReportedAccess>,
     /// The version of the node's program. Absent before 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) version: Option<String>,
+    pub version: Option<String>,
     /// The seconds for which the certificate of `certificate_left_s` was issued. Absent in reports
     /// of older nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) certificate_lifetime_s: Option<u64>,
+    pub certificate_lifetime_s: Option<u64>,
     /// Why the node is too far behind its leader to answer reads; absent if it is not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) behind: Option<String>,
+    pub behind: Option<String>,
 }
 
 impl FullStatus {
@@ -238,7 +239,8 @@ impl FullStatus {
 
 /// Whether the cluster is open, and which clients depend on that.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ReportedAccess {
+#[doc(hidden)]
+pub struct ReportedAccess {
     /// Which of `default` and `legacy` admit clients that no user names.
     pub(crate) open_users: Vec<String>,
     /// Whether a client on another host can be one of them.

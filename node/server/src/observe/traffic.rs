@@ -7,7 +7,7 @@ use kelp_wire::{Opcode, Status};
 use super::requests::BUCKETS;
 
 /// The causes for which the cluster, not the client, fails a request.
-pub(crate) const FAILURES: [Status; 4] = [
+pub const FAILURES: [Status; 4] = [
     Status::NoLeader,
     Status::Overloaded,
     Status::Unavailable,
@@ -16,8 +16,10 @@ pub(crate) const FAILURES: [Status; 4] = [
 
 /// What a request does. Only reads and writes have a latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequestKind {
+pub enum RequestKind {
+    /// It changes nothing.
     Read,
+    /// It goes through the log.
     Write,
     /// A watch or a blocking command: the client has asked to wait.
     Wait,
@@ -29,10 +31,10 @@ impl RequestKind {
     pub(crate) const ALL: [Self; 4] = [Self::Read, Self::Write, Self::Wait, Self::Other];
 
     /// The kinds whose duration is latency.
-    pub(crate) const TIMED: [Self; 2] = [Self::Read, Self::Write];
+    pub const TIMED: [Self; 2] = [Self::Read, Self::Write];
 
     /// The kind of an opcode. A transaction may turn out to be a read.
-    pub(crate) fn of(opcode: Opcode) -> Self {
+    pub fn of(opcode: Opcode) -> Self {
         match opcode {
             Opcode::Get | Opcode::Scan => Self::Read,
             Opcode::Put
@@ -54,7 +56,8 @@ impl RequestKind {
         }
     }
 
-    pub(crate) fn label(self) -> &'static str {
+    /// The value of the label `kind`.
+    pub fn label(self) -> &'static str {
         ["read", "write", "wait", "other"][self as usize]
     }
 }

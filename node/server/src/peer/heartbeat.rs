@@ -47,7 +47,8 @@ pub(crate) use clock_skew::{skewed_clocks, watch_clocks};
 pub use gauges::TelemetryMode;
 pub use host::resident_memory;
 pub(crate) use host::{HeartbeatHost, NodeHost};
-pub(crate) use liveness::{HeartbeatState, Lost, PeerLiveness, RefusedHeartbeat};
+pub use liveness::HeartbeatState;
+pub(crate) use liveness::{Lost, PeerLiveness, RefusedHeartbeat};
 
 /// Time between two heartbeats to a peer. Ten a second find a dead peer well within the shortest
 /// election timeout; at 220 bytes they cost two kilobytes a second per peer and direction.
@@ -66,7 +67,7 @@ pub(crate) struct HeartbeatParts {
 }
 
 /// The heartbeat state and counters of one node.
-pub(crate) struct Heartbeats {
+pub struct Heartbeats {
     address: SocketAddr,
     transport: Arc<dyn Transport>,
     clock: Arc<dyn Clock>,
@@ -98,7 +99,7 @@ impl Heartbeats {
     }
 
     /// The liveness of every other member, sorted by node id.
-    pub(crate) fn peers(&self) -> Vec<PeerLiveness> {
+    pub fn peers(&self) -> Vec<PeerLiveness> {
         let now = self.clock.monotonic();
         lock(&self.exchange).liveness(now)
     }

@@ -25,7 +25,12 @@ use tokio::time::sleep;
 
 use crate::base::lock::lock;
 
-pub(crate) use take::{Received, TakeOptions, take_with};
+#[doc(hidden)]
+pub use take::Received;
+#[doc(hidden)]
+pub use take::TakeOptions;
+#[doc(hidden)]
+pub use take::take_with;
 pub use take::{TakeError, Taken, take};
 
 /// Maximum concurrent copies. Each pins files that could otherwise be deleted.
@@ -72,7 +77,8 @@ impl BackupStep {
 /// The step that begins a copy of what the node has applied, even without a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum StaleStep {
+#[doc(hidden)]
+pub enum StaleStep {
     BeginStale {
         /// The most time by which the copy may be behind the cluster; without it, any.
         max_age_ms: Option<u64>,

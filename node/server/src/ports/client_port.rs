@@ -35,7 +35,7 @@ use crate::base::{closing, wrong_port};
 use crate::observe::HandshakeRefusal;
 use crate::security::tls::{Accepted, PortTls};
 
-pub(crate) use in_process::with_client;
+pub use in_process::with_client;
 pub(crate) use scan_snapshots::ScanSnapshots;
 pub(crate) use session::KEYS_MANY;
 

@@ -7,7 +7,7 @@ pub(crate) mod client_timeouts;
 pub(crate) mod connection;
 pub(crate) mod connection_slots;
 mod context;
-pub(crate) mod disk_read;
+pub mod disk_read;
 mod disk_read_queue;
 mod input_share;
 pub(crate) mod lane;
@@ -19,10 +19,14 @@ mod slow_log;
 
 use tokio::task::JoinError;
 
-pub(crate) use budget::{Budget, SMALL_REPLY_BYTES, SMALL_REQUEST_BYTES, Share};
+pub use budget::SMALL_REPLY_BYTES;
+pub use budget::Share;
+pub(crate) use budget::{Budget, SMALL_REQUEST_BYTES};
 pub(crate) use connection_slots::ConnectionSlots;
-pub(crate) use context::{ClusterView, Hints, NodeReports, PortContext};
-pub(crate) use slow_log::{Answered, KeyStart, SlowLog};
+pub use context::PortContext;
+pub(crate) use context::{ClusterView, Hints, NodeReports};
+pub use slow_log::KeyStart;
+pub(crate) use slow_log::{Answered, SlowLog};
 
 pub(crate) fn log_panic(ended: Result<(), JoinError>) {
     if let Err(error) = ended

@@ -1,4 +1,4 @@
-//! The HTTP port: Prometheus metrics, liveness and readiness probes, the console and its API.
+//! The HTTP port: Prometheus metrics, liveness and readiness probes, and the routes of a console.
 //!
 //! `routes` lists the paths. The node defines readiness through [`ReadinessSource`]. `HealthPort`
 //! optionally serves the probes on a port of their own.
@@ -19,27 +19,20 @@ use crate::base::wrong_port;
 use crate::observe::Observer;
 use crate::security::tls::{Accepted, PortStream, PortTls};
 
-use api::ConnectionSlot;
-pub(crate) use api::cluster::read_any_report;
-pub(crate) use api::keys::read_any_change;
-pub(crate) use api::login::{LoginBody, cookie, cookies};
-pub(crate) use api::sessions::{SESSION_TIME, Sessions};
-pub(crate) use api::{Api, ApiOptions};
-use client::Client;
-pub(crate) use client::{CHALLENGE, basic_login};
-pub(crate) use error::{ApiError, json_response, wrong_method};
-pub(crate) use files::console_file;
+#[doc(hidden)]
+pub use client::{CHALLENGE, Client, basic_login, is_basic, log_in};
+#[doc(hidden)]
+pub use console::{Console, ConsoleParts, OpenConsole};
 pub(crate) use health::HealthPort;
-pub(crate) use query::Query;
 
-mod api;
-mod client;
-pub(crate) mod connections;
-mod error;
-mod files;
-pub(crate) mod guard;
+#[doc(hidden)]
+pub mod client;
+#[doc(hidden)]
+pub mod connections;
+mod console;
 mod health;
-mod query;
+#[doc(hidden)]
+pub mod hosts;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -83,7 +76,7 @@ pub(crate) struct HttpPort {
     /// `None`: there are no users, and `tls` alone decides.
     pub(crate) access: Option<Arc<Access>>,
     /// `None`: there is no console.
-    pub(crate) api: Option<Arc<Api>>,
+    pub(crate) console: Option<Arc<dyn Console>>,
 }
 
 /// Serves the HTTP port until `stop` is set or its sender is dropped, then closes all connections.
@@ -102,7 +95,7 @@ pub async fn run(
         observer,
         readiness,
         access: None,
-        api: None,
+        console: None,
     };
     port.serve(listener, stop).await;
 }
@@ -114,8 +107,14 @@ impl HttpPort {
         let enter = |stream, address| {
             let (port, router) = (Arc::clone(&port), router.clone());
             async move {
+                let console = port.console.clone();
                 let (stream, client) = port.enter(stream, address).await?;
-                Some((stream, router.with_state(Arc::new(client))))
+                let client = Arc::new(client);
+                let router = match console {
+                    Some(console) => router.fallback_service(console.router(Arc::clone(&client))),
+                    None => router,
+                };
+                Some((stream, router.with_state(client)))
             }
         };
         let accepting = AcceptLoop::new(listener, PORT);
@@ -155,7 +154,6 @@ impl HttpPort {
         let client = Client {
             is_probe_only: !stream.is_tls() && !self.tls.allows_plaintext(),
             is_tls: stream.is_tls(),
-            slot: ConnectionSlot::new(),
             port: self,
             peer,
         };

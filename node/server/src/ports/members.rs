@@ -35,9 +35,10 @@ const REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// The outcome of a request, with a JSON object or an error message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
-    pub(crate) status: Status,
-    pub(crate) text: String,
+#[doc(hidden)]
+pub struct Answer {
+    pub status: Status,
+    pub text: String,
 }
 
 impl Answer {
@@ -51,7 +52,8 @@ impl Answer {
 
 /// Serves membership changes and relays report requests.
 #[derive(Clone)]
-pub(crate) struct MemberService {
+#[doc(hidden)]
+pub struct MemberService {
     raft: Raft,
     bus: Arc<dyn PeerBus>,
     group: GroupId,
@@ -120,7 +122,7 @@ impl MemberService {
     }
 
     /// Sends a request for a report to another member. The error says why there is no answer.
-    pub(crate) async fn ask_peer(
+    pub async fn ask_peer(
         &self,
         node: NodeId,
         request: Bytes,

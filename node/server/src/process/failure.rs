@@ -4,14 +4,15 @@ use std::error::Error;
 use std::io;
 use std::path::Path;
 
+use kelp_command::failure::directory_hint;
+use kelp_command::{Exit, Failure};
 use kelp_storage::{Damage, OpenError, Quarantine, RealFs};
 
-use crate::cli::base::failure::{Exit, Failure, directory_hint};
 use crate::node::{NodeEnd, StartError};
 use crate::replica::quarantine::{REPLACEMENT_TEXT_UNKNOWN, replacement_text};
 
 /// The startup failure for a quarantined `directory`. The node itself reports other problems.
-pub(crate) fn fenced(directory: &Path) -> Option<Failure> {
+pub fn fenced(directory: &Path) -> Option<Failure> {
     let refused = Quarantine::refuse(&RealFs, directory).err()?;
     let OpenError::Quarantined { .. } = refused else {
         return None;

@@ -9,8 +9,7 @@ use std::io;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::files;
+use kelp_command::{Exit, Failure, files};
 
 /// This file holds its own birth time in Unix nanoseconds, and a line feed.
 const FILE_NAME: &str = "ORIGIN";
@@ -52,7 +51,7 @@ pub(crate) fn note(directory: &Path) -> io::Result<()> {
 }
 
 /// Removes the marker, so that the node accepts a copied directory.
-pub(crate) fn forget(directory: &Path) -> io::Result<()> {
+pub fn forget(directory: &Path) -> io::Result<()> {
     files::remove(&directory.join(FILE_NAME))
 }
 

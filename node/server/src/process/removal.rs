@@ -5,10 +5,9 @@
 use std::io;
 use std::path::Path;
 
+use kelp_command::{Exit, Failure, files};
 use kelp_raft::NodeId;
 
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::files;
 use crate::node::Refusal;
 
 /// The marker's file name.
@@ -34,7 +33,7 @@ pub(crate) fn mark(directory: &Path, node: NodeId) -> io::Result<()> {
 }
 
 /// Whether the node of `directory` was removed.
-pub(crate) fn is_removed(directory: &Path) -> bool {
+pub fn is_removed(directory: &Path) -> bool {
     files::exists(&directory.join(MARKER))
 }
 

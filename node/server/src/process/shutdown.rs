@@ -4,10 +4,9 @@ use std::io;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use kelp_command::Exit;
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{self, SignalKind};
-
-use crate::cli::base::failure::Exit;
 
 /// The shorter grace period once the supervisor is gone: a leadership transfer is not needed.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_millis(500);

@@ -4,8 +4,7 @@ use kelp_client::Transport;
 use kelp_seams::WallMillis;
 use kelp_storage::{Damage, DamageKind, OpenError, Quarantine};
 
-use super::shutdown::ORPHAN_GRACE;
-use super::shutdown::ShutdownCause;
+use super::shutdown::{ORPHAN_GRACE, ShutdownCause};
 use super::*;
 use crate::node::{StartError, TelemetryMode};
 
@@ -263,7 +262,7 @@ fn an_orphan_does_not_wait_for_a_leadership_transfer() {
 #[test]
 fn systemd_restarts_a_node_after_a_failed_disk_but_not_after_a_conflict_with_the_leader() {
     use kelp_raft::StopReason;
-    let unit = include_str!("../../../../../../deploy/systemd/kelp.service");
+    let unit = include_str!("../../../../deploy/systemd/kelp.service");
     let mut lines = unit.lines();
     let codes = lines.find_map(|line| line.strip_prefix("RestartPreventExitStatus="));
     let is_restarted = |reason| {

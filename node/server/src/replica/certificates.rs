@@ -35,8 +35,8 @@ const REPEAT_FOR: Duration = Duration::from_secs(1);
 const REPEAT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The certificates of one node.
-pub(crate) struct Certificates {
-    pub(crate) material: TlsMaterial,
+pub struct Certificates {
+    pub material: TlsMaterial,
     raft: Raft,
     group: GroupId,
     bus: Arc<dyn PeerBus>,

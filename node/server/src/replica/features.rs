@@ -20,7 +20,8 @@ pub const KNOWN_FEATURES: KnownFeatures = KnownFeatures {
 };
 
 /// `options` with formats that every binary reads, until the cluster's feature version is known.
-pub(crate) fn readable_by_all(options: &DatabaseOptions) -> DatabaseOptions {
+#[doc(hidden)]
+pub fn readable_by_all(options: &DatabaseOptions) -> DatabaseOptions {
     DatabaseOptions {
         sstable_format: sstable_format(KNOWN_FEATURES.oldest),
         ..options.clone()

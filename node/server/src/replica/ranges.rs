@@ -6,7 +6,7 @@ use super::Replica;
 
 /// The replicas of this node by key range. Currently one replica has all keys.
 #[derive(Clone)]
-pub(crate) struct Ranges {
+pub struct Ranges {
     replica: Arc<Replica>,
 }
 
@@ -21,7 +21,7 @@ impl Ranges {
     }
 
     /// The replica that knows the members of the cluster.
-    pub(crate) fn first(&self) -> &Arc<Replica> {
+    pub fn first(&self) -> &Arc<Replica> {
         &self.replica
     }
 }

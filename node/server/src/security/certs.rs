@@ -22,9 +22,11 @@ mod bundle;
 mod error;
 pub(crate) mod expiry;
 mod files;
-pub(crate) mod layout;
+#[doc(hidden)]
+pub mod layout;
 mod names;
-pub(crate) mod pem;
+#[doc(hidden)]
+pub mod pem;
 mod public_key;
 pub(crate) mod revocation_lists;
 mod summary;
@@ -33,11 +35,15 @@ mod tests;
 
 pub use bundle::{Bundle, BundleKind};
 pub use error::CertsError;
-pub(crate) use files::read_public;
-pub(crate) use names::is_internal_name;
+#[doc(hidden)]
+pub use files::read_public;
+#[doc(hidden)]
+pub use names::is_internal_name;
 pub use names::{Identity, client_name, node_name};
+pub(crate) use summary::summarize;
+#[doc(hidden)]
+pub use summary::summarize_der;
 pub use summary::{CertificateSummary, describe};
-pub(crate) use summary::{summarize, summarize_der};
 
 /// Lifetime of a CA. Replacing it affects every host, so it outlives the hardware.
 pub const AUTHORITY_LIFETIME: Duration = Duration::from_hours(24 * 365 * 20);
@@ -108,7 +114,8 @@ pub fn init_authority(
 }
 
 /// The id of a new cluster.
-pub(crate) fn random_cluster(rng: &dyn Rng) -> ClusterId {
+#[doc(hidden)]
+pub fn random_cluster(rng: &dyn Rng) -> ClusterId {
     let mut cluster = [0; 16];
     rng.fill(&mut cluster);
     ClusterId::new(cluster)

@@ -46,7 +46,8 @@ mod tests;
 pub(crate) use client_certificate::ClientCertificate;
 pub use dialling::ForeignNode;
 pub(crate) use issuer::Issuer;
-pub(crate) use own::node_tls;
+#[doc(hidden)]
+pub use own::node_tls;
 pub use own::{OwnTls, bundle_tls};
 pub use peer::PeerTls;
 pub use port::{Accepted, ClientAuth, PortStream, PortTls};

@@ -4,9 +4,11 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use kelp_client::wire::Request;
-use kelp_client::{ClientError, Connection, Executed, Reply, Status};
+use kelp_client::{ClientError, Connection, Consistency, Executed, Reply, Status};
+use kelp_command::identity::cpu_seconds;
+use kelp_command::{Exit, Failure};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -14,37 +16,42 @@ use super::report::{Measured, Tally};
 use super::request::request;
 use super::watcher::Watcher;
 use super::workload::{Operation, Workload, WorkloadOptions};
-use crate::cli::base::connection::Target;
-use crate::cli::base::identity::cpu_seconds;
-use crate::cli::base::{Exit, Failure};
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The rate and duration of a run.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
-    pub(super) rate: Option<u64>,
-    pub(super) warm_up: Duration,
-    pub(super) span: Span,
+pub struct Pace {
+    pub rate: Option<u64>,
+    pub warm_up: Duration,
+    pub span: Span,
 }
 
 /// When a measurement is over.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Span {
+pub enum Span {
     Time(Duration),
     Operations(u64),
 }
 
+/// Opens a connection to the endpoint with this index, counted round-robin.
+pub type Connect<'a> = &'a dyn Fn(usize) -> LocalBoxFuture<'a, Result<Connection, Failure>>;
+
 /// A workload and its target cluster.
-pub(super) struct Load<'a> {
-    pub(super) target: &'a Target,
-    pub(super) pipeline: u16,
-    pub(super) workload: WorkloadOptions,
+pub struct Load<'a> {
+    pub connect: Connect<'a>,
+    pub consistency: Consistency,
+    /// The limit of each request.
+    pub timeout: Duration,
+    pub pipeline: u16,
+    pub workload: WorkloadOptions,
+    /// Whether every key is written before the measurement, so that reads find them.
+    pub fills_first: bool,
 }
 
 /// One client's connection, which reconnects when it is lost.
 pub(super) struct Link<'a> {
-    target: &'a Target,
+    load: &'a Load<'a>,
     current: RefCell<Connection>,
     reopening: Mutex<()>,
     next_endpoint: Cell<usize>,
@@ -54,10 +61,10 @@ pub(super) struct Link<'a> {
 
 impl<'a> Load<'a> {
     /// Opens `count` connections, round-robin over the endpoints.
-    pub(super) async fn connect(&self, count: u16) -> Result<Vec<Link<'a>>, Failure> {
+    pub(super) async fn connect(&'a self, count: u16) -> Result<Vec<Link<'a>>, Failure> {
         let mut links = Vec::new();
         for index in 0..usize::from(count) {
-            let connection = open(self.target, index).await;
+            let connection = (self.connect)(index).await;
             let connection = connection.map_err(|failure| match failure.exit {
                 Exit::Unavailable => {
                     failure.hint("start the cluster, or name its nodes with --endpoints")
@@ -65,7 +72,7 @@ impl<'a> Load<'a> {
                 _ => failure,
             })?;
             links.push(Link {
-                target: self.target,
+                load: self,
                 current: RefCell::new(connection),
                 reopening: Mutex::new(()),
                 next_endpoint: Cell::new(index + 1),
@@ -76,7 +83,7 @@ impl<'a> Load<'a> {
     }
 
     /// Writes every key once.
-    pub(super) async fn fill(&self, links: &[Link<'_>]) -> Result<(), Failure> {
+    pub(super) async fn fill(&self, links: &[Link<'a>]) -> Result<(), Failure> {
         let next = Cell::new(0);
         let failure = RefCell::new(None);
         join_all(self.workers(links).map(async |(stream, link)| {
@@ -108,8 +115,8 @@ impl<'a> Load<'a> {
     /// Runs the workload while `watchers` watch its keys. Counts only results after the warm-up.
     pub(super) async fn measure(
         &self,
-        links: &[Link<'_>],
-        watchers: &[Link<'_>],
+        links: &[Link<'a>],
+        watchers: &[Link<'a>],
         pace: &Pace,
     ) -> Measured {
         let begin = Instant::now() + pace.warm_up;
@@ -212,15 +219,15 @@ impl Link<'_> {
     /// Sends one request and waits for its answer.
     async fn perform(&self, operation: &Operation) -> Result<(), Executed> {
         let mut buffer = BytesMut::new();
-        let request = request(operation, self.target.consistency, &mut buffer);
+        let request = request(operation, self.load.consistency, &mut buffer);
         self.call(request).await.map(drop)
     }
 
     /// Sends one request. Any status other than `Ok` or `NotFound` is an error.
     pub(super) async fn call(&self, request: Request<'_>) -> Result<Reply, Executed> {
         let connection = self.current.borrow().clone();
-        let deadline = Instant::now() + self.target.timeout;
-        let request = request.with_deadline(self.target.timeout);
+        let deadline = Instant::now() + self.load.timeout;
+        let request = request.with_deadline(self.load.timeout);
         match connection.call(&request, deadline).await {
             Ok(reply) => match reply.status {
                 Status::Ok | Status::NotFound => Ok(reply),
@@ -249,7 +256,7 @@ impl Link<'_> {
         }
         sleep(RECONNECT_PAUSE).await;
         let index = self.next_endpoint.replace(self.next_endpoint.get() + 1);
-        match open(self.target, index).await {
+        match (self.load.connect)(index).await {
             Ok(connection) => drop(self.current.replace(connection)),
             Err(failure) if failure.exit == Exit::Refused => {
                 self.refusal.replace(Some(failure));
@@ -263,12 +270,6 @@ impl Link<'_> {
 pub(super) fn check_allowed(links: &[Link<'_>]) -> Result<(), Failure> {
     let refusal = links.iter().find_map(|link| link.refusal.take());
     refusal.map_or(Ok(()), Err)
-}
-
-async fn open(target: &Target, index: usize) -> Result<Connection, Failure> {
-    target
-        .connect(&target.endpoints[index % target.endpoints.len()])
-        .await
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a rate is far below 2^53")]

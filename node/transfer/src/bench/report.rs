@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use kelp_client::Executed;
+use kelp_command::{Exit, Failure};
 use serde::Serialize;
 
 use super::workload::Operation;
-use crate::cli::base::{Exit, Failure};
 
 /// Higher latencies are recorded as this value.
 const LATENCY_MAX: Duration = Duration::from_mins(2);
@@ -138,24 +138,24 @@ struct LatencySummary {
 
 /// The benchmark parameters, repeated in the report.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Setup {
-    pub(crate) endpoints: Vec<String>,
-    pub(crate) clients: u16,
-    pub(crate) pipeline: u16,
-    pub(crate) outstanding: u32,
-    pub(crate) value_bytes: u64,
-    pub(crate) keys: u64,
-    pub(crate) distribution: &'static str,
-    pub(crate) read_percent: u8,
-    pub(crate) txn_percent: u8,
-    pub(crate) watchers: u16,
-    pub(crate) rate: Option<u64>,
-    pub(crate) seed: u64,
+pub struct Setup {
+    pub endpoints: Vec<String>,
+    pub clients: u16,
+    pub pipeline: u16,
+    pub outstanding: u32,
+    pub value_bytes: u64,
+    pub keys: u64,
+    pub distribution: &'static str,
+    pub read_percent: u8,
+    pub txn_percent: u8,
+    pub watchers: u16,
+    pub rate: Option<u64>,
+    pub seed: u64,
 }
 
 /// The whole report; latencies are in microseconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Report {
+pub struct Report {
     #[serde(flatten)]
     setup: Setup,
     seconds: f64,
@@ -200,7 +200,7 @@ impl Report {
     }
 
     /// Fails if every request failed.
-    pub(crate) fn verdict(&self) -> Result<Exit, Failure> {
+    pub fn verdict(&self) -> Result<Exit, Failure> {
         if self.operations > 0 || self.errors == 0 {
             return Ok(Exit::Done);
         }
@@ -216,12 +216,12 @@ impl Report {
     }
 
     /// One line of JSON.
-    pub(crate) fn json(&self) -> String {
+    pub fn json(&self) -> String {
         let text = serde_json::to_string(self).expect("numbers and texts always encode");
         format!("{text}\n")
     }
 
-    pub(crate) fn table(&self) -> String {
+    pub fn table(&self) -> String {
         let setup = &self.setup;
         let rate = setup
             .rate

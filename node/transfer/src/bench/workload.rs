@@ -1,21 +1,20 @@
 //! Generates a benchmark's requests, deterministically from a seed.
 
 use bytes::Bytes;
-use clap::ValueEnum;
 use kelp_seams::{Rng, SeededRng};
 
 /// How keys are chosen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Distribution {
-    /// Every key equally often
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Distribution {
+    /// Every key equally often.
     Uniform,
-    /// A few hot keys and many cold ones (Zipf, exponent 0.99)
+    /// A few hot keys and many cold ones (Zipf, exponent 0.99).
     Zipf,
 }
 
 impl Distribution {
     /// The word on the command line.
-    pub(crate) fn word(self) -> &'static str {
+    pub fn word(self) -> &'static str {
         match self {
             Self::Uniform => "uniform",
             Self::Zipf => "zipf",
@@ -29,15 +28,15 @@ const ZIPF_EXPONENT: f64 = 0.99;
 const VALUE_SLACK_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Debug)]
-pub(crate) struct WorkloadOptions {
-    pub(crate) seed: u64,
-    pub(crate) keys: u64,
-    pub(crate) distribution: Distribution,
-    pub(crate) read_percent: u8,
+pub struct WorkloadOptions {
+    pub seed: u64,
+    pub keys: u64,
+    pub distribution: Distribution,
+    pub read_percent: u8,
     /// Requests that are neither reads nor transactions are writes.
-    pub(crate) txn_percent: u8,
-    pub(crate) value_bytes: usize,
-    pub(crate) prefix: String,
+    pub txn_percent: u8,
+    pub value_bytes: usize,
+    pub prefix: String,
 }
 
 /// One request.

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use kelp_client::{Client, ClientError, CollectionType, RequestOptions, ScanRecord, Status};
 use kelp_redis::Reply;
 
-use crate::cli::transfer::record::collection::{Element, Part, command};
-use crate::cli::transfer::redis_call::{MALFORMED, call};
+use crate::record::collection::{Element, Part, command};
+use crate::redis_call::{MALFORMED, call};
 
 /// A part is imported as one write, which at this size delays others by milliseconds. A larger
 /// element is a part of its own.

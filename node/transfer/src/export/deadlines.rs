@@ -2,10 +2,10 @@
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kelp_client::{Client, ClientError, RequestOptions, ScanRecord, Typed};
+use kelp_command::Failure;
 use kelp_seams::{Clock as _, SystemClock};
 
 use super::Found;
-use crate::cli::base::Failure;
 
 /// Concurrent lookups: enough to saturate a connection.
 const REQUESTS_MAX: usize = 256;

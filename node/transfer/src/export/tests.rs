@@ -21,11 +21,11 @@ fn resuming_cuts_a_torn_line_and_finds_the_last_key() {
     let directory = tempfile::tempdir().unwrap();
     let part = directory.path().join("x.tsv.part");
     files::write_atomically(&part, b"a\t1\nb\\t\t2\nc\t").unwrap();
-    assert_eq!(last_key(&part, RecordFormat::Tsv).unwrap().unwrap(), b"b\t");
+    assert_eq!(last_key(&part, Format::Tsv).unwrap().unwrap(), b"b\t");
     assert_eq!(files::read(&part, 100).unwrap(), b"a\t1\nb\\t\t2\n");
-    assert_eq!(last_key(&part, RecordFormat::Tsv).unwrap().unwrap(), b"b\t");
+    assert_eq!(last_key(&part, Format::Tsv).unwrap().unwrap(), b"b\t");
     assert_eq!(
-        last_key(&part, RecordFormat::Jsonl).unwrap_err().exit,
+        last_key(&part, Format::Jsonl).unwrap_err().exit,
         Exit::Usage
     );
 }
@@ -34,10 +34,10 @@ fn resuming_cuts_a_torn_line_and_finds_the_last_key() {
 fn a_part_without_a_complete_line_restarts_and_a_missing_one_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let part = directory.path().join("x.part");
-    let failure = last_key(&part, RecordFormat::Tsv).unwrap_err();
+    let failure = last_key(&part, Format::Tsv).unwrap_err();
     assert!(failure.message.contains("leave out --resume"), "{failure}");
     files::write_atomically(&part, b"torn").unwrap();
-    assert_eq!(last_key(&part, RecordFormat::Tsv).unwrap(), None);
+    assert_eq!(last_key(&part, Format::Tsv).unwrap(), None);
 }
 
 #[test]

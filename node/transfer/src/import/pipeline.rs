@@ -9,11 +9,11 @@ use std::io::BufRead;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use kelp_client::ClientError;
+use kelp_command::Failure;
 use tokio::sync::mpsc;
 
 use super::repeats::Repeats;
-use crate::cli::base::Failure;
-use crate::cli::transfer::record::{ReadError, Record, RecordReader};
+use crate::record::{ReadError, Record, RecordReader};
 
 /// Requests in flight: enough to fill a proposal while another is being replicated.
 pub(super) const REQUESTS_MAX: usize = 256;

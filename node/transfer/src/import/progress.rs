@@ -8,7 +8,7 @@ pub(crate) fn count(records: u64) -> String {
 }
 
 /// Formats a count of any noun whose plural ends in "s".
-pub(crate) fn counted(count: u64, noun: &str) -> String {
+pub fn counted(count: u64, noun: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", HumanCount(count))
 }

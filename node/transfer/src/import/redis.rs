@@ -27,35 +27,29 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::Args;
-use kelp_client::{Client, ClientError};
-use kelp_redis::Reply;
-use kelp_seams::{Clock, SystemClock};
-use kelp_wire::Status;
-use tokio::sync::{mpsc, oneshot};
-
-use crate::cli::base::connection::Target;
-use crate::cli::base::interruption::{BlockingPool, Interruption};
-use crate::cli::base::{Exit, Failure, console};
-
 pub(super) use address::Address;
 pub(super) use file::Files;
 use importer::Importer;
+use kelp_client::{Client, ClientError};
+use kelp_command::interruption::{BlockingPool, Interruption};
+use kelp_command::{Exit, Failure, terminal};
+use kelp_redis::Reply;
+use kelp_seams::{Clock, SystemClock};
+use kelp_wire::Status;
 use server::{Command, LOST, Server};
+use tokio::sync::{mpsc, oneshot};
 
 type Result<T, E = Failure> = std::result::Result<T, E>;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
-pub(super) struct RedisArgs {
-    /// Keep applying a Redis server's writes until Ctrl-C or SIGTERM
-    #[arg(long)]
-    follow: bool,
-    /// Copy a Redis server by SCAN and DUMP instead of as a replica
-    #[arg(long, conflicts_with = "follow")]
-    scan: bool,
-    /// Skip the comparison at the end of an import from Redis
-    #[arg(long)]
-    no_compare: bool,
+/// How a Redis server is copied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RedisOptions {
+    /// Keep applying a Redis server's writes until Ctrl-C or SIGTERM.
+    pub follow: bool,
+    /// Copy a Redis server by SCAN and DUMP instead of as a replica.
+    pub scan: bool,
+    /// Skip the comparison at the end of an import from Redis.
+    pub no_compare: bool,
 }
 
 /// What is imported.
@@ -64,13 +58,12 @@ pub(super) enum Source {
     Live(Address),
 }
 
-pub(super) async fn import(source: Source, args: RedisArgs, target: &Target) -> Result<Exit> {
-    if matches!(source, Source::Files(_)) && (args.follow || args.scan) {
+pub(super) async fn import(source: Source, options: RedisOptions, client: &Client) -> Result<Exit> {
+    if matches!(source, Source::Files(_)) && (options.follow || options.scan) {
         return Err(Failure::usage(
             "--follow and --scan need a redis:// address",
         ));
     }
-    let client = target.client_with_session()?;
     let mut interruption = Interruption::new()?;
     // The worker waits for each reply.
     let (requests, received) = mpsc::channel(1);
@@ -78,14 +71,17 @@ pub(super) async fn import(source: Source, args: RedisArgs, target: &Target) -> 
     let (pool, keeps_following) = (BlockingPool::new(), Arc::clone(&is_following));
     let work = pool.run(move || {
         let mut cluster = Cluster(requests);
-        let mut importer = Importer::new(&mut cluster, unix_millis, |line| console::message(line))?;
+        let mut importer =
+            Importer::new(&mut cluster, unix_millis, |line| terminal::message(line))?;
         let result = match source {
-            Source::Files(files) => files.import(&mut importer, args),
-            Source::Live(address) => live::import(&mut importer, &address, args, &keeps_following),
+            Source::Files(files) => files.import(&mut importer, options),
+            Source::Live(address) => {
+                live::import(&mut importer, &address, options, &keeps_following)
+            }
         };
         importer.conclude(result)
     });
-    let mut work = pin!(async { tokio::join!(work, forward(received, &client)).0 });
+    let mut work = pin!(async { tokio::join!(work, forward(received, client)).0 });
     loop {
         tokio::select! {
             result = &mut work => return result?,

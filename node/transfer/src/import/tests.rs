@@ -1,21 +1,15 @@
 //! The final messages of an import.
 
-use clap::FromArgMatches;
-
 use super::*;
 
-fn args() -> ImportArgs {
-    ImportArgs {
+fn options() -> ImportOptions {
+    ImportOptions {
         file: "packages.tsv".into(),
         format: None,
-        value: None,
-        key_column: None,
-        no_header: false,
+        columns: None,
         encoding: None,
         resume_from: 100,
-        connections: 1,
-        redis: RedisArgs::default(),
-        client: ClientArgs::default(),
+        redis: RedisOptions::default(),
     }
 }
 
@@ -25,7 +19,7 @@ const HALF: Outcome = Outcome {
 };
 
 fn failure(stop: Stop) -> Failure {
-    conclude(&args(), stop, HALF, Duration::from_secs(1), "").unwrap_err()
+    conclude(&options(), stop, HALF, Duration::from_secs(1), "").unwrap_err()
 }
 
 #[test]
@@ -63,7 +57,7 @@ fn every_early_end_says_where_to_continue() {
 
 #[test]
 fn an_import_that_came_to_the_end_is_done() {
-    let exit = conclude(&args(), Stop::End, HALF, Duration::from_secs(1), "");
+    let exit = conclude(&options(), Stop::End, HALF, Duration::from_secs(1), "");
     assert_eq!(exit, Ok(Exit::Done));
 }
 
@@ -72,31 +66,11 @@ fn resuming_beyond_the_file_is_a_usage_error() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("x.tsv");
     files::write_atomically(&file, b"a\t1\n").unwrap();
-    let failure = Source::open(&args(), Opened::open(&file).unwrap(), None)
+    let failure = Source::open(&options(), Opened::open(&file).unwrap())
         .err()
         .unwrap();
     assert_eq!(failure.exit, Exit::Usage);
     assert!(failure.message.starts_with("--resume-from"), "{failure}");
-}
-
-#[test]
-fn key_names_a_column_beside_value_and_a_file_beside_cert() {
-    let columns = |line: &str| {
-        let line = format!("kelp import x.csv {line}");
-        let matches = crate::cli::command().try_get_matches_from(line.split_whitespace());
-        let cli = crate::cli::Cli::from_arg_matches(&matches.unwrap()).unwrap();
-        let crate::cli::Command::Import(mut args) = cli.command else {
-            panic!("{line}");
-        };
-        let columns = args.columns().unwrap();
-        columns.map(|columns| format!("{}={}", columns.key, columns.value))
-    };
-    assert_eq!(columns("--key id --value name").as_deref(), Some("id=name"));
-    let both = "--ca a --cert c --key k --key-column id --value name";
-    assert_eq!(columns(both).as_deref(), Some("id=name"));
-    assert_eq!(columns("--ca a --cert c --key k"), None);
-    assert_eq!(columns("--value name").as_deref(), Some("key=name"));
-    assert_eq!(columns(""), None);
 }
 
 #[test]

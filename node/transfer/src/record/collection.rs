@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use kelp_client::CollectionType;
+use kelp_command::json_bytes::JsonBytes;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::json::described;
-use super::{JsonBytes, Record, RecordError, escape};
+use super::{Record, RecordError, escape};
 
 /// The strings of one element. For a stream, the first says what the others are.
 pub(crate) type Element = Vec<Bytes>;
@@ -161,11 +162,11 @@ pub(super) fn is_part(text: &[u8]) -> bool {
 pub(super) fn decode(text: &[u8]) -> Result<Record, RecordError> {
     let line: Line =
         serde_json::from_slice(text).map_err(|error| RecordError::Json(described(&error)))?;
-    let (key, name) = (line.key.into_bytes()?, line.r#type);
+    let (key, name) = (super::bytes_of(line.key)?, line.r#type);
     let element = |texts: Vec<JsonBytes>| {
         texts
             .into_iter()
-            .map(|text| text.into_bytes().map(Bytes::from))
+            .map(|text| super::bytes_of(text).map(Bytes::from))
             .collect::<Result<Element, _>>()
     };
     let part = Part {

@@ -2,22 +2,17 @@
 
 use std::fmt;
 
+use kelp_command::json_bytes::JsonBytes;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::Columns;
-use super::Record;
-use super::RecordError;
-use super::collection;
+use super::{Columns, Record, RecordError, collection};
 
-pub(crate) use crate::base::json_bytes::JsonBytes;
-
-impl JsonBytes {
-    pub(crate) fn into_bytes(self) -> Result<Vec<u8>, RecordError> {
-        self.decode()
-            .map_err(|error| RecordError::Base64(error.to_string()))
-    }
+/// The bytes that a key, a value or an element stands for.
+pub fn bytes_of(json: JsonBytes) -> Result<Vec<u8>, RecordError> {
+    json.decode()
+        .map_err(|error| RecordError::Base64(error.to_string()))
 }
 
 /// Reads one object.
@@ -30,8 +25,8 @@ pub(super) fn decode(text: &[u8], columns: &Columns) -> Result<Record, RecordErr
     }
     let fields = fields.map_err(|error| RecordError::Json(described(&error)))?;
     Ok(Record {
-        key: fields.key.into_bytes()?,
-        value: fields.value.into_bytes()?,
+        key: bytes_of(fields.key)?,
+        value: bytes_of(fields.value)?,
         expires_ms: fields.expires_ms,
         part: None,
     })

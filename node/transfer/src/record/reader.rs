@@ -4,12 +4,10 @@
 
 use std::io::{self, BufRead};
 
-use kelp_raft::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use kelp_wire::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-use super::Record;
-use super::RecordError;
 use super::collection::PartOrder;
-use super::decode_tsv;
+use super::{Record, RecordError, decode_tsv};
 
 mod counted;
 mod layout;
@@ -18,7 +16,8 @@ mod spreadsheet;
 mod table;
 
 use counted::Counted;
-pub(crate) use layout::{Columns, Layout};
+pub use layout::Columns;
+pub(crate) use layout::Layout;
 use objects::Objects;
 use spreadsheet::{Sign, SpreadsheetSigns};
 use table::Table;

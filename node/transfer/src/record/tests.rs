@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn line(format: RecordFormat, key: &[u8], value: &[u8]) -> String {
+fn line(format: Format, key: &[u8], value: &[u8]) -> String {
     let mut out = Vec::new();
     encode(format, key, value, None, &mut out);
     String::from_utf8(out).unwrap()
@@ -15,7 +15,7 @@ fn line(format: RecordFormat, key: &[u8], value: &[u8]) -> String {
 #[test]
 fn tsv_is_the_documented_text() {
     assert_eq!(
-        line(RecordFormat::Tsv, b"a\tb", b"1\n2\r\\\x00\x7f\xff\xc3\xa9"),
+        line(Format::Tsv, b"a\tb", b"1\n2\r\\\x00\x7f\xff\xc3\xa9"),
         "a\\tb\t1\\n2\\r\\\\\\x00\\x7f\\xff\u{e9}\n"
     );
 }
@@ -23,7 +23,7 @@ fn tsv_is_the_documented_text() {
 #[test]
 fn jsonl_is_the_documented_text() {
     assert_eq!(
-        line(RecordFormat::Jsonl, b"k\"", b"\xff\x00"),
+        line(Format::Jsonl, b"k\"", b"\xff\x00"),
         "{\"key\":\"k\\\"\",\"value\":{\"b64\":\"/wA=\"}}\n"
     );
 }
@@ -31,7 +31,7 @@ fn jsonl_is_the_documented_text() {
 #[test]
 fn a_first_key_that_begins_like_a_byte_order_mark_comes_back() {
     let key = "\u{feff}a".as_bytes();
-    let text = line(RecordFormat::Tsv, key, b"1");
+    let text = line(Format::Tsv, key, b"1");
     let mut reader = RecordReader::new(text.as_bytes(), Layout::Lines).unwrap();
     assert_eq!(reader.next().unwrap().unwrap().0.key, key);
 }
@@ -44,14 +44,10 @@ fn wrong_lines_are_named() {
             expected
         );
     };
-    check(RecordFormat::Tsv, "key", "no tab between key and value");
+    check(Format::Tsv, "key", "no tab between key and value");
+    check(Format::Tsv, "k\ta\tb", "a bare tab: write it as an escape");
     check(
-        RecordFormat::Tsv,
-        "k\ta\tb",
-        "a bare tab: write it as an escape",
-    );
-    check(
-        RecordFormat::Tsv,
+        Format::Tsv,
         "k\tv\r",
         "a bare carriage return: write it as an escape",
     );
@@ -62,29 +58,26 @@ fn wrong_lines_are_named() {
         ("k\t\\x+1", "\\x+1"),
     ] {
         check(
-            RecordFormat::Tsv,
+            Format::Tsv,
             text,
             &format!("unknown escape '{name}': \\t, \\n, \\r, \\\\ and \\xHH are known"),
         );
     }
     assert!(matches!(
-        decode(RecordFormat::Jsonl, b"{\"key\":\"k\"}"),
+        decode(Format::Jsonl, b"{\"key\":\"k\"}"),
         Err(RecordError::Json(_))
     ));
     assert!(matches!(
-        decode(
-            RecordFormat::Jsonl,
-            b"{\"key\":\"k\",\"value\":{\"b64\":\"*\"}}"
-        ),
+        decode(Format::Jsonl, b"{\"key\":\"k\",\"value\":{\"b64\":\"*\"}}"),
         Err(RecordError::Base64(_))
     ));
 }
 
 #[test]
 fn a_name_suggests_its_format() {
-    assert_eq!(RecordFormat::of_name("x.jsonl"), RecordFormat::Jsonl);
-    assert_eq!(RecordFormat::of_name("x.tsv"), RecordFormat::Tsv);
-    assert_eq!(RecordFormat::of_name("-"), RecordFormat::Tsv);
+    assert_eq!(Format::of_name("x.jsonl"), Format::Jsonl);
+    assert_eq!(Format::of_name("x.tsv"), Format::Tsv);
+    assert_eq!(Format::of_name("-"), Format::Tsv);
 }
 
 #[test]
@@ -126,7 +119,7 @@ proptest! {
         value in proptest::collection::vec(any::<u8>(), 0..80),
         expires_ms in any::<Option<u64>>(),
     ) {
-        for format in [RecordFormat::Tsv, RecordFormat::Jsonl] {
+        for format in [Format::Tsv, Format::Jsonl] {
             let mut text = Vec::new();
             encode(format, &key, &value, expires_ms, &mut text);
             let text = text.strip_suffix(b"\n").unwrap();
@@ -138,7 +131,7 @@ proptest! {
 
     #[test]
     fn arbitrary_lines_never_panic(line in proptest::collection::vec(any::<u8>(), 0..80)) {
-        for format in [RecordFormat::Tsv, RecordFormat::Jsonl] {
+        for format in [Format::Tsv, Format::Jsonl] {
             drop(decode(format, &line));
         }
     }

@@ -1,6 +1,6 @@
 //! A member's report for the console, `Host` headers and queries.
 
-use kelp_node::fuzzing;
+use kelp_console::fuzzing;
 
 pub(super) fn run(bytes: &[u8]) {
     fuzzing::console(bytes);

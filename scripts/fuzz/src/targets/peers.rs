@@ -1,7 +1,7 @@
 //! The disk positions of peers, as stored and as sent between nodes, and their certificate messages.
 
 use bytes::Bytes;
-use kelp_node::fuzzing;
+use kelp_server::fuzzing;
 
 /// Shorter inputs are padded to a full slot.
 const SLOT_BYTES: usize = 4096;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kelp_node::peer::{
-    DirectoryBook, PeerLimits, PeerLinks, PeerOptions, PeerServer, RefusalReason,
-};
-use kelp_node::tls::PeerTls;
 use kelp_raft::{Boot, BusError, DatabaseId, NodeId, PeerBus, PeerClass, StateError};
 use kelp_seams::{ManualClock, SeededRng, WallMillis};
+use kelp_server::peer::{
+    DirectoryBook, PeerLimits, PeerLinks, PeerOptions, PeerServer, RefusalReason,
+};
+use kelp_server::tls::PeerTls;
 
 use super::mesh::{DEADLINE, Echo, Seen, number};
 use super::{World, address, node, storm};

@@ -10,14 +10,14 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use kelp_client::{BoxStream, Datagrams, Listener, Transport};
-use kelp_node::certs::{Authority, NodeRequest};
-use kelp_node::features::KNOWN_FEATURES;
-use kelp_node::node::{
-    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, TelemetryMode, resident_memory,
-};
-use kelp_node::tls::{PortTls, TlsMaterial, default_provider};
 use kelp_raft::{ClusterId, LogRetention, Member, NodeId, SNAPSHOT_BYTES_PER_SECOND, Timing};
 use kelp_seams::{Clock, Monotonic, SteppedExecutor, WallMillis};
+use kelp_server::certs::{Authority, NodeRequest};
+use kelp_server::features::KNOWN_FEATURES;
+use kelp_server::node::{
+    EntryLimits, Node, NodeLimits, NodeNetwork, NodeOptions, TelemetryMode, resident_memory,
+};
+use kelp_server::tls::{PortTls, TlsMaterial, default_provider};
 use kelp_storage::{DatabaseOptions, MemFs, Seams};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

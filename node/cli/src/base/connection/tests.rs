@@ -1,5 +1,7 @@
 //! Options are layered, checked, and failed calls get their documented exit codes.
 
+use kelp_client::Status;
+
 use super::*;
 
 fn none(_: &str) -> Option<String> {

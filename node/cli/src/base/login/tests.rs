@@ -1,9 +1,9 @@
 //! Which source of a login wins, and password files as people save them.
 
+use kelp_command::files;
 use proptest::prelude::*;
 
 use super::*;
-use crate::cli::base::files;
 
 fn merged(
     user: Option<&str>,

@@ -7,14 +7,15 @@ use std::time::Duration;
 use futures_util::future::{Either, join_all, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use kelp_client::{ClientError, RequestOptions};
+use kelp_command::failure::unreached_hint;
+use kelp_command::refusal::is_denial;
+use kelp_command::{Exit, Failure};
+use kelp_server::observe::cluster_view::Answer;
+use kelp_server::observe::reports::{ReportKind, ReportRequest};
+use kelp_server::observe::status_report::{FullStatus, ReportedMember, StatusReport};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::cli::base::connection::{Target, unreached_hint};
-use crate::cli::base::refusal::is_denial;
-use crate::cli::base::{Exit, Failure};
-use crate::observe::cluster_view::Answer;
-use crate::observe::reports::{ReportKind, ReportRequest};
-use crate::observe::status_report::{FullStatus, ReportedMember, StatusReport};
+use crate::base::connection::Target;
 
 /// A node that needs longer to answer counts as down, unless `--timeout` says otherwise.
 const NODE_TIME_MAX: Duration = Duration::from_secs(2);

@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 
 use kelp_client::{Scan, ScanOptions, ScanRecord, Typed};
+use kelp_command::{Exit, Failure, terminal, words};
+use kelp_transfer::import::progress::counted;
+use kelp_transfer::record::escape;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-use crate::cli::base::connection::Target;
-use crate::cli::base::{Exit, Failure, console, words};
-use crate::cli::transfer::import::progress::counted;
-use crate::cli::transfer::record::escape;
+use crate::base::connection::Target;
 
 /// The rows without `--limit`: a few screens, where a bare `scan` would print the whole cluster.
 const ROWS_DEFAULT: u64 = 100;
@@ -22,7 +22,7 @@ pub(super) async fn print(target: &Target, mut options: ScanOptions) -> Result<E
     // One more shows whether the list is complete.
     options.limit = Some(rows_max.saturating_add(1));
     let mut table = Table {
-        columns: console::columns(),
+        columns: terminal::columns(),
         key_columns: 0,
         keys_only: options.keys_only,
     };
@@ -37,7 +37,7 @@ pub(super) async fn print(target: &Target, mut options: ScanOptions) -> Result<E
         has_more |= page.len() > left;
         page.truncate(left);
         count += page.len() as u64;
-        console::data(table.rows(&page).as_bytes())?;
+        terminal::data(table.rows(&page).as_bytes())?;
     }
     let count = counted(count, "key");
     let last_line = if has_more {
@@ -45,7 +45,7 @@ pub(super) async fn print(target: &Target, mut options: ScanOptions) -> Result<E
     } else {
         format!("({count})\n")
     };
-    console::data(last_line.as_bytes()).map(|()| Exit::Done)
+    terminal::data(last_line.as_bytes()).map(|()| Exit::Done)
 }
 
 struct Table {

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use kelp_client::{Condition, Expiry, Operation, Revision};
+use kelp_command::Failure;
+use kelp_transfer::record::{RecordError, unescape};
+use kelp_transfer::text;
 
-use crate::cli::base::{Failure, text};
-use crate::cli::data::expire::TtlError;
-use crate::cli::data::expire::parse_ttl;
-use crate::cli::transfer::record::{RecordError, unescape};
+use crate::data::expire::{TtlError, parse_ttl};
 
 mod json;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{ClusterFile, Exit, Failure, Layout, console};
+use super::{ClusterFile, Exit, Failure, Layout, terminal};
 
 /// Prints `ready`, the address of the console, the endpoints and what to try next.
 pub(super) fn announce(
@@ -12,7 +12,7 @@ pub(super) fn announce(
     url: &str,
 ) -> Result<(), Failure> {
     let text = announcement(cluster, layout, leader, url, &program());
-    match console::data(text.as_bytes()) {
+    match terminal::data(text.as_bytes()) {
         // Keep the cluster running even if the reader closed the pipe.
         Err(failure) if failure.exit == Exit::Done => Ok(()),
         other => other,

@@ -1,6 +1,6 @@
 //! Divides the memory ceiling of a development cluster among its nodes.
 
-use crate::config::memory::{automatic, parse};
+use kelp_server::config::memory::{automatic, parse};
 
 /// The value of `--memory` for each of `node_count` nodes. `None` if `KELP_MEMORY` is invalid or the
 /// machine is unknown: the nodes then report that.

@@ -1,7 +1,7 @@
 //! Requests and replies pass through files, and fail fast without a supervisor.
 
 use super::*;
-use crate::cli::dev::cluster_file::ClusterNode;
+use crate::dev::cluster_file::ClusterNode;
 
 fn cluster_in(directory: &Path) {
     let node = ClusterNode {

@@ -13,19 +13,18 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kelp_client::Login;
+use kelp_console::guard::Guarded;
+use kelp_console::{ApiError, LoginBody, SESSION_TIME, Sessions, cookie, cookies, json_response};
 use kelp_seams::{Clock, OsRng, SystemClock};
+use kelp_server::access::Refusal;
+use kelp_server::base::lock::lock;
+use kelp_server::ports::http::basic_login;
 use serde_json::{Map, Value};
 use tokio::time::timeout;
 
 use super::Answer;
 use super::exchange::{NodeAnswer, NodeRequest};
 use super::forward::Forwarder;
-use crate::access::Refusal;
-use crate::base::lock::lock;
-use crate::ports::http::guard::Guarded;
-use crate::ports::http::{
-    ApiError, LoginBody, SESSION_TIME, Sessions, basic_login, cookie, cookies, json_response,
-};
 
 /// More logins than look at one development cluster.
 const KNOWN_MAX: usize = 64;

@@ -7,10 +7,9 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kelp_client::{TokioTransport, Transport as _};
+use kelp_console::ApiError;
 use serde_json::{Map, Value};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-
-use crate::ports::http::ApiError;
 
 /// Twice the largest answer, which is the download of a value.
 const ANSWER_BYTES_MAX: u64 = 16 << 20;

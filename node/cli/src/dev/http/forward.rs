@@ -13,13 +13,13 @@ use std::time::Duration;
 use axum::http::Method;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use kelp_console::ApiError;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::exchange::{Fault, NodeAnswer, NodeRequest};
 use super::in_doubt;
-use crate::cli::dev::child::ProcessState;
-use crate::cli::dev::overview::{NodeView, Overview};
-use crate::ports::http::ApiError;
+use crate::dev::child::ProcessState;
+use crate::dev::overview::{NodeView, Overview};
 
 /// How long the last node may take to be ready before the others are probed too, and how long a
 /// node that is not ready waits for one that is.

@@ -2,14 +2,14 @@
 
 use std::io;
 
+use kelp_command::Failure;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{RESTART_DELAY, STOP_GRACE, Supervised, Supervisor, start};
-use crate::cli::base::Failure;
-use crate::cli::dev::child::NodeProcess;
-use crate::cli::dev::control::Order;
-use crate::cli::dev::{cluster, growth};
+use crate::dev::child::NodeProcess;
+use crate::dev::control::Order;
+use crate::dev::{cluster, growth};
 
 /// An order from the console.
 pub(crate) struct Ordered {

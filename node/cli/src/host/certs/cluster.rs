@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
+use kelp_command::{Environment, Exit, Failure, files, terminal};
+use kelp_server::ports::administration::{AccessRequest, CertsInfo, CertsRequest};
+use kelp_server::security::certs::{CertificateSummary, pem, read_public, summarize_der};
 use rustls::pki_types::CertificateDer;
 
 use super::listing;
-use crate::cli::access::request::send;
-use crate::cli::base::connection::Target;
-use crate::cli::base::{ClientArgs, Environment, Exit, Failure, console, files};
-use crate::ports::administration::{AccessRequest, CertsInfo, CertsRequest};
-use crate::security::certs::{CertificateSummary, pem, read_public, summarize_der};
+use crate::access::request::send;
+use crate::base::ClientArgs;
+use crate::base::connection::Target;
 
 /// The node waits for members that are down, and for their renewals.
 const TIMEOUT_MIN: Duration = Duration::from_secs(20);
@@ -97,7 +98,6 @@ pub(super) fn run(
     let target = client.resolve(above, environment)?;
     let info = ask(&target, &request)?;
     match request {
-        CertsRequest::List => listing::print(&info, target.output)?,
         CertsRequest::Renew { .. } => {
             listing::print(&info, target.output)?;
             if info.members.iter().any(|member| member.error.is_some()) {
@@ -107,12 +107,13 @@ pub(super) fn run(
                 ));
             }
         }
-        CertsRequest::Trust { .. } => console::message(
+        CertsRequest::Trust { .. } => terminal::message(
             "the cluster trusts it; add it to the ca.crt of all clients before a node gets a \
              certificate of it",
         ),
-        CertsRequest::Distrust { id, .. } => console::message(format!("distrusted the CA {id}")),
-        CertsRequest::Revoke { serial, .. } => console::message(format!("revoked {serial}")),
+        CertsRequest::Distrust { id, .. } => terminal::message(format!("distrusted the CA {id}")),
+        CertsRequest::Revoke { serial, .. } => terminal::message(format!("revoked {serial}")),
+        _ => listing::print(&info, target.output)?,
     }
     Ok(Exit::Done)
 }

@@ -1,10 +1,11 @@
 //! Prints the CAs, the certificates of the members and the revocations.
 
 use comfy_table::{Table, presets};
+use kelp_command::{Failure, terminal};
+use kelp_server::ports::administration::CertsInfo;
 use x509_parser::time::ASN1Time;
 
-use crate::cli::base::{Failure, OutputFormat, console};
-use crate::ports::administration::CertsInfo;
+use crate::base::OutputFormat;
 
 pub(super) fn print(info: &CertsInfo, output: OutputFormat) -> Result<(), Failure> {
     let text = match output {
@@ -13,7 +14,7 @@ pub(super) fn print(info: &CertsInfo, output: OutputFormat) -> Result<(), Failur
             serde_json::to_string(info).expect("texts and numbers always encode") + "\n"
         }
     };
-    console::data(text.as_bytes())
+    terminal::data(text.as_bytes())
 }
 
 fn tables(info: &CertsInfo) -> String {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kelp_server::config::Layers;
+
 use super::*;
-use crate::config::Layers;
 
 #[test]
 fn the_table_shows_value_and_origin() {

@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_client::{BoxStream, TokioTransport, Transport};
+use kelp_command::{Exit, Failure};
 use kelp_seams::SystemClock;
+use kelp_server::config::NodeSettings;
+use kelp_server::security::certs::Identity;
+use kelp_server::security::tls::{OwnTls, TlsMaterial};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
-
-use crate::cli::base::{Exit, Failure};
-use crate::config::NodeSettings;
-use crate::security::certs::Identity;
-use crate::security::tls::{OwnTls, TlsMaterial};
 
 /// A node that needs longer is not ready.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);

@@ -3,12 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kelp_command::{Exit, Failure};
 use kelp_raft::{Boot, ClusterId, DatabaseId, NodeId, owner_of};
 use kelp_seams::{Clock, SystemClock};
+use kelp_server::process::{IDENTITY_FILE, seams};
 use kelp_storage::{OpenError, Renewal};
-
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::host::start::process::{IDENTITY_FILE, seams};
 
 /// A directory that is about to be reset, and its owner. It stays locked meanwhile.
 pub(crate) struct Rebuild {
@@ -24,7 +23,7 @@ impl Rebuild {
     pub(crate) fn prepare(directory: &Path) -> Result<Self, Failure> {
         let refused = |text: String| Failure::new(Exit::Refused, text);
         let shown = directory.display();
-        if !crate::cli::base::files::exists(&directory.join(IDENTITY_FILE)) {
+        if !kelp_command::files::exists(&directory.join(IDENTITY_FILE)) {
             return Err(refused(format!("{shown} is not the data of a node")));
         }
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());

@@ -5,15 +5,13 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use kelp_command::{Exit, Failure};
 use kelp_raft::{RecoverError, Survivor};
 use kelp_seams::{Clock, SystemClock, WallMillis};
+use kelp_server::node::GROUP;
+use kelp_server::process::{IDENTITY_FILE, origin, seams};
+use kelp_server::replica::features::readable_by_all;
 use kelp_storage::{Database, DatabaseOptions, OpenError, RealFs, Vfs};
-
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::host::origin;
-use crate::cli::host::start::process::{IDENTITY_FILE, seams};
-use crate::node::GROUP;
-use crate::replica::features::readable_by_all;
 
 /// Returns a report on the node's log and members. With `is_wanted`, makes it the only member.
 pub(crate) fn run(directory: &Path, is_wanted: bool) -> Result<String, Failure> {

@@ -4,16 +4,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kelp_command::{Exit, Failure, files};
 use kelp_raft::{ClusterId, Member, NewCluster, NodeId, RestoreError, Revision};
 use kelp_seams::{Clock, SystemClock};
+use kelp_server::node::GROUP;
+use kelp_server::process::{IDENTITY_FILE, identity, seams};
+use kelp_server::replica::features::readable_by_all;
 use kelp_storage::{BackupFolder, Database, DatabaseOptions, RealFs, Vfs};
 
-use crate::cli::base::failure::{Exit, Failure};
-use crate::cli::base::files;
-use crate::cli::host::start::process::{IDENTITY_FILE, identity, seams};
-use crate::cli::transfer::backup::{backup_failure, with_progress};
-use crate::node::GROUP;
-use crate::replica::features::readable_by_all;
+use crate::transfer::backup::{backup_failure, with_progress};
 
 /// The staging folder. It is inside the data directory because a mount point cannot be renamed.
 const UNFINISHED: &str = "restoring";

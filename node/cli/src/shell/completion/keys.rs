@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::select_ok;
 use kelp_client::{Client, RequestOptions, ScanOptions, ScanRange};
+use kelp_command::{Exit, Failure, client_runtime};
 use kelp_wire::key_after_prefix;
 use tokio::time::timeout;
 
-use crate::cli::base::connection::Target;
-use crate::cli::base::{Exit, Failure, client_runtime};
+use crate::base::connection::Target;
 
 /// The editor takes no input meanwhile.
 const TIME_MAX: Duration = Duration::from_secs(1);

@@ -36,7 +36,7 @@ fn two_shells_append_to_one_private_file() {
         history.add(line).unwrap();
     }
     assert!(files::is_private(&path).unwrap());
-    crate::golden::check("shell_history.txt", &files::read(&path, 1_000).unwrap());
+    kelp_server::golden::check("shell_history.txt", &files::read(&path, 1_000).unwrap());
     assert_eq!(History::open(&path).unwrap().1, lines);
 }
 

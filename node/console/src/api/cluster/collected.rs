@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::observe::cluster_view::Answer;
-use crate::observe::history::{DiskFigures, EVENT_COUNT_MAX, Event, RecentReport, SampleRing};
-use crate::observe::status_report::{FullStatus, ReportedMember};
+use kelp_server::observe::cluster_view::Answer;
+use kelp_server::observe::history::{
+    DiskFigures, EVENT_COUNT_MAX, Event, RecentReport, SampleRing,
+};
+use kelp_server::observe::status_report::{FullStatus, ReportedMember};
 
 /// Consecutive questions and answers overlap by this many seconds: the newest sample of a member
 /// may not exist yet, an event may be backdated, and clocks differ a little.
@@ -25,7 +27,7 @@ pub(super) enum Heard {
 
 /// Invariant: each of `answers` has its entry in `mirrors`.
 #[derive(Default)]
-pub(in crate::ports::http::api) struct Collected {
+pub(in crate::api) struct Collected {
     pub(super) cluster_id: String,
     pub(super) answers: Vec<Answer>,
     pub(super) mirrors: BTreeMap<u16, Mirror>,
@@ -132,6 +134,10 @@ pub(crate) fn read_any_report(bytes: &[u8]) {
     if let Ok(report) = serde_json::from_slice(bytes) {
         let mut mirror = Mirror::default();
         Collected::default().merge(&mut mirror, report, 1 << 40);
-        drop(mirror.samples.after(0, &crate::observe::history::SERIES));
+        drop(
+            mirror
+                .samples
+                .after(0, &kelp_server::observe::history::SERIES),
+        );
     }
 }

@@ -6,26 +6,26 @@ use std::error::Error;
 
 use kelp_client::{Connection, ConnectionOptions};
 use kelp_raft::NodeId;
+use kelp_server::observe::status_report::ReportedMember;
+use kelp_server::security::tls::node_tls;
 use kelp_wire::Request;
 use tokio::time::Instant;
 
-use crate::observe::status_report::ReportedMember;
-use crate::ports::http::Api;
-use crate::ports::http::api::rounds::ANSWER_TIME_MAX;
-use crate::security::tls::node_tls;
+use crate::api::Api;
+use crate::api::rounds::ANSWER_TIME_MAX;
 
 /// Asks the member's client port as `kelp status` does, with this node's certificate.
 pub(super) async fn status(api: &Api, member: &ReportedMember) -> Result<String, Box<dyn Error>> {
-    let material = &api.node.access.certificates().material;
+    let material = &api.parts.node.access.certificates().material;
     let options = ConnectionOptions {
         tls: Some(node_tls(
             material,
-            api.node.cluster,
+            api.parts.node.cluster,
             Some(NodeId::new(member.id)),
         )?),
         ..ConnectionOptions::default()
     };
-    let (transport, deadline) = (&*api.options.transport, Instant::now() + ANSWER_TIME_MAX);
+    let (transport, deadline) = (&*api.parts.transport, Instant::now() + ANSWER_TIME_MAX);
     let connection = Connection::open(transport, &member.client, &options, deadline).await?;
     let reply = connection.call(&Request::Status, deadline).await?;
     let text = String::from_utf8(reply.value.into())?;

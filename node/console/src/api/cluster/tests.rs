@@ -1,12 +1,12 @@
 //! The golden report and answer, and how answers of several rounds are joined.
 
+use kelp_server::observe::history::RecentReport;
+use kelp_server::observe::status_report::FullStatus;
+use kelp_server::testing::up;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::observe::cluster_view::tests::up;
-use crate::observe::history::RecentReport;
-use crate::observe::status_report::FullStatus;
-use crate::ports::http::api::tests::{check_golden, rights};
+use crate::api::tests::{check_golden, rights};
 
 /// A Unix second.
 const NOW: u64 = 1_800_000_000;
@@ -88,8 +88,8 @@ fn the_report_between_nodes_is_golden() {
         RecentRequest { recent_seconds: 4 },
         report(2, NOW, &[Some(7), None]),
     );
-    crate::golden::check("recent_request.json", request.encode().as_bytes());
-    crate::golden::check("recent_reply.json", report.encode().as_bytes());
+    kelp_server::golden::check("recent_request.json", request.encode().as_bytes());
+    kelp_server::golden::check("recent_reply.json", report.encode().as_bytes());
     assert_eq!(
         RecentRequest::decode(request.encode().as_bytes()),
         Some(request)

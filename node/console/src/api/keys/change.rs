@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::database::{Found, command, malformed};
 use super::rows::{self, Position};
 use super::{ApiError, Database, JsonBytes, read};
-use crate::ports::http::guard::BODY_BYTES_MAX;
+use crate::guard::BODY_BYTES_MAX;
 
 /// RESTORE writes this many elements of any type within the work budget of a command.
 const UNDO_ELEMENTS_MAX: i64 = 200_000;

@@ -6,7 +6,7 @@ use kelp_client::{Client, ClientError, Record, RequestOptions};
 use kelp_redis::Reply;
 use kelp_wire::{CollectionType, Executed, Status};
 
-use crate::ports::http::ApiError;
+use crate::ApiError;
 
 pub(super) struct Database {
     pub(super) client: Client,

@@ -4,12 +4,12 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::IntoResponse;
 use bytes::Bytes;
+use kelp_server::ports::connections::disk_read::Shortage;
+use kelp_server::ports::connections::{SMALL_REPLY_BYTES, Share};
 use serde::Serialize;
 
 use super::rows::{self, Position, Rows};
 use super::{Answer, ApiError, Database, JsonBytes, Named};
-use crate::ports::connections::disk_read::Shortage;
-use crate::ports::connections::{SMALL_REPLY_BYTES, Share};
 
 /// A page cannot lay out much more in a text field without a noticeable delay.
 const VALUE_BYTES_MAX: usize = 64 << 10;

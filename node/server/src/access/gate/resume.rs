@@ -7,7 +7,7 @@ use super::Gate;
 impl Gate {
     /// Takes the credential of an earlier login. Returns false, and keeps the connection's user, if
     /// the credential is no longer valid. Requests are then decided as after [`Gate::log_in`].
-    pub(crate) fn resume(&mut self, credential: Credential) -> bool {
+    pub fn resume(&mut self, credential: Credential) -> bool {
         let table = self.access.table();
         if self.is_ended || self.access.user_of(&table, &credential).is_none() {
             return false;

@@ -1,7 +1,7 @@
 //! Reads the further names of the HTTP port.
 
 use super::Reader;
-use crate::ports::http::guard::host_of;
+use crate::ports::http::hosts::host_of;
 
 impl Reader<'_> {
     pub(super) fn http_names(&mut self) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! Starts what shows a node to its operators: the metrics, the history and the console.
+//! Starts what shows a node to its operators: the metrics, the history and the parts of a console.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::node::NodeOptions;
 use crate::observe::history::History;
 use crate::observe::{NodeSources, Observer};
 use crate::ports::connections::PortContext;
-use crate::ports::http::{Api, ApiOptions};
+use crate::ports::http::ConsoleParts;
 use crate::ports::redis_port::command_names;
 
 impl Core {
@@ -43,22 +43,22 @@ impl Core {
         (observer, history)
     }
 
-    /// The console and its API. `names` are those of the option `http-name`.
-    pub(super) fn api(
+    /// What the console needs. `names` are those of the option `http-name`.
+    pub(super) fn console_parts(
         &self,
         port: &Arc<PortContext>,
         history: Arc<History>,
         names: Vec<String>,
         seams: &Seams,
-    ) -> Arc<Api> {
-        let options = ApiOptions {
+    ) -> ConsoleParts {
+        ConsoleParts {
+            node: Arc::clone(port),
             address: self.addresses.http,
             names,
             rng: Arc::clone(&seams.rng),
             transport: Arc::clone(&self.transport),
             heartbeats: Arc::clone(&self.heartbeats),
             history,
-        };
-        Api::new(Arc::clone(port), options)
+        }
     }
 }

@@ -61,9 +61,9 @@ fn describe(client: &ReportedOpenClient) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::up;
     use super::super::{ClusterView, Health};
     use super::*;
+    use crate::testing::up;
 
     /// A node with these clients, given as a host and a certificate name. Node 1 is the newest.
     fn open(id: u16, exposed: bool, clients: &[(u8, Option<&str>)]) -> Answer {

@@ -10,7 +10,7 @@ use super::sampler::Reading;
 use crate::peer::heartbeat::HeartbeatState;
 
 /// A failover has about five events.
-pub(crate) const EVENT_COUNT_MAX: usize = 256;
+pub const EVENT_COUNT_MAX: usize = 256;
 
 /// A silent peer went down at its last heartbeat, but at most this long ago. Clients that poll
 /// would miss an older event.
@@ -25,14 +25,14 @@ const SYNC_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Something that happened. Format: docs/operations/http.md.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Event {
+pub struct Event {
     /// Equal on all nodes that report the same event.
-    pub(crate) id: String,
-    pub(crate) at_ms: u64,
+    pub id: String,
+    pub at_ms: u64,
     /// Text, because newer nodes may have further kinds.
-    pub(crate) kind: String,
-    pub(crate) node: u16,
-    pub(crate) text: String,
+    pub kind: String,
+    pub node: u16,
+    pub text: String,
 }
 
 /// What a node knows at one time.

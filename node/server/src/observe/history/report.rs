@@ -9,46 +9,46 @@ use crate::observe::status_report::FullStatus;
 
 /// Asks a peer for its report. It travels like a membership change, which an older node refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RecentRequest {
+pub struct RecentRequest {
     /// How far back samples and events are wanted. A duration, because clocks differ.
-    pub(crate) recent_seconds: u32,
+    pub recent_seconds: u32,
 }
 
 impl RecentRequest {
-    pub(crate) fn encode(self) -> String {
+    pub fn encode(self) -> String {
         serde_json::to_string(&self).expect("a number always encodes")
     }
 
     /// Reads the JSON text; `None` if it is something else.
-    pub(crate) fn decode(json: &[u8]) -> Option<Self> {
+    pub fn decode(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok()
     }
 }
 
 /// Everything that the console shows of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RecentReport {
+pub struct RecentReport {
     /// The node's clock, which the times of its samples and events follow.
-    pub(crate) now_ms: u64,
-    pub(crate) status: FullStatus,
-    pub(crate) disk: DiskFigures,
-    pub(crate) samples: Samples,
-    pub(crate) events: Vec<Event>,
+    pub now_ms: u64,
+    pub status: FullStatus,
+    pub disk: DiskFigures,
+    pub samples: Samples,
+    pub events: Vec<Event>,
 }
 
 impl RecentReport {
-    pub(crate) fn encode(&self) -> String {
+    pub fn encode(&self) -> String {
         serde_json::to_string(self).expect("numbers and texts always encode")
     }
 }
 
 /// What a node has on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DiskFigures {
-    pub(crate) log_bytes: u64,
-    pub(crate) tables: u64,
-    pub(crate) table_bytes: u64,
-    pub(crate) compaction_debt_bytes: u64,
-    pub(crate) free_bytes: Option<u64>,
-    pub(crate) full: bool,
+pub struct DiskFigures {
+    pub log_bytes: u64,
+    pub tables: u64,
+    pub table_bytes: u64,
+    pub compaction_debt_bytes: u64,
+    pub free_bytes: Option<u64>,
+    pub full: bool,
 }

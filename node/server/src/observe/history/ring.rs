@@ -17,7 +17,7 @@ pub(super) type Row = [Option<u64>; SERIES.len()];
 
 /// Consecutive seconds, the oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct SampleRing {
+pub struct SampleRing {
     /// The Unix second of the first row.
     start: u64,
     rows: VecDeque<[u32; SERIES.len()]>,
@@ -25,9 +25,9 @@ pub(crate) struct SampleRing {
 
 /// Series by name. Value `i` of each belongs to the Unix second `start + i`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Samples {
-    pub(crate) start: u64,
-    pub(crate) series: BTreeMap<String, Vec<Option<u32>>>,
+pub struct Samples {
+    pub start: u64,
+    pub series: BTreeMap<String, Vec<Option<u32>>>,
 }
 
 impl SampleRing {
@@ -53,7 +53,7 @@ impl SampleRing {
     }
 
     /// Takes the samples of a node whose clock is `behind` seconds behind. Skips unknown series.
-    pub(crate) fn merge(&mut self, samples: &Samples, behind: i64) {
+    pub fn merge(&mut self, samples: &Samples, behind: i64) {
         let columns = SERIES.map(|name| samples.series.get(name));
         let count = columns.iter().flatten().map(|values| values.len()).max();
         let start = samples.start.saturating_add_signed(behind);
@@ -64,7 +64,7 @@ impl SampleRing {
     }
 
     /// The named series, from the second after `after` on.
-    pub(crate) fn after(&self, after: u64, names: &[&str]) -> Samples {
+    pub fn after(&self, after: u64, names: &[&str]) -> Samples {
         let start = self.start.max(after.saturating_add(1));
         let skipped = usize::try_from(start - self.start).unwrap_or(usize::MAX);
         let column = |(column, name): (usize, &&str)| {
@@ -81,7 +81,7 @@ impl SampleRing {
     }
 
     /// The oldest second that can still be shown at `now`, as an argument of [`SampleRing::after`].
-    pub(crate) fn horizon(now: u64) -> u64 {
+    pub fn horizon(now: u64) -> u64 {
         now.saturating_sub(SECONDS_MAX as u64)
     }
 }

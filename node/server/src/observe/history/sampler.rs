@@ -18,7 +18,8 @@ use crate::peer::heartbeat::PeerLiveness;
 macro_rules! series {
     (|$now:ident, $between:ident| $($name:ident: $value:expr,)*) => {
         /// The names of all series. Format: docs/operations/http.md.
-        pub(crate) const SERIES: [&str; 35] = [$(stringify!($name)),*];
+        #[doc(hidden)]
+        pub const SERIES: [&str; 35] = [$(stringify!($name)),*];
 
         fn row($now: &Reading, $between: &Between<'_>) -> Row {
             [$($value.into()),*]
@@ -259,7 +260,7 @@ mod tests {
 
     #[test]
     fn every_series_is_in_the_manual() {
-        let manual = include_str!("../../../../docs/operations/http.md");
+        let manual = include_str!("../../../../../docs/operations/http.md");
         for name in SERIES {
             assert!(manual.contains(&format!("`{name}`")), "{name}");
         }

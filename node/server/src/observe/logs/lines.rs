@@ -3,6 +3,7 @@
 //! A lasting fault repeats its line, in Kelp or in a library, and could fill the data disk. Each
 //! call site gets a burst, then one line per minute with the count of suppressed lines.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,6 +15,7 @@ use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
 use super::LogFormat;
+use super::targets::Alias;
 
 /// Log target for the audit trail of cluster changes and bulk data changes.
 pub const AUDIT_TARGET: &str = "kelp_node::audit";
@@ -119,6 +121,7 @@ where
         Line {
             output: Some((self.open)()),
             format: self.format,
+            alias: None,
             left_out: 0,
         }
     }
@@ -128,6 +131,7 @@ where
         Line {
             output: permitted.map(|_| (self.open)()),
             format: self.format,
+            alias: Alias::of(line.target()),
             left_out: permitted.unwrap_or_default(),
         }
     }
@@ -137,6 +141,7 @@ where
 pub(super) struct Line<Output> {
     output: Option<Output>,
     format: LogFormat,
+    alias: Option<Alias>,
     left_out: u64,
 }
 
@@ -146,16 +151,19 @@ impl<Output: Write> Write for Line<Output> {
         let Some(output) = &mut self.output else {
             return Ok(line.len());
         };
+        let shown = self
+            .alias
+            .map_or(Cow::Borrowed(line), |alias| alias.rename(line, self.format));
         let left_out = std::mem::take(&mut self.left_out);
         if left_out == 0 {
-            output.write_all(line)?;
+            output.write_all(&shown)?;
             return Ok(line.len());
         }
         let (end, field) = match self.format {
             LogFormat::Human => ("\n", format!(" left_out={left_out}\n")),
             LogFormat::Json => ("}\n", format!(",\"left_out\":{left_out}}}\n")),
         };
-        let body = line.strip_suffix(end.as_bytes()).unwrap_or(line);
+        let body = shown.strip_suffix(end.as_bytes()).unwrap_or(&shown);
         // One write, so that lines of other threads do not interleave.
         output.write_all(&[body, field.as_bytes()].concat())?;
         Ok(line.len())
@@ -194,22 +202,48 @@ mod tests {
         }
     }
 
+    fn subscriber(
+        format: LogFormat,
+        filter: &str,
+        memory: &Memory,
+        clock: &Arc<ManualClock>,
+    ) -> Box<dyn tracing::Subscriber + Send + Sync> {
+        let memory = memory.clone();
+        let lines = LimitedLines::new(
+            format,
+            move || memory.clone(),
+            Arc::clone(clock) as Arc<dyn Clock>,
+        );
+        let builder = tracing_subscriber::fmt()
+            .with_writer(lines)
+            .with_env_filter(super::super::parse_filter(filter).unwrap())
+            .with_ansi(false);
+        match format {
+            LogFormat::Human => Box::new(builder.finish()),
+            LogFormat::Json => Box::new(builder.json().flatten_event(true).finish()),
+        }
+    }
+
+    #[test]
+    fn filters_and_lines_know_this_crate_as_kelp_node() {
+        for format in [LogFormat::Human, LogFormat::Json] {
+            let (memory, clock) = (Memory::default(), Arc::new(ManualClock::new()));
+            let subscriber = subscriber(format, "warn,kelp_node::observe=debug", &memory, &clock);
+            tracing::subscriber::with_default(subscriber, || {
+                tracing::debug!("a key named kelp_server");
+                tracing::debug!(target: "kelp_server::peer", "filtered");
+            });
+            let lines = memory.lines();
+            assert_eq!(lines.len(), 1, "{lines:?}");
+            assert!(lines[0].contains("kelp_node::observe::logs"), "{lines:?}");
+            assert!(lines[0].contains("a key named kelp_server"), "{lines:?}");
+        }
+    }
+
     /// Checks the output of a repeating call site, initially and a minute later.
     fn check(format: LogFormat, last: &str) {
         let (memory, clock) = (Memory::default(), Arc::new(ManualClock::new()));
-        let open = {
-            let memory = memory.clone();
-            move || memory.clone()
-        };
-        let lines = LimitedLines::new(format, open, Arc::clone(&clock) as Arc<dyn Clock>);
-        let builder = tracing_subscriber::fmt()
-            .with_writer(lines)
-            .with_max_level(Level::DEBUG)
-            .with_ansi(false);
-        let subscriber: Box<dyn tracing::Subscriber + Send + Sync> = match format {
-            LogFormat::Human => Box::new(builder.finish()),
-            LogFormat::Json => Box::new(builder.json().flatten_event(true).finish()),
-        };
+        let subscriber = subscriber(format, "debug", &memory, &clock);
         tracing::subscriber::with_default(subscriber, || {
             let repeat = || tracing::warn!(peer = 3, "it fails again");
             (0..100).for_each(|_| repeat());

@@ -7,7 +7,7 @@ use kelp_wire::HeartbeatRole;
 
 /// How heartbeats of a peer arrive here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum HeartbeatState {
+pub enum HeartbeatState {
     /// None has arrived yet, which is still normal.
     #[default]
     Waiting,
@@ -113,11 +113,11 @@ pub(crate) struct PeerReport {
 
 /// One peer, seen from this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PeerLiveness {
-    pub(crate) node: NodeId,
-    pub(crate) state: HeartbeatState,
+pub struct PeerLiveness {
+    pub node: NodeId,
+    pub state: HeartbeatState,
     /// How long ago its last heartbeat arrived.
-    pub(crate) age: Option<Duration>,
+    pub age: Option<Duration>,
     /// The smoothed round trip; absent while the peer does not echo.
     pub(crate) round_trip: Option<Duration>,
     /// By how much its wall clock is ahead of the one here.

@@ -11,12 +11,12 @@ use super::super::{FRAME_BYTES_MAX, FrameError, Refusal, RefusalCode, Welcome, d
 use super::*;
 
 /// One of each, as in docs/formats/peer.md.
-const HELLO: &[u8] = include_bytes!("../../../testdata/v1/peer_hello.bin");
-const WELCOME: &[u8] = include_bytes!("../../../testdata/v1/peer_welcome_features.bin");
+const HELLO: &[u8] = include_bytes!("../../../../testdata/v1/peer_hello.bin");
+const WELCOME: &[u8] = include_bytes!("../../../../testdata/v1/peer_welcome_features.bin");
 /// From a binary that sends no feature version.
-const SHORT_WELCOME: &[u8] = include_bytes!("../../../testdata/v1/peer_welcome.bin");
-const REFUSAL: &[u8] = include_bytes!("../../../testdata/v1/peer_refusal.bin");
-const REQUEST: &[u8] = include_bytes!("../../../testdata/v1/peer_request.bin");
+const SHORT_WELCOME: &[u8] = include_bytes!("../../../../testdata/v1/peer_welcome.bin");
+const REFUSAL: &[u8] = include_bytes!("../../../../testdata/v1/peer_refusal.bin");
+const REQUEST: &[u8] = include_bytes!("../../../../testdata/v1/peer_request.bin");
 
 /// The bytes of one vectored write.
 fn front(output: &Output) -> Vec<u8> {

@@ -42,18 +42,18 @@ pub enum TakeError {
 
 /// How a backup is taken.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct TakeOptions {
+pub struct TakeOptions {
     /// The first step, if the backup may lack acknowledged writes.
-    pub(crate) stale: Option<StaleStep>,
+    pub stale: Option<StaleStep>,
     /// Whether any earlier backup may be replaced.
-    pub(crate) replaces: bool,
+    pub replaces: bool,
 }
 
 /// A finished backup.
-pub(crate) struct Received {
-    pub(crate) taken: Taken,
+pub struct Received {
+    pub taken: Taken,
     /// The files of the earlier backup that were damaged or missing, and were copied again.
-    pub(crate) repaired: Vec<String>,
+    pub repaired: Vec<String>,
 }
 
 /// Copies the data of the single node of `client` into `folder`, skipping intact files.
@@ -69,7 +69,7 @@ pub async fn take(client: &Client, folder: &BackupFolder) -> Result<Taken, TakeE
 }
 
 /// Like [`take`], and reports the bytes that are in the folder and those of the whole backup.
-pub(crate) async fn take_with(
+pub async fn take_with(
     client: &Client,
     folder: &BackupFolder,
     options: TakeOptions,

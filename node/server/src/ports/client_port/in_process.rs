@@ -28,7 +28,7 @@ const PIPE_BYTES: usize = 64 << 10;
 
 /// Runs `work` with a client of this node that acts as the user of `gate`. The client does not
 /// repeat a write whose outcome is unknown. Dropping the future closes the connection.
-pub(crate) async fn with_client<F: Future>(
+pub async fn with_client<F: Future>(
     port: Arc<PortContext>,
     gate: Gate,
     work: impl FnOnce(Client) -> F,

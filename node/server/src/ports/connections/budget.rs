@@ -23,7 +23,7 @@ use crate::base::memory_plan::MemoryPlan;
 use crate::observe::{ConnectionMetrics, MemoryMetrics};
 
 /// A reply up to this size needs no reservation. It nearly always goes straight into the socket.
-pub(crate) const SMALL_REPLY_BYTES: usize = 16 << 10;
+pub const SMALL_REPLY_BYTES: usize = 16 << 10;
 
 /// What a connection may hold for requests when the budget is exhausted: 40 MiB for 10,000.
 pub(crate) const SMALL_REQUEST_BYTES: usize = 4 << 10;
@@ -51,7 +51,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(2);
 /// A connection reports its usage after each pass, so the sum overshoots by at most one reply for
 /// each worker thread, plus the small requests and replies that are always allowed.
 #[derive(Clone)]
-pub(crate) struct Budget(Arc<Shared>);
+pub struct Budget(Arc<Shared>);
 
 struct Shared {
     connections: Arc<ConnectionMetrics>,
@@ -69,7 +69,7 @@ struct Shared {
 }
 
 /// One connection's share of the budget, or the reservation for a reply. Released on drop.
-pub(crate) struct Share {
+pub struct Share {
     budget: Budget,
     bytes: usize,
 }
@@ -97,7 +97,7 @@ impl Budget {
         }))
     }
 
-    pub(crate) fn memory(&self) -> &MemoryMetrics {
+    pub fn memory(&self) -> &MemoryMetrics {
         &self.0.memory
     }
 
@@ -138,7 +138,7 @@ impl Budget {
         self.held_bytes() >= self.hard_bytes()
     }
 
-    pub(crate) fn share(&self) -> Share {
+    pub fn share(&self) -> Share {
         Share {
             budget: self.clone(),
             bytes: 0,
@@ -197,7 +197,7 @@ impl Budget {
     }
 
     /// Notes that a request lacks `bytes` of this budget.
-    pub(crate) fn note_shortage(&self, bytes: usize) {
+    pub fn note_shortage(&self, bytes: usize) {
         self.0.shortage.fetch_max(bytes.max(1), Ordering::Relaxed);
     }
 
@@ -247,12 +247,12 @@ impl Budget {
 }
 
 impl Share {
-    pub(crate) fn budget(&self) -> &Budget {
+    pub fn budget(&self) -> &Budget {
         &self.budget
     }
 
     /// Keeps the reservation until the last clone of `bytes` is dropped.
-    pub(crate) fn attach(self, bytes: Bytes) -> Bytes {
+    pub fn attach(self, bytes: Bytes) -> Bytes {
         struct Reserved {
             bytes: Bytes,
             _share: Share,
@@ -274,7 +274,7 @@ impl Share {
     }
 
     /// Reports the connection's current usage.
-    pub(crate) fn set(&mut self, bytes: usize) {
+    pub fn set(&mut self, bytes: usize) {
         let held = self.budget.0.connections.held_bytes();
         if bytes > self.bytes {
             held.fetch_add(bytes - self.bytes, Ordering::Relaxed);
@@ -285,7 +285,7 @@ impl Share {
     }
 
     /// Whether the connection may allocate more. `bytes` is its usage, reported or not.
-    pub(crate) fn has_budget(&self, bytes: usize) -> bool {
+    pub fn has_budget(&self, bytes: usize) -> bool {
         self.is_below(bytes, self.budget.soft_bytes())
     }
 

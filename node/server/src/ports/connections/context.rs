@@ -19,7 +19,7 @@ use crate::replica::disk_space::DiskSpace;
 use crate::replica::ranges::Ranges;
 
 /// Cluster information that is included in refusals.
-pub(crate) struct Hints {
+pub struct Hints {
     /// The leader and its client address, if one is known.
     pub(crate) leader: Option<(NodeId, String)>,
     /// Why there is no leader, naming the voters that do not answer.
@@ -27,7 +27,7 @@ pub(crate) struct Hints {
 }
 
 /// The ports' interface to the cluster state.
-pub(crate) trait ClusterView: Send + Sync + 'static {
+pub trait ClusterView: Send + Sync + 'static {
     /// The hints for a refusal. Must be cheap: it is called for every refusal.
     fn hints(&self) -> Arc<Hints>;
     /// This node's status report.
@@ -58,22 +58,22 @@ impl Reports for NodeReports {
     }
 }
 
-pub(crate) struct PortContext {
-    pub(crate) node: NodeId,
-    pub(crate) cluster: ClusterId,
-    pub(crate) ranges: Ranges,
-    pub(crate) access: Arc<Access>,
-    pub(crate) view: Arc<dyn ClusterView>,
-    pub(crate) members: MemberService,
+pub struct PortContext {
+    pub node: NodeId,
+    pub cluster: ClusterId,
+    pub ranges: Ranges,
+    pub access: Arc<Access>,
+    pub view: Arc<dyn ClusterView>,
+    pub members: MemberService,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) backups: Arc<BackupService>,
-    pub(crate) clock: Arc<dyn Clock>,
+    pub clock: Arc<dyn Clock>,
     /// Runs the reads that need the disk.
     pub(crate) executor: Arc<dyn Executor>,
     pub(crate) metrics: Arc<RequestMetrics>,
-    pub(crate) reports: Arc<dyn Reports>,
+    pub reports: Arc<dyn Reports>,
     pub(crate) slots: ConnectionSlots,
-    pub(crate) budget: Budget,
+    pub budget: Budget,
     pub(crate) disk_reads: Arc<DiskReads>,
     pub(crate) scan_snapshots: Arc<ScanSnapshots>,
     pub(crate) slow_log: Arc<SlowLog>,

@@ -44,7 +44,7 @@ pub(crate) type Tried = Result<Option<Status>, StateError>;
 
 /// Why a read was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shortage {
+pub enum Shortage {
     /// Other replies hold the memory.
     Busy,
     /// It needs more than the node's share for one read.
@@ -114,7 +114,7 @@ impl Shortage {
         ServedRead { status, reply }
     }
 
-    pub(crate) fn text(self) -> &'static str {
+    pub fn text(self) -> &'static str {
         match self {
             Self::Busy => "this node has no memory for such a large reply now",
             Self::TooLarge => {

@@ -21,7 +21,7 @@ const KEY_BYTES_MAX: usize = 32;
 
 /// The beginning of a key, small enough to go with each request.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct KeyStart {
+pub struct KeyStart {
     length: u8,
     bytes: [u8; KEY_BYTES_MAX],
 }
@@ -36,7 +36,7 @@ impl KeyStart {
     }
 
     /// Whether a start with these bytes cannot be that of a longer key.
-    pub(crate) fn is_whole(start: &[u8]) -> bool {
+    pub fn is_whole(start: &[u8]) -> bool {
         start.len() < KEY_BYTES_MAX
     }
 

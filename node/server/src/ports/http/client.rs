@@ -14,24 +14,23 @@ use base64::engine::general_purpose::STANDARD;
 use kelp_redis::acl::Action;
 use tokio::time::timeout;
 
-use super::{ConnectionSlot, HttpPort, PORT};
+use super::{HttpPort, PORT};
 use crate::access::{Checked, Gate, Peer, Refusal};
 use crate::observe::HandshakeRefusal;
 
 /// How long a probe waits for the decision about its reasons. A kubelet gives up after a second.
 const REASONS_TIME_MAX: Duration = Duration::from_millis(500);
 
-pub(crate) const CHALLENGE: &str = r#"Basic realm="kelp", charset="UTF-8""#;
+pub const CHALLENGE: &str = r#"Basic realm="kelp", charset="UTF-8""#;
 
 const TLS_ONLY: &str = "this path needs https; only /livez and /readyz work without TLS\n";
 
-pub(super) struct Client {
+pub struct Client {
     pub(super) port: Arc<HttpPort>,
-    pub(super) peer: Peer,
+    pub peer: Peer,
     /// It speaks plaintext to a port that demands TLS. Its passwords are never checked.
-    pub(super) is_probe_only: bool,
-    pub(super) is_tls: bool,
-    pub(super) slot: ConnectionSlot,
+    pub is_probe_only: bool,
+    pub is_tls: bool,
 }
 
 impl Client {
@@ -71,7 +70,7 @@ impl Client {
     }
 
     /// Counts a request that is refused because it lacks TLS.
-    pub(super) fn note_plaintext(&self) {
+    pub fn note_plaintext(&self) {
         let (metrics, address) = (self.port.observer.connections(), self.peer.address);
         let reason = HandshakeRefusal::Plaintext;
         metrics.rejected(PORT, reason, address, None, &"it does not speak TLS");
@@ -85,7 +84,7 @@ impl Client {
 
 /// Logs in with the request's Basic credentials, if it has any. An open cluster ignores those that
 /// name no user, as release 0.1.0 did: a scrape job may send the same ones to all its targets.
-pub(super) async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal> {
+pub async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal> {
     let header = headers.get(AUTHORIZATION);
     match header.and_then(|header| basic_login(header.as_bytes())) {
         Some(login) if gate.is_open_without(login.as_ref().map_or(&[], |(name, _)| name)) => Ok(()),
@@ -103,7 +102,7 @@ async fn decide(gate: &mut Gate, action: Action) -> Result<(), Refusal> {
 }
 
 /// Whether an Authorization header has the scheme Basic.
-pub(super) fn is_basic(header: &HeaderValue) -> bool {
+pub fn is_basic(header: &HeaderValue) -> bool {
     basic_login(header.as_bytes()).is_some()
 }
 
@@ -112,7 +111,7 @@ type Login = (Vec<u8>, Vec<u8>);
 
 /// Reads an Authorization header (RFC 7617). `None` for other schemes: they name no user, and
 /// scrapers in Kubernetes send a bearer token to all targets.
-pub(crate) fn basic_login(header: &[u8]) -> Option<Result<Login, Refusal>> {
+pub fn basic_login(header: &[u8]) -> Option<Result<Login, Refusal>> {
     let mut words = header.splitn(2, |byte| *byte == b' ');
     words
         .next()

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use crate::base::accept::{AcceptLoop, asked_to_stop};
 
 /// A connection is closed after this long, whatever it does; a scrape takes milliseconds.
-pub(super) const CONNECTION_TIME_MAX: Duration = Duration::from_mins(1);
+pub const CONNECTION_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// Time for a request's head, also for the next one on a kept connection.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(5);
@@ -34,7 +34,7 @@ const HEADERS_MAX: usize = 64;
 
 /// Serves up to `count_max` connections until `stop` is set or its sender is dropped, then closes
 /// all. `enter` prepares a stream and its router, or refuses the stream.
-pub(crate) async fn serve<S, F>(
+pub async fn serve<S, F>(
     mut accepting: AcceptLoop,
     count_max: usize,
     enter: impl Fn(BoxStream, SocketAddr) -> F,

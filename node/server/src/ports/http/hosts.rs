@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 /// The host of `HOST` or `HOST:PORT`, without the brackets of an IPv6 address. `None` if the text
 /// is neither, so a host is safe in a URL and in a message.
-pub(crate) fn host_of(authority: &str) -> Option<&str> {
+pub fn host_of(authority: &str) -> Option<&str> {
     let (host, rest) = if let Some(bracketed) = authority.strip_prefix('[') {
         let parts = bracketed.split_once(']');
         parts.filter(|(host, _)| host.parse::<Ipv6Addr>().is_ok())?
@@ -19,14 +19,14 @@ pub(crate) fn host_of(authority: &str) -> Option<&str> {
 }
 
 /// Whether a host is this machine, whatever DNS says.
-pub(crate) fn is_loopback(host: &str) -> bool {
+pub fn is_loopback(host: &str) -> bool {
     let address = host.parse::<IpAddr>();
     is_same(host, "localhost") || address.is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
 /// Whether the host of `authority` is loopback or among `names`. Ports are not compared: tunnels
 /// and containers change them, and a page gains nothing by them.
-pub(super) fn is_known(authority: &str, names: &[String]) -> bool {
+pub fn is_known(authority: &str, names: &[String]) -> bool {
     let mut names = names.iter().filter_map(|name| host_of(name));
     let is_known = |host| is_loopback(host) || names.any(|name| is_same(host, name));
     host_of(authority).is_some_and(is_known)
@@ -34,7 +34,7 @@ pub(super) fn is_known(authority: &str, names: &[String]) -> bool {
 
 /// Whether a page of `origin` was loaded from `authority`. Without TLS the page may still have
 /// `https`, from a proxy.
-pub(super) fn is_origin_of(origin: &str, authority: &str, is_tls: bool) -> bool {
+pub fn is_origin_of(origin: &str, authority: &str, is_tls: bool) -> bool {
     let plain = || origin.strip_prefix("http://").filter(|_| !is_tls);
     let rest = origin.strip_prefix("https://").or_else(plain);
     rest.is_some_and(|rest| rest.eq_ignore_ascii_case(authority))

@@ -1,20 +1,19 @@
 //! The paths of the HTTP port, each with the right that it needs.
 //!
-//! The router is built from [`ROUTES`] and [`ENDPOINTS`] alone, so a new path does not compile
-//! without its right. Only the console's files, which need none, are listed elsewhere.
+//! The router is built from [`ROUTES`] alone, so a new path does not compile without its right.
+//! All other paths belong to the console.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use kelp_redis::acl::Action;
 
-use super::api::{Endpoint, Needs, cluster, keys, login, slow};
 use super::{Client, HttpPort, PLAIN_TYPE, page, verdict};
 
 /// The version of the text format that Prometheus expects to be named.
@@ -24,70 +23,6 @@ const ROUTES: &[(&str, Route)] = &[
     ("/metrics", Route::Page(Action::Metrics, metrics)),
     ("/livez", Route::Probe(Action::Metrics, live)),
     ("/readyz", Route::Probe(Action::Metrics, ready)),
-];
-
-/// The JSON API. Its requests pass the guard first.
-pub(super) static ENDPOINTS: &[Endpoint] = &[
-    Endpoint {
-        method: Method::GET,
-        path: "/api/v1/cluster",
-        needs: Needs::Right(Action::Status),
-        handler: |call| Box::pin(cluster::get(call)),
-    },
-    Endpoint {
-        method: Method::GET,
-        path: "/api/v1/slow",
-        needs: Needs::Right(Action::SlowLog),
-        handler: |call| Box::pin(slow::get(call)),
-    },
-    Endpoint {
-        method: Method::POST,
-        path: "/api/v1/login",
-        needs: Needs::Nothing,
-        handler: |call| Box::pin(login::log_in(call)),
-    },
-    Endpoint {
-        method: Method::POST,
-        path: "/api/v1/logout",
-        needs: Needs::Nothing,
-        handler: |call| Box::pin(std::future::ready(Ok(login::log_out(&call)))),
-    },
-    Endpoint {
-        method: Method::GET,
-        path: "/api/v1/caller",
-        needs: Needs::Keys,
-        handler: |call| Box::pin(login::caller(call)),
-    },
-    Endpoint {
-        method: Method::GET,
-        path: "/api/v1/keys",
-        needs: Needs::Keys,
-        handler: |call| Box::pin(keys::list(call)),
-    },
-    Endpoint {
-        method: Method::GET,
-        path: "/api/v1/key",
-        needs: Needs::Keys,
-        handler: |call| Box::pin(keys::get(call)),
-    },
-    Endpoint {
-        method: Method::PUT,
-        path: "/api/v1/key",
-        needs: Needs::Keys,
-        handler: |call| Box::pin(keys::put(call)),
-    },
-    Endpoint {
-        method: Method::DELETE,
-        path: "/api/v1/key",
-        needs: Needs::Keys,
-        handler: |call| Box::pin(keys::delete(call)),
-    },
-    Endpoint {
-        method: Method::GET,
-        path: "/api/v1/key/download",
-        needs: Needs::Keys,
-        handler: |call| Box::pin(keys::download(call)),
-    },
 ];
 
 enum Route {
@@ -105,18 +40,10 @@ struct Probed {
 }
 
 pub(super) fn router() -> Router<Arc<Client>> {
-    let router = Router::new().fallback(console);
-    ROUTES.iter().fold(router, |router, (path, route)| {
+    ROUTES.iter().fold(Router::new(), |router, (path, route)| {
         let handler = move |State(client), request| route.answer(client, request);
         router.route(path, get(handler).options(handler))
     })
-}
-
-async fn console(State(client): State<Arc<Client>>, request: Request) -> Response {
-    match client.port.api.clone() {
-        Some(api) => api.answer(&client, request).await,
-        None => StatusCode::NOT_FOUND.into_response(),
-    }
 }
 
 impl Route {

@@ -50,7 +50,8 @@ impl Bundle {
     }
 
     /// Writes the bundle, replacing any existing one.
-    pub(crate) fn replace(&self, directory: &Path) -> Result<(), CertsError> {
+    #[doc(hidden)]
+    pub fn replace(&self, directory: &Path) -> Result<(), CertsError> {
         let (authority, certificate, key) = bundle_paths(directory, self.kind);
         for path in [authority, certificate, key] {
             files::remove(&path)?;

@@ -91,7 +91,7 @@ pub(super) fn write_secret(path: &Path, text: &str) -> Result<(), CertsError> {
     create(path, text, MODE_SECRET)
 }
 
-pub(crate) fn read_public(path: &Path) -> Result<String, CertsError> {
+pub fn read_public(path: &Path) -> Result<String, CertsError> {
     let file = open(path)?;
     read(path, file)
 }

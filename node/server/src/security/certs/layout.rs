@@ -68,7 +68,7 @@ pub(super) fn find_pair(directory: &Path, kinds: &[BundleKind]) -> Option<Pair> 
 }
 
 /// The certificate of the bundle at `path`, or else `path` itself.
-pub(crate) fn certificate_in(path: &Path) -> PathBuf {
+pub fn certificate_in(path: &Path) -> PathBuf {
     let pair = find_pair(path, &[BundleKind::Node, BundleKind::Client]);
     pair.map_or_else(|| path.to_owned(), |(certificate, _)| certificate)
 }

@@ -44,7 +44,7 @@ impl Identity {
 }
 
 /// Whether a lower-case DNS name is below the domain of the internal names.
-pub(crate) fn is_internal_name(name: &str) -> bool {
+pub fn is_internal_name(name: &str) -> bool {
     name.trim_end_matches('.').ends_with(DOMAIN)
 }
 

@@ -20,13 +20,13 @@ const SERIAL_BYTES_MAX: usize = 32;
 
 /// Undoes what hides a certificate from the parser. Editors add a byte order mark. Vault's fields
 /// end without a newline, and get concatenated.
-pub(crate) fn repaired(text: &str) -> String {
+pub fn repaired(text: &str) -> String {
     let text = text.replace('\u{feff}', "");
     text.replace("----------BEGIN", "-----\n-----BEGIN")
 }
 
 /// The certificates in `pem`, at least one.
-pub(crate) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     match found {
         Ok(found) if found.is_empty() => Err("it holds no certificate".to_owned()),
@@ -35,7 +35,7 @@ pub(crate) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, St
 }
 
 /// The PEM text of certificates.
-pub(crate) fn encode<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> String {
+pub fn encode<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> String {
     let mut text = String::new();
     for certificate in certificates {
         text.push_str("-----BEGIN CERTIFICATE-----\n");
@@ -49,12 +49,12 @@ pub(crate) fn encode<'a>(certificates: impl IntoIterator<Item = &'a CertificateD
 }
 
 /// The id of a CA: the start of the SHA-256 of its public key, in hexadecimal.
-pub(crate) fn key_id(certificate: &CertificateSummary) -> String {
+pub fn key_id(certificate: &CertificateSummary) -> String {
     hexadecimal(&Sha256::digest(&certificate.public_key)[..KEY_ID_BYTES])
 }
 
 /// Reads a serial number as OpenSSL, Vault and Kelp print it: hexadecimal, perhaps with separators.
-pub(crate) fn parse_serial(text: &str) -> Result<Vec<u8>, String> {
+pub fn parse_serial(text: &str) -> Result<Vec<u8>, String> {
     let bare = text
         .trim()
         .trim_start_matches("serial=")
@@ -77,7 +77,7 @@ pub(crate) fn parse_serial(text: &str) -> Result<Vec<u8>, String> {
     Ok(without_leading_zeros(&bytes).to_vec())
 }
 
-pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
+pub fn hexadecimal(bytes: &[u8]) -> String {
     let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
     digits
         .filter_map(|digit| char::from_digit(digit.into(), 16))

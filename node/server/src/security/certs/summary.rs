@@ -32,10 +32,12 @@ pub struct CertificateSummary {
     pub server: bool,
     /// Whether it is valid for client authentication.
     pub client: bool,
-    pub(crate) is_ca: bool,
+    #[doc(hidden)]
+    pub is_ca: bool,
     pub(crate) public_key: Vec<u8>,
     /// The serial number, big endian, without leading zero bytes.
-    pub(crate) serial_bytes: Vec<u8>,
+    #[doc(hidden)]
+    pub serial_bytes: Vec<u8>,
     /// The issuer's subject in DER, by which revocation lists name it.
     pub(crate) issuer_der: Vec<u8>,
 }
@@ -72,7 +74,7 @@ pub(crate) fn summarize(pem: &[u8], path: &Path) -> Result<CertificateSummary, C
 }
 
 /// Describes a certificate; the error says what is wrong with it.
-pub(crate) fn summarize_der(der: &CertificateDer<'_>) -> Result<CertificateSummary, String> {
+pub fn summarize_der(der: &CertificateDer<'_>) -> Result<CertificateSummary, String> {
     let (_, certificate) = X509Certificate::from_der(der).map_err(|error| error.to_string())?;
     let names = alternative_names(&certificate)?;
     let usage = certificate

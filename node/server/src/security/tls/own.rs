@@ -68,7 +68,7 @@ pub fn bundle_tls(directory: &Path, clock: Arc<dyn Clock>) -> Result<Tls, TlsErr
 }
 
 /// TLS to the client port of `node`, or else of any node of the cluster, at any address.
-pub(crate) fn node_tls(
+pub fn node_tls(
     material: &TlsMaterial,
     cluster: ClusterId,
     node: Option<NodeId>,

@@ -231,7 +231,7 @@ async fn the_buttons_work_without_a_node_and_a_taken_port_stops_nothing() {
     ];
     let numbers = numbers.map(|field| format!("{field}\":"));
     let text = steady(&text, &numbers.each_ref().map(String::as_str));
-    crate::golden::check("http_dev.txt", text.as_bytes());
+    kelp_server::golden::check("http_dev.txt", text.as_bytes());
 
     dev.done("POST dev/nodes/1/start").await;
     let file = dev.send_as(PAGE, "GET key/download?key=a", "").await;

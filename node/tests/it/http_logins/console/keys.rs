@@ -138,7 +138,7 @@ fn the_answers_are_those_of_the_golden_file() {
             let body = steady(&answer.body, &["\"revision\":\"", "\"ttl_ms\":"]);
             writeln!(text, "{line}\n{} {body}", answer.status).expect("a string takes it");
         }
-        crate::golden::check("http_keys.txt", text.as_bytes());
+        kelp_server::golden::check("http_keys.txt", text.as_bytes());
     });
 }
 

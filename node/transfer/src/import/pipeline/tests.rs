@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
 use super::*;
-use crate::cli::transfer::record::Layout;
+use crate::record::Layout;
 
 type Answer = oneshot::Sender<Result<Certainty, ClientError>>;
 

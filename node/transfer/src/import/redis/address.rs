@@ -3,10 +3,10 @@
 //! No message repeats the text of an invalid address, because it may hold a password.
 
 use bytes::Bytes;
+use kelp_command::{Environment, Failure};
 use kelp_redis::DATABASE_COUNT;
 
 use super::Result;
-use crate::cli::base::{Environment, Failure};
 
 const DEFAULT_PORT: u16 = 6379;
 

@@ -9,7 +9,7 @@ use super::importer::{Importer, KeyState};
 use super::live::scan_keys;
 use super::readback::{KEYS_PER_ROUND, fingerprints};
 use super::server::Server;
-use crate::cli::transfer::import::progress::counted;
+use crate::import::progress::counted;
 
 /// How far the clocks of this host, the source and the cluster may differ.
 const CLOCK_SKEW_MILLIS: u64 = 1_000;

@@ -9,14 +9,14 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
+use kelp_command::failure::plain;
+use kelp_command::{Exit, Failure};
 use kelp_redis::Reply;
 use kelp_wire::RespVersion;
 
 use super::resp::read_reply;
 use super::server::{Command, Server, command, unexpected};
 use super::{Address, Result};
-use crate::cli::base::failure::plain;
-use crate::cli::base::{Exit, Failure};
 
 /// Enough for several lost packets.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,6 +4,7 @@ use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use kelp_command::{Exit, Failure, files};
 use kelp_redis::rdb::RdbFile;
 use kelp_wire::{RespLimits, RespParser, RespStep};
 
@@ -12,9 +13,8 @@ use super::importer::Importer;
 use super::replay::Replay;
 use super::resp::{Counted, read_command, read_line};
 use super::server::number;
-use super::{RedisArgs, Result};
-use crate::cli::base::{Exit, Failure, files};
-use crate::cli::transfer::import::Opened;
+use super::{RedisOptions, Result};
+use crate::import::Opened;
 
 /// A manifest has one short line for each of a few files.
 const MANIFEST_BYTES_MAX: usize = 1 << 20;
@@ -74,7 +74,7 @@ impl Files {
             .map(Self)
     }
 
-    pub(super) fn import(self, importer: &mut Importer<'_>, args: RedisArgs) -> Result<()> {
+    pub(super) fn import(self, importer: &mut Importer<'_>, options: RedisOptions) -> Result<()> {
         let count = self.0.len();
         if count > 1 {
             importer.hold_expiry()?;
@@ -96,7 +96,7 @@ impl Files {
         importer
             .release_expiry()
             .map_err(|failure| failure.hint("TTLs may be too long"))?;
-        if !args.no_compare {
+        if !options.no_compare {
             Comparison::with_snapshot(importer)?;
         }
         Ok(())

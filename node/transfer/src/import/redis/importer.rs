@@ -10,6 +10,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kelp_command::progress::{Measure, Progress};
+use kelp_command::{Exit, Failure};
 use kelp_redis::arguments::shown;
 use kelp_redis::{DATABASE_COUNT, Reply, table};
 use kelp_wire::KEY_BYTES_MAX;
@@ -18,9 +20,7 @@ use super::Result;
 use super::expiry::Hold;
 use super::fingerprint::Fingerprint;
 use super::server::{BATCH_BYTES, Command, LOST, Server, command, unexpected, weight};
-use crate::base::progress::{Measure, Progress};
-use crate::cli::base::{Exit, Failure};
-use crate::cli::transfer::import::progress::counted;
+use crate::import::progress::counted;
 
 /// The usual replies of this many commands fit the 64 KiB that the cluster keeps for a retry.
 const BATCH_COUNT_MAX: usize = 2_048;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use kelp_command::{Exit, Failure};
 use kelp_redis::Reply;
 use kelp_redis::rdb::unseal;
 
@@ -16,8 +17,7 @@ use super::server::{
     BATCH_BYTES, Server, command, is_unknown_command, labelled, string, unexpected, unsigned,
 };
 use super::snapshot::Destination;
-use super::{Address, RedisArgs, Result};
-use crate::cli::base::{Exit, Failure};
+use super::{Address, RedisOptions, Result};
 
 /// Keys whose complete payloads are in memory together.
 const DUMPS_PER_ROUND: usize = 64;
@@ -26,7 +26,7 @@ const DUMPS_PER_ROUND: usize = 64;
 pub(super) fn import(
     importer: &mut Importer<'_>,
     address: &Address,
-    args: RedisArgs,
+    options: RedisOptions,
     is_following: &AtomicBool,
 ) -> Result<()> {
     importer.only_database = address.database;
@@ -37,14 +37,14 @@ pub(super) fn import(
     {
         importer.notify("the source is one shard of a Redis Cluster: import each of its primaries");
     }
-    if !args.scan {
+    if !options.scan {
         importer.notify(format!(
             "asking {} for a snapshot, as a replica",
             address.endpoint
         ));
         match Replica::open(address)? {
-            Ok(replica) => return replicate(importer, &mut source, replica, args, is_following),
-            Err(refusal) if args.follow => {
+            Ok(replica) => return replicate(importer, &mut source, replica, options, is_following),
+            Err(refusal) if options.follow => {
                 return Err(Failure::new(
                     Exit::Refused,
                     format!("--follow needs PSYNC, which was refused: {refusal}"),
@@ -73,7 +73,7 @@ pub(super) fn import(
             .try_for_each(|keys| copy_keys(importer, source, database, keys))
     })?;
     importer.flush()?;
-    if !args.no_compare {
+    if !options.no_compare {
         Comparison::with_server(importer, &mut source, &mut |_| Ok(()))?;
     }
     Ok(())
@@ -83,7 +83,7 @@ fn replicate(
     importer: &mut Importer<'_>,
     source: &mut dyn Server,
     mut replica: Replica<'_>,
-    args: RedisArgs,
+    options: RedisOptions,
     is_following: &AtomicBool,
 ) -> Result<()> {
     replica.load(importer)?;
@@ -101,7 +101,7 @@ fn replicate(
         }
         previous = behind;
     }
-    if args.follow {
+    if options.follow {
         is_following.store(true, Ordering::Relaxed);
         importer.notify(
             "caught up, and following; stop the source's clients, then press Ctrl-C to finish",
@@ -113,7 +113,7 @@ fn replicate(
         replica.catch_up(importer)?;
     }
     let command_count = importer.command_count;
-    if !args.no_compare {
+    if !options.no_compare {
         Comparison::with_server(importer, source, &mut |importer| {
             replica.catch_up(importer).map(drop)
         })?;

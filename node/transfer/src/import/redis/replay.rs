@@ -1,6 +1,7 @@
 //! Applies the commands of an append-only file or a replication stream.
 
 use bytes::Bytes;
+use kelp_command::Failure;
 use kelp_redis::DATABASE_COUNT;
 use kelp_redis::arguments::{is, keyword, shown};
 use kelp_redis::rdb::ARRAY_TYPE_NAME;
@@ -11,7 +12,6 @@ use super::Result;
 use super::importer::Importer;
 use super::server::{BATCH_BYTES, Command, command, number, weight};
 use super::snapshot::{COMMAND_BYTES_MAX, Destination};
-use crate::cli::base::Failure;
 
 /// A transaction is held in memory until its EXEC. Redis limits a client's input to this size.
 const TRANSACTION_BYTES_MAX: usize = 1 << 30;

@@ -4,6 +4,7 @@ use std::io::Read;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use kelp_command::{Exit, Failure};
 use kelp_redis::arguments::shown;
 
 use super::connection::{Connection, encode, lost};
@@ -13,7 +14,6 @@ use super::replay::Replay;
 use super::resp::{Counted, read_command, read_line};
 use super::server::{command, number};
 use super::{Address, Result};
-use crate::cli::base::{Exit, Failure};
 
 /// New connections without a command between them. More would only repeat the same error.
 const RECONNECTS_MAX: u32 = 3;

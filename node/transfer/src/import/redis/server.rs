@@ -3,11 +3,11 @@
 use std::str::FromStr;
 
 use bytes::Bytes;
+use kelp_command::{Exit, Failure};
 use kelp_redis::Reply;
 use kelp_redis::arguments::shown;
 
 use super::Result;
-use crate::cli::base::{Exit, Failure};
 
 /// A request is sent at this size. It then delays other clients for some milliseconds only.
 pub(super) const BATCH_BYTES: usize = 1 << 20;

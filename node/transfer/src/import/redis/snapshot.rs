@@ -4,7 +4,7 @@ use std::io::Read;
 
 use bytes::Bytes;
 use kelp_redis::rdb::{
-    ARRAY_TYPE_NAME, Decoder, Element, Format, RdbError, RdbFile, Section, encode_payload, unseal,
+    ARRAY_TYPE_NAME, Decoder, Element, Format, RdbFile, Section, encode_payload, unseal,
 };
 use kelp_redis::{Kind, PendingImage};
 use kelp_wire::VALUE_BYTES_MAX;
@@ -13,16 +13,9 @@ use super::Result;
 use super::fingerprint::Fingerprint;
 use super::importer::{Importer, KeyState};
 use super::server::{BATCH_BYTES, Command, command, number};
-use crate::cli::base::{Exit, Failure};
 
 /// The largest command or element: one string and its names. With a key it fits a request.
 pub(super) const COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + (256 << 10);
-
-impl From<RdbError> for Failure {
-    fn from(error: RdbError) -> Self {
-        Self::caused(Exit::Usage, &error)
-    }
-}
 
 /// Where a value is written.
 pub(super) struct Destination {

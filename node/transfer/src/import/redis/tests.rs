@@ -11,13 +11,13 @@ use kelp_wire::{REDIS_COMMANDS_BYTES_MAX, RespVersion};
 
 use super::connection::encode;
 use super::*;
-use crate::cli::base::text::Unpacked;
-use crate::cli::transfer::import::Opened;
+use crate::import::Opened;
+use crate::text::Unpacked;
 
 const NOW: u64 = 1_800_000_000_000;
 /// The snapshot and the append-only file of the same commands.
-const SNAPSHOT: &[u8] = include_bytes!("../../../../../../raft/redis/testdata/rdb/redis-8.8.rdb");
-const LOG: &[u8] = include_bytes!("../../../../../../raft/redis/testdata/rdb/redis-8.8.aof");
+const SNAPSHOT: &[u8] = include_bytes!("../../../../../raft/redis/testdata/rdb/redis-8.8.rdb");
+const LOG: &[u8] = include_bytes!("../../../../../raft/redis/testdata/rdb/redis-8.8.aof");
 
 #[derive(Clone, Default)]
 struct Memory {
@@ -66,7 +66,7 @@ impl Memory {
             bytes: None,
         })
         .unwrap();
-        self.with(|importer| files.import(importer, RedisArgs::default()))
+        self.with(|importer| files.import(importer, RedisOptions::default()))
     }
 
     /// Returns the result and the problems.

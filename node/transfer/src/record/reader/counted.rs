@@ -2,9 +2,8 @@
 
 use std::io::{self, BufRead};
 
-use super::LINE_BYTES_MAX;
-use super::ReadError;
-use crate::cli::base::text::without_bom;
+use super::{LINE_BYTES_MAX, ReadError};
+use crate::text::without_bom;
 
 /// Counts bytes and lines as they are consumed.
 pub(super) struct Counted<R> {

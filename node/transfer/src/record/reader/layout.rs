@@ -1,14 +1,14 @@
 //! Chooses the record layout from the options, the file name and the first line.
 
-use crate::cli::base::text::without_bom;
+use crate::text::without_bom;
 
 /// Which fields of an object, or columns of a table, a record is made of.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Columns {
-    pub(crate) key: String,
-    pub(crate) value: String,
+pub struct Columns {
+    pub key: String,
+    pub value: String,
     /// Whether the user named them. Only then are other columns ignored instead of refused.
-    pub(crate) are_named: bool,
+    pub are_named: bool,
 }
 
 impl Columns {

@@ -2,13 +2,9 @@
 
 use std::io::BufRead;
 
-use super::Columns;
-use super::LINE_BYTES_MAX;
-use super::ReadError;
-use super::Record;
-use super::RecordError;
 use super::counted::Counted;
-use crate::cli::transfer::record::json;
+use super::{Columns, LINE_BYTES_MAX, ReadError, Record, RecordError};
+use crate::record::json;
 
 pub(super) struct Objects {
     columns: Columns,

@@ -8,14 +8,9 @@ use std::io::BufRead;
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
-use super::Columns;
-use super::LINE_BYTES_MAX;
-use super::ReadError;
-use super::Record;
-use super::RecordError;
 use super::counted::Counted;
-use super::is_blank;
-use crate::cli::transfer::record::parse_time;
+use super::{Columns, LINE_BYTES_MAX, ReadError, Record, RecordError, is_blank};
+use crate::record::parse_time;
 
 /// The most lines of a title above the header.
 const TITLE_LINES_MAX: usize = 10;

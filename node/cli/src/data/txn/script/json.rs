@@ -1,15 +1,11 @@
 //! Transactions in JSON.
 
 use kelp_client::Expiry;
+use kelp_command::json_bytes::JsonBytes;
 use serde::Deserialize;
 
-use super::Expected;
-use super::LineError;
-use super::Script;
-use super::Step;
-use super::Test;
-use crate::cli::data::expire::parse_ttl;
-use crate::cli::transfer::record::JsonBytes;
+use super::{Expected, LineError, Script, Step, Test};
+use crate::data::expire::parse_ttl;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -59,7 +55,9 @@ pub(super) fn parse(text: &[u8]) -> Result<Script, String> {
 }
 
 fn test(test: JsonTest) -> Result<Test, String> {
-    let bytes = |bytes: JsonBytes| bytes.into_bytes().map_err(|error| error.to_string());
+    let bytes = |bytes: JsonBytes| {
+        kelp_transfer::record::bytes_of(bytes).map_err(|error| error.to_string())
+    };
     let expected = match (test.value, test.revision, test.exists) {
         (Some(value), None, None) => Expected::Value(bytes(value)?),
         (None, Some(revision), None) => Expected::Revision(revision),
@@ -74,26 +72,26 @@ fn test(test: JsonTest) -> Result<Test, String> {
 fn step(step: JsonStep) -> Result<Step, LineError> {
     Ok(match step {
         JsonStep::Put(key, value) => Step::Put {
-            key: key.into_bytes()?,
-            value: value.into_bytes()?,
+            key: kelp_transfer::record::bytes_of(key)?,
+            value: kelp_transfer::record::bytes_of(value)?,
         },
         JsonStep::Get(key) => Step::Get {
-            key: key.into_bytes()?,
+            key: kelp_transfer::record::bytes_of(key)?,
         },
         JsonStep::Del(key) => Step::Delete {
-            key: key.into_bytes()?,
+            key: kelp_transfer::record::bytes_of(key)?,
         },
         JsonStep::Expire(key, duration) => Step::Expire {
-            key: key.into_bytes()?,
+            key: kelp_transfer::record::bytes_of(key)?,
             expiry: Expiry::After(parse_ttl(&duration)?),
         },
         JsonStep::Persist(key) => Step::Expire {
-            key: key.into_bytes()?,
+            key: kelp_transfer::record::bytes_of(key)?,
             expiry: Expiry::Never,
         },
         JsonStep::DelRange(start, end) => Step::DeleteRange {
-            start: start.into_bytes()?,
-            end: end.into_bytes()?,
+            start: kelp_transfer::record::bytes_of(start)?,
+            end: kelp_transfer::record::bytes_of(end)?,
         },
     })
 }

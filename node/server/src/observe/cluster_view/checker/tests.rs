@@ -1,8 +1,9 @@
 //! A node's own report is not enough to count it as healthy.
 
 use super::*;
-use crate::observe::cluster_view::tests::{down, up};
+use crate::observe::cluster_view::tests::down;
 use crate::observe::status_report::ReportedLink;
+use crate::testing::up;
 
 /// Node `id` under the leader 1, as a node of this version reports.
 fn node(id: u16) -> Answer {

@@ -1,6 +1,7 @@
 use super::*;
-use crate::observe::cluster_view::tests::{down, up};
+use crate::observe::cluster_view::tests::down;
 use crate::observe::status_report::ReportedLink;
+use crate::testing::up;
 
 fn notes_of(answers: &[Answer]) -> Vec<String> {
     notes(answers, &Checker::new(answers))

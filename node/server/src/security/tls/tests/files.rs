@@ -13,7 +13,7 @@ use crate::security::certs::{BundleKind, pem};
 
 /// A file that `node/testdata/certificates/make.sh` has made with OpenSSL.
 pub(super) fn fixture(name: &str) -> String {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/certificates");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../testdata/certificates");
     fs::read_to_string(folder.join(name)).unwrap()
 }
 

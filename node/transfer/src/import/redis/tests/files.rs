@@ -2,12 +2,12 @@
 
 use std::io::Write;
 
+use kelp_command::files::write_atomically;
 use kelp_redis::rdb::{Element, encode_payload, put_string, unseal};
 use kelp_redis::{Kind, PendingImage, StreamId};
 use kelp_wire::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 use super::*;
-use crate::cli::base::files::write_atomically;
 
 /// An RDB file without a checksum.
 fn snapshot(values: &[(&str, Kind, Vec<Element>)]) -> Vec<u8> {
@@ -341,7 +341,7 @@ fn a_manifest_orders_its_files_and_only_the_last_may_be_cut_off() {
             &Files::manifest_in(directory.path())?.unwrap(),
         )?)
     };
-    let import = |importer: &mut Importer<'_>| open()?.import(importer, RedisArgs::default());
+    let import = |importer: &mut Importer<'_>| open()?.import(importer, RedisOptions::default());
     let mut copy = Memory::default();
     assert_eq!(copy.with(import).0, Ok(Exit::Done));
     assert_eq!(copy.ask(0, "get integer"), "-7000012");

@@ -73,7 +73,7 @@ impl Script {
         }
     }
 
-    fn import(&self, address: &str, args: RedisArgs) -> (Result<Exit>, Memory) {
+    fn import(&self, address: &str, options: RedisOptions) -> (Result<Exit>, Memory) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (endpoint, is_done) = (listener.local_addr().unwrap(), AtomicBool::new(false));
         let address = parse(&address.replace("HOST", &endpoint.to_string()))
@@ -85,7 +85,7 @@ impl Script {
                     let mut copy = Memory::default();
                     (
                         copy.with(|importer| {
-                            live::import(importer, &address, args, &AtomicBool::new(false))
+                            live::import(importer, &address, options, &AtomicBool::new(false))
                         })
                         .0,
                         copy,
@@ -106,10 +106,10 @@ impl Script {
     }
 
     fn assert_is_copied(&mut self) {
-        let (result, mut copy) = self.import("redis://user:p%40ss@HOST", RedisArgs::default());
+        let (result, mut copy) = self.import("redis://user:p%40ss@HOST", RedisOptions::default());
         assert_eq!(result, Ok(Exit::Done));
         assert_eq!(copy.differences_from(&mut self.data), [""; 0]);
-        let (result, mut copy) = self.import("redis://HOST/1", RedisArgs::default());
+        let (result, mut copy) = self.import("redis://HOST/1", RedisOptions::default());
         assert_eq!(result, Ok(Exit::Done));
         assert_eq!(
             [copy.ask(0, "keys *"), copy.ask(1, "pttl k")],
@@ -135,7 +135,7 @@ fn a_lost_stream_is_a_failure_that_leaves_true_ttls() {
         has_backlog: false,
         ..Script::new("$EOF:m", "m")
     };
-    let (result, mut copy) = script.import("redis://HOST", RedisArgs::default());
+    let (result, mut copy) = script.import("redis://HOST", RedisOptions::default());
     assert_eq!(result.unwrap_err().exit, Exit::Unavailable);
     assert_eq!(
         copy.ask(0, "pexpiretime compressed; get integer"),
@@ -150,9 +150,9 @@ fn a_refused_psync_leads_to_a_scan_unless_the_import_must_follow() {
         ..Script::new("", "")
     };
     script.assert_is_copied();
-    let follow = RedisArgs {
+    let follow = RedisOptions {
         follow: true,
-        ..RedisArgs::default()
+        ..RedisOptions::default()
     };
     assert_eq!(
         script.import("redis://HOST", follow).0.unwrap_err().exit,
@@ -163,7 +163,7 @@ fn a_refused_psync_leads_to_a_scan_unless_the_import_must_follow() {
 #[test]
 fn no_message_has_the_password() {
     let refused = Script::new("", "")
-        .import("redis://:secret@HOST", RedisArgs::default())
+        .import("redis://:secret@HOST", RedisOptions::default())
         .0
         .unwrap_err();
     let invalid = [

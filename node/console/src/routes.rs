@@ -1,0 +1,72 @@
+//! The paths of the API, each with the right that it needs.
+//!
+//! A new path does not compile without its right. Only the files of the page need none.
+
+use axum::http::Method;
+use kelp_redis::acl::Action;
+
+use crate::api::{Endpoint, Needs, cluster, keys, login, slow};
+
+/// The JSON API. Its requests pass the guard first.
+pub(crate) static ENDPOINTS: &[Endpoint] = &[
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/cluster",
+        needs: Needs::Right(Action::Status),
+        handler: |call| Box::pin(cluster::get(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/slow",
+        needs: Needs::Right(Action::SlowLog),
+        handler: |call| Box::pin(slow::get(call)),
+    },
+    Endpoint {
+        method: Method::POST,
+        path: "/api/v1/login",
+        needs: Needs::Nothing,
+        handler: |call| Box::pin(login::log_in(call)),
+    },
+    Endpoint {
+        method: Method::POST,
+        path: "/api/v1/logout",
+        needs: Needs::Nothing,
+        handler: |call| Box::pin(std::future::ready(Ok(login::log_out(&call)))),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/caller",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(login::caller(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/keys",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::list(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/key",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::get(call)),
+    },
+    Endpoint {
+        method: Method::PUT,
+        path: "/api/v1/key",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::put(call)),
+    },
+    Endpoint {
+        method: Method::DELETE,
+        path: "/api/v1/key",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::delete(call)),
+    },
+    Endpoint {
+        method: Method::GET,
+        path: "/api/v1/key/download",
+        needs: Needs::Keys,
+        handler: |call| Box::pin(keys::download(call)),
+    },
+];

@@ -1,0 +1,35 @@
+//! The load of `kelp bench`: measures throughput and latency.
+//!
+//! Each client is one connection with a fixed number of requests in flight. All run on one thread,
+//! because the cluster may share the machine. Without `--rate` the load is closed-loop. With it,
+//! latency counts from the scheduled send time, which avoids coordinated omission.
+
+mod load;
+mod report;
+mod request;
+mod watcher;
+mod workload;
+
+use kelp_command::{Exit, Failure, client_runtime};
+pub use load::{Connect, Load, Pace, Span};
+pub use report::{Report, Setup};
+pub use workload::{Distribution, WorkloadOptions};
+
+/// Sends the load until its span is over.
+pub fn run<'a>(setup: Setup, pace: &Pace, load: &'a Load<'a>) -> Result<Report, Failure> {
+    let measured = client_runtime()?.block_on(async {
+        let connections = load.connect(setup.clients).await?;
+        let watchers = load.connect(setup.watchers).await?;
+        if load.fills_first {
+            load.fill(&connections).await?;
+        }
+        tokio::select! {
+            measured = load.measure(&connections, &watchers, pace) => {
+                load::check_allowed(&connections)?;
+                load::check_allowed(&watchers).map(|()| measured)
+            }
+            _ = tokio::signal::ctrl_c() => Err(Failure::new(Exit::Interrupted, "interrupted")),
+        }
+    })?;
+    Ok(Report::new(setup, &measured))
+}
