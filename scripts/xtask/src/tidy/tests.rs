@@ -122,10 +122,26 @@ fn file_is_measured_without_the_tests_at_its_end() {
 #[test]
 fn link_to_a_file_that_is_not_there_is_a_fault() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = "[a](Cargo.toml) [b](../none.md#x)\n[c](https://example.org) [d](#below)\n";
+    let page = "[a](Cargo.toml) [b](../none.md#x)\n[c](https://example.org) [d](#below)\n# Below";
     let findings = links::broken(root, Path::new("README.md"), page);
     assert_eq!(findings.len(), 1);
     assert_eq!(findings[0].message, "link to nothing: ../none.md#x");
+}
+
+#[test]
+fn link_to_a_heading_that_is_not_there_is_a_fault() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let page = "## Version 8: `a_b`\n```sh\n# comment\n```\n# Last\n\
+                [a](#version-8-a_b) [b](#comment) [c](#last) [d](README.md#kelp) [e](README.md#none)";
+    let findings = links::broken(&root, Path::new("a.md"), page);
+    let messages: Vec<_> = findings.iter().map(|found| &found.message).collect();
+    assert_eq!(
+        messages,
+        [
+            "link to nothing: #comment",
+            "link to nothing: README.md#none"
+        ]
+    );
 }
 
 #[test]
