@@ -311,11 +311,13 @@ mod manual {
     //! Generates the manual's list of metrics. `KELP_UPDATE_GOLDEN` writes it.
 
     use std::fmt::Write as _;
-    use std::path::Path;
 
     use super::ALL;
 
-    const PAGE: &str = "docs/operations/metrics.md";
+    const PAGE: &str = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/operations/metrics.md"
+    );
 
     /// The page is written by hand up to this line.
     const MARK: &str = "<!-- `KELP_UPDATE_GOLDEN=1 cargo test` writes the rest. -->\n";
@@ -341,13 +343,10 @@ mod manual {
     #[test]
     #[expect(clippy::disallowed_methods, reason = "the page is a file")]
     fn the_manual_lists_every_metric() {
-        let folders = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-        let mut paths = folders.map(|folder| folder.join(PAGE));
-        let path = paths.find(|path| path.exists()).unwrap();
-        let page = std::fs::read_to_string(&path).unwrap();
+        let page = std::fs::read_to_string(PAGE).unwrap();
         let (head, listed) = page.split_once(MARK).unwrap();
         if std::env::var_os("KELP_UPDATE_GOLDEN").is_some() {
-            std::fs::write(&path, [head, MARK, &tables()].concat()).unwrap();
+            std::fs::write(PAGE, [head, MARK, &tables()].concat()).unwrap();
         } else {
             assert!(
                 listed == tables(),
