@@ -3,27 +3,26 @@
 //! Uses the HTTP port from the node's configuration, and the node's own certificate if that port
 //! requires one for the reasons. A container image therefore needs no other tool for its health check.
 
+use std::error::Error as _;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
+use axum::http::header::HOST;
+use axum::http::{Request, StatusCode};
 use kelp_client::{BoxStream, TokioTransport, Transport};
 use kelp_command::{Exit, Failure};
 use kelp_seams::SystemClock;
 use kelp_server::config::NodeSettings;
 use kelp_server::security::certs::Identity;
 use kelp_server::security::tls::{OwnTls, TlsMaterial};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
+
+use crate::base::http::exchange;
 
 /// A node that needs longer is not ready.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
-
-/// Far above any `/readyz` response.
-const ANSWER_BYTES_MAX: u64 = 64 << 10;
-
-const REQUEST: &[u8] =
-    b"GET /readyz?verbose HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
 /// The parsed `/readyz` response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,11 +63,11 @@ async fn ask_with(settings: &NodeSettings, tls: Option<OwnTls>) -> Result<Health
             let secured = tls.connect(stream).await;
             stream = Box::new(secured.map_err(|error| no_answer(&error))?);
         }
-        exchange(stream).await.map_err(|error| no_answer(&error))
+        readiness(stream).await.map_err(|error| no_answer(&error))
     };
     let answer = timeout(ANSWER_TIME_MAX, asked).await;
     let answer = answer.map_err(|_| no_answer(&"it took too long"))??;
-    parse(&answer).ok_or_else(|| no_answer(&"that is not a node's HTTP port"))
+    answer.ok_or_else(|| no_answer(&"that is not a node's HTTP port"))
 }
 
 /// Where a listener is reached from its own host.
@@ -94,29 +93,26 @@ fn own_tls(settings: &NodeSettings) -> Result<OwnTls, Failure> {
     tls.map_err(|error| Failure::caused(Exit::Usage, &error))
 }
 
-async fn exchange(mut stream: BoxStream) -> std::io::Result<String> {
-    stream.write_all(REQUEST).await?;
-    let mut answer = Vec::new();
-    let read = stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await;
-    // Ignore a missing TLS `close_notify` once a response has arrived.
-    if answer.is_empty() {
-        read?;
-    }
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+/// Asks `/readyz`. Returns `None` if something else than a node answers.
+async fn readiness(stream: BoxStream) -> Result<Option<Health>, axum::Error> {
+    let request = Request::get("/readyz?verbose").header(HOST, "localhost");
+    let request = request.body(Body::empty()).expect("its parts are valid");
+    let response = match exchange(stream, request).await {
+        Err(error) if is_not_http(&error) => return Ok(None),
+        response => response?,
+    };
+    let is_ready = match response.status() {
+        StatusCode::OK => true,
+        StatusCode::SERVICE_UNAVAILABLE => false,
+        _ => return Ok(None),
+    };
+    let text = String::from_utf8_lossy(response.body()).into_owned();
+    Ok(Some(Health { is_ready, text }))
 }
 
-/// The answer of a node's `/readyz`; `None` for anything else.
-fn parse(answer: &str) -> Option<Health> {
-    let (head, text) = answer.split_once("\r\n\r\n")?;
-    let is_ready = match head.split(' ').nth(1)? {
-        "200" => true,
-        "503" => false,
-        _ => return None,
-    };
-    Some(Health {
-        is_ready,
-        text: text.to_owned(),
-    })
+fn is_not_http(error: &axum::Error) -> bool {
+    let cause = error.source().and_then(|cause| cause.downcast_ref());
+    cause.is_some_and(hyper::Error::is_parse)
 }
 
 #[cfg(test)]

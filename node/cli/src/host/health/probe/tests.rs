@@ -1,4 +1,5 @@
 use super::*;
+use crate::base::http::tests::answering;
 
 #[test]
 fn a_listener_on_every_address_is_reached_by_loopback() {
@@ -12,13 +13,20 @@ fn a_listener_on_every_address_is_reached_by_loopback() {
     }
 }
 
-#[test]
-fn only_the_two_answers_of_a_node_count() {
-    let ready = parse("HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nok\n").unwrap();
+async fn parse(answer: &str) -> Option<Health> {
+    let stream = Box::new(answering(answer.as_bytes()));
+    readiness(stream).await.unwrap()
+}
+
+#[tokio::test]
+async fn only_the_two_answers_of_a_node_count() {
+    let ready = parse("HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nok\n")
+        .await
+        .unwrap();
     assert!(ready.is_ready);
     assert_eq!(ready.text, "ok\n");
     let draining = "HTTP/1.1 503 Service Unavailable\r\n\r\n[-]leader none\nnot ready\n";
-    assert!(!parse(draining).unwrap().is_ready);
-    assert_eq!(parse("HTTP/1.1 404 Not Found\r\n\r\n"), None);
-    assert_eq!(parse("-ERR unknown command"), None);
+    assert!(!parse(draining).await.unwrap().is_ready);
+    assert_eq!(parse("HTTP/1.1 404 Not Found\r\n\r\n").await, None);
+    assert_eq!(parse("-ERR unknown command").await, None);
 }
