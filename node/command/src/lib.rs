@@ -16,6 +16,8 @@ pub mod json_bytes;
 #[doc(hidden)]
 pub mod mode;
 #[doc(hidden)]
+pub mod proc;
+#[doc(hidden)]
 pub mod progress;
 #[doc(hidden)]
 pub mod refusal;

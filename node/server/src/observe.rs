@@ -11,7 +11,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kelp_raft::{NodeId, Raft, RaftStatus};
 use kelp_seams::{Clock, Monotonic, WallMillis};
 use kelp_storage::{Database, StorageMetrics};
-use prometheus::process_collector::ProcessCollector;
 use prometheus::{Registry, TextEncoder};
 
 use crate::peer::heartbeat::{Heartbeats, PeerLiveness, RefusedHeartbeat};
@@ -33,6 +32,7 @@ pub mod logs;
 mod memory;
 pub mod metrics;
 mod ports;
+mod process;
 pub mod reports;
 mod requests;
 mod resp;
@@ -247,7 +247,7 @@ impl Observer {
     /// Observes a node made of these parts, whose Redis port has these commands.
     pub(crate) fn new(sources: NodeSources, redis_commands: &'static [&'static str]) -> Self {
         let observer = Self::over(Arc::new(sources), redis_commands);
-        let process = ProcessCollector::for_self();
+        let process = process::ProcessCollector::new();
         let registered = observer.inner.registry.register(Box::new(process));
         registered.expect("no family of ours begins with process_");
         observer

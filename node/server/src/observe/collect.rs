@@ -1,6 +1,5 @@
 //! Reads the state of a node when it is scraped.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,7 +12,7 @@ use prometheus::proto::MetricFamily;
 
 use super::metrics::{self, Family};
 use super::requests::{BUCKETS, EXPONENT_MAX, EXPONENT_MIN, OPERATIONS};
-use super::samples::{Samples, count, flag, number};
+use super::samples::{Samples, count, describe, flag, number};
 use super::traffic::{Durations, RequestKind};
 use super::{ConnectionMetrics, HandshakeRefusal, PortKind, RequestMetrics, RespMetrics, Sources};
 use crate::peer::{PeerHealth, RefusalReason};
@@ -57,12 +56,6 @@ impl NodeCollector {
         connections: Arc<ConnectionMetrics>,
         [certificate, backup]: [Arc<AtomicU64>; 2],
     ) -> Self {
-        let describe = |family: &Family| {
-            let labels = family.labels.iter().map(|label| (*label).to_owned());
-            let (name, help) = (family.name.to_owned(), family.help.to_owned());
-            let description = Desc::new(name, help, labels.collect(), HashMap::new());
-            description.expect("names and labels are valid, as a test asserts")
-        };
         Self {
             descriptions: metrics::ALL.iter().map(describe).collect(),
             started: sources.now(),

@@ -1,5 +1,8 @@
 //! Builds metric families sample by sample, in the form that the `prometheus` crate encodes.
 
+use std::collections::HashMap;
+
+use prometheus::core::Desc;
 use prometheus::proto::{
     Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType,
 };
@@ -107,6 +110,14 @@ impl Samples {
         family.set_metric(self.metrics);
         family
     }
+}
+
+/// What the registry needs to know of a family.
+pub(super) fn describe(family: &Family) -> Desc {
+    let labels = family.labels.iter().map(|label| (*label).to_owned());
+    let (name, help) = (family.name.to_owned(), family.help.to_owned());
+    let description = Desc::new(name, help, labels.collect(), HashMap::new());
+    description.expect("names and labels are valid, as a test asserts")
 }
 
 /// An integer as a sample. Prometheus knows only doubles: beyond 2^53 the last digits are lost.

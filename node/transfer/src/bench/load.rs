@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use futures_util::future::{LocalBoxFuture, join_all};
 use kelp_client::wire::Request;
 use kelp_client::{ClientError, Connection, Consistency, Executed, Reply, Status};
-use kelp_command::identity::cpu_seconds;
+use kelp_command::proc::Stat;
 use kelp_command::{Exit, Failure};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -270,6 +270,11 @@ impl Link<'_> {
 pub(super) fn check_allowed(links: &[Link<'_>]) -> Result<(), Failure> {
     let refusal = links.iter().find_map(|link| link.refusal.take());
     refusal.map_or(Ok(()), Err)
+}
+
+/// The time that this process has run; 0 without `/proc`.
+fn cpu_seconds() -> f64 {
+    Stat::own().map_or(0.0, |stat| stat.cpu_time().as_secs_f64())
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a rate is far below 2^53")]

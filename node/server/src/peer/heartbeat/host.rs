@@ -211,15 +211,8 @@ fn role(role: Role) -> HeartbeatRole {
 }
 
 /// Memory of this process that is not paged out.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the system's page about this process is no file on a disk"
-)]
 pub fn resident_memory() -> Option<u64> {
-    let page = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = page.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    kibibytes.checked_mul(1_024)
+    kelp_command::proc::resident_bytes()
 }
 
 #[cfg(test)]

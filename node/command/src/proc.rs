@@ -1,0 +1,128 @@
+//! What Linux reports about a process in `/proc`; see proc(5).
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use crate::files;
+
+/// The unit of times in `/proc`, which Linux fixes whatever its timer frequency is.
+const TICK_MILLIS: u64 = 10;
+
+/// Far above any of these pages. `/proc/stat` has a line for each processor.
+const PAGE_BYTES_MAX: u64 = 4 << 20;
+
+/// Fields of `/proc/PID/stat`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stat {
+    /// Such as `R` for running and `Z` for a process that has ended.
+    pub state: char,
+    pub user_time: Duration,
+    pub system_time: Duration,
+    pub thread_count: u64,
+    /// When the process started, in ticks since the boot.
+    pub start_ticks: u64,
+    pub virtual_bytes: u64,
+}
+
+impl Stat {
+    /// That of this process, unless there is no `/proc`.
+    pub fn own() -> Option<Self> {
+        Self::parse(&page("/proc/self/stat").ok()?)
+    }
+
+    /// That of the process `pid`; `None` if its page is incomplete, as while it ends.
+    pub fn of(pid: u32) -> io::Result<Option<Self>> {
+        Ok(Self::parse(&page(&format!("/proc/{pid}/stat"))?))
+    }
+
+    /// The time that the process has run, in user mode and in the kernel.
+    pub fn cpu_time(&self) -> Duration {
+        self.user_time + self.system_time
+    }
+
+    /// When the process started, in seconds since the Unix epoch.
+    pub fn start_seconds(&self) -> Option<u64> {
+        let boot = number_after(&page("/proc/stat").ok()?, "btime ")?;
+        Some(boot + ticks(self.start_ticks).as_secs())
+    }
+
+    fn parse(line: &str) -> Option<Self> {
+        // The name, field 2, may contain spaces and parentheses.
+        let (_, after_name) = line.rsplit_once(')')?;
+        let fields: Vec<&str> = after_name.split_whitespace().collect();
+        let number = |field: usize| fields.get(field - 3)?.parse().ok();
+        Some(Self {
+            state: fields.first()?.chars().next()?,
+            user_time: ticks(number(14)?),
+            system_time: ticks(number(15)?),
+            thread_count: number(20)?,
+            start_ticks: number(22)?,
+            virtual_bytes: number(23)?,
+        })
+    }
+}
+
+/// The memory of this process that is not paged out.
+pub fn resident_bytes() -> Option<u64> {
+    bytes_in("/proc/self/status", "VmRSS:")
+}
+
+/// The maximum of [`resident_bytes`] so far.
+pub fn peak_resident_bytes() -> Option<u64> {
+    bytes_in("/proc/self/status", "VmHWM:")
+}
+
+/// The memory of the machine.
+pub fn machine_bytes() -> Option<u64> {
+    bytes_in("/proc/meminfo", "MemTotal:")
+}
+
+/// The open file descriptors of this process.
+pub fn descriptor_count() -> Option<u64> {
+    let folder = Path::new("/proc/self/fd");
+    // From Linux 6.2 on, the folder's length is the count, which spares a listing of all clients.
+    match files::length(folder).ok()? {
+        0 => Some(files::list(folder).ok()?.len() as u64),
+        count => Some(count),
+    }
+}
+
+fn bytes_in(path: &str, label: &str) -> Option<u64> {
+    number_after(&page(path).ok()?, label)?.checked_mul(1 << 10)
+}
+
+fn number_after(page: &str, label: &str) -> Option<u64> {
+    let rest = page.lines().find_map(|line| line.strip_prefix(label))?;
+    rest.split_whitespace().next()?.parse().ok()
+}
+
+fn page(path: &str) -> io::Result<String> {
+    let bytes = files::read(Path::new(path), PAGE_BYTES_MAX)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn ticks(count: u64) -> Duration {
+    Duration::from_millis(count.saturating_mul(TICK_MILLIS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_with_blanks_and_brackets_does_not_shift_the_fields() {
+        let line = "17 (a) R (b) S 1 17 17 0 -1 4194560 1 2 3 4 1205 3 7 8 20 0 9 0 98765 4096 10";
+        let expected = Stat {
+            state: 'S',
+            user_time: Duration::from_millis(12_050),
+            system_time: Duration::from_millis(30),
+            thread_count: 9,
+            start_ticks: 98_765,
+            virtual_bytes: 4_096,
+        };
+        assert_eq!(Stat::parse(line), Some(expected));
+        assert_eq!(Stat::parse("17 (cut"), None);
+        assert_eq!(Stat::parse("17 (cut) S 1 2"), None);
+    }
+}
