@@ -1,37 +1,39 @@
 //! The commands and hash slots of Redis Cluster. The node's cluster-mode port executes them.
 
+use crate::route::ClusterCommand;
+use crate::route::NodeCommand::Cluster;
 use crate::table::{commands, help};
 
 /// The number of hash slots.
 pub const SLOT_COUNT: usize = 16_384;
 
 commands! {
-    "cluster":
-    "asking" 1 [Loading Fast] NoKey, Node, "3.0.0"
+    Cluster:
+    "asking" 1 [Loading Fast] NoKey, Node(Cluster(ClusterCommand::NoEffect)), "3.0.0"
         "Has no effect, because any node takes any key.";
     "cluster" -2 [] NoKey, Container, "3.0.0"
         "Describes the nodes and slots of the cluster-mode port.";
-    "cluster|countkeysinslot" 3 [] NoKey, Node, "3.0.0"
+    "cluster|countkeysinslot" 3 [] NoKey: All Read, Node(Cluster(ClusterCommand::CountKeysInSlot)), "3.0.0"
         "Counts the keys in a slot.";
-    "cluster|getkeysinslot" 4 [] NoKey, Node, "3.0.0"
+    "cluster|getkeysinslot" 4 [] NoKey: All Read, Node(Cluster(ClusterCommand::GetKeysInSlot)), "3.0.0"
         "Returns keys in a slot.";
-    "cluster|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "cluster|help" 2 [Loading] NoKey, View => help, "5.0.0"
         "Lists the subcommands.";
-    "cluster|info" 2 [Loading] NoKey, Node, "3.0.0"
+    "cluster|info" 2 [Loading] NoKey, Node(Cluster(ClusterCommand::Info)), "3.0.0"
         "Returns the state of the cluster.";
-    "cluster|keyslot" 3 [Loading] NoKey, Node, "3.0.0"
+    "cluster|keyslot" 3 [Loading] NoKey, Node(Cluster(ClusterCommand::KeySlot)), "3.0.0"
         "Returns the slot of a key.";
-    "cluster|myid" 2 [Loading] NoKey, Node, "3.0.0"
+    "cluster|myid" 2 [Loading] NoKey, Node(Cluster(ClusterCommand::MyId)), "3.0.0"
         "Returns this node's id.";
-    "cluster|nodes" 2 [] NoKey, Node, "3.0.0"
+    "cluster|nodes" 2 [] NoKey, Node(Cluster(ClusterCommand::Nodes)), "3.0.0"
         "Lists the live nodes as text.";
-    "cluster|shards" 2 [] NoKey, Node, "7.0.0"
+    "cluster|shards" 2 [] NoKey, Node(Cluster(ClusterCommand::Shards)), "7.0.0"
         "Lists the live nodes, each as a shard.";
-    "cluster|slots" 2 [] NoKey, Node, "3.0.0"
+    "cluster|slots" 2 [] NoKey, Node(Cluster(ClusterCommand::Slots)), "3.0.0"
         "Lists the ranges of slots with their nodes.";
-    "readonly" 1 [Loading Fast] NoKey, Node, "3.0.0"
+    "readonly" 1 [Loading Fast] NoKey, Node(Cluster(ClusterCommand::NoEffect)), "3.0.0"
         "Has no effect, because every node is a master.";
-    "readwrite" 1 [Loading Fast] NoKey, Node, "3.0.0"
+    "readwrite" 1 [Loading Fast] NoKey, Node(Cluster(ClusterCommand::NoEffect)), "3.0.0"
         "Has no effect, because every node is a master.";
 }
 

@@ -2,78 +2,83 @@
 
 use bytes::Bytes;
 
+use crate::route::NodeCommand::{AllNodes, Client, Connection};
+use crate::route::{AllNodesCommand, ClientCommand, ConnectionCommand, DirectCommand};
 use crate::table::{commands, help};
 use crate::{Context, Error, Reply, Result, arguments};
 
 commands! {
-    "connection":
-    "client|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    Connection:
+    "client|help" 2 [Loading; KeepsCaching] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "auth" -2 [NoScript Loading Fast NoAuth] NoKey, Node, "1.0.0"
+    "auth" -2 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Auth)), "1.0.0"
         "Logs in.";
     "client" -2 [] NoKey, Container, "2.4.0"
         "Manages connections.";
-    "client|caching" 3 [NoScript Loading] NoKey, Node, "6.0.0"
+    "client|caching" 3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Caching)), "6.0.0"
         "Chooses whether the next command's keys are tracked.";
-    "client|getname" 2 [NoScript Loading] NoKey, Node, "2.6.9"
+    "client|getname" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::GetName)), "2.6.9"
         "Returns the name of the connection.";
-    "client|getredir" 2 [NoScript Loading] NoKey, Node, "6.0.0"
+    "client|getredir" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::GetRedirect)), "6.0.0"
         "Returns the id that receives the invalidations.";
-    "client|id" 2 [NoScript Loading] NoKey, Node, "5.0.0"
+    "client|id" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Id)), "5.0.0"
         "Returns the id of the connection.";
-    "client|info" 2 [NoScript Loading] NoKey, Node, "6.2.0"
+    "client|info" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Info)), "6.2.0"
         "Describes the connection.";
-    "client|kill" -3 [Admin NoScript Loading] NoKey, Node, "2.4.0"
+    "client|kill" -3 [Admin NoScript Loading; AffectsOthers Audited KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientKill)), "2.4.0"
         "Closes connections, on any node.";
-    "client|list" -2 [Admin NoScript Loading] NoKey, Node, "2.4.0"
+    "client|list" -2 [Admin NoScript Loading; KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientList)), "2.4.0"
         "Describes the connections of all nodes.";
-    "client|no-evict" 3 [Admin NoScript Loading] NoKey, Node, "7.0.0"
+    "client|no-evict" 3 [Admin NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::NoEvict)), "7.0.0"
         "Sets a flag that CLIENT LIST shows.";
-    "client|no-touch" 3 [NoScript Loading] NoKey, Node, "7.2.0"
+    "client|no-touch" 3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::NoTouch)), "7.2.0"
         "Stops the connection's reads from counting for eviction.";
-    "client|pause" -3 [Admin NoScript Loading] NoKey, Node, "3.0.0"
+    "client|pause" -3 [Admin NoScript Loading; OneOptionalArgument AffectsOthers Audited KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientPause)), "3.0.0"
         "Delays commands on the Redis ports of all nodes.";
-    "client|reply" 3 [NoScript Loading] NoKey, Node, "3.2.0"
+    "client|reply" 3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Reply)), "3.2.0"
         "Turns replies on or off.";
-    "client|setinfo" 4 [NoScript Loading] NoKey, Node, "7.2.0"
+    "client|setinfo" 4 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::SetInfo)), "7.2.0"
         "Names the client library.";
-    "client|setname" 3 [NoScript Loading] NoKey, Node, "2.6.9"
+    "client|setname" 3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::SetName)), "2.6.9"
         "Names the connection.";
-    "client|tracking" -3 [NoScript Loading] NoKey, Node, "6.0.0"
+    "client|tracking" -3 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::Tracking)), "6.0.0"
         "Turns invalidation messages on or off.";
-    "client|trackinginfo" 2 [NoScript Loading] NoKey, Node, "6.2.0"
+    "client|trackinginfo" 2 [NoScript Loading; KeepsCaching] NoKey, Node(Client(ClientCommand::TrackingInfo)), "6.2.0"
         "Returns the tracking options.";
-    "client|unblock" -3 [Admin NoScript Loading] NoKey, Node, "5.0.0"
+    "client|unblock" -3 [Admin NoScript Loading; OneOptionalArgument AffectsOthers Audited KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientUnblock)), "5.0.0"
         "Ends another connection's blocking command.";
-    "client|unpause" 2 [Admin NoScript Loading] NoKey, Node, "6.2.0"
+    "client|unpause" 2 [Admin NoScript Loading; AffectsOthers Audited KeepsCaching] NoKey, Node(AllNodes(AllNodesCommand::ClientUnpause)), "6.2.0"
         "Ends a pause.";
-    "echo" 2 [Loading Fast] NoKey, Data(|_, arguments| Ok(Reply::Bulk(arguments[1].clone()))), "1.0.0"
+    "echo" 2 [Loading Fast] NoKey, Stateless => |_, arguments| Ok(Reply::Bulk(arguments[1].clone())), "1.0.0"
         "Returns its argument.";
-    "hello" -1 [NoScript Loading Fast NoAuth] NoKey, Node, "6.0.0"
+    "hello" -1 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Hello)), "6.0.0"
         "Chooses the protocol version.";
-    "ping" -1 [Loading Fast] NoKey, Data(ping), "1.0.0"
+    "ping" -1 [Loading Fast] NoKey, Direct(DirectCommand::Ping) => ping, "1.0.0"
         "Shows that the connection works.";
-    "quit" -1 [NoScript Loading Fast NoAuth] NoKey, Node, "1.0.0"
+    "quit" -1 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Quit)), "1.0.0"
         "Closes the connection.";
-    "reset" 1 [NoScript Loading Fast NoAuth] NoKey, Node, "6.2.0"
+    "reset" 1 [NoScript Loading Fast NoAuth] NoKey, Node(Connection(ConnectionCommand::Reset)), "6.2.0"
         "Returns the connection to its initial state.";
-    "select" 2 [Loading Fast] NoKey, Data(select), "1.0.0"
+    "select" 2 [Loading Fast] NoKey, Direct(DirectCommand::Select) => select, "1.0.0"
         "Chooses the database.";
 }
 
 /// The commands of transactions.
 pub(crate) mod transactions {
+    use crate::route::NodeCommand::Transaction;
+    use crate::route::TransactionCommand;
+
     crate::table::commands! {
-        "transactions":
-        "discard" 1 [NoScript Loading Fast] NoKey, Node, "2.0.0"
+        Transactions:
+        "discard" 1 [NoScript Loading Fast] NoKey, Node(Transaction(TransactionCommand::Discard)), "2.0.0"
             "Drops the queued commands.";
-        "exec" 1 [NoScript] NoKey, Node, "1.2.0"
+        "exec" 1 [NoScript] NoKey, Node(Transaction(TransactionCommand::Exec)), "1.2.0"
             "Executes the queued commands atomically.";
-        "multi" 1 [NoScript Loading Fast] NoKey, Node, "1.2.0"
+        "multi" 1 [NoScript Loading Fast] NoKey, Node(Transaction(TransactionCommand::Multi)), "1.2.0"
             "Starts queuing commands.";
-        "unwatch" 1 [NoScript Loading Fast] NoKey, Node, "2.2.0"
+        "unwatch" 1 [NoScript Loading Fast] NoKey, Node(Transaction(TransactionCommand::Unwatch)), "2.2.0"
             "Forgets the watched keys.";
-        "watch" -2 [NoScript Fast] Range(1, -1, 1), Node, "2.2.0"
+        "watch" -2 [NoScript Fast; NeverTouches] Range(1, -1, 1): Read, Node(Transaction(TransactionCommand::Watch)), "2.2.0"
             "Makes the next EXEC depend on keys staying unchanged.";
     }
 }

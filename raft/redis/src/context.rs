@@ -14,6 +14,7 @@ use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights};
+use crate::command::Command;
 use crate::layout::RECORD;
 use crate::script::RecentPrograms;
 use crate::table::{self, Flag, Handler, Spec};
@@ -465,7 +466,7 @@ impl<'a> Context<'a> {
         if self.lacks_command(command) {
             return Err(table::unknown(command));
         }
-        table::resolve_any(command)
+        Command::resolve_any(command).map(|command| &command.spec)
     }
 
     /// An unknown command needs no rights.

@@ -27,10 +27,10 @@ const ROW_BYTES_MIN: u64 = 512;
 const ANY_REVISION: u64 = u64::MAX;
 
 commands! {
-    "server":
-    "kelp.evict" -4 [Write Internal] NoKey, Data(evict), "7.2.0"
+    Server:
+    "kelp.evict" -4 [Write Internal] NoKey, Log => evict, "7.2.0"
         "Removes keys that have not changed since they were chosen.";
-    "kelp.full" 4 [Write Internal] NoKey, Data(set_full), "7.2.0"
+    "kelp.full" 4 [Write Internal] NoKey, Log => set_full, "7.2.0"
         "Starts or stops refusing commands that add data.";
 }
 

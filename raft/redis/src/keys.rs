@@ -9,40 +9,60 @@ mod transfer;
 
 use bytes::Bytes;
 
+use crate::opcode::{KeyOpcode, TimeForm};
+use crate::route::Opcode::Key;
+use crate::route::{DirectCommand, Opcode};
 use crate::table::{self, commands};
 use crate::{Class, Context, Reply, Result, Value};
 
 commands! {
-    "generic":
-    "copy" -3 [Write DenyOom] Range(1, 2, 1), Data(transfer::transfer), "6.2.0" "Copies a value to another key.";
-    "del" -2 [Write] Range(1, -1, 1), Data(del), "1.0.0" "Removes keys.";
-    "exists" -2 [ReadOnly Fast] Range(1, -1, 1), Data(exists), "1.0.0" "Counts the given keys that exist.";
-    "expire" -3 [Write Fast] OneKey, Data(expiry::expire), "1.0.0" "Sets a TTL in seconds.";
-    "expireat" -3 [Write Fast] OneKey, Data(expiry::expire), "1.2.0" "Sets a deadline in Unix seconds.";
-    "expiretime" 2 [ReadOnly Fast] OneKey, Data(expiry::ttl), "7.0.0" "Returns the deadline in Unix seconds.";
-    "kelp.reclaim" -2 [Write Internal] NoKey, Data(staging::reclaim), "7.2.0" "Deletes rows that no record names.";
-    "kelp.stage" -3 [Write DenyOom Internal] NoKey, Data(staging::stage), "7.2.0" "Copies the next part of a large collection.";
-    "keys" 2 [ReadOnly Dangerous] NoKey, Data(listing::keys), "1.0.0" "Lists the keys that match a pattern.";
-    "move" 3 [Write] OneKey, Data(transfer::transfer), "1.0.0" "Takes a key to another database.";
+    Generic:
+    "copy" -3 [Write DenyOom; DatabaseOption] Range(1, 2, 1): Read Write, Log => transfer::transfer, "6.2.0"
+        "Copies a value to another key.";
+    "del" -2 [Write; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Delete) => del, "1.0.0" "Removes keys.";
+    "exists" -2 [ReadOnly Fast; NeverTouches] Range(1, -1, 1): Read, View => exists, "1.0.0" "Counts the given keys that exist.";
+    "expire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Seconds))) => expiry::expire, "1.0.0"
+        "Sets a TTL in seconds.";
+    "expireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixSeconds))) => expiry::expire, "1.2.0"
+        "Sets a deadline in Unix seconds.";
+    "expiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "7.0.0"
+        "Returns the deadline in Unix seconds.";
+    "kelp.reclaim" -2 [Write Internal] NoKey, Log => staging::reclaim, "7.2.0" "Deletes rows that no record names.";
+    "kelp.stage" -3 [Write DenyOom Internal] NoKey, Log => staging::stage, "7.2.0" "Copies the next part of a large collection.";
+    "keys" 2 [ReadOnly Dangerous] NoKey, Direct(DirectCommand::Keys) => listing::keys, "1.0.0"
+        "Lists the keys that match a pattern.";
+    "move" 3 [Write; DatabaseAfterKey] OneKey: ReadWrite, Log => transfer::transfer, "1.0.0" "Takes a key to another database.";
     "object" -2 [] NoKey, Container, "2.2.3" "Describes a value.";
-    "object|encoding" 3 [ReadOnly] Range(2, 2, 1), Data(object::encoding), "2.2.3" "Returns the encoding that Redis would use.";
-    "object|freq" 3 [ReadOnly] Range(2, 2, 1), Data(object::access), "4.0.0" "Returns how often a key is used, under an LFU policy.";
-    "object|help" 2 [Loading] NoKey, Data(table::help), "6.2.0" "Lists the subcommands.";
-    "object|idletime" 3 [ReadOnly] Range(2, 2, 1), Data(object::access), "2.2.3" "Returns 0: access times are not stored.";
-    "object|refcount" 3 [ReadOnly] Range(2, 2, 1), Data(object::refcount), "2.2.3" "Returns 1: values are not shared.";
-    "persist" 2 [Write Fast] OneKey, Data(expiry::persist), "2.2.0" "Removes the TTL of a key.";
-    "pexpire" -3 [Write Fast] OneKey, Data(expiry::expire), "2.6.0" "Sets a TTL in milliseconds.";
-    "pexpireat" -3 [Write Fast] OneKey, Data(expiry::expire), "2.6.0" "Sets a deadline in Unix milliseconds.";
-    "pexpiretime" 2 [ReadOnly Fast] OneKey, Data(expiry::ttl), "7.0.0" "Returns the deadline in Unix milliseconds.";
-    "pttl" 2 [ReadOnly Fast] OneKey, Data(expiry::ttl), "2.6.0" "Returns the TTL in milliseconds.";
-    "randomkey" 1 [ReadOnly] NoKey, Data(listing::randomkey), "1.0.0" "Returns a random key.";
-    "rename" 3 [Write] Range(1, 2, 1), Data(transfer::transfer), "1.0.0" "Renames a key, replacing the destination.";
-    "renamenx" 3 [Write] Range(1, 2, 1), Data(transfer::transfer), "1.0.0" "Renames a key if the destination is absent.";
-    "scan" -2 [ReadOnly] NoKey, Data(listing::scan), "2.8.0" "Returns a page of keys and the next cursor.";
-    "touch" -2 [ReadOnly Fast] Range(1, -1, 1), Data(exists), "3.2.1" "Counts keys and marks them as used.";
-    "ttl" 2 [ReadOnly Fast] OneKey, Data(expiry::ttl), "1.0.0" "Returns the TTL in seconds.";
-    "type" 2 [ReadOnly Fast] OneKey, Data(kind), "1.0.0" "Returns the type of a key.";
-    "unlink" -2 [Write Fast] Range(1, -1, 1), Data(del), "4.0.0" "The same as DEL.";
+    "object|encoding" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::encoding, "2.2.3"
+        "Returns the encoding that Redis would use.";
+    "object|freq" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, Direct(DirectCommand::ObjectFrequency) => object::access, "4.0.0"
+        "Returns how often a key is used, under an LFU policy.";
+    "object|help" 2 [Loading] NoKey, View => table::help, "6.2.0" "Lists the subcommands.";
+    "object|idletime" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::access, "2.2.3"
+        "Returns 0: access times are not stored.";
+    "object|refcount" 3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::refcount, "2.2.3"
+        "Returns 1: values are not shared.";
+    "persist" 2 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Persist)) => expiry::persist, "2.2.0"
+        "Removes the TTL of a key.";
+    "pexpire" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::Millis))) => expiry::expire, "2.6.0"
+        "Sets a TTL in milliseconds.";
+    "pexpireat" -3 [Write Fast] OneKey: Write, Opcode(Key(KeyOpcode::Expire(TimeForm::UnixMillis))) => expiry::expire, "2.6.0"
+        "Sets a deadline in Unix milliseconds.";
+    "pexpiretime" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "7.0.0"
+        "Returns the deadline in Unix milliseconds.";
+    "pttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "2.6.0" "Returns the TTL in milliseconds.";
+    "randomkey" 1 [ReadOnly] NoKey, View => listing::randomkey, "1.0.0" "Returns a random key.";
+    "rename" 3 [Write] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
+        "Renames a key, replacing the destination.";
+    "renamenx" 3 [Write] Range(1, 2, 1): ReadWrite Write, Log => transfer::transfer, "1.0.0"
+        "Renames a key if the destination is absent.";
+    "scan" -2 [ReadOnly] NoKey, Direct(DirectCommand::Scan) => listing::scan, "2.8.0"
+        "Returns a page of keys and the next cursor.";
+    "touch" -2 [ReadOnly Fast; AlwaysTouches] Range(1, -1, 1): Read, View => exists, "3.2.1"
+        "Counts keys and marks them as used.";
+    "ttl" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => expiry::ttl, "1.0.0" "Returns the TTL in seconds.";
+    "type" 2 [ReadOnly Fast; NeverTouches] OneKey: Read, View => kind, "1.0.0" "Returns the type of a key.";
+    "unlink" -2 [Write Fast; DeletesKeys] Range(1, -1, 1): Write, Opcode(Opcode::Unlink) => del, "4.0.0" "The same as DEL.";
 }
 
 pub(crate) fn del(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -21,6 +21,8 @@ pub mod acl;
 pub mod arguments;
 pub mod cluster;
 mod collection;
+#[doc(hidden)]
+pub mod command;
 mod connection;
 mod context;
 mod error;
@@ -30,11 +32,15 @@ mod glob;
 mod keys;
 pub mod layout;
 mod number;
+#[doc(hidden)]
+pub mod opcode;
 mod overlay;
 mod pubsub;
 pub mod rdb;
 mod reply;
 mod request;
+#[doc(hidden)]
+pub mod route;
 mod scan_cache;
 mod script;
 mod server;

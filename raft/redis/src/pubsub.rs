@@ -3,42 +3,45 @@
 use bytes::Bytes;
 
 use crate::arguments::is;
+use crate::route::NodeCommand::{AllNodes, Subscribe, Unsubscribe};
+use crate::route::{AllNodesCommand, DirectCommand};
+use crate::subscribers::Topic;
 use crate::table::{commands, help};
 use crate::{Context, Event, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
 
 commands! {
-    "pubsub":
-    "kelp.subscribers" -3 [Write Internal] NoKey, Data(subscribers::write), "7.4.0"
+    PubSub:
+    "kelp.subscribers" -3 [Write Internal] NoKey, Log => subscribers::write, "7.4.0"
         "Writes or removes one node's counts of subscribers.";
-    "pubsub|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "pubsub|help" 2 [Loading] NoKey, View => help, "5.0.0"
         "Lists the subcommands.";
-    "psubscribe" -2 [PubSub NoScript Loading] NoKey, Node, "2.0.0"
+    "psubscribe" -2 [PubSub NoScript Loading; AffectsOthers] NoKey, Node(Subscribe(Topic::Pattern)), "2.0.0"
         "Subscribes to channels by pattern.";
-    "publish" 3 [PubSub Fast MayWrite] NoKey, Data(publish), "2.0.0"
+    "publish" 3 [PubSub Fast MayWrite; AffectsOthers] NoKey, Direct(DirectCommand::Publish(Topic::Channel)) => publish, "2.0.0"
         "Sends a message to the subscribers on all nodes.";
     "pubsub" -2 [] NoKey, Container, "2.8.0"
         "Describes the subscriptions on all nodes.";
-    "pubsub|channels" -2 [PubSub Loading] NoKey, Node, "2.8.0"
+    "pubsub|channels" -2 [PubSub Loading; OneOptionalArgument] NoKey, Node(AllNodes(AllNodesCommand::Channels(Topic::Channel))), "2.8.0"
         "Lists the channels with subscribers.";
-    "pubsub|numpat" 2 [PubSub Loading] NoKey, Node, "2.8.0"
+    "pubsub|numpat" 2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::PatternCount)), "2.8.0"
         "Counts the distinct patterns.";
-    "pubsub|numsub" -2 [PubSub Loading] NoKey, Node, "2.8.0"
+    "pubsub|numsub" -2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Channel))), "2.8.0"
         "Counts the subscribers of channels.";
-    "pubsub|shardchannels" -2 [PubSub Loading] NoKey, Node, "7.0.0"
+    "pubsub|shardchannels" -2 [PubSub Loading; OneOptionalArgument] NoKey, Node(AllNodes(AllNodesCommand::Channels(Topic::Shard))), "7.0.0"
         "Lists the shard channels with subscribers.";
-    "pubsub|shardnumsub" -2 [PubSub Loading] NoKey, Node, "7.0.0"
+    "pubsub|shardnumsub" -2 [PubSub Loading] NoKey, Node(AllNodes(AllNodesCommand::SubscriberCounts(Topic::Shard))), "7.0.0"
         "Counts the subscribers of shard channels.";
-    "punsubscribe" -1 [PubSub NoScript Loading] NoKey, Node, "2.0.0"
+    "punsubscribe" -1 [PubSub NoScript Loading] NoKey, Node(Unsubscribe(Topic::Pattern)), "2.0.0"
         "Ends pattern subscriptions.";
-    "spublish" 3 [PubSub Fast MayWrite] OneKey, Data(publish), "7.0.0"
+    "spublish" 3 [PubSub Fast MayWrite; AffectsOthers] OneKey: Channel, Direct(DirectCommand::Publish(Topic::Shard)) => publish, "7.0.0"
         "Sends a message to a shard channel.";
-    "ssubscribe" -2 [PubSub NoScript Loading] Range(1, -1, 1), Node, "7.0.0"
+    "ssubscribe" -2 [PubSub NoScript Loading; AffectsOthers] Range(1, -1, 1): Channel, Node(Subscribe(Topic::Shard)), "7.0.0"
         "Subscribes to shard channels.";
-    "subscribe" -2 [PubSub NoScript Loading] NoKey, Node, "2.0.0"
+    "subscribe" -2 [PubSub NoScript Loading; AffectsOthers] NoKey, Node(Subscribe(Topic::Channel)), "2.0.0"
         "Subscribes to channels.";
-    "sunsubscribe" -1 [PubSub NoScript Loading] Range(1, -1, 1), Node, "7.0.0"
+    "sunsubscribe" -1 [PubSub NoScript Loading] Range(1, -1, 1): Channel, Node(Unsubscribe(Topic::Shard)), "7.0.0"
         "Ends shard channel subscriptions.";
-    "unsubscribe" -1 [PubSub NoScript Loading] NoKey, Node, "2.0.0"
+    "unsubscribe" -1 [PubSub NoScript Loading] NoKey, Node(Unsubscribe(Topic::Channel)), "2.0.0"
         "Ends channel subscriptions.";
 }
 

@@ -34,9 +34,9 @@ pub use value::Format;
 pub const OPCODE_FUNCTION: u8 = 245;
 
 commands! {
-    "generic":
-    "dump" 2 [ReadOnly] OneKey, Data(dump::dump), "2.6.0" "Returns a key's value in the RDB format.";
-    "restore" -4 [Write DenyOom Dangerous] OneKey, Data(dump::restore), "2.6.0" "Creates a key from the result of DUMP.";
+    Generic:
+    "dump" 2 [ReadOnly] OneKey: Read, View => dump::dump, "2.6.0" "Returns a key's value in the RDB format.";
+    "restore" -4 [Write DenyOom Dangerous] OneKey: Write, Log => dump::restore, "2.6.0" "Creates a key from the result of DUMP.";
 }
 
 #[cfg(test)]

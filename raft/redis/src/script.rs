@@ -19,6 +19,7 @@ mod visible;
 use bytes::Bytes;
 
 use crate::arguments::{integer, is, shown};
+use crate::route::DirectCommand;
 use crate::table::{commands, help};
 use crate::{Context, Error, Reply, Result};
 use cache::Digest;
@@ -27,53 +28,55 @@ use engine::Invocation;
 pub use functions::reply_if_in_effect;
 use sources::Retention;
 
+// Scripts and functions are shared, and run with the rights of the user who calls them. So a change
+// of them needs write access to all keys.
 commands! {
-    "scripting":
-    "eval" -3 [NoScript MayWrite] Counted(2), Data(eval), "2.6.0"
+    Scripting:
+    "eval" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval, "2.6.0"
         "Runs a Lua script atomically.";
-    "eval_ro" -3 [NoScript ReadOnly MayWrite] Counted(2), Data(eval), "7.0.0"
+    "eval_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval, "7.0.0"
         "Runs a Lua script that may not write.";
-    "evalsha" -3 [NoScript MayWrite] Counted(2), Data(eval_stored), "2.6.0"
+    "evalsha" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => eval_stored, "2.6.0"
         "Runs a stored script.";
-    "evalsha_ro" -3 [NoScript ReadOnly MayWrite] Counted(2), Data(eval_stored), "7.0.0"
+    "evalsha_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => eval_stored, "7.0.0"
         "Runs a stored script that may not write.";
-    "fcall" -3 [NoScript MayWrite] Counted(2), Data(functions::call), "7.0.0"
+    "fcall" -3 [NoScript MayWrite] Counted(2): ReadWrite, ViewThenLog => functions::call, "7.0.0"
         "Runs a function atomically.";
-    "fcall_ro" -3 [NoScript ReadOnly MayWrite] Counted(2), Data(functions::call), "7.0.0"
+    "fcall_ro" -3 [NoScript ReadOnly MayWrite] Counted(2): Read, ViewThenLog => functions::call, "7.0.0"
         "Runs a function that has the flag no-writes.";
     "function" -2 [] NoKey, Container, "7.0.0"
         "Manages libraries of functions.";
-    "function|delete" 3 [Write NoScript] NoKey, Data(functions::delete), "7.0.0"
+    "function|delete" 3 [Write NoScript] NoKey: All Write, Direct(DirectCommand::ChangeLibraries) => functions::delete, "7.0.0"
         "Removes a library.";
-    "function|dump" 2 [NoScript] NoKey, Data(functions::dump), "7.0.0"
+    "function|dump" 2 [NoScript] NoKey, View => functions::dump, "7.0.0"
         "Returns all libraries as a payload for FUNCTION RESTORE.";
-    "function|flush" -2 [Write NoScript] NoKey, Data(functions::flush), "7.0.0"
+    "function|flush" -2 [Write NoScript] NoKey: All Write, Log => functions::flush, "7.0.0"
         "Removes all libraries.";
-    "function|help" 2 [Loading] NoKey, Data(help), "7.0.0"
+    "function|help" 2 [Loading] NoKey, View => help, "7.0.0"
         "Lists the subcommands.";
-    "function|kill" 2 [NoScript] NoKey, Data(kill), "7.0.0"
+    "function|kill" 2 [NoScript] NoKey, View => kill, "7.0.0"
         "Returns NOTBUSY, because the step limit ends a long function.";
-    "function|list" -2 [NoScript] NoKey, Data(functions::list), "7.0.0"
+    "function|list" -2 [NoScript] NoKey, View => functions::list, "7.0.0"
         "Describes the libraries.";
-    "function|load" -3 [Write DenyOom NoScript] NoKey, Data(functions::load), "7.0.0"
+    "function|load" -3 [Write DenyOom NoScript] NoKey: All Write, Direct(DirectCommand::ChangeLibraries) => functions::load, "7.0.0"
         "Stores a library.";
-    "function|restore" -3 [Write DenyOom NoScript] NoKey, Data(functions::restore), "7.0.0"
+    "function|restore" -3 [Write DenyOom NoScript] NoKey: All Write, Direct(DirectCommand::ChangeLibraries) => functions::restore, "7.0.0"
         "Stores the libraries of a payload.";
-    "function|stats" 2 [NoScript] NoKey, Data(functions::stats), "7.0.0"
+    "function|stats" 2 [NoScript] NoKey, View => functions::stats, "7.0.0"
         "Counts libraries and functions.";
     "script" -2 [] NoKey, Container, "2.6.0"
         "Manages stored scripts.";
-    "script|debug" 3 [NoScript] NoKey, Data(debug), "3.2.0"
+    "script|debug" 3 [NoScript] NoKey, View => debug, "3.2.0"
         "Accepts only NO, because there is no debugger.";
-    "script|exists" -3 [NoScript] NoKey, Data(exists), "2.6.0"
+    "script|exists" -3 [NoScript] NoKey, View => exists, "2.6.0"
         "Returns whether scripts are stored.";
-    "script|flush" -2 [NoScript MayWrite] NoKey, Data(flush), "2.6.0"
+    "script|flush" -2 [NoScript MayWrite] NoKey: All Write, ViewThenLog => flush, "2.6.0"
         "Removes all stored scripts.";
-    "script|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "script|help" 2 [Loading] NoKey, View => help, "5.0.0"
         "Lists the subcommands.";
-    "script|kill" 2 [NoScript] NoKey, Data(kill), "2.6.0"
+    "script|kill" 2 [NoScript] NoKey, View => kill, "2.6.0"
         "Returns NOTBUSY, because the step limit ends a long script.";
-    "script|load" 3 [NoScript MayWrite] NoKey, Data(load), "2.6.0"
+    "script|load" 3 [NoScript MayWrite] NoKey, ViewThenLog => load, "2.6.0"
         "Stores a script until SCRIPT FLUSH, and returns its SHA-1.";
 }
 

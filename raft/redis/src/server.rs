@@ -6,94 +6,96 @@ use bytes::{Buf, Bytes};
 
 use crate::arguments::keyword;
 use crate::layout::{Global, join};
+use crate::route::NodeCommand::{Connection, Server, Slow};
+use crate::route::{ConnectionCommand, ServerCommand, SlowCommand};
 use crate::table::{commands, help};
 use crate::{Context, Error, Reply, Result};
 
 commands! {
-    "server":
+    Server:
     "command" -1 [Loading] NoKey, Container, "2.8.13"
         "Describes all commands.";
-    "command|count" 2 [Loading] NoKey, Data(|_, _| Ok(Reply::count(describe::top_level().count()))), "2.8.13"
+    "command|count" 2 [Loading] NoKey, Stateless => |_, _| Ok(Reply::count(describe::top_level().count())), "2.8.13"
         "Counts the commands.";
-    "command|docs" -2 [Loading] NoKey, Data(describe::docs), "7.0.0"
+    "command|docs" -2 [Loading] NoKey, Stateless => describe::docs, "7.0.0"
         "Returns what commands do.";
-    "command|getkeys" -3 [Loading] NoKey, Data(describe::keys), "2.8.13"
+    "command|getkeys" -3 [Loading] NoKey, Stateless => describe::keys, "2.8.13"
         "Returns the keys in a command line.";
-    "command|getkeysandflags" -3 [Loading] NoKey, Data(describe::keys), "7.0.0"
+    "command|getkeysandflags" -3 [Loading] NoKey, Stateless => describe::keys, "7.0.0"
         "Returns the keys in a command line and their access.";
-    "command|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "command|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "command|info" -2 [Loading] NoKey, Data(describe::info), "2.8.13"
+    "command|info" -2 [Loading] NoKey, Stateless => describe::info, "2.8.13"
         "Describes commands.";
-    "command|list" -2 [Loading] NoKey, Data(describe::list), "7.0.0"
+    "command|list" -2 [Loading] NoKey, Stateless => describe::list, "7.0.0"
         "Lists the names of commands.";
     "config" -2 [] NoKey, Container, "2.0.0"
         "Reads and sets parameters.";
-    "config|get" -3 [Admin NoScript Loading] NoKey, Node, "2.0.0"
+    "config|get" -3 [Admin NoScript Loading] NoKey, Node(Server(ServerCommand::ConfigGet)), "2.0.0"
         "Returns the parameters that match.";
-    "config|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "config|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "config|resetstat" 2 [Admin NoScript Loading] NoKey, Node, "2.0.0"
+    "config|resetstat" 2 [Admin NoScript Loading; AffectsOthers Audited] NoKey, Node(Server(ServerCommand::ConfigResetStatistics)), "2.0.0"
         "Resets this node's counters in INFO.";
-    "config|set" -4 [Admin NoScript] NoKey, Node, "2.0.0"
+    "config|set" -4 [Admin NoScript; AffectsOthers] NoKey, Node(Server(ServerCommand::ConfigSet)), "2.0.0"
         "Sets parameters.";
-    "info" -1 [Loading Dangerous] NoKey, Node, "1.0.0"
+    "info" -1 [Loading Dangerous] NoKey, Node(Server(ServerCommand::Info)), "1.0.0"
         "Describes this node.";
-    "kelp.configure" -3 [Write Internal] NoKey, Data(configure), "7.2.0"
+    "kelp.configure" -3 [Write Internal] NoKey, Log => configure, "7.2.0"
         "Changes replicated settings.";
-    "kelp.put-back" -4 [Write Internal] NoKey, Data(put_back), "7.2.0"
+    "kelp.put-back" -4 [Write Internal] NoKey, Log => put_back, "7.2.0"
         "Runs a push that undoes a pop, even if the store is full.";
-    "lastsave" 1 [Loading Fast Dangerous] NoKey, Node, "1.0.0"
+    "lastsave" 1 [Loading Fast Dangerous] NoKey, Node(Server(ServerCommand::LastSave)), "1.0.0"
         "Returns the current time, because writes are saved continuously.";
     "latency" -2 [] NoKey, Container, "2.8.13"
         "Reports this node's slow replies.";
-    "latency|doctor" 2 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+    "latency|doctor" 2 [Admin NoScript Loading] NoKey, Node(Slow(SlowCommand::LatencyDoctor)), "2.8.13"
         "Summarizes the latency spikes.";
-    "latency|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "latency|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "latency|histogram" -2 [Admin NoScript Loading] NoKey, Node, "7.0.0"
+    "latency|histogram" -2 [Admin NoScript Loading] NoKey, Node(Server(ServerCommand::LatencyHistogram)), "7.0.0"
         "Returns the distribution of reply times by command.";
-    "latency|history" 3 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+    "latency|history" 3 [Admin NoScript Loading] NoKey, Node(Slow(SlowCommand::LatencyHistory)), "2.8.13"
         "Returns the recent latency spikes.";
-    "latency|latest" 2 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+    "latency|latest" 2 [Admin NoScript Loading] NoKey, Node(Slow(SlowCommand::LatencyLatest)), "2.8.13"
         "Returns the last and the worst latency spike.";
-    "latency|reset" -2 [Admin NoScript Loading] NoKey, Node, "2.8.13"
+    "latency|reset" -2 [Admin NoScript Loading; AffectsOthers Audited] NoKey, Node(Slow(SlowCommand::LatencyReset)), "2.8.13"
         "Forgets the latency spikes.";
-    "lolwut" -1 [Loading Fast] NoKey, Node, "5.0.0"
+    "lolwut" -1 [Loading Fast] NoKey, Node(Server(ServerCommand::Lolwut)), "5.0.0"
         "Returns the version.";
     "memory" -2 [] NoKey, Container, "4.0.0"
         "Reports sizes.";
-    "memory|doctor" 2 [Loading] NoKey, Node, "4.0.0"
+    "memory|doctor" 2 [Loading] NoKey, Node(Server(ServerCommand::MemoryDoctor)), "4.0.0"
         "Summarizes this node's memory and disk use.";
-    "memory|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "memory|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "memory|stats" 2 [Loading] NoKey, Node, "4.0.0"
+    "memory|stats" 2 [Loading] NoKey, Node(Server(ServerCommand::MemoryStatistics)), "4.0.0"
         "Returns this node's memory and disk use.";
     "module" -2 [] NoKey, Container, "4.0.0"
         "Describes modules, which Kelp does not load.";
-    "module|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "module|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "module|list" 2 [Admin NoScript Loading] NoKey, Node, "4.0.0"
+    "module|list" 2 [Admin NoScript Loading] NoKey, Node(Server(ServerCommand::ModuleList)), "4.0.0"
         "Returns an empty list.";
-    "monitor" 1 [Admin NoScript Loading] NoKey, Node, "1.0.0"
+    "monitor" 1 [Admin NoScript Loading; AffectsOthers Audited] NoKey: All Read, Node(Connection(ConnectionCommand::Monitor)), "1.0.0"
         "Streams the commands that this node receives.";
-    "role" 1 [NoScript Loading Fast Dangerous] NoKey, Node, "2.8.12"
+    "role" 1 [NoScript Loading Fast Dangerous] NoKey, Node(Server(ServerCommand::Role)), "2.8.12"
         "Reports a master while the node is ready, because every node takes writes.";
     "slowlog" -2 [] NoKey, Container, "2.2.12"
         "Reports this node's slow commands.";
-    "slowlog|get" -2 [Admin Loading] NoKey, Node, "2.2.12"
+    "slowlog|get" -2 [Admin Loading; OneOptionalArgument] NoKey, Node(Slow(SlowCommand::LogGet)), "2.2.12"
         "Returns the newest slow commands.";
-    "slowlog|help" 2 [Loading] NoKey, Data(help), "5.0.0"
+    "slowlog|help" 2 [Loading] NoKey, Stateless => help, "5.0.0"
         "Lists the subcommands.";
-    "slowlog|len" 2 [Admin Loading] NoKey, Node, "2.2.12"
+    "slowlog|len" 2 [Admin Loading] NoKey, Node(Slow(SlowCommand::LogLength)), "2.2.12"
         "Counts the slow commands.";
-    "slowlog|reset" 2 [Admin Loading] NoKey, Node, "2.2.12"
+    "slowlog|reset" 2 [Admin Loading; AffectsOthers Audited] NoKey, Node(Slow(SlowCommand::LogReset)), "2.2.12"
         "Forgets the slow commands.";
-    "time" 1 [Fast] NoKey, Data(time), "2.6.0"
+    "time" 1 [Fast] NoKey, Log => time, "2.6.0"
         "Returns the cluster's time.";
-    "wait" 3 [] NoKey, Node, "3.0.0"
+    "wait" 3 [] NoKey, Node(Server(ServerCommand::Wait)), "3.0.0"
         "Returns how many other nodes surely have the earlier writes.";
-    "waitaof" 4 [NoScript] NoKey, Node, "7.2.0"
+    "waitaof" 4 [NoScript] NoKey, Node(Server(ServerCommand::Wait)), "7.2.0"
         "Returns how many disks surely have the earlier writes.";
 }
 

@@ -18,9 +18,10 @@ const COMPARISON_WORK: usize = 8;
 const COMPARED_BYTES_PER_WORK: usize = 16;
 
 commands! {
-    "generic":
-    "sort" -2 [Write DenyOom Dangerous] Found(key_positions), Data(sort), "1.0.0" "Returns or stores the elements of a collection in order.";
-    "sort_ro" -2 [ReadOnly Dangerous] OneKey, Data(sort), "7.0.0" "SORT without STORE.";
+    Generic:
+    "sort" -2 [Write DenyOom Dangerous; ReadsByPattern] Found(key_positions): Read Write, LogIfStoring => sort, "1.0.0"
+        "Returns or stores the elements of a collection in order.";
+    "sort_ro" -2 [ReadOnly Dangerous; ReadsByPattern] OneKey: Read, View => sort, "7.0.0" "SORT without STORE.";
 }
 
 fn sort(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

@@ -1,6 +1,9 @@
-//! The command table. Parsing, dispatch, COMMAND, metrics and the manual's list come from it.
+//! The command table. Parsing, routing, rights, COMMAND, metrics and the manual's list come from it.
 //!
-//! Each module lists its rows with `commands!`. A subcommand is a row named `parent|child`.
+//! Each module lists its rows with `commands!`, which `rows` explains. A subcommand is a row named
+//! `parent|child`. A [`Spec`] is the public part of a row, and a `Command` all of it.
+
+pub(crate) mod rows;
 
 use std::fmt::Write;
 use std::sync::LazyLock;
@@ -8,13 +11,16 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 
 use crate::arguments::{SHOWN_BYTES_MAX, shown};
+use crate::command::{Command, Property};
 use crate::number::parse_integer;
 use crate::{
     Context, Error, Reply, Result, acl, cluster, connection, eviction, keys, pubsub, rdb, script,
     server, sort, types,
 };
 
-const PARTS: &[&[Spec]] = &[
+pub(crate) use rows::commands;
+
+const PARTS: &[&[Command]] = &[
     acl::COMMANDS,
     cluster::COMMANDS,
     connection::COMMANDS,
@@ -120,26 +126,6 @@ pub enum Keys {
     Found(fn(&[Bytes]) -> Vec<usize>),
 }
 
-/// Defines `COMMANDS`: the group, then rows such as
-/// `"get" 2 [ReadOnly Fast] OneKey, Data(get), "1.0.0" "Returns the value of a key.";`.
-macro_rules! commands {
-    ($group:literal: $($name:literal $arity:literal [$($flag:ident)*] $keys:ident $(($($key:expr),*))?,
-        $handler:ident $(($function:expr))?, $since:literal $summary:literal;)*) => {
-        pub(crate) const COMMANDS: &[$crate::table::Spec] = &[$($crate::table::Spec {
-            index: 0,
-            name: $name,
-            arity: $arity,
-            flags: &[$($crate::table::Flag::$flag),*],
-            keys: $crate::table::Keys::$keys $(($($key),*))?,
-            group: $group,
-            since: $since,
-            summary: $summary,
-            handler: $crate::table::Handler::$handler $(($function))?,
-        }),*];
-    };
-}
-pub(crate) use commands;
-
 impl Spec {
     /// Whether it has a flag.
     pub fn has(&self, flag: Flag) -> bool {
@@ -154,10 +140,7 @@ impl Spec {
 
     /// Whether apply knows it only from [`crate::RELEASE_0_3_FEATURES`] on.
     pub fn is_new_in_0_3(&self) -> bool {
-        matches!(
-            self.name,
-            "delifeq" | "msetex" | "xackdel" | "xdelex" | "xnack"
-        )
+        self.command().is(Property::NewIn0_3)
     }
 
     /// Whether the command or one of its options needs [`crate::RELEASE_0_3_FEATURES`]. The arity
@@ -208,6 +191,11 @@ impl Spec {
         }
     }
 
+    /// Its complete row.
+    pub(crate) fn command(&self) -> &'static Command {
+        &Command::all()[self.index]
+    }
+
     /// Its subcommands.
     pub fn children(&self) -> impl Iterator<Item = &'static Self> + use<> {
         let name = self.name;
@@ -219,66 +207,88 @@ impl Spec {
 
 /// All rows, sorted by name, each followed by its subcommands.
 pub fn all() -> &'static [Spec] {
-    static ALL: LazyLock<Vec<Spec>> = LazyLock::new(|| {
-        let mut all = PARTS.concat();
-        all.sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
-        all.into_iter()
-            .enumerate()
-            .map(|(index, spec)| Spec { index, ..spec })
-            .collect()
-    });
+    static ALL: LazyLock<Vec<Spec>> =
+        LazyLock::new(|| Command::all().iter().map(|command| command.spec).collect());
     &ALL
 }
 
 /// Finds a row by its name in any case.
+#[inline]
 pub fn find(name: &[u8]) -> Option<&'static Spec> {
-    /// Several times the number of rows, and longer than any name.
-    const BUCKET_COUNT: usize = 2_048;
-    fn bucket(name: &[u8]) -> usize {
-        name.iter().take(BUCKET_COUNT).fold(0, |hash, byte| {
-            (hash * 31 + usize::from(byte | 0x20)) % BUCKET_COUNT
-        })
-    }
-    static BUCKETS: LazyLock<Vec<Vec<&Spec>>> = LazyLock::new(|| {
-        let mut buckets = vec![Vec::new(); BUCKET_COUNT];
-        for spec in all() {
-            buckets[bucket(spec.name.as_bytes())].push(spec);
-        }
-        buckets
-    });
-    BUCKETS[bucket(name)]
-        .iter()
-        .copied()
-        .find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()))
+    Command::find(name).map(|command| &command.spec)
 }
 
 /// Finds the command or subcommand that a client or script calls, and checks its arity.
+#[inline]
 pub fn resolve(arguments: &[Bytes]) -> Result<&'static Spec> {
-    match resolve_any(arguments)? {
-        spec if spec.has(Flag::Internal) => Err(unknown(arguments)),
-        spec => Ok(spec),
-    }
+    Command::resolve(arguments).map(|command| &command.spec)
 }
 
-/// Like `resolve`, including internal commands.
-pub(crate) fn resolve_any(arguments: &[Bytes]) -> Result<&'static Spec> {
-    let name = arguments.first().filter(|name| !name.contains(&b'|'));
-    let mut spec = name
-        .and_then(|name| find(name))
-        .ok_or_else(|| unknown(arguments))?;
-    if let (Handler::Container, Some(child)) = (spec.handler, arguments.get(1)) {
-        spec = find(&[spec.name.as_bytes(), b"|", child].concat()).ok_or_else(|| {
-            Error::new(format!(
-                "ERR unknown subcommand '{}'. Try {} HELP.",
-                shown(child),
-                spec.name.to_uppercase()
-            ))
-        })?;
+impl Command {
+    /// All rows, sorted by name, each followed by its subcommands.
+    pub fn all() -> &'static [Self] {
+        static ALL: LazyLock<Vec<Command>> = LazyLock::new(|| {
+            let mut all = PARTS.concat();
+            all.sort_by(|one, other| one.name.split('|').cmp(other.name.split('|')));
+            for (index, command) in all.iter_mut().enumerate() {
+                command.spec.index = index;
+            }
+            all
+        });
+        &ALL
     }
-    if spec.takes(arguments.len()) {
-        Ok(spec)
-    } else {
-        Err(Error::arity(spec.name))
+
+    /// Finds a row by its name in any case.
+    pub fn find(name: &[u8]) -> Option<&'static Self> {
+        /// Several times the number of rows, and longer than any name.
+        const BUCKET_COUNT: usize = 2_048;
+        fn bucket(name: &[u8]) -> usize {
+            name.iter().take(BUCKET_COUNT).fold(0, |hash, byte| {
+                (hash * 31 + usize::from(byte | 0x20)) % BUCKET_COUNT
+            })
+        }
+        static BUCKETS: LazyLock<Vec<Vec<&Command>>> = LazyLock::new(|| {
+            let mut buckets = vec![Vec::new(); BUCKET_COUNT];
+            for command in Command::all() {
+                buckets[bucket(command.name.as_bytes())].push(command);
+            }
+            buckets
+        });
+        BUCKETS[bucket(name)]
+            .iter()
+            .copied()
+            .find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()))
+    }
+
+    /// Finds the command or subcommand that a client or script calls, and checks its arity.
+    pub fn resolve(arguments: &[Bytes]) -> Result<&'static Self> {
+        match Self::resolve_any(arguments)? {
+            command if command.has(Flag::Internal) => Err(unknown(arguments)),
+            command => Ok(command),
+        }
+    }
+
+    /// Like `resolve`, including internal commands.
+    pub(crate) fn resolve_any(arguments: &[Bytes]) -> Result<&'static Self> {
+        let name = arguments.first().filter(|name| !name.contains(&b'|'));
+        let mut command = name
+            .and_then(|name| Self::find(name))
+            .ok_or_else(|| unknown(arguments))?;
+        if let (Handler::Container, Some(child)) = (command.handler, arguments.get(1)) {
+            let parent = command.name;
+            command = Self::find(&[parent.as_bytes(), b"|", child].concat()).ok_or_else(|| {
+                Error::new(format!(
+                    "ERR unknown subcommand '{}'. Try {} HELP.",
+                    shown(child),
+                    parent.to_uppercase()
+                ))
+            })?;
+        }
+        if command.takes(arguments.len()) {
+            Ok(command)
+        } else {
+            Err(Error::arity(command.name))
+        }
     }
 }
 
@@ -328,4 +338,8 @@ pub(crate) fn unknown(arguments: &[Bytes]) -> Error {
 }
 
 #[cfg(test)]
+mod before;
+#[cfg(test)]
 mod manual;
+#[cfg(test)]
+mod tests;

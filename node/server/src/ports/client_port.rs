@@ -37,7 +37,6 @@ use crate::security::tls::{Accepted, PortTls};
 
 pub use in_process::with_client;
 pub(crate) use scan_snapshots::ScanSnapshots;
-pub(crate) use session::KEYS_MANY;
 
 use session::Session;
 

@@ -2,6 +2,7 @@
 
 mod backlog;
 mod budget;
+pub(crate) mod bulk_delete;
 pub(crate) mod caller;
 pub(crate) mod client_timeouts;
 pub(crate) mod connection;

@@ -23,6 +23,7 @@ mod execute;
 mod info;
 mod listener;
 mod long_trial;
+mod node_call;
 mod outage;
 mod parameters;
 mod peers;

@@ -1,27 +1,15 @@
-//! The access that each Redis command needs to its keys.
-//!
-//! A command that may write needs read and write on all its keys, unless it is listed here. So a
-//! command that is added to the table and forgotten here asks for too much, never for too little.
-
-use std::sync::LazyLock;
+//! The access that a Redis command needs to its keys: that of its row, and what its options add.
 
 use bytes::Bytes;
 
-use super::KeyAccess::{self, Read, ReadWrite, Write};
+use super::KeyAccess::{self, ReadWrite};
 use crate::arguments::is;
-use crate::table::{self, Flag, Spec};
-
-/// The commands that change their keys without returning or comparing a value.
-const ONLY_WRITE: &str = "append del expire expireat geoadd hdel hexpire hexpireat hmset hpersist \
-    hpexpire hpexpireat hset hsetex hsetnx lpush lpushx lset ltrim mset msetnx persist pexpire \
-    pexpireat pfadd psetex restore rpush rpushx sadd set setex setnx setrange srem unlink xack xadd \
-    xdel xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|setid xsetid \
-    xtrim zadd zrem zremrangebylex zremrangebyrank zremrangebyscore msetex xackdel xdelex xnack";
+use crate::command::{Command, Property};
 
 /// What a command does with keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KeyUse {
-    /// Its keys are channels.
+pub(crate) enum KeyUse {
+    /// It has no keys, or they are channels.
     Nothing,
     /// The access to its first key, and to the others.
     Named(KeyAccess, KeyAccess),
@@ -30,50 +18,25 @@ pub(super) enum KeyUse {
 }
 
 impl KeyUse {
-    pub(super) fn of(spec: &Spec, arguments: &[Bytes]) -> Self {
-        static USES: LazyLock<Vec<KeyUse>> =
-            LazyLock::new(|| table::all().iter().map(KeyUse::without_options).collect());
-        let usual = USES[spec.index];
-        let options = |first: usize| arguments.iter().skip(first);
-        let compares = |word: &Bytes| {
-            ["get", "ifeq", "ifne", "ifdeq", "ifdne"]
-                .iter()
-                .any(|option| is(word, option))
+    pub(super) fn of(command: &Command, arguments: &[Bytes]) -> Self {
+        let has_option = |first: usize, options: &[&str]| {
+            let mut words = arguments.iter().skip(first);
+            words.any(|word| options.iter().any(|option| is(word, option)))
         };
-        match spec.name {
-            "set" if options(3).any(compares) => Self::Named(ReadWrite, ReadWrite),
-            "zadd" if options(2).any(|word| is(word, "incr")) => Self::Named(ReadWrite, ReadWrite),
-            _ => usual,
-        }
-    }
-
-    fn without_options(spec: &Spec) -> Self {
-        match spec.name {
-            // Scripts and functions are shared, and run with the rights of the user who calls them.
-            "flushall" | "flushdb" | "function|delete" | "function|flush" | "function|load"
-            | "function|restore" | "script|flush" => Self::All(Write),
-            "swapdb" => Self::All(ReadWrite),
-            "monitor" | "cluster|countkeysinslot" | "cluster|getkeysinslot" => Self::All(Read),
-            "watch" => Self::Named(Read, Read),
-            "copy" | "sort" | "georadius" | "georadiusbymember" => Self::Named(Read, Write),
-            "rename" | "renamenx" | "lmove" | "blmove" | "rpoplpush" | "brpoplpush" | "smove" => {
-                Self::Named(ReadWrite, Write)
-            }
-            "pfmerge" => Self::Named(ReadWrite, Read),
-            name if name == "bitop" || (name.ends_with("store") && name != "restore") => {
-                Self::Named(Write, Read)
-            }
-            name if ONLY_WRITE.split(' ').any(|listed| listed == name) => Self::Named(Write, Write),
-            _ if spec.has(Flag::PubSub) => Self::Nothing,
-            _ if spec.has(Flag::ReadOnly) => Self::Named(Read, Read),
-            _ => Self::Named(ReadWrite, ReadWrite),
+        let reads = (command.is(Property::ReadsIfComparing)
+            && has_option(3, &["get", "ifeq", "ifne", "ifdeq", "ifdne"]))
+            || (command.is(Property::ReadsIfIncrementing) && has_option(2, &["incr"]));
+        if reads {
+            Self::Named(ReadWrite, ReadWrite)
+        } else {
+            command.key_use
         }
     }
 }
 
 /// Whether it is a SORT whose BY or GET reads keys that are not among its arguments.
-pub(super) fn reads_by_pattern(spec: &Spec, arguments: &[Bytes]) -> bool {
-    matches!(spec.name, "sort" | "sort_ro")
+pub(super) fn reads_by_pattern(command: &Command, arguments: &[Bytes]) -> bool {
+    command.is(Property::ReadsByPattern)
         && arguments
             .get(2..)
             .unwrap_or_default()

@@ -13,6 +13,7 @@ use super::scope::Scope;
 use super::targets::CommandSet;
 use super::{Action, KeyAccess, KeyRule};
 use crate::arguments::shown;
+use crate::command::Command;
 use crate::table::{self, Flag, Keys, Spec};
 use crate::{Error, Request};
 
@@ -284,10 +285,11 @@ impl Rights {
         if self.keys.allow_all(KeyAccess::ReadWrite) {
             return Ok(());
         }
-        if reads_by_pattern(spec, arguments) && !self.keys.allow_all(KeyAccess::Read) {
+        let command = spec.command();
+        if reads_by_pattern(command, arguments) && !self.keys.allow_all(KeyAccess::Read) {
             return Err(Denial::Range);
         }
-        match KeyUse::of(spec, arguments) {
+        match KeyUse::of(command, arguments) {
             KeyUse::Nothing => Ok(()),
             KeyUse::All(access) => self
                 .keys
@@ -329,7 +331,7 @@ impl Rights {
 
     /// An internal command needs the rights of the client's command that it stands for.
     fn check_logged(&self, command: &[Bytes]) -> Result<(), Denial> {
-        let Ok(spec) = table::resolve_any(command) else {
+        let Ok(spec) = Command::resolve_any(command) else {
             return Ok(());
         };
         match spec.name {

@@ -9,7 +9,10 @@ use bytes::Bytes;
 use super::key_use::KeyUse;
 use super::{MissingRight, RuleError};
 use crate::arguments::{self, is};
-use crate::table::{Flag, Spec};
+use crate::command::{Command, Group, Property};
+use crate::route::{ClientCommand, DirectCommand, NodeCommand, Route};
+use crate::subscribers::Topic;
+use crate::table::Flag;
 use crate::{DATABASE_COUNT, Glob};
 
 /// The most channel patterns of a user. Each channel of a command is compared with them in turn.
@@ -83,38 +86,40 @@ impl Scope {
     pub(super) fn check(
         &self,
         database: u8,
-        spec: &Spec,
+        command: &Command,
         arguments: &[Bytes],
         steps: &mut u64,
     ) -> Result<(), MissingRight> {
-        if spec.has(Flag::PubSub) {
-            return self.check_channels(spec, arguments, steps);
+        if command.has(Flag::PubSub) {
+            return self.check_channels(command, arguments, steps);
         }
         if self.databases.is_none() {
             return Ok(());
         }
-        let mut used = used_databases(database, spec, arguments).into_iter();
+        let mut used = used_databases(database, command, arguments).into_iter();
         used.try_for_each(|database| self.check_database(database))
     }
 
     /// A pattern must equal a rule, as in Redis: to compare what two patterns match is too costly.
     fn check_channels(
         &self,
-        spec: &Spec,
+        command: &Command,
         arguments: &[Bytes],
         steps: &mut u64,
     ) -> Result<(), MissingRight> {
         let Some(rules) = &self.channels else {
             return Ok(());
         };
-        let count = match spec.name {
-            "publish" | "spublish" => 1,
-            "subscribe" | "ssubscribe" | "psubscribe" => usize::MAX,
-            _ => 0,
+        let (count, topic) = match command.route {
+            Route::Direct(DirectCommand::Publish(topic)) => (1, topic),
+            Route::Node(NodeCommand::Subscribe(topic)) => (usize::MAX, topic),
+            _ => return Ok(()),
         };
-        let mut allows = |rule: &Bytes, name: &Bytes| match spec.name {
-            "psubscribe" => rule == name,
-            _ => Glob::from(rule.clone()).matches_within(name, steps) == Some(true),
+        let mut allows = |rule: &Bytes, name: &Bytes| match topic {
+            Topic::Pattern => rule == name,
+            Topic::Channel | Topic::Shard => {
+                Glob::from(rule.clone()).matches_within(name, steps) == Some(true)
+            }
         };
         let mut names = arguments.iter().skip(1).take(count);
         match names.find(|name| !rules.iter().any(|rule| allows(rule, name))) {
@@ -150,33 +155,41 @@ impl Scope {
 }
 
 /// The databases that a command selects, reads or writes. An invalid number fails the command later.
-fn used_databases(current: u8, spec: &Spec, arguments: &[Bytes]) -> Vec<u8> {
+fn used_databases(current: u8, command: &Command, arguments: &[Bytes]) -> Vec<u8> {
     let number = |argument: &Bytes| arguments::database(argument).ok();
     let from = |first: usize| arguments.get(first..).unwrap_or_default();
     let all = || (0..DATABASE_COUNT).collect();
-    match spec.name {
-        "select" | "swapdb" => from(1).iter().filter_map(number).collect(),
-        "move" => {
-            let target = from(2).iter().filter_map(number);
-            [current].into_iter().chain(target).collect()
-        }
-        "copy" => {
-            let options = from(3).windows(2).filter(|pair| is(&pair[0], "db"));
-            let targets = options.filter_map(|pair| number(&pair[1]));
-            [current].into_iter().chain(targets).collect()
-        }
-        "flushdb" | "cluster|countkeysinslot" | "cluster|getkeysinslot" => vec![current],
+    let is_tracking = command.route == Route::Node(NodeCommand::Client(ClientCommand::Tracking));
+    if command.route == Route::Direct(DirectCommand::Select) || command.is(Property::SwapsDatabases)
+    {
+        from(1).iter().filter_map(number).collect()
+    } else if command.is(Property::DatabaseAfterKey) {
+        let target = from(2).iter().filter_map(number);
+        [current].into_iter().chain(target).collect()
+    } else if command.is(Property::DatabaseOption) {
+        let options = from(3).windows(2).filter(|pair| is(&pair[0], "db"));
+        let targets = options.filter_map(|pair| number(&pair[1]));
+        [current].into_iter().chain(targets).collect()
+    } else if is_tracking && from(3).iter().any(|option| is(option, "bcast")) {
         // Its messages name the changed keys of all databases.
-        "client|tracking" if from(3).iter().any(|option| is(option, "bcast")) => all(),
-        _ if matches!(KeyUse::of(spec, arguments), KeyUse::All(_)) => all(),
-        // A script may select its database first, and each of its commands is checked.
-        _ if spec.group == "scripting" => Vec::new(),
-        _ if spec.has(Flag::ReadOnly)
-            || spec.has(Flag::Write)
-            || !spec.keys_of(arguments).is_empty() =>
-        {
+        all()
+    } else if matches!(command.key_use, KeyUse::All(_)) {
+        let is_within_database =
+            command.is(Property::ClearsDatabase) || command.group == Group::Cluster;
+        if is_within_database {
             vec![current]
+        } else {
+            all()
         }
-        _ => Vec::new(),
+    } else if command.group == Group::Scripting {
+        // A script may select its database first, and each of its commands is checked.
+        Vec::new()
+    } else if command.has(Flag::ReadOnly)
+        || command.has(Flag::Write)
+        || !command.keys_of(arguments).is_empty()
+    {
+        vec![current]
+    } else {
+        Vec::new()
     }
 }

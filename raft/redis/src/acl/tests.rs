@@ -8,7 +8,6 @@ use bytes::Bytes;
 use kelp_wire::RespVersion;
 use proptest::prelude::*;
 
-use super::key_use::KeyUse;
 use super::*;
 use crate::table::{self, Flag, Handler};
 use crate::{Context, Environment, MemoryStore, Overlay, Request};
@@ -182,7 +181,7 @@ fn the_rights_of_data_commands_are_as_recorded() {
         matches!(spec.handler, Handler::Data(_)) && !spec.describes_table() || spec.name == "wait"
     });
     for spec in rows {
-        let (categories, keys) = (spec.categories().join(" "), KeyUse::of(spec, &[]));
+        let (categories, keys) = (spec.categories().join(" "), spec.command().key_use);
         let free = if is_free(spec) { " free" } else { "" };
         writeln!(text, "{}: {categories}; {keys:?}{free}", spec.name).unwrap();
     }

@@ -11,6 +11,7 @@ use crate::collection::copy::Image;
 use crate::context::WRITE_WORK;
 use crate::layout::{ELEMENT, RECORD, join, prefix_span};
 use crate::number::parse_integer;
+use crate::route::{DirectCommand, Opcode};
 use crate::table::commands;
 use crate::{Context, DATABASE_COUNT, Direction, Error, Event, Reply, Result};
 
@@ -20,12 +21,16 @@ const LISTED_COUNT_MAX: u64 = 1_000;
 const LISTED_BYTES_MAX: usize = 32 << 20;
 
 commands! {
-    "server":
-    "dbsize" 1 [ReadOnly] NoKey, Data(dbsize), "1.0.0" "Counts the keys of the database.";
-    "flushall" -1 [Write Dangerous] NoKey, Data(flushall), "1.0.0" "Empties all databases.";
-    "flushdb" -1 [Write Dangerous] NoKey, Data(flushdb), "1.0.0" "Empties the database.";
-    "memory|usage" -3 [ReadOnly] Range(2, 2, 1), Data(object::usage), "4.0.0" "Estimates the stored bytes of a key.";
-    "swapdb" 3 [Write Dangerous] NoKey, Data(swapdb), "4.0.0" "Exchanges the keys of two databases.";
+    Server:
+    "dbsize" 1 [ReadOnly] NoKey, Direct(DirectCommand::DatabaseSize) => dbsize, "1.0.0" "Counts the keys of the database.";
+    "flushall" -1 [Write Dangerous; ClearsAllDatabases] NoKey: All Write, Opcode(Opcode::FlushAll) => flushall, "1.0.0"
+        "Empties all databases.";
+    "flushdb" -1 [Write Dangerous; ClearsDatabase] NoKey: All Write, Opcode(Opcode::FlushDatabase) => flushdb, "1.0.0"
+        "Empties the database.";
+    "memory|usage" -3 [ReadOnly; NeverTouches] Range(2, 2, 1): Read, View => object::usage, "4.0.0"
+        "Estimates the stored bytes of a key.";
+    "swapdb" 3 [Write Dangerous; SwapsDatabases] NoKey: All ReadWrite, Log => swapdb, "4.0.0"
+        "Exchanges the keys of two databases.";
 }
 
 fn dbsize(context: &mut Context<'_>, _: &[Bytes]) -> Result<Reply> {

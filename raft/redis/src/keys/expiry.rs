@@ -3,12 +3,13 @@
 use bytes::Bytes;
 
 use super::delete;
-use crate::arguments::{integer, keyword, shown};
+use crate::arguments::{integer, is, keyword, shown};
 use crate::{Class, Context, Deadline, Error, Reply, Result, Value};
 
 /// How an argument or a reply states a deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TimeForm {
+#[doc(hidden)]
+pub enum TimeForm {
     Seconds,
     Millis,
     UnixSeconds,
@@ -18,13 +19,20 @@ pub(crate) enum TimeForm {
 impl TimeForm {
     /// The form that an option of SET names.
     pub(crate) fn named(word: &[u8]) -> Option<Self> {
-        Some(match &keyword(word)[..] {
-            b"ex" => Self::Seconds,
-            b"px" => Self::Millis,
-            b"exat" => Self::UnixSeconds,
-            b"pxat" => Self::UnixMillis,
-            _ => return None,
-        })
+        let forms = [
+            ("ex", Self::Seconds),
+            ("px", Self::Millis),
+            ("exat", Self::UnixSeconds),
+            ("pxat", Self::UnixMillis),
+        ];
+        forms
+            .into_iter()
+            .find_map(|(name, form)| is(word, name).then_some(form))
+    }
+
+    /// The time in milliseconds; `None` if that overflows.
+    pub(crate) fn millis(self, time: i64) -> Option<i64> {
+        time.checked_mul(self.unit_millis().into())
     }
 
     /// Reads a time of at least `least`, whose date in Unix milliseconds fits an `i64`.
@@ -36,8 +44,8 @@ impl TimeForm {
         least: i64,
     ) -> Result<Deadline> {
         let (time, origin) = (integer(time)?, self.origin(context));
-        let millis = time
-            .checked_mul(self.unit_millis().into())
+        let millis = self
+            .millis(time)
             .filter(|millis| time >= least && millis.checked_add_unsigned(origin).is_some())
             .ok_or_else(|| {
                 let command = shown(command).to_ascii_lowercase();

@@ -11,7 +11,9 @@ use super::convert::{error_table, record, to_argument, to_value};
 use super::register::{self, Registry};
 use super::visible::{asks_for_help, find, find_numsub, is_refused};
 use crate::arguments::is;
+use crate::command::{Command, Property};
 use crate::context::caught;
+use crate::route::{DirectCommand, Route};
 use crate::table::{self, Flag, Spec};
 use crate::{Context, Error, RELEASE_0_3_FEATURES, Reply, Result, subscribers};
 
@@ -190,10 +192,7 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
             return Err(Error::new(format!("ERR ACL failure in script: {text}")));
         }
         match self.access.get() {
-            Access::ReadOnly
-                if spec.has(Flag::Write)
-                    || matches!(spec.name, "publish" | "spublish" | "pfcount") =>
-            {
+            Access::ReadOnly if spec.has(Flag::Write) || writes_in_redis(spec.command()) => {
                 return Err(Error::of(
                     "ERR Write commands are not allowed from read-only scripts.",
                 ));
@@ -214,14 +213,20 @@ impl<'c, 'a> ScriptHost<'c, 'a> {
                     "ERR {name} command is not allowed with BLOCK option from scripts"
                 )))
             }
-            name => {
+            _ => {
                 let mut context = self.context.borrow_mut();
                 let reply = context.call(spec, arguments)?;
-                context.has_script_flushed |= matches!(name, "flushall" | "flushdb" | "swapdb");
+                context.has_script_flushed |= spec.command().replaces_database();
                 Ok(reply)
             }
         }
     }
+}
+
+/// Whether Redis refuses the command in a read-only script, although it changes no key.
+fn writes_in_redis(command: &Command) -> bool {
+    command.is(Property::WritesInRedis)
+        || matches!(command.route, Route::Direct(DirectCommand::Publish(_)))
 }
 
 fn has_block_option(mut options: &[Bytes]) -> bool {

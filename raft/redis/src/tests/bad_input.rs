@@ -10,6 +10,7 @@ use kelp_wire::{KEY_BYTES_MAX, RespVersion};
 
 use super::fixture;
 use crate::acl::Rights;
+use crate::command::Command;
 use crate::context::ROW_WORK;
 use crate::table::{self, Flag, Handler};
 use crate::testing::{Random, Server, split};
@@ -148,7 +149,7 @@ fn for_each_example(
 
 /// `Server` itself fails on `Error::Corrupt`.
 fn check(server: &mut Server, command: &[Bytes]) {
-    let Ok(spec) = table::resolve_any(command) else {
+    let Ok(spec) = Command::resolve_any(command) else {
         return;
     };
     assert!(spec.keys_of(command).len() < command.len());

@@ -15,14 +15,17 @@ use crate::table::commands;
 use crate::{Class, Context, Error, Kind, RELEASE_0_3_FEATURES, Reply, Result};
 
 commands! {
-    "bitmap":
-    "bitcount" -2 [ReadOnly] OneKey, Data(bitcount), "2.6.0" "Counts the bits that are 1.";
-    "bitfield" -2 [Write DenyOom] OneKey, Data(field::bitfield), "3.2.0" "Reads and changes integers of any width within a string.";
-    "bitfield_ro" -2 [ReadOnly Fast] OneKey, Data(field::bitfield_ro), "6.0.0" "Like BITFIELD, but only reads.";
-    "bitop" -4 [Write DenyOom] Range(2, -1, 1), Data(bitop), "2.6.0" "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings.";
-    "bitpos" -3 [ReadOnly] OneKey, Data(bitpos), "2.8.7" "Returns the offset of the first 0 or 1.";
-    "getbit" 3 [ReadOnly Fast] OneKey, Data(field::getbit), "2.2.0" "Returns one bit of a string.";
-    "setbit" 4 [Write DenyOom] OneKey, Data(field::setbit), "2.2.0" "Changes one bit and returns its old value.";
+    Bitmap:
+    "bitcount" -2 [ReadOnly] OneKey: Read, View => bitcount, "2.6.0" "Counts the bits that are 1.";
+    "bitfield" -2 [Write DenyOom] OneKey: ReadWrite, Log => field::bitfield, "3.2.0"
+        "Reads and changes integers of any width within a string.";
+    "bitfield_ro" -2 [ReadOnly Fast] OneKey: Read, View => field::bitfield_ro, "6.0.0" "Like BITFIELD, but only reads.";
+    "bitop" -4 [Write DenyOom] Range(2, -1, 1): Write Read, Log => bitop, "2.6.0"
+        "Stores the AND, OR, XOR, NOT, DIFF, DIFF1, ANDOR or ONE of strings.";
+    "bitpos" -3 [ReadOnly] OneKey: Read, View => bitpos, "2.8.7" "Returns the offset of the first 0 or 1.";
+    "getbit" 3 [ReadOnly Fast] OneKey: Read, View => field::getbit, "2.2.0" "Returns one bit of a string.";
+    "setbit" 4 [Write DenyOom; GrowsToBitOffset] OneKey: ReadWrite, Log => field::setbit, "2.2.0"
+        "Changes one bit and returns its old value.";
 }
 
 fn bitcount(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {

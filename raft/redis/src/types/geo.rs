@@ -16,17 +16,21 @@ use crate::{Context, Error, Reply, Result};
 use sphere::Point;
 
 commands! {
-    "geo":
-    "geoadd" -5 [Write DenyOom] OneKey, Data(geoadd), "3.2.0" "Sets the coordinates of members.";
-    "geodist" -4 [ReadOnly] OneKey, Data(geodist), "3.2.0" "Returns how far two members are apart.";
-    "geohash" -2 [ReadOnly] OneKey, Data(geohash), "3.2.0" "Returns the standard geohashes of members.";
-    "geopos" -2 [ReadOnly] OneKey, Data(geopos), "3.2.0" "Returns the coordinates of members.";
-    "georadius" -6 [Write DenyOom] Found(query::radius_keys), Data(search::georadius), "3.2.0" "Returns or stores the members near a point.";
-    "georadius_ro" -6 [ReadOnly] OneKey, Data(search::georadius_ro), "3.2.10" "Returns the members near a point.";
-    "georadiusbymember" -5 [Write DenyOom] Found(query::radius_keys), Data(search::georadiusbymember), "3.2.0" "Returns or stores the members near a member.";
-    "georadiusbymember_ro" -5 [ReadOnly] OneKey, Data(search::georadiusbymember_ro), "3.2.10" "Returns the members near a member.";
-    "geosearch" -7 [ReadOnly] OneKey, Data(search::geosearch), "6.2.0" "Returns the members in a circle or a box.";
-    "geosearchstore" -8 [Write DenyOom] Range(1, 2, 1), Data(search::geosearchstore), "6.2.0" "Stores the result of GEOSEARCH.";
+    Geo:
+    "geoadd" -5 [Write DenyOom] OneKey: Write, Log => geoadd, "3.2.0" "Sets the coordinates of members.";
+    "geodist" -4 [ReadOnly] OneKey: Read, View => geodist, "3.2.0" "Returns how far two members are apart.";
+    "geohash" -2 [ReadOnly] OneKey: Read, View => geohash, "3.2.0" "Returns the standard geohashes of members.";
+    "geopos" -2 [ReadOnly] OneKey: Read, View => geopos, "3.2.0" "Returns the coordinates of members.";
+    "georadius" -6 [Write DenyOom] Found(query::radius_keys): Read Write, LogIfStoring => search::georadius, "3.2.0"
+        "Returns or stores the members near a point.";
+    "georadius_ro" -6 [ReadOnly] OneKey: Read, View => search::georadius_ro, "3.2.10" "Returns the members near a point.";
+    "georadiusbymember" -5 [Write DenyOom] Found(query::radius_keys): Read Write, LogIfStoring => search::georadiusbymember, "3.2.0"
+        "Returns or stores the members near a member.";
+    "georadiusbymember_ro" -5 [ReadOnly] OneKey: Read, View => search::georadiusbymember_ro, "3.2.10"
+        "Returns the members near a member.";
+    "geosearch" -7 [ReadOnly] OneKey: Read, View => search::geosearch, "6.2.0" "Returns the members in a circle or a box.";
+    "geosearchstore" -8 [Write DenyOom] Range(1, 2, 1): Write Read, Log => search::geosearchstore, "6.2.0"
+        "Stores the result of GEOSEARCH.";
 }
 
 /// The work of decoding a geohash and measuring its distance, or of printing a point.

@@ -19,35 +19,38 @@ pub(crate) use deadlines::{Purge, purge, schedule_expiry};
 use fields::{Field, Hash};
 
 commands! {
-    "hash":
-    "hdel" -3 [Write Fast] OneKey, Data(hdel), "2.0.0" "Removes fields from a hash.";
-    "hexists" 3 [ReadOnly Fast] OneKey, Data(hexists), "2.0.0" "Checks whether a hash has a field.";
-    "hexpire" -6 [Write DenyOom Fast] OneKey, Data(ttl::hexpire), "7.4.0" "Gives fields a TTL in seconds.";
-    "hexpireat" -6 [Write DenyOom Fast] OneKey, Data(ttl::hexpire), "7.4.0" "Gives fields a deadline in Unix seconds.";
-    "hexpiretime" -5 [ReadOnly Fast] OneKey, Data(ttl::httl), "7.4.0" "Returns the deadlines of fields in Unix seconds.";
-    "hget" 3 [ReadOnly Fast] OneKey, Data(hget), "2.0.0" "Reads one field.";
-    "hgetall" 2 [ReadOnly] OneKey, Data(hgetall), "2.0.0" "Lists the fields of a hash with their values.";
-    "hgetdel" -5 [Write Fast] OneKey, Data(ttl::hgetdel), "8.0.0" "Reads fields and removes them.";
-    "hgetex" -5 [Write Fast] OneKey, Data(ttl::hgetex), "8.0.0" "Reads fields and changes their deadlines.";
-    "hincrby" 4 [Write DenyOom Fast] OneKey, Data(hincrby), "2.0.0" "Adds an integer to a field.";
-    "hincrbyfloat" 4 [Write DenyOom Fast] OneKey, Data(hincrbyfloat), "2.6.0" "Adds a floating-point number to a field.";
-    "hkeys" 2 [ReadOnly] OneKey, Data(hkeys), "2.0.0" "Lists the field names of a hash.";
-    "hlen" 2 [ReadOnly Fast] OneKey, Data(hlen), "2.0.0" "Counts the fields of a hash.";
-    "hmget" -3 [ReadOnly Fast] OneKey, Data(hmget), "2.0.0" "Reads several fields.";
-    "hmset" -4 [Write DenyOom Fast] OneKey, Data(hset), "2.0.0" "Like HSET, but replies OK.";
-    "hpersist" -5 [Write Fast] OneKey, Data(ttl::hpersist), "7.4.0" "Removes the deadlines of fields.";
-    "hpexpire" -6 [Write DenyOom Fast] OneKey, Data(ttl::hexpire), "7.4.0" "Gives fields a TTL in milliseconds.";
-    "hpexpireat" -6 [Write DenyOom Fast] OneKey, Data(ttl::hexpire), "7.4.0" "Gives fields a deadline in Unix milliseconds.";
-    "hpexpiretime" -5 [ReadOnly Fast] OneKey, Data(ttl::httl), "7.4.0" "Returns the deadlines of fields in Unix milliseconds.";
-    "hpttl" -5 [ReadOnly Fast] OneKey, Data(ttl::httl), "7.4.0" "Returns the milliseconds until fields expire.";
-    "hrandfield" -2 [ReadOnly] OneKey, Data(hrandfield), "6.2.0" "Chooses random fields of a hash.";
-    "hscan" -3 [ReadOnly] OneKey, Data(hscan), "2.8.0" "Returns a page of the fields of a hash.";
-    "hset" -4 [Write DenyOom Fast] OneKey, Data(hset), "2.0.0" "Writes fields.";
-    "hsetex" -6 [Write DenyOom Fast] OneKey, Data(ttl::hsetex), "8.0.0" "Writes fields, with a condition or a deadline.";
-    "hsetnx" 4 [Write DenyOom Fast] OneKey, Data(hsetnx), "2.0.0" "Writes a field unless it exists.";
-    "hstrlen" 3 [ReadOnly Fast] OneKey, Data(hstrlen), "3.2.0" "Counts the bytes of a field's value.";
-    "httl" -5 [ReadOnly Fast] OneKey, Data(ttl::httl), "7.4.0" "Returns the seconds until fields expire.";
-    "hvals" 2 [ReadOnly] OneKey, Data(hvals), "2.0.0" "Lists the values of a hash.";
+    Hash:
+    "hdel" -3 [Write Fast] OneKey: Write, Log => hdel, "2.0.0" "Removes fields from a hash.";
+    "hexists" 3 [ReadOnly Fast] OneKey: Read, View => hexists, "2.0.0" "Checks whether a hash has a field.";
+    "hexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0" "Gives fields a TTL in seconds.";
+    "hexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0" "Gives fields a deadline in Unix seconds.";
+    "hexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0" "Returns the deadlines of fields in Unix seconds.";
+    "hget" 3 [ReadOnly Fast] OneKey: Read, View => hget, "2.0.0" "Reads one field.";
+    "hgetall" 2 [ReadOnly] OneKey: Read, View => hgetall, "2.0.0" "Lists the fields of a hash with their values.";
+    "hgetdel" -5 [Write Fast] OneKey: ReadWrite, Log => ttl::hgetdel, "8.0.0" "Reads fields and removes them.";
+    "hgetex" -5 [Write Fast] OneKey: ReadWrite, Log => ttl::hgetex, "8.0.0" "Reads fields and changes their deadlines.";
+    "hincrby" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => hincrby, "2.0.0" "Adds an integer to a field.";
+    "hincrbyfloat" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => hincrbyfloat, "2.6.0"
+        "Adds a floating-point number to a field.";
+    "hkeys" 2 [ReadOnly] OneKey: Read, View => hkeys, "2.0.0" "Lists the field names of a hash.";
+    "hlen" 2 [ReadOnly Fast] OneKey: Read, View => hlen, "2.0.0" "Counts the fields of a hash.";
+    "hmget" -3 [ReadOnly Fast] OneKey: Read, View => hmget, "2.0.0" "Reads several fields.";
+    "hmset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Like HSET, but replies OK.";
+    "hpersist" -5 [Write Fast] OneKey: Write, Log => ttl::hpersist, "7.4.0" "Removes the deadlines of fields.";
+    "hpexpire" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0" "Gives fields a TTL in milliseconds.";
+    "hpexpireat" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hexpire, "7.4.0"
+        "Gives fields a deadline in Unix milliseconds.";
+    "hpexpiretime" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0"
+        "Returns the deadlines of fields in Unix milliseconds.";
+    "hpttl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0" "Returns the milliseconds until fields expire.";
+    "hrandfield" -2 [ReadOnly] OneKey: Read, View => hrandfield, "6.2.0" "Chooses random fields of a hash.";
+    "hscan" -3 [ReadOnly] OneKey: Read, View => hscan, "2.8.0" "Returns a page of the fields of a hash.";
+    "hset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Writes fields.";
+    "hsetex" -6 [Write DenyOom Fast] OneKey: Write, Log => ttl::hsetex, "8.0.0" "Writes fields, with a condition or a deadline.";
+    "hsetnx" 4 [Write DenyOom Fast] OneKey: Write, Log => hsetnx, "2.0.0" "Writes a field unless it exists.";
+    "hstrlen" 3 [ReadOnly Fast] OneKey: Read, View => hstrlen, "3.2.0" "Counts the bytes of a field's value.";
+    "httl" -5 [ReadOnly Fast] OneKey: Read, View => ttl::httl, "7.4.0" "Returns the seconds until fields expire.";
+    "hvals" 2 [ReadOnly] OneKey: Read, View => hvals, "2.0.0" "Lists the values of a hash.";
 }
 
 /// A field's name, value and deadline in Unix milliseconds.

@@ -19,12 +19,15 @@ use estimate::{REGISTER_COUNT, estimate};
 use sketch::Sketch;
 
 commands! {
-    "hyperloglog":
-    "pfadd" -2 [Write DenyOom Fast] OneKey, Data(pfadd), "2.8.9" "Records elements in a HyperLogLog.";
-    "pfcount" -2 [ReadOnly] Range(1, -1, 1), Data(pfcount), "2.8.9" "Estimates the number of distinct elements in HyperLogLogs.";
-    "pfdebug" 3 [Write DenyOom Admin] Range(2, 2, 1), Data(pfdebug), "2.8.9" "Shows or converts the encoding of a HyperLogLog.";
-    "pfmerge" -2 [Write DenyOom] Range(1, -1, 1), Data(pfmerge), "2.8.9" "Adds the elements of HyperLogLogs to another one.";
-    "pfselftest" 1 [Admin] NoKey, Data(pfselftest), "2.8.9" "Checks the estimates of both HyperLogLog encodings.";
+    HyperLogLog:
+    "pfadd" -2 [Write DenyOom Fast] OneKey: Write, Log => pfadd, "2.8.9" "Records elements in a HyperLogLog.";
+    "pfcount" -2 [ReadOnly; WritesInRedis] Range(1, -1, 1): Read, View => pfcount, "2.8.9"
+        "Estimates the number of distinct elements in HyperLogLogs.";
+    "pfdebug" 3 [Write DenyOom Admin] Range(2, 2, 1): ReadWrite, Log => pfdebug, "2.8.9"
+        "Shows or converts the encoding of a HyperLogLog.";
+    "pfmerge" -2 [Write DenyOom] Range(1, -1, 1): ReadWrite Read, Log => pfmerge, "2.8.9"
+        "Adds the elements of HyperLogLogs to another one.";
+    "pfselftest" 1 [Admin] NoKey, View => pfselftest, "2.8.9" "Checks the estimates of both HyperLogLog encodings.";
 }
 
 /// The registers of a string that is a valid `HyperLogLog`. Unlike its bytes, they do not depend on

@@ -19,6 +19,7 @@ mod tests;
 use bytes::Bytes;
 
 use crate::collection::Collection;
+use crate::route::Pop;
 use crate::table::commands;
 use crate::{Class, Context, Direction, Kind, Reply, Result};
 
@@ -30,42 +31,56 @@ pub(super) use position::before_score;
 pub(crate) use range::range_part;
 
 commands! {
-    "sorted-set":
-    "bzmpop" -5 [Write Blocking] Counted(2), Data(remove::bzmpop), "7.0.0" "Like ZMPOP, but waits for a member.";
-    "bzpopmax" -3 [Write Blocking Fast] Range(1, -2, 1), Data(remove::bzpopmax), "5.0.0" "Pops the highest member of the first key that exists, or waits for one.";
-    "bzpopmin" -3 [Write Blocking Fast] Range(1, -2, 1), Data(remove::bzpopmin), "5.0.0" "Pops the lowest member of the first key that exists, or waits for one.";
-    "zadd" -4 [Write DenyOom Fast] OneKey, Data(add::zadd), "1.2.0" "Sets the scores of members.";
-    "zcard" 2 [ReadOnly Fast] OneKey, Data(lookup::zcard), "1.2.0" "Counts all members.";
-    "zcount" 4 [ReadOnly Fast] OneKey, Data(range::zcount), "2.0.0" "Counts the members between two scores.";
-    "zdiff" -3 [ReadOnly] Counted(1), Data(combine::zdiff), "6.2.0" "Returns the members that only the first key has.";
-    "zdiffstore" -4 [Write DenyOom] StoreCounted, Data(combine::zdiffstore), "6.2.0" "Stores the result of ZDIFF.";
-    "zincrby" 4 [Write DenyOom Fast] OneKey, Data(add::zincrby), "1.2.0" "Adds a number to a member's score.";
-    "zinter" -3 [ReadOnly] Counted(1), Data(combine::zinter), "6.2.0" "Returns the members that all keys have.";
-    "zintercard" -3 [ReadOnly] Counted(1), Data(combine::zintercard), "7.0.0" "Counts the members that all keys have.";
-    "zinterstore" -4 [Write DenyOom] StoreCounted, Data(combine::zinterstore), "2.0.0" "Stores the result of ZINTER.";
-    "zlexcount" 4 [ReadOnly Fast] OneKey, Data(range::zlexcount), "2.8.9" "Counts the members between two names.";
-    "zmpop" -4 [Write] Counted(1), Data(remove::zmpop), "7.0.0" "Pops members from one end of the first key that exists.";
-    "zmscore" -3 [ReadOnly Fast] OneKey, Data(lookup::zmscore), "6.2.0" "Returns the scores of several members.";
-    "zpopmax" -2 [Write Fast] OneKey, Data(remove::zpopmax), "5.0.0" "Removes and returns the highest members.";
-    "zpopmin" -2 [Write Fast] OneKey, Data(remove::zpopmin), "5.0.0" "Removes and returns the lowest members.";
-    "zrandmember" -2 [ReadOnly] OneKey, Data(lookup::zrandmember), "6.2.0" "Returns random members.";
-    "zrange" -4 [ReadOnly] OneKey, Data(range::zrange), "1.2.0" "Returns the members between two ranks, scores or names.";
-    "zrangebylex" -4 [ReadOnly] OneKey, Data(range::zrangebylex), "2.8.9" "Returns the members between two names.";
-    "zrangebyscore" -4 [ReadOnly] OneKey, Data(range::zrangebyscore), "1.0.5" "Returns the members between two scores.";
-    "zrangestore" -5 [Write DenyOom] Range(1, 2, 1), Data(range::zrangestore), "6.2.0" "Stores the result of ZRANGE.";
-    "zrank" -3 [ReadOnly Fast] OneKey, Data(lookup::zrank), "2.0.0" "Counts the members below a member.";
-    "zrem" -3 [Write Fast] OneKey, Data(remove::zrem), "1.2.0" "Removes members by name.";
-    "zremrangebylex" 4 [Write] OneKey, Data(remove::zremrangebylex), "2.8.9" "Removes the members between two names.";
-    "zremrangebyrank" 4 [Write] OneKey, Data(remove::zremrangebyrank), "2.0.0" "Removes the members between two ranks.";
-    "zremrangebyscore" 4 [Write] OneKey, Data(remove::zremrangebyscore), "1.2.0" "Removes the members between two scores.";
-    "zrevrange" -4 [ReadOnly] OneKey, Data(range::zrevrange), "1.2.0" "Returns the members between two ranks, highest first.";
-    "zrevrangebylex" -4 [ReadOnly] OneKey, Data(range::zrevrangebylex), "2.8.9" "Returns the members between two names, highest first.";
-    "zrevrangebyscore" -4 [ReadOnly] OneKey, Data(range::zrevrangebyscore), "2.2.0" "Returns the members between two scores, highest first.";
-    "zrevrank" -3 [ReadOnly Fast] OneKey, Data(lookup::zrevrank), "2.0.0" "Counts the members above a member.";
-    "zscan" -3 [ReadOnly] OneKey, Data(lookup::zscan), "2.8.0" "Returns a page of members and scores.";
-    "zscore" 3 [ReadOnly Fast] OneKey, Data(lookup::zscore), "1.2.0" "Returns a member's score.";
-    "zunion" -3 [ReadOnly] Counted(1), Data(combine::zunion), "6.2.0" "Returns the members that any of the keys has.";
-    "zunionstore" -4 [Write DenyOom] StoreCounted, Data(combine::zunionstore), "2.0.0" "Stores the result of ZUNION.";
+    SortedSet:
+    "bzmpop" -5 [Write Blocking] Counted(2): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzmpop, "7.0.0"
+        "Like ZMPOP, but waits for a member.";
+    "bzpopmax" -3 [Write Blocking Fast] Range(1, -2, 1): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzpopmax, "5.0.0"
+        "Pops the highest member of the first key that exists, or waits for one.";
+    "bzpopmin" -3 [Write Blocking Fast] Range(1, -2, 1): ReadWrite, Blocking(Pop::ScoredMembers) => remove::bzpopmin, "5.0.0"
+        "Pops the lowest member of the first key that exists, or waits for one.";
+    "zadd" -4 [Write DenyOom Fast; ReadsIfIncrementing] OneKey: Write, Log => add::zadd, "1.2.0" "Sets the scores of members.";
+    "zcard" 2 [ReadOnly Fast] OneKey: Read, View => lookup::zcard, "1.2.0" "Counts all members.";
+    "zcount" 4 [ReadOnly Fast] OneKey: Read, View => range::zcount, "2.0.0" "Counts the members between two scores.";
+    "zdiff" -3 [ReadOnly] Counted(1): Read, View => combine::zdiff, "6.2.0" "Returns the members that only the first key has.";
+    "zdiffstore" -4 [Write DenyOom] StoreCounted: Write Read, Staged => combine::zdiffstore, "6.2.0"
+        "Stores the result of ZDIFF.";
+    "zincrby" 4 [Write DenyOom Fast] OneKey: ReadWrite, Log => add::zincrby, "1.2.0" "Adds a number to a member's score.";
+    "zinter" -3 [ReadOnly] Counted(1): Read, View => combine::zinter, "6.2.0" "Returns the members that all keys have.";
+    "zintercard" -3 [ReadOnly] Counted(1): Read, View => combine::zintercard, "7.0.0" "Counts the members that all keys have.";
+    "zinterstore" -4 [Write DenyOom] StoreCounted: Write Read, Staged => combine::zinterstore, "2.0.0"
+        "Stores the result of ZINTER.";
+    "zlexcount" 4 [ReadOnly Fast] OneKey: Read, View => range::zlexcount, "2.8.9" "Counts the members between two names.";
+    "zmpop" -4 [Write] Counted(1): ReadWrite, Pop(Pop::ScoredMembers) => remove::zmpop, "7.0.0"
+        "Pops members from one end of the first key that exists.";
+    "zmscore" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zmscore, "6.2.0" "Returns the scores of several members.";
+    "zpopmax" -2 [Write Fast] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmax, "5.0.0"
+        "Removes and returns the highest members.";
+    "zpopmin" -2 [Write Fast] OneKey: ReadWrite, Pop(Pop::ScoredMembers) => remove::zpopmin, "5.0.0"
+        "Removes and returns the lowest members.";
+    "zrandmember" -2 [ReadOnly] OneKey: Read, View => lookup::zrandmember, "6.2.0" "Returns random members.";
+    "zrange" -4 [ReadOnly] OneKey: Read, View => range::zrange, "1.2.0" "Returns the members between two ranks, scores or names.";
+    "zrangebylex" -4 [ReadOnly] OneKey: Read, View => range::zrangebylex, "2.8.9" "Returns the members between two names.";
+    "zrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::zrangebyscore, "1.0.5" "Returns the members between two scores.";
+    "zrangestore" -5 [Write DenyOom] Range(1, 2, 1): Write Read, Staged => range::zrangestore, "6.2.0"
+        "Stores the result of ZRANGE.";
+    "zrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zrank, "2.0.0" "Counts the members below a member.";
+    "zrem" -3 [Write Fast] OneKey: Write, Log => remove::zrem, "1.2.0" "Removes members by name.";
+    "zremrangebylex" 4 [Write] OneKey: Write, Log => remove::zremrangebylex, "2.8.9" "Removes the members between two names.";
+    "zremrangebyrank" 4 [Write] OneKey: Write, Log => remove::zremrangebyrank, "2.0.0" "Removes the members between two ranks.";
+    "zremrangebyscore" 4 [Write] OneKey: Write, Log => remove::zremrangebyscore, "1.2.0"
+        "Removes the members between two scores.";
+    "zrevrange" -4 [ReadOnly] OneKey: Read, View => range::zrevrange, "1.2.0"
+        "Returns the members between two ranks, highest first.";
+    "zrevrangebylex" -4 [ReadOnly] OneKey: Read, View => range::zrevrangebylex, "2.8.9"
+        "Returns the members between two names, highest first.";
+    "zrevrangebyscore" -4 [ReadOnly] OneKey: Read, View => range::zrevrangebyscore, "2.2.0"
+        "Returns the members between two scores, highest first.";
+    "zrevrank" -3 [ReadOnly Fast] OneKey: Read, View => lookup::zrevrank, "2.0.0" "Counts the members above a member.";
+    "zscan" -3 [ReadOnly] OneKey: Read, View => lookup::zscan, "2.8.0" "Returns a page of members and scores.";
+    "zscore" 3 [ReadOnly Fast] OneKey: Read, View => lookup::zscore, "1.2.0" "Returns a member's score.";
+    "zunion" -3 [ReadOnly] Counted(1): Read, View => combine::zunion, "6.2.0" "Returns the members that any of the keys has.";
+    "zunionstore" -4 [Write DenyOom] StoreCounted: Write Read, Staged => combine::zunionstore, "2.0.0"
+        "Stores the result of ZUNION.";
 }
 
 /// A member and its score, which is never NaN.

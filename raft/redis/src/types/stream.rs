@@ -35,35 +35,45 @@ pub(crate) use read::asks_for_last_entry;
 pub(crate) use transfer::{fill, read_all};
 
 commands! {
-    "stream":
-    "xack" -4 [Write Fast] OneKey, Data(pending::xack), "5.0.0" "Acknowledges pending entries of a group.";
-    "xackdel" -6 [Write Fast] OneKey, Data(references::xackdel), "8.2.0" "Acknowledges pending entries and removes them from the stream.";
-    "xadd" -5 [Write DenyOom Fast] OneKey, Data(add::xadd), "5.0.0" "Appends an entry, and optionally trims the stream.";
-    "xautoclaim" -6 [Write] OneKey, Data(claim::xautoclaim), "6.2.0" "Finds idle pending entries and gives them to a consumer.";
-    "xclaim" -6 [Write Fast] OneKey, Data(claim::xclaim), "5.0.0" "Gives the named pending entries to a consumer.";
-    "xdel" -3 [Write Fast] OneKey, Data(trim::xdel), "5.0.0" "Removes entries by id.";
-    "xdelex" -5 [Write Fast] OneKey, Data(references::xdelex), "8.2.0" "Removes entries by id, with a policy for the groups that need them.";
+    Stream:
+    "xack" -4 [Write Fast] OneKey: Write, Log => pending::xack, "5.0.0" "Acknowledges pending entries of a group.";
+    "xackdel" -6 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xackdel, "8.2.0"
+        "Acknowledges pending entries and removes them from the stream.";
+    "xadd" -5 [Write DenyOom Fast] OneKey: Write, Log => add::xadd, "5.0.0" "Appends an entry, and optionally trims the stream.";
+    "xautoclaim" -6 [Write] OneKey: ReadWrite, Log => claim::xautoclaim, "6.2.0"
+        "Finds idle pending entries and gives them to a consumer.";
+    "xclaim" -6 [Write Fast] OneKey: ReadWrite, Log => claim::xclaim, "5.0.0" "Gives the named pending entries to a consumer.";
+    "xdel" -3 [Write Fast] OneKey: Write, Log => trim::xdel, "5.0.0" "Removes entries by id.";
+    "xdelex" -5 [Write Fast; NewIn0_3] OneKey: Write, Log => references::xdelex, "8.2.0"
+        "Removes entries by id, with a policy for the groups that need them.";
     "xgroup" -2 [] NoKey, Container, "5.0.0" "Manages consumer groups.";
-    "xgroup|create" -5 [Write DenyOom] Range(2, 2, 1), Data(manage::create), "5.0.0" "Adds a group that reads after an id.";
-    "xgroup|createconsumer" 5 [Write DenyOom] Range(2, 2, 1), Data(manage::create_consumer), "6.2.0" "Adds a consumer to a group.";
-    "xgroup|delconsumer" 5 [Write] Range(2, 2, 1), Data(manage::delete_consumer), "5.0.0" "Removes a consumer with its pending list.";
-    "xgroup|destroy" 4 [Write] Range(2, 2, 1), Data(manage::destroy), "5.0.0" "Removes a group with its consumers.";
-    "xgroup|help" 2 [Loading] NoKey, Data(table::help), "5.0.0" "Lists the subcommands.";
-    "xgroup|setid" -5 [Write] Range(2, 2, 1), Data(manage::set_id), "5.0.0" "Sets the id after which a group reads.";
+    "xgroup|create" -5 [Write DenyOom] Range(2, 2, 1): Write, Log => manage::create, "5.0.0"
+        "Adds a group that reads after an id.";
+    "xgroup|createconsumer" 5 [Write DenyOom] Range(2, 2, 1): Write, Log => manage::create_consumer, "6.2.0"
+        "Adds a consumer to a group.";
+    "xgroup|delconsumer" 5 [Write] Range(2, 2, 1): Write, Log => manage::delete_consumer, "5.0.0"
+        "Removes a consumer with its pending list.";
+    "xgroup|destroy" 4 [Write] Range(2, 2, 1): Write, Log => manage::destroy, "5.0.0" "Removes a group with its consumers.";
+    "xgroup|help" 2 [Loading] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
+    "xgroup|setid" -5 [Write] Range(2, 2, 1): Write, Log => manage::set_id, "5.0.0" "Sets the id after which a group reads.";
     "xinfo" -2 [] NoKey, Container, "5.0.0" "Describes streams.";
-    "xinfo|consumers" 4 [ReadOnly] Range(2, 2, 1), Data(info::consumers), "5.0.0" "Describes each consumer of a group.";
-    "xinfo|groups" 3 [ReadOnly] Range(2, 2, 1), Data(info::groups), "5.0.0" "Describes each group of a stream.";
-    "xinfo|help" 2 [Loading] NoKey, Data(table::help), "5.0.0" "Lists the subcommands.";
-    "xinfo|stream" -3 [ReadOnly] Range(2, 2, 1), Data(info::stream), "5.0.0" "Describes a stream, with FULL also its contents.";
-    "xlen" 2 [ReadOnly Fast] OneKey, Data(read::xlen), "5.0.0" "Counts the entries.";
-    "xnack" -7 [Write Fast] OneKey, Data(release::xnack), "8.8.0" "Releases pending entries, so that any consumer can claim them.";
-    "xpending" -3 [ReadOnly] OneKey, Data(pending::xpending), "5.0.0" "Counts or lists the pending entries of a group.";
-    "xrange" -4 [ReadOnly] OneKey, Data(read::xrange), "5.0.0" "Returns the entries between two ids.";
-    "xread" -4 [ReadOnly Blocking] Found(read::key_positions), Data(read::xread), "5.0.0" "Returns or waits for entries after the given ids.";
-    "xreadgroup" -7 [Write Blocking] Found(read::key_positions), Data(read::xread), "5.0.0" "Delivers new or pending entries to a consumer.";
-    "xrevrange" -4 [ReadOnly] OneKey, Data(read::xrange), "5.0.0" "Returns the entries between two ids, newest first.";
-    "xsetid" -3 [Write DenyOom Fast] OneKey, Data(add::xsetid), "5.0.0" "Sets the last id and the counters of a stream.";
-    "xtrim" -4 [Write] OneKey, Data(trim::xtrim), "5.0.0" "Removes the oldest entries.";
+    "xinfo|consumers" 4 [ReadOnly] Range(2, 2, 1): Read, View => info::consumers, "5.0.0" "Describes each consumer of a group.";
+    "xinfo|groups" 3 [ReadOnly] Range(2, 2, 1): Read, View => info::groups, "5.0.0" "Describes each group of a stream.";
+    "xinfo|help" 2 [Loading] NoKey, View => table::help, "5.0.0" "Lists the subcommands.";
+    "xinfo|stream" -3 [ReadOnly] Range(2, 2, 1): Read, View => info::stream, "5.0.0"
+        "Describes a stream, with FULL also its contents.";
+    "xlen" 2 [ReadOnly Fast] OneKey: Read, View => read::xlen, "5.0.0" "Counts the entries.";
+    "xnack" -7 [Write Fast; NewIn0_3] OneKey: Write, Log => release::xnack, "8.8.0"
+        "Releases pending entries, so that any consumer can claim them.";
+    "xpending" -3 [ReadOnly] OneKey: Read, View => pending::xpending, "5.0.0" "Counts or lists the pending entries of a group.";
+    "xrange" -4 [ReadOnly] OneKey: Read, View => read::xrange, "5.0.0" "Returns the entries between two ids.";
+    "xread" -4 [ReadOnly Blocking] Found(read::key_positions): Read, BlockingIfAsked => read::xread, "5.0.0"
+        "Returns or waits for entries after the given ids.";
+    "xreadgroup" -7 [Write Blocking] Found(read::key_positions): ReadWrite, BlockingIfAsked => read::xread, "5.0.0"
+        "Delivers new or pending entries to a consumer.";
+    "xrevrange" -4 [ReadOnly] OneKey: Read, View => read::xrange, "5.0.0" "Returns the entries between two ids, newest first.";
+    "xsetid" -3 [Write DenyOom Fast] OneKey: Write, Log => add::xsetid, "5.0.0" "Sets the last id and the counters of a stream.";
+    "xtrim" -4 [Write] OneKey: Write, Log => trim::xtrim, "5.0.0" "Removes the oldest entries.";
 }
 
 /// The result of OBJECT ENCODING.

@@ -1,6 +1,6 @@
 //! Strings: the table of commands, and those that read or change a value in place.
 
-mod replace;
+pub(crate) mod replace;
 mod subsequence;
 
 use bytes::Bytes;
@@ -8,37 +8,55 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::arguments::integer;
 use crate::number::long_double::LongDouble;
+use crate::opcode::{KeyOpcode, TimeForm};
+use crate::route::Opcode;
+use crate::route::Opcode::Key;
 use crate::table::commands;
 use crate::{Class, Context, Error, Kind, Reply, Result, Value};
 
 commands! {
-    "string":
-    "append" 3 [Write DenyOom Fast] OneKey, Data(append), "2.0.0" "Adds bytes to the end of a string.";
-    "decr" 2 [Write DenyOom Fast] OneKey, Data(decr), "1.0.0" "Subtracts one from an integer.";
-    "decrby" 3 [Write DenyOom Fast] OneKey, Data(decrby), "1.0.0" "Subtracts from an integer.";
-    "delex" -2 [Write Fast] OneKey, Data(replace::delex), "8.4.0" "Removes a key if its value meets a condition.";
-    "delifeq" 3 [Write Fast] OneKey, Data(replace::delifeq), "9.0.0" "Removes a string if it equals a value.";
-    "digest" 2 [ReadOnly Fast] OneKey, Data(digest), "8.4.0" "Returns the XXH3 hash of a string.";
-    "get" 2 [ReadOnly Fast] OneKey, Data(get), "1.0.0" "Returns a string.";
-    "getdel" 2 [Write Fast] OneKey, Data(replace::getdel), "6.2.0" "Returns a string and removes it.";
-    "getex" -2 [Write Fast] OneKey, Data(replace::getex), "6.2.0" "Returns a string and changes its TTL.";
-    "getrange" 4 [ReadOnly] OneKey, Data(getrange), "2.4.0" "Returns a part of a string.";
-    "getset" 3 [Write DenyOom Fast] OneKey, Data(replace::getset), "1.0.0" "Stores a string and returns the old one.";
-    "incr" 2 [Write DenyOom Fast] OneKey, Data(incr), "1.0.0" "Adds one to an integer.";
-    "incrby" 3 [Write DenyOom Fast] OneKey, Data(incrby), "1.0.0" "Adds to an integer.";
-    "incrbyfloat" 3 [Write DenyOom Fast] OneKey, Data(incrbyfloat), "2.6.0" "Adds to a floating-point number.";
-    "lcs" -3 [ReadOnly] Range(1, 2, 1), Data(subsequence::lcs), "7.0.0" "Returns the longest common subsequence of two strings.";
-    "mget" -2 [ReadOnly Fast] Range(1, -1, 1), Data(mget), "1.0.0" "Returns several strings.";
-    "mset" -3 [Write DenyOom] Range(1, -1, 2), Data(replace::mset), "1.0.1" "Stores several strings.";
-    "msetex" -4 [Write DenyOom] Found(replace::msetex_keys), Data(replace::msetex), "8.4.0" "Stores several strings, with an optional condition and TTL.";
-    "msetnx" -3 [Write DenyOom] Range(1, -1, 2), Data(replace::msetnx), "1.0.1" "Stores several strings if all keys are absent.";
-    "psetex" 4 [Write DenyOom] OneKey, Data(replace::psetex), "2.6.0" "Stores a string with a TTL in milliseconds.";
-    "set" -3 [Write DenyOom] OneKey, Data(replace::set), "1.0.0" "Stores a string, with an optional condition and TTL.";
-    "setex" 4 [Write DenyOom] OneKey, Data(replace::setex), "2.0.0" "Stores a string with a TTL in seconds.";
-    "setnx" 3 [Write DenyOom Fast] OneKey, Data(replace::msetnx), "1.0.0" "Stores a string if the key is absent.";
-    "setrange" 4 [Write DenyOom] OneKey, Data(setrange), "2.2.0" "Writes bytes at an offset of a string.";
-    "strlen" 2 [ReadOnly Fast] OneKey, Data(strlen), "2.2.0" "Returns the bytes in a string.";
-    "substr" 4 [ReadOnly] OneKey, Data(getrange), "1.0.0" "The old name of GETRANGE.";
+    String:
+    "append" 3 [Write DenyOom Fast] OneKey: Write, Opcode(Key(KeyOpcode::Append)) => append, "2.0.0"
+        "Adds bytes to the end of a string.";
+    "decr" 2 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Minus))) => decr, "1.0.0"
+        "Subtracts one from an integer.";
+    "decrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Minus))) => decr, "1.0.0"
+        "Subtracts from an integer.";
+    "delex" -2 [Write Fast] OneKey: ReadWrite, Log => replace::delex, "8.4.0" "Removes a key if its value meets a condition.";
+    "delifeq" 3 [Write Fast; NewIn0_3] OneKey: ReadWrite, Log => replace::delifeq, "9.0.0"
+        "Removes a string if it equals a value.";
+    "digest" 2 [ReadOnly Fast] OneKey: Read, View => digest, "8.4.0" "Returns the XXH3 hash of a string.";
+    "get" 2 [ReadOnly Fast] OneKey: Read, Opcode(Opcode::Get) => get, "1.0.0" "Returns a string.";
+    "getdel" 2 [Write Fast] OneKey: ReadWrite, Log => replace::getdel, "6.2.0" "Returns a string and removes it.";
+    "getex" -2 [Write Fast] OneKey: ReadWrite, Log => replace::getex, "6.2.0" "Returns a string and changes its TTL.";
+    "getrange" 4 [ReadOnly] OneKey: Read, View => getrange, "2.4.0" "Returns a part of a string.";
+    "getset" 3 [Write DenyOom Fast] OneKey: ReadWrite, Log => replace::getset, "1.0.0" "Stores a string and returns the old one.";
+    "incr" 2 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => incr, "1.0.0"
+        "Adds one to an integer.";
+    "incrby" 3 [Write DenyOom Fast] OneKey: ReadWrite, Opcode(Key(KeyOpcode::Add(Sign::Plus))) => incr, "1.0.0"
+        "Adds to an integer.";
+    "incrbyfloat" 3 [Write DenyOom Fast] OneKey: ReadWrite, Log => incrbyfloat, "2.6.0" "Adds to a floating-point number.";
+    "lcs" -3 [ReadOnly] Range(1, 2, 1): Read, View => subsequence::lcs, "7.0.0"
+        "Returns the longest common subsequence of two strings.";
+    "mget" -2 [ReadOnly Fast] Range(1, -1, 1): Read, View => mget, "1.0.0" "Returns several strings.";
+    "mset" -3 [Write DenyOom] Range(1, -1, 2): Write, Opcode(Opcode::MultiSet) => replace::mset, "1.0.1"
+        "Stores several strings.";
+    "msetex" -4 [Write DenyOom; NewIn0_3] Found(replace::msetex_keys): Write, Log => replace::msetex, "8.4.0"
+        "Stores several strings, with an optional condition and TTL.";
+    "msetnx" -3 [Write DenyOom] Range(1, -1, 2): Write, Log => replace::msetnx, "1.0.1"
+        "Stores several strings if all keys are absent.";
+    "psetex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Millis))) => replace::psetex, "2.6.0"
+        "Stores a string with a TTL in milliseconds.";
+    "set" -3 [Write DenyOom; ReadsIfComparing] OneKey: Write, Opcode(Key(KeyOpcode::Set)) => replace::set, "1.0.0"
+        "Stores a string, with an optional condition and TTL.";
+    "setex" 4 [Write DenyOom] OneKey: Write, Opcode(Key(KeyOpcode::SetWithTtl(TimeForm::Seconds))) => replace::setex, "2.0.0"
+        "Stores a string with a TTL in seconds.";
+    "setnx" 3 [Write DenyOom Fast] OneKey: Write, Opcode(Key(KeyOpcode::SetIfAbsent)) => replace::msetnx, "1.0.0"
+        "Stores a string if the key is absent.";
+    "setrange" 4 [Write DenyOom; GrowsToByteOffset] OneKey: Write, Log => setrange, "2.2.0"
+        "Writes bytes at an offset of a string.";
+    "strlen" 2 [ReadOnly Fast] OneKey: Read, View => strlen, "2.2.0" "Returns the bytes in a string.";
+    "substr" 4 [ReadOnly] OneKey: Read, View => getrange, "1.0.0" "The old name of GETRANGE.";
 }
 
 fn get(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
@@ -102,26 +120,40 @@ fn setrange(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     Ok(Reply::count(text.len()))
 }
 
+/// Whether a command adds or subtracts.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sign {
+    Plus,
+    Minus,
+}
+
+impl Sign {
+    /// The number to add. `amount` is the argument of INCRBY or DECRBY.
+    pub(crate) fn step(self, amount: Option<&[u8]>) -> Result<i64> {
+        let amount = amount.map_or(Ok(1), integer)?;
+        match self {
+            Self::Plus => Ok(amount),
+            Self::Minus => amount
+                .checked_neg()
+                .ok_or(Error::of("ERR decrement would overflow")),
+        }
+    }
+}
+
 fn incr(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    add(context, &arguments[1], 1)
+    add(context, arguments, Sign::Plus)
 }
 
 fn decr(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    add(context, &arguments[1], -1)
+    add(context, arguments, Sign::Minus)
 }
 
-fn incrby(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    add(context, &arguments[1], integer(&arguments[2])?)
-}
-
-fn decrby(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let step = integer(&arguments[2])?
-        .checked_neg()
-        .ok_or(Error::of("ERR decrement would overflow"))?;
-    add(context, &arguments[1], step)
-}
-
-fn add(context: &mut Context<'_>, key: &[u8], step: i64) -> Result<Reply> {
+fn add(context: &mut Context<'_>, arguments: &[Bytes], sign: Sign) -> Result<Reply> {
+    let (key, step) = (
+        &arguments[1],
+        sign.step(arguments.get(2).map(AsRef::as_ref))?,
+    );
     let old = context.lookup_as(key, Kind::String)?;
     let number = old.as_ref().map_or(Ok(0), |old| integer(&old.body))?;
     let sum = number

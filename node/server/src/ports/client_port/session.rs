@@ -45,8 +45,6 @@ use crate::ports::connections::{Answered, KeyStart};
 use crate::replica::proposer::outbox::WriteOutcome;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
-pub(crate) use deletions::KEYS_MANY;
-
 const BROKEN_READ: &str = "this node cannot read its storage; try another node";
 
 /// The metadata of a request, for its reply and the metrics.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kelp_raft::access::{AccessTable, Credential, User};
 use kelp_redis::acl::{Action, CATEGORIES, MissingRight, Rights, in_category};
 use kelp_redis::arguments::{integer, is, shown};
+use kelp_redis::route::AclCommand;
 use kelp_redis::table::{self, Flag, Spec};
 use kelp_redis::{DATABASE_COUNT, Error, Reply, Result};
 
@@ -44,6 +45,7 @@ impl RedisContext {
         &self,
         actor: Actor,
         spec: &Spec,
+        command: AclCommand,
         arguments: &[Bytes],
     ) -> Result<Reply> {
         let rest = &arguments[2..];
@@ -52,23 +54,25 @@ impl RedisContext {
             let table = self.port.access.authorize(actor, check).await;
             table.map_err(|error| self.access_error(actor, error))
         };
-        Ok(match spec.name {
-            "acl|help" => table::find(b"acl").map_or(Reply::Null, table::help_of),
-            "acl|cat" => categories(rest.first())?,
-            "acl|genpass" => self.generate_password(rest.first())?,
-            "acl|log" => self.refusals(rest.first())?,
-            "acl|setuser" => self.set_user(actor, &rest[0], &rest[1..]).await?,
-            "acl|deluser" => {
+        Ok(match command {
+            AclCommand::Help => table::find(b"acl").map_or(Reply::Null, table::help_of),
+            AclCommand::Categories => categories(rest.first())?,
+            AclCommand::GeneratePassword => self.generate_password(rest.first())?,
+            AclCommand::Log => self.refusals(rest.first())?,
+            AclCommand::SetUser => self.set_user(actor, &rest[0], &rest[1..]).await?,
+            AclCommand::DeleteUser => {
                 let names = rest.iter().filter_map(|name| str::from_utf8(name).ok());
                 let names: Vec<_> = names.map(str::to_owned).collect();
                 let count = self.port.access.delete_users(actor, &names).await;
                 Reply::count(count.map_err(|error| self.access_error(actor, error))?)
             }
-            "acl|users" => Reply::bulks(table().await?.users().map(|user| bytes(user.name()))),
-            "acl|list" => Reply::bulks(table().await?.users().map(|user| rules(user).into())),
-            "acl|getuser" => user(&*table().await?, &rest[0]).map_or(Reply::Null, describe),
-            "acl|dryrun" => dry_run(&*table().await?, &rest[0], &rest[1..])?,
-            _ => {
+            AclCommand::Users => {
+                Reply::bulks(table().await?.users().map(|user| bytes(user.name())))
+            }
+            AclCommand::List => Reply::bulks(table().await?.users().map(|user| rules(user).into())),
+            AclCommand::GetUser => user(&*table().await?, &rest[0]).map_or(Reply::Null, describe),
+            AclCommand::DryRun => dry_run(&*table().await?, &rest[0], &rest[1..])?,
+            AclCommand::File => {
                 return Err(Error::of(
                     "ERR Kelp has no ACL file: each change of a user is replicated and durable",
                 ));

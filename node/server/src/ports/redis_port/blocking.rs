@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use kelp_raft::{StateError, StateView};
-use kelp_redis::{Error, Reply, Result, table};
+use kelp_redis::command::Command;
+use kelp_redis::{Error, Reply, Result};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -23,7 +24,6 @@ use super::RedisContext;
 use super::answer::NO_LOGIN;
 use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
-use super::pops::is_pop;
 use super::proposal::Purpose;
 use super::registry::WAIT_MAX;
 use super::session::REPLY_TIME_MAX;
@@ -92,7 +92,7 @@ impl RedisContext {
 }
 
 fn purpose<'a>(call: &Call, client: &'a Client) -> Purpose<'a> {
-    if table::resolve(&call.request.commands[0]).is_ok_and(is_pop) {
+    if Command::resolve(&call.request.commands[0]).is_ok_and(|command| command.pop().is_some()) {
         Purpose::Pop(client)
     } else {
         Purpose::Command

@@ -9,15 +9,15 @@ mod topology;
 use std::ops::Range;
 
 use bytes::Bytes;
-use kelp_raft::access::Credential;
 use kelp_redis::acl::KeyAccess;
 use kelp_redis::arguments::integer;
 use kelp_redis::cluster::{SLOT_COUNT, slot_of};
-use kelp_redis::table::Spec;
+use kelp_redis::route::ClusterCommand;
 use kelp_redis::{Error, Glob, Reply, Result};
 
 use super::RedisContext;
 use super::execute::UserView;
+use super::node_call::NodeCall;
 use super::read::{SIZE_EXACT_MAX, keys, records, size};
 
 pub(super) use topology::{Topology, follow_peers};
@@ -25,38 +25,63 @@ pub(super) use topology::{Topology, follow_peers};
 /// The largest reply of GETKEYSINSLOT. Keys with one tag are all in one slot.
 const LISTED_BYTES_MAX: usize = 64 << 20;
 
-impl RedisContext {
-    pub(super) async fn cluster_command(
-        &self,
-        credential: Credential,
-        spec: &Spec,
-        arguments: Vec<Bytes>,
-    ) -> Result<Reply> {
-        let view = async || self.view_for((credential, 0), spec, &arguments).await;
-        match spec.name {
-            "asking" | "readonly" | "readwrite" => Ok(Reply::ok()),
-            "info" => Ok(self.with_cluster_mode(self.info(credential, &arguments[1..]).await?)),
-            "keys" => self.own_keys(view().await?, Glob::new(&arguments[1])).await,
-            "dbsize" => self.count_keys(view().await?, self.own_slots()).await,
-            "cluster|keyslot" => Ok(Reply::count(slot_of(&arguments[2]))),
-            "cluster|myid" => Ok(Reply::bulk(self.cluster_id_of(self.node()))),
-            "cluster|countkeysinslot" => match usize::try_from(integer(&arguments[2])?) {
-                Ok(slot @ ..SLOT_COUNT) => self.count_keys(view().await?, slot..slot + 1).await,
+impl NodeCall {
+    pub(super) async fn cluster(self, command: ClusterCommand) -> Result<Reply> {
+        if !self.is_cluster {
+            return Err(Error::of("ERR This instance has cluster support disabled"));
+        }
+        let (context, arguments) = (&self.context, &self.arguments);
+        match command {
+            ClusterCommand::NoEffect => Ok(Reply::ok()),
+            ClusterCommand::KeySlot => Ok(Reply::count(slot_of(&arguments[2]))),
+            ClusterCommand::MyId => Ok(Reply::bulk(context.cluster_id_of(context.node()))),
+            ClusterCommand::CountKeysInSlot => match usize::try_from(integer(&arguments[2])?) {
+                Ok(slot @ ..SLOT_COUNT) => {
+                    context.count_keys(self.view().await?, slot..slot + 1).await
+                }
                 _ => Err(Error::of("ERR Invalid slot")),
             },
-            "cluster|getkeysinslot" => {
+            ClusterCommand::GetKeysInSlot => {
                 match [integer(&arguments[2])?, integer(&arguments[3])?].map(usize::try_from) {
                     [Ok(slot @ ..SLOT_COUNT), Ok(count)] => {
-                        self.keys_in_slot(view().await?, slot, count).await
+                        context.keys_in_slot(self.view().await?, slot, count).await
                     }
                     _ => Err(Error::of("ERR Invalid slot or number of keys")),
                 }
             }
-            _ => self.describe_cluster(spec.name).await,
+            ClusterCommand::Info => Ok(context.cluster_info().await),
+            ClusterCommand::Nodes => context.cluster_nodes().await,
+            ClusterCommand::Shards => context.cluster_shards().await,
+            ClusterCommand::Slots => context.cluster_slots().await,
         }
     }
 
-    async fn own_keys(&self, (view, rights): UserView, pattern: Glob) -> Result<Reply> {
+    /// KEYS, within the slots of this node.
+    pub(super) async fn own_keys(self) -> Result<Reply> {
+        let view = self.view().await?;
+        self.context
+            .own_keys(view, Glob::new(&self.arguments[1]))
+            .await
+    }
+
+    /// DBSIZE, within the slots of this node.
+    pub(super) async fn own_size(self) -> Result<Reply> {
+        let view = self.view().await?;
+        self.context
+            .count_keys(view, self.context.own_slots())
+            .await
+    }
+
+    /// A view of database 0, the only one in cluster mode.
+    async fn view(&self) -> Result<UserView> {
+        self.context
+            .view_for(self.actor.credential, 0, self.command, &self.arguments)
+            .await
+    }
+}
+
+impl RedisContext {
+    async fn own_keys(&self, UserView { view, rights }: UserView, pattern: Glob) -> Result<Reply> {
         let slots = self.own_slots();
         let filter = move |limit| {
             let mut reply = keys(&view, &rights, 0, &pattern, limit)?;
@@ -69,7 +94,11 @@ impl RedisContext {
     }
 
     /// Like DBSIZE, this is an estimate in a large database.
-    async fn count_keys(&self, (view, rights): UserView, slots: Range<usize>) -> Result<Reply> {
+    async fn count_keys(
+        &self,
+        UserView { view, rights }: UserView,
+        slots: Range<usize>,
+    ) -> Result<Reply> {
         let storage_bytes = self.storage_bytes();
         let count = move || {
             let mut count = 0_usize;
@@ -88,7 +117,7 @@ impl RedisContext {
 
     async fn keys_in_slot(
         &self,
-        (view, rights): UserView,
+        UserView { view, rights }: UserView,
         slot: usize,
         count_max: usize,
     ) -> Result<Reply> {

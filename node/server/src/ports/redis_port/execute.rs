@@ -42,7 +42,10 @@ const DIRECT_WORK_MAX: u64 = kelp_redis::WORK_MAX / 2;
 pub(super) const LONG_TRIALS_MAX: usize = 2;
 
 /// A view, and the rights that a user has on it.
-pub(super) type UserView = (StateView, Arc<Rights>);
+pub(super) struct UserView {
+    pub(super) view: StateView,
+    pub(super) rights: Arc<Rights>,
+}
 
 /// A request with its database and the credential of its client.
 #[derive(Clone)]
@@ -130,14 +133,15 @@ impl RedisContext {
     /// Like `view`, for a command that is checked again on it.
     pub(super) async fn view_for(
         &self,
-        (credential, database): (Credential, u8),
+        credential: Credential,
+        database: u8,
         spec: &Spec,
         arguments: &[Bytes],
     ) -> Result<UserView> {
         let (view, rights) = (self.view().await?, self.rights_of(credential)?);
         let checked = rights.check_in(database, spec, arguments);
         checked.map_err(|denial| denial.error(rights.user()))?;
-        Ok((view, rights))
+        Ok(UserView { view, rights })
     }
 
     /// Waits until the registry and the settings reflect all writes acknowledged before this call.

@@ -152,7 +152,8 @@ impl RedisContext {
     /// Checks all pairs before it applies the first.
     pub(super) async fn config_set(
         &self,
-        (by, actor): (&str, Actor),
+        by: &str,
+        actor: Actor,
         pairs: &[Bytes],
     ) -> Result<Reply> {
         let Update {

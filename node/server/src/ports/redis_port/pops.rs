@@ -16,8 +16,6 @@ mod undelivered;
 use std::pin::pin;
 use std::time::Duration;
 
-use kelp_redis::table::Spec;
-
 use super::RedisContext;
 use super::clients::Client;
 use super::outage::CHECK_INTERVAL;
@@ -27,13 +25,6 @@ pub(super) use undelivered::Undelivered;
 /// Without a leader for this long, a client that waits for a pop is closed, so that it moves to
 /// another node. An election takes under a second.
 const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(5);
-
-/// Whether the command waits for its outcome once it was sent. That includes the moves: they lose
-/// nothing, but no worker would know of an element that was moved after an error.
-pub(super) fn is_pop(spec: &Spec) -> bool {
-    matches!(spec.group, "list" | "set" | "sorted-set")
-        && (spec.name.contains("pop") || spec.name.ends_with("lmove"))
-}
 
 impl RedisContext {
     /// Whether the clients that wait for a pop must be closed.
@@ -53,24 +44,5 @@ impl RedisContext {
             }
         }
         step.await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use kelp_redis::table;
-
-    use super::*;
-
-    #[test]
-    fn the_pops_are_those_of_lists_sets_and_sorted_sets() {
-        let pops = table::all().iter().filter(|spec| is_pop(spec));
-        let mut names: Vec<_> = pops.map(|spec| spec.name).collect();
-        names.sort_unstable();
-        assert_eq!(
-            names.join(" "),
-            "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin lmove lmpop lpop rpop \
-             rpoplpush spop zmpop zpopmax zpopmin"
-        );
     }
 }

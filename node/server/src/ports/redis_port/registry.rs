@@ -7,7 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_raft::{Boot, Change, ChangeListener, NodeId};
 use kelp_redis::arguments::{integer, is};
-use kelp_redis::{Error, Event, Reply, Result, table};
+use kelp_redis::command::Command;
+use kelp_redis::route::{AllNodesCommand, DirectCommand, NodeCommand, Route};
+use kelp_redis::subscribers::Topic;
+use kelp_redis::{Error, Event, Reply, Result};
 use kelp_seams::{Clock, Monotonic};
 use tokio::sync::watch;
 
@@ -83,21 +86,29 @@ impl Registry {
 
     /// This node's part of a command that concerns all nodes. `sender` is a client id.
     pub(super) fn answer(&self, sender: u64, arguments: &[Bytes]) -> Result<Reply> {
-        let (name, rest) = (
-            table::resolve(arguments)?.name,
-            arguments.get(2..).unwrap_or_default(),
-        );
-        match name {
-            "client|list" => self.clients.list(rest, self.clock.monotonic()),
-            "client|kill" => self.clients.kill(sender, rest, self.clock.monotonic()),
-            "client|unblock" => self.clients.unblock(rest),
-            "object|freq" => self.use_count(&rest[0]),
-            "client|pause" => self.pause(rest),
-            "client|unpause" => {
+        let rest = arguments.get(2..).unwrap_or_default();
+        let command = match Command::resolve(arguments)?.route {
+            Route::Node(NodeCommand::AllNodes(command)) => command,
+            Route::Direct(DirectCommand::ObjectFrequency) => return self.use_count(&rest[0]),
+            // A newer node may ask about more commands.
+            _ => return Err(Error::syntax()),
+        };
+        match command {
+            AllNodesCommand::ClientList => self.clients.list(rest, self.clock.monotonic()),
+            AllNodesCommand::ClientKill => self.clients.kill(sender, rest, self.clock.monotonic()),
+            AllNodesCommand::ClientUnblock => self.clients.unblock(rest),
+            AllNodesCommand::ClientPause => self.pause(rest),
+            AllNodesCommand::ClientUnpause => {
                 self.pause.send_replace([Monotonic::from_nanos(0); 2]);
                 Ok(Reply::ok())
             }
-            _ => lock(&self.subscriptions).describe(name, rest),
+            AllNodesCommand::Channels(topic) => {
+                lock(&self.subscriptions).names(topic, rest.first())
+            }
+            AllNodesCommand::PatternCount => lock(&self.subscriptions).names(Topic::Pattern, None),
+            AllNodesCommand::SubscriberCounts(topic) => {
+                Ok(lock(&self.subscriptions).subscriber_counts(topic, rest))
+            }
         }
     }
 

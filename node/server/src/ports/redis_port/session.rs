@@ -13,7 +13,6 @@ mod cluster_mode;
 mod command_memory;
 mod deletion;
 mod dispatch;
-mod expiry;
 mod failures;
 mod flush;
 mod greetings;
@@ -44,7 +43,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::{ReadError, StateView};
-use kelp_redis::table::Spec;
+use kelp_redis::command::Command;
 use kelp_seams::Monotonic;
 use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 
@@ -111,7 +110,7 @@ enum Wait {
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     slot: u64,
-    spec: Option<&'static Spec>,
+    command: Option<&'static Command>,
     kind: RequestKind,
     version: RespVersion,
     wait: Wait,

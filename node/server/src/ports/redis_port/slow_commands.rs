@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_redis::arguments::{integer, is};
+use kelp_redis::route::SlowCommand;
 use kelp_redis::{Error, Reply, Result};
 
 use crate::base::lock::lock;
@@ -61,7 +62,7 @@ impl SlowCommands {
         }
     }
 
-    pub(super) fn answer(&self, command: &str, arguments: &[Bytes]) -> Result<Reply> {
+    pub(super) fn answer(&self, command: SlowCommand, arguments: &[Bytes]) -> Result<Reply> {
         let State {
             entries,
             spikes,
@@ -70,7 +71,7 @@ impl SlowCommands {
         } = &mut *lock(&self.0);
         let is_meant = arguments.is_empty() || arguments.iter().any(|event| is(event, EVENT));
         Ok(match command {
-            "slowlog|get" => {
+            SlowCommand::LogGet => {
                 let count = arguments
                     .first()
                     .map_or(Ok(10), |count| integer(count))
@@ -86,19 +87,19 @@ impl SlowCommands {
                         .collect(),
                 )
             }
-            "slowlog|len" => Reply::count(entries.len()),
-            "slowlog|reset" => {
+            SlowCommand::LogLength => Reply::count(entries.len()),
+            SlowCommand::LogReset => {
                 entries.clear();
                 Reply::ok()
             }
-            "latency|history" => Reply::Array(
+            SlowCommand::LatencyHistory => Reply::Array(
                 spikes
                     .iter()
                     .filter(|_| is_meant)
                     .map(|spike| Reply::Array(spike.map(Reply::count).into()))
                     .collect(),
             ),
-            "latency|latest" => {
+            SlowCommand::LatencyLatest => {
                 let latest = spikes
                     .back()
                     .map(|[second, millis]| [*second, *millis, *worst_millis].map(Reply::count));
@@ -111,16 +112,15 @@ impl SlowCommands {
                         .collect(),
                 )
             }
-            "latency|reset" if !is_meant => Reply::Integer(0),
-            "latency|reset" => {
+            SlowCommand::LatencyReset if !is_meant => Reply::Integer(0),
+            SlowCommand::LatencyReset => {
                 *worst_millis = 0;
                 Reply::count(!std::mem::take(spikes).is_empty())
             }
-            "latency|doctor" => Reply::text(format!(
+            SlowCommand::LatencyDoctor => Reply::text(format!(
                 "{} recent seconds had a reply over latency-monitor-threshold; the worst took {worst_millis} ms. `kelp doctor` checks the cluster.\n",
                 spikes.len()
             )),
-            _ => return Err(Error::arity(command)),
         })
     }
 }

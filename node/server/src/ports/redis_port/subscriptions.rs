@@ -16,24 +16,6 @@ pub(super) const MATCH_STEPS_MAX: u64 = 256 << 20;
 /// The steps that trying a pattern costs at least.
 const PATTERN_STEPS: u64 = 16;
 
-/// What a subscription names. The number is its index in tables.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
-    Channel,
-    Pattern,
-    Shard,
-}
-
-impl Scope {
-    pub(super) fn topic(self) -> Topic {
-        match self {
-            Self::Channel => Topic::Channel,
-            Self::Pattern => Topic::Pattern,
-            Self::Shard => Topic::Shard,
-        }
-    }
-}
-
 #[derive(Clone)]
 pub(super) struct Message {
     pub(super) channel: Bytes,
@@ -48,19 +30,19 @@ type Subscribers = BTreeMap<u64, (Arc<Client>, Monotonic)>;
 
 #[derive(Default)]
 pub(super) struct Subscriptions {
-    scopes: [BTreeMap<Bytes, Subscribers>; 3],
+    topics: [BTreeMap<Bytes, Subscribers>; 3],
 }
 
 impl Subscriptions {
-    pub(super) fn add(&mut self, scope: Scope, name: Bytes, client: &Arc<Client>, now: Monotonic) {
-        self.scopes[scope as usize]
+    pub(super) fn add(&mut self, topic: Topic, name: Bytes, client: &Arc<Client>, now: Monotonic) {
+        self.topics[topic as usize]
             .entry(name)
             .or_default()
             .insert(client.id, (Arc::clone(client), now));
     }
 
-    pub(super) fn remove(&mut self, scope: Scope, name: &[u8], client: u64) {
-        let names = &mut self.scopes[scope as usize];
+    pub(super) fn remove(&mut self, topic: Topic, name: &[u8], client: u64) {
+        let names = &mut self.topics[topic as usize];
         if let Some(subscribers) = names.get_mut(name) {
             subscribers.remove(&client);
             if subscribers.is_empty() {
@@ -70,7 +52,7 @@ impl Subscriptions {
     }
 
     pub(super) fn counts(&self) -> [usize; 3] {
-        self.scopes.each_ref().map(BTreeMap::len)
+        self.topics.each_ref().map(BTreeMap::len)
     }
 
     /// Returns the number of receivers.
@@ -80,19 +62,19 @@ impl Subscriptions {
 
     /// If `steps` run out, the subscribers of the patterns that were not tried are closed.
     pub(super) fn deliver_within(&mut self, message: &Message, steps: &mut u64) -> usize {
-        let (scope, name) = if message.is_sharded {
-            (Scope::Shard, "smessage")
+        let (topic, name) = if message.is_sharded {
+            (Topic::Shard, "smessage")
         } else {
-            (Scope::Channel, "message")
+            (Topic::Channel, "message")
         };
-        let direct = self.scopes[scope as usize].get(&message.channel);
+        let direct = self.topics[topic as usize].get(&message.channel);
         let mut count = direct.map_or(0, |subscribers| {
             send(subscribers, vec![Reply::bulk(name)], message)
         });
         if message.is_sharded {
             return count;
         }
-        self.scopes[Scope::Pattern as usize].retain(|pattern, subscribers| {
+        self.topics[Topic::Pattern as usize].retain(|pattern, subscribers| {
             // One pattern cannot use up the steps of the others.
             let share = (*steps).min(MATCH_STEPS_MAX / 8);
             let mut left = share;
@@ -121,26 +103,20 @@ impl Subscriptions {
         count
     }
 
-    /// This node's part of PUBSUB: names, or a count for each given name.
-    pub(super) fn describe(&self, command: &str, arguments: &[Bytes]) -> Result<Reply> {
-        let names = &self.scopes[match command {
-            "pubsub|channels" | "pubsub|numsub" => Scope::Channel,
-            "pubsub|shardchannels" | "pubsub|shardnumsub" => Scope::Shard,
-            "pubsub|numpat" => Scope::Pattern,
-            _ => return Err(Error::syntax()),
-        } as usize];
-        if command.ends_with("numsub") {
-            return Ok(Reply::Array(
-                arguments
-                    .iter()
-                    .map(|name| Reply::count(names.get(name).map_or(0, BTreeMap::len)))
-                    .collect(),
-            ));
-        }
-        let pattern = match arguments {
-            [] => return Ok(Reply::bulks(names.keys().cloned())),
-            [pattern] => Glob::new(pattern),
-            _ => return Err(Error::arity(command)),
+    /// This node's number of subscribers for each name.
+    pub(super) fn subscriber_counts(&self, topic: Topic, names: &[Bytes]) -> Reply {
+        let subscribed = &self.topics[topic as usize];
+        let counts = names
+            .iter()
+            .map(|name| subscribed.get(name).map_or(0, BTreeMap::len));
+        Reply::Array(counts.map(Reply::count).collect())
+    }
+
+    /// The names that have subscribers on this node, and match the pattern if there is one.
+    pub(super) fn names(&self, topic: Topic, pattern: Option<&Bytes>) -> Result<Reply> {
+        let names = &self.topics[topic as usize];
+        let Some(pattern) = pattern.map(|pattern| Glob::new(pattern)) else {
+            return Ok(Reply::bulks(names.keys().cloned()));
         };
         let (mut found, mut steps) = (Vec::new(), MATCH_STEPS_MAX);
         for name in names.keys() {

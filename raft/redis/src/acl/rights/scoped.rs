@@ -3,10 +3,11 @@
 use bytes::Bytes;
 
 use super::Rights;
+use crate::Request;
 use crate::acl::scope::CHECK_STEPS_MAX;
 use crate::acl::{Denial, MissingRight, RuleError};
+use crate::command::Command;
 use crate::table::{self, Spec};
-use crate::{Request, arguments};
 
 impl Rights {
     /// The rules that limit channels and databases; none for a user who has all.
@@ -91,7 +92,7 @@ impl Rights {
         steps: &mut u64,
     ) -> Result<(), MissingRight> {
         self.check_command(spec, arguments)?;
-        self.scope.check(database, spec, arguments, steps)
+        self.scope.check(database, spec.command(), arguments, steps)
     }
 
     /// Like `check_request_in`, and takes the work of matching channels from `steps`.
@@ -109,15 +110,14 @@ impl Rights {
             self.check_database(watch.database)?;
         }
         for command in &request.commands {
-            let is_staged = table::resolve_any(command).is_ok_and(|spec| spec.name == "kelp.stage");
+            let is_staged =
+                Command::resolve_any(command).is_ok_and(|spec| spec.name == "kelp.stage");
             let command = &command[if is_staged { 2 } else { 0 }..];
-            let Ok(spec) = table::resolve(command) else {
+            let Ok(row) = Command::resolve(command) else {
                 continue;
             };
-            self.scope.check(database, spec, command, steps)?;
-            if spec.name == "select" {
-                database = arguments::database(&command[1]).unwrap_or(database);
-            }
+            self.scope.check(database, row, command, steps)?;
+            database = row.selected_database(command).unwrap_or(database);
         }
         Ok(())
     }

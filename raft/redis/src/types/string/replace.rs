@@ -3,14 +3,15 @@
 use bytes::Bytes;
 
 use super::{digest_of, reply_of};
-use crate::arguments::{is, keyword, next};
+use crate::arguments::is;
 use crate::keys::expiry::{TimeForm, change_deadline};
 use crate::keys::{del, delete};
 use crate::number::parse_integer;
+use crate::opcode::{KeyWrite, Ttl};
 use crate::{Class, Context, Deadline, Error, Kind, Reply, Result, Value};
 
 pub(super) fn set(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let options = Options::parse(&arguments[3..], "keepttl")?;
+    let options = Options::of_set(slices(&arguments[3..]))?;
     options.store(context, arguments, &arguments[2])
 }
 
@@ -50,7 +51,7 @@ pub(super) fn msetnx(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
 
 pub(super) fn msetex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
     let (pairs, words) = counted_pairs(arguments)?;
-    let mut options = Options::parse(words, "keepttl")?;
+    let mut options = Options::of_set(slices(words))?;
     let must_exist = match options.condition.take() {
         _ if options.returns_old => return Err(Error::syntax()),
         None => None,
@@ -109,7 +110,7 @@ pub(super) fn getdel(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
 }
 
 pub(super) fn getex(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let options = Options::parse(&arguments[2..], "persist")?;
+    let options = Options::parse(slices(&arguments[2..]), "persist")?;
     if options.condition.is_some() || options.returns_old {
         return Err(Error::syntax());
     }
@@ -164,9 +165,13 @@ fn pairs<'a>(
     Ok(pairs)
 }
 
+fn slices(words: &[Bytes]) -> impl Iterator<Item = &[u8]> {
+    words.iter().map(AsRef::as_ref)
+}
+
 /// The options of SET, MSETEX and GETEX.
 #[derive(Default)]
-struct Options<'a> {
+pub(crate) struct Options<'a> {
     condition: Option<(Condition, &'a [u8])>,
     time: Option<(TimeForm, &'a [u8])>,
     /// KEEPTTL for SET, PERSIST for GETEX.
@@ -175,14 +180,24 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(words: &'a [Bytes], ttl_word: &str) -> Result<Self> {
-        let (mut options, mut rest) = (Self::default(), words.iter());
+    #[inline]
+    pub(crate) fn of_set(words: impl Iterator<Item = &'a [u8]>) -> Result<Self> {
+        Self::parse(words, "keepttl")
+    }
+
+    #[inline]
+    fn parse(mut rest: impl Iterator<Item = &'a [u8]>, ttl_word: &str) -> Result<Self> {
+        let mut options = Self::default();
         while let Some(word) = rest.next() {
             if let Some(form) = TimeForm::named(word) {
-                choose(&mut options.time, form, next(&mut rest)?)?;
+                choose(
+                    &mut options.time,
+                    form,
+                    rest.next().ok_or_else(Error::syntax)?,
+                )?;
             } else if let Some(condition) = Condition::named(word) {
                 let operand: &[u8] = if condition.has_operand() {
-                    next(&mut rest)?
+                    rest.next().ok_or_else(Error::syntax)?
                 } else {
                     &[]
                 };
@@ -201,11 +216,32 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    fn timed(form: TimeForm, time: &'a [u8]) -> Self {
+    pub(crate) fn timed(form: TimeForm, time: &'a [u8]) -> Self {
         Self {
             time: Some((form, time)),
             ..Self::default()
         }
+    }
+
+    /// The SET of `value` with these options, if its opcode can express them.
+    #[inline]
+    pub(crate) fn as_write(&self, value: &'a [u8]) -> Option<KeyWrite<'a>> {
+        let must_exist = match self.condition {
+            _ if self.returns_old => return None,
+            None => None,
+            Some((Condition::Exists(wanted), _)) => Some(wanted),
+            Some((Condition::Equals(_) | Condition::DigestEquals(_), _)) => return None,
+        };
+        let ttl = match self.time {
+            Some((form, time)) => Ttl::of(form, parse_integer(time)?)?,
+            None if self.has_ttl_word => Ttl::Keep,
+            None => Ttl::Never,
+        };
+        Some(KeyWrite::Put {
+            value,
+            ttl,
+            must_exist,
+        })
     }
 
     fn deadline(&self, context: &Context<'_>, command: &[u8]) -> Result<Option<Deadline>> {
@@ -268,15 +304,17 @@ enum Condition {
 
 impl Condition {
     fn named(word: &[u8]) -> Option<Self> {
-        Some(match &keyword(word)[..] {
-            b"xx" => Self::Exists(true),
-            b"nx" => Self::Exists(false),
-            b"ifeq" => Self::Equals(true),
-            b"ifne" => Self::Equals(false),
-            b"ifdeq" => Self::DigestEquals(true),
-            b"ifdne" => Self::DigestEquals(false),
-            _ => return None,
-        })
+        let conditions = [
+            ("xx", Self::Exists(true)),
+            ("nx", Self::Exists(false)),
+            ("ifeq", Self::Equals(true)),
+            ("ifne", Self::Equals(false)),
+            ("ifdeq", Self::DigestEquals(true)),
+            ("ifdne", Self::DigestEquals(false)),
+        ];
+        conditions
+            .into_iter()
+            .find_map(|(name, condition)| is(word, name).then_some(condition))
     }
 
     fn has_operand(self) -> bool {

@@ -5,9 +5,7 @@ use kelp_wire::{Operation, Operations};
 
 use super::{RequestMark, Session};
 use crate::observe::logs::AUDIT_TARGET;
-
-/// A request that deletes this many keys is audited. Routine cleanups delete fewer.
-pub(crate) const KEYS_MANY: usize = 1_000;
+use crate::ports::connections::bulk_delete::KEYS_MANY;
 
 /// Whether these steps delete a range, or many keys.
 fn delete_much(operations: Operations<'_>) -> bool {

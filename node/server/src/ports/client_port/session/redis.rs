@@ -6,14 +6,16 @@ use bytes::{Bytes, BytesMut};
 use kelp_raft::{
     CommandReply, LogIndex, OperationRef, REDIS_FEATURES, RELEASE_0_3_FEATURES, is_digest,
 };
-use kelp_redis::table::{self, Flag, Handler, Spec};
+use kelp_redis::command::Command;
+use kelp_redis::table::{Flag, Handler};
 use kelp_redis::{DATABASE_COUNT, Error, Request};
 use kelp_wire::{ReadOptions, RedisCommands, RespVersion, Status, WriteOptions};
 
-use super::{KEYS_MANY, RequestMark, Session};
+use super::{RequestMark, Session};
 use crate::access::Refusal;
 use crate::ports::client_port::answer;
 use crate::ports::client_port::read::Read;
+use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::connections::mailbox::ServedRead;
 
 impl Session {
@@ -78,7 +80,8 @@ impl Session {
             return self.refuse(mark, Status::Unavailable, &reason);
         }
         let mut calls = specs.iter().zip(&request.commands);
-        if let Some((spec, _)) = calls.find(|(spec, command)| deletes_much(spec, command)) {
+        if let Some((spec, _)) = calls.find(|(spec, command)| deletes_much(spec, command.len() - 1))
+        {
             mark = self.note_bulk_delete(mark, &format!("{} in database {database}", spec.name));
         }
         let request = &request.encode();
@@ -108,7 +111,7 @@ impl Session {
 }
 
 /// The table row of each command, or the text of the refusal.
-fn resolve(database: u8, commands: &[Vec<Bytes>]) -> Result<Vec<&'static Spec>, String> {
+fn resolve(database: u8, commands: &[Vec<Bytes>]) -> Result<Vec<&'static Command>, String> {
     if database >= DATABASE_COUNT {
         return Err(format!(
             "Redis commands need a database below {DATABASE_COUNT}"
@@ -116,19 +119,11 @@ fn resolve(database: u8, commands: &[Vec<Bytes>]) -> Result<Vec<&'static Spec>, 
     }
     let specs = commands
         .iter()
-        .map(|command| match table::resolve(command) {
+        .map(|command| match Command::resolve(command) {
             Ok(spec) if matches!(spec.handler, Handler::Data(_)) => Ok(spec),
             Ok(spec) => Err(format!("'{}' works only on the Redis port", spec.name)),
             Err(Error::Reply(text)) => Err(String::from_utf8_lossy(&text).into_owned()),
             Err(error) => Err(error.to_string()),
         });
     specs.collect()
-}
-
-fn deletes_much(spec: &Spec, command: &[Bytes]) -> bool {
-    match spec.name {
-        "flushall" | "flushdb" | "swapdb" => true,
-        "del" | "unlink" => command.len() > KEYS_MANY,
-        _ => false,
-    }
 }

@@ -18,31 +18,45 @@ struct Shard {
 }
 
 impl RedisContext {
-    pub(super) async fn describe_cluster(&self, command: &str) -> Result<Reply> {
+    pub(super) async fn cluster_info(&self) -> Reply {
         self.ask_new_members().await;
         let (shards, is_down) = (self.shards(), self.replica().leadership.is_lost());
-        Ok(match command {
-            "cluster|info" => Reply::text(format!(
-                "cluster_state:{}\r\ncluster_slots_assigned:{SLOT_COUNT}\r\n\
-                 cluster_slots_ok:{SLOT_COUNT}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n\
-                 cluster_known_nodes:{count}\r\ncluster_size:{count}\r\n\
-                 cluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n",
-                if is_down { "fail" } else { "ok" },
-                shards.last().map_or(0, |shard| shard.node.get()),
-                self.node().get(),
-                count = shards.len(),
-            )),
+        Reply::text(format!(
+            "cluster_state:{}\r\ncluster_slots_assigned:{SLOT_COUNT}\r\n\
+             cluster_slots_ok:{SLOT_COUNT}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n\
+             cluster_known_nodes:{count}\r\ncluster_size:{count}\r\n\
+             cluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n",
+            if is_down { "fail" } else { "ok" },
+            shards.last().map_or(0, |shard| shard.node.get()),
+            self.node().get(),
+            count = shards.len(),
+        ))
+    }
+
+    pub(super) async fn cluster_slots(&self) -> Result<Reply> {
+        let shards = self.live_shards().await?.into_iter();
+        Ok(Reply::Array(shards.map(Shard::into_range).collect()))
+    }
+
+    pub(super) async fn cluster_shards(&self) -> Result<Reply> {
+        let shards = self.live_shards().await?.into_iter();
+        Ok(Reply::Array(shards.map(Shard::into_fields).collect()))
+    }
+
+    pub(super) async fn cluster_nodes(&self) -> Result<Reply> {
+        let shards = self.live_shards().await?;
+        let lines = shards.iter().map(|shard| shard.line(self.node()));
+        Ok(Reply::text(lines.collect::<String>()))
+    }
+
+    async fn live_shards(&self) -> Result<Vec<Shard>> {
+        self.ask_new_members().await;
+        let shards = self.shards();
+        if self.replica().leadership.is_lost() {
             // An isolated node would claim all slots, and clients would forget the other nodes.
-            _ if is_down => return Err(Error::of("CLUSTERDOWN The cluster is down")),
-            "cluster|slots" => Reply::Array(shards.into_iter().map(Shard::into_range).collect()),
-            "cluster|shards" => Reply::Array(shards.into_iter().map(Shard::into_fields).collect()),
-            _ => Reply::text(
-                shards
-                    .iter()
-                    .map(|shard| shard.line(self.node()))
-                    .collect::<String>(),
-            ),
-        })
+            return Err(Error::of("CLUSTERDOWN The cluster is down"));
+        }
+        Ok(shards)
     }
 
     /// Forty hexadecimal digits that survive restarts.
@@ -52,7 +66,7 @@ impl RedisContext {
     }
 
     /// Replaces the lines of INFO that depend on the port.
-    pub(super) fn with_cluster_mode(&self, info: Reply) -> Reply {
+    pub(in crate::ports::redis_port) fn with_cluster_mode(&self, info: Reply) -> Reply {
         let (Reply::Verbatim(_, text), Some(address)) = (&info, self.registry().topology.own.get())
         else {
             return info;

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use kelp_redis::Reply;
-use kelp_redis::arguments::{integer, is, keyword};
+use kelp_redis::arguments::{integer, is};
+use kelp_redis::command::Command;
+use kelp_redis::route::Pop;
+use kelp_redis::table::Keys;
 
 /// A pop may return more than one request can add. A chunk has a small part of the work budget.
 const CHUNK_ELEMENTS_MAX: usize = 10_000;
@@ -11,7 +14,12 @@ const CHUNK_BYTES_MAX: usize = 1 << 20;
 
 /// The commands, to be executed in order. Moves and stream reads lose nothing and have none.
 pub(super) fn inverse(command: &[Bytes], reply: &Reply) -> Vec<Vec<Bytes>> {
-    let Some((name, key)) = push_of(command) else {
+    let Some(Push {
+        name,
+        key,
+        has_scores,
+    }) = Push::undoing(command)
+    else {
         return Vec::new();
     };
     let mut items = Vec::new();
@@ -21,9 +29,10 @@ pub(super) fn inverse(command: &[Bytes], reply: &Reply) -> Vec<Vec<Bytes>> {
         return Vec::new();
     };
     // A member that was added again meanwhile keeps its newer score.
-    let (head, width) = match name {
-        "zadd" => (vec![name.into(), key, "nx".into()], 2),
-        _ => (vec![name.into(), key], 1),
+    let (head, width) = if has_scores {
+        (vec![name.into(), key, "nx".into()], 2)
+    } else {
+        (vec![name.into(), key], 1)
     };
     // Reversed, elements return to their order and each score precedes its member.
     let items: Vec<_> = items.rev().collect();
@@ -47,33 +56,46 @@ pub(super) fn has_elements(command: &[Bytes], reply: &[u8]) -> bool {
     matches!(
         reply,
         [b'$', b'0'..=b'9', ..] | [b'*' | b'~', b'1'..=b'9', ..]
-    ) && push_of(command).is_some()
+    ) && Push::undoing(command).is_some()
 }
 
-/// The command that adds what a pop removes, and the key unless the reply starts with it.
-fn push_of(command: &[Bytes]) -> Option<(&'static str, Option<&Bytes>)> {
-    let by_direction = |count_at: usize| {
-        let key_count = usize::try_from(integer(command.get(count_at)?).ok()?).ok()?;
-        let direction = command.get(key_count.checked_add(count_at + 1)?)?;
-        Some(if is(direction, "left") {
-            "lpush"
-        } else {
-            "rpush"
+/// The command that adds what a pop removes.
+struct Push<'a> {
+    name: &'static str,
+    /// `None` if the pop has several keys. Its reply then starts with the key.
+    key: Option<&'a Bytes>,
+    has_scores: bool,
+}
+
+impl<'a> Push<'a> {
+    fn undoing(arguments: &'a [Bytes]) -> Option<Self> {
+        let command = Command::find(arguments.first()?)?;
+        let pop = command.pop()?;
+        let name = match pop {
+            Pop::ListHead => "lpush",
+            Pop::ListEnd if is(after_keys(command, arguments)?, "left") => "lpush",
+            Pop::ListTail | Pop::ListEnd => "rpush",
+            Pop::SetMembers => "sadd",
+            Pop::ScoredMembers => "zadd",
+            Pop::Move => return None,
+        };
+        Some(Self {
+            name,
+            key: arguments
+                .get(1)
+                .filter(|_| matches!(command.keys, Keys::OneKey)),
+            has_scores: pop == Pop::ScoredMembers,
         })
+    }
+}
+
+/// The argument that follows the counted keys of a command.
+fn after_keys<'a>(command: &Command, arguments: &'a [Bytes]) -> Option<&'a Bytes> {
+    let Keys::Counted(count_at) = command.keys else {
+        return None;
     };
-    let key = command.get(1);
-    Some(match &keyword(command.first()?)[..] {
-        b"lpop" => ("lpush", key),
-        b"rpop" => ("rpush", key),
-        b"spop" => ("sadd", key),
-        b"zpopmin" | b"zpopmax" => ("zadd", key),
-        b"blpop" => ("lpush", None),
-        b"brpop" => ("rpush", None),
-        b"lmpop" => (by_direction(1)?, None),
-        b"blmpop" => (by_direction(2)?, None),
-        b"zmpop" | b"bzmpop" | b"bzpopmin" | b"bzpopmax" => ("zadd", None),
-        _ => return None,
-    })
+    let key_count = usize::try_from(integer(arguments.get(count_at)?).ok()?).ok()?;
+    arguments.get(key_count.checked_add(count_at + 1)?)
 }
 
 fn flatten(reply: &Reply, out: &mut Vec<Bytes>) {

@@ -1,12 +1,12 @@
 //! A stream of messages over a link that loses batches and acknowledgements.
 
 use kelp_raft::PeerReply;
+use kelp_redis::subscribers::Topic;
 use kelp_seams::ManualClock;
 use kelp_wire::RespVersion;
 
 use super::*;
 use crate::ports::redis_port::clients::Client;
-use crate::ports::redis_port::subscriptions::Scope;
 
 const START: Monotonic = Monotonic::from_nanos(0);
 
@@ -17,7 +17,7 @@ fn subscribed() -> (Registry, Arc<Client>) {
         .clients
         .add(1, (address, address), START, Arc::default());
     client.details().subscriptions[0] = 1;
-    lock(&registry.subscriptions).add(Scope::Channel, "c".into(), &client, START);
+    lock(&registry.subscriptions).add(Topic::Channel, "c".into(), &client, START);
     (registry, client)
 }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use kelp_redis::arguments::{keyword, shown};
+use kelp_redis::route::ClientCommand;
 use kelp_redis::{Error, Reply, Result};
 
 use super::{Mark, Session};
@@ -22,7 +23,7 @@ impl Session {
     pub(super) fn client_command(
         &mut self,
         mark: Mark,
-        subcommand: &str,
+        subcommand: ClientCommand,
         arguments: &[Bytes],
     ) -> Result<Reply> {
         let word = arguments
@@ -30,33 +31,37 @@ impl Session {
             .map(|word| keyword(word))
             .unwrap_or_default();
         match (subcommand, &word[..]) {
-            ("id", _) => return Ok(Reply::count(self.client.id)),
-            ("info", _) => return Ok(Reply::text(self.client.line(mark.started))),
-            ("getname", _) => {
+            (ClientCommand::Id, _) => return Ok(Reply::count(self.client.id)),
+            (ClientCommand::Info, _) => return Ok(Reply::text(self.client.line(mark.started))),
+            (ClientCommand::GetName, _) => {
                 let name = self.client.details().name.clone();
                 return Ok(Reply::optional((!name.is_empty()).then(|| name.into())));
             }
-            ("getredir", _) => return Ok(self.redirect()),
-            ("tracking", _) => return self.set_tracking(arguments),
-            ("trackinginfo", _) => return Ok(self.tracking_info()),
-            ("caching", choice) => return self.set_caching(choice),
-            ("setname", _) => self.client.details().name = client_name(&arguments[0])?,
-            ("setinfo", b"lib-name") => {
+            (ClientCommand::GetRedirect, _) => return Ok(self.redirect()),
+            (ClientCommand::Tracking, _) => return self.set_tracking(arguments),
+            (ClientCommand::TrackingInfo, _) => return Ok(self.tracking_info()),
+            (ClientCommand::Caching, choice) => return self.set_caching(choice),
+            (ClientCommand::SetName, _) => self.client.details().name = client_name(&arguments[0])?,
+            (ClientCommand::SetInfo, b"lib-name") => {
                 self.client.details().library = plain(&shown(&arguments[0]), &arguments[1])?;
             }
-            ("setinfo", b"lib-ver") => {
+            (ClientCommand::SetInfo, b"lib-ver") => {
                 self.client.details().library_version =
                     plain(&shown(&arguments[0]), &arguments[1])?;
             }
-            ("setinfo", _) => {
+            (ClientCommand::SetInfo, _) => {
                 return Err(Error::new(format!(
                     "ERR Unrecognized option '{}'",
                     shown(&arguments[0])
                 )));
             }
-            ("no-evict", b"on" | b"off") => self.client.details().no_evict = word == b"on",
-            ("no-touch", b"on" | b"off") => self.client.details().no_touch = word == b"on",
-            ("reply", b"on" | b"off" | b"skip") => {
+            (ClientCommand::NoEvict, b"on" | b"off") => {
+                self.client.details().no_evict = word == b"on"
+            }
+            (ClientCommand::NoTouch, b"on" | b"off") => {
+                self.client.details().no_touch = word == b"on"
+            }
+            (ClientCommand::Reply, b"on" | b"off" | b"skip") => {
                 self.reply_mode = match (&word[..], self.reply_mode) {
                     (b"on", _) => ReplyMode::On,
                     (b"skip", ReplyMode::On) => ReplyMode::Skip,
@@ -64,7 +69,9 @@ impl Session {
                 };
                 self.slots.set_silent(mark.slot, word != b"on");
             }
-            _ => return Err(Error::syntax()),
+            (ClientCommand::NoEvict | ClientCommand::NoTouch | ClientCommand::Reply, _) => {
+                return Err(Error::syntax());
+            }
         }
         Ok(Reply::ok())
     }

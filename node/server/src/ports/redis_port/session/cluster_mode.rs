@@ -3,15 +3,15 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use bytes::Bytes;
 use kelp_redis::arguments::{integer, is};
 use kelp_redis::cluster::slot_of;
-use kelp_redis::table::Spec;
-use kelp_redis::{Error, Reply, Request, reply_if_in_effect};
+use kelp_redis::command::{Command, Property};
+use kelp_redis::route::{DirectCommand, Route};
+use kelp_redis::{Error, Reply, Request, Result, reply_if_in_effect};
 
 use super::{Mark, Session};
+use crate::ports::redis_port::node_call::encoded;
 
 impl Session {
     /// The slots whose keys the connection lists; `None` on the ordinary port.
@@ -20,54 +20,33 @@ impl Session {
     }
 
     /// The error for a command that names another database than 0.
-    pub(super) fn cluster_refusal(&self, spec: &Spec, arguments: &[Bytes]) -> Option<Error> {
+    pub(super) fn cluster_refusal(&self, command: &Command, arguments: &[Bytes]) -> Option<Error> {
         let is_other = |database: &Bytes| integer(database).is_ok_and(|number| number != 0);
-        let subject = match self.is_cluster.then_some(spec.name)? {
-            "select" if is_other(&arguments[1]) => "SELECT",
-            "move" => "MOVE",
-            "swapdb" => "SWAPDB",
-            "copy"
-                if arguments[3..]
-                    .windows(2)
-                    .any(|pair| is(&pair[0], "db") && is_other(&pair[1])) =>
-            {
-                "Copying to another database"
-            }
-            _ => return None,
+        let subject = if !self.is_cluster {
+            return None;
+        } else if command.route == Route::Direct(DirectCommand::Select) {
+            is_other(&arguments[1]).then(|| command.name.to_uppercase())?
+        } else if command.is(Property::DatabaseAfterKey) || command.is(Property::SwapsDatabases) {
+            command.name.to_uppercase()
+        } else if command.is(Property::DatabaseOption) {
+            let mut options = arguments[3..].windows(2);
+            options.find(|pair| is(&pair[0], "db") && is_other(&pair[1]))?;
+            "Copying to another database".to_owned()
+        } else {
+            return None;
         };
         Some(Error::new(format!(
             "ERR {subject} is not allowed in cluster mode"
         )))
     }
 
-    /// The encoded reply to a command that the cluster-mode port answers in its own way.
-    pub(super) fn cluster_command(
-        &self,
-        spec: &'static Spec,
-        arguments: Vec<Bytes>,
-    ) -> BoxFuture<'static, BytesMut> {
-        let (context, is_cluster, version) =
-            (Arc::clone(&self.context), self.is_cluster, self.version);
-        let credential = self.gate.actor().credential;
-        async move {
-            let result = if is_cluster {
-                context.cluster_command(credential, spec, arguments).await
-            } else {
-                Err(Error::of("ERR This instance has cluster support disabled"))
-            };
-            result.unwrap_or_else(Reply::from).encode(version)
-        }
-        .boxed()
-    }
-
-    /// KEYS and DBSIZE.
+    /// Replies to KEYS or DBSIZE with a `listing` of the node's own slots.
     pub(super) fn list_own_slots(
         &mut self,
         mark: Mark,
-        spec: &'static Spec,
-        arguments: Vec<Bytes>,
+        listing: impl Future<Output = Result<Reply>> + Send + 'static,
     ) {
-        let reply = self.cluster_command(spec, arguments);
+        let reply = encoded(listing, self.version);
         self.alone(mark, reply, move |session, reply| {
             session.answer_encoded(mark, reply);
         });

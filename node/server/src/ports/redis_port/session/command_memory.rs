@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kelp_redis::arguments::integer;
-use kelp_redis::table::Spec;
+use kelp_redis::command::{Command, Property};
 use kelp_wire::{RespArguments, VALUE_BYTES_MAX};
 
 use super::Session;
@@ -14,16 +14,16 @@ impl Session {
     /// `bytes` is the length of the command as it was sent.
     pub(super) fn memory_of(
         &self,
-        spec: Option<&Spec>,
+        command: Option<&Command>,
         arguments: RespArguments<'_>,
         bytes: usize,
     ) -> usize {
         let listed = arguments.len().saturating_sub(ARGUMENT_COUNT_FREE) * size_of::<Bytes>();
         // A few bytes of these make apply write a long string. Counting that keeps a pipeline from
         // putting many into one entry.
-        let offsets_per_byte = match spec.map(|spec| spec.name) {
-            Some("setrange") => 1,
-            Some("setbit") => 8,
+        let offsets_per_byte = match command {
+            Some(command) if command.is(Property::GrowsToByteOffset) => 1,
+            Some(command) if command.is(Property::GrowsToBitOffset) => 8,
             _ => return bytes + listed,
         };
         if self.context.port.budget.plan().has_memory_for_any_entry() {

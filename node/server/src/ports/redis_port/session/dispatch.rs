@@ -1,26 +1,28 @@
-//! Decides where a command runs, from its row in the table and the state of the connection. Before
-//! that, it must pass the check of rights.
+//! Takes each command from the parser to the place where it runs, by its row in the table.
 //!
 //! ```text
-//! GET, SET, INCR ... on a plain connection   parsed in place, with opcodes of their own (keys)
-//! Handler::Node                              on this node, after earlier commands (server)
-//! Blocking                                   blocking
-//! Write, or a script that has written        the log (writes)
-//! MayWrite                                   on a view, then the log if it wrote
-//! all others                                 on a view (reads)
+//! command    finds the row and checks the rights
+//!   |-> on a plain connection, `Route::Opcode` starts here without a copy of its arguments (keys)
+//! admit      refuses or delays it for the state of the connection and the node
+//!   |-> in a transaction, it is queued
+//! run        matches on its `Route`
 //! ```
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kelp_redis::table::{self, Flag, Handler, Keys, Spec};
+use kelp_redis::command::Command;
+use kelp_redis::route::{
+    ConnectionCommand, DirectCommand, NodeCommand, Opcode, Route, TransactionCommand,
+};
+use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{Error, Reply, Request, arguments};
 use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
 
-use super::audit::deletes_much;
 use super::client::ReplyMode;
 use super::{Call, Flow, KeyStart, Mark, Read, Session, Wait, guard};
 use crate::observe::RequestKind;
+use crate::ports::connections::bulk_delete::deletes_much;
 
 impl Session {
     /// Handles one command of length `bytes`. `None`: nothing has happened, and it must be presented
@@ -34,21 +36,21 @@ impl Session {
         if guard::is_http(name) {
             return Some(self.reject_http());
         }
-        let mut found = table::find(name).filter(|spec| !spec.has(Flag::Internal));
+        let mut found = Command::find(name).filter(|command| !command.has(Flag::Internal));
         if self.has_failed_pipeline() {
             let mark = self.open(found, arguments, bytes);
             self.refuse_behind_failure(mark);
             return Some(Flow::Continue);
         }
-        let plain = found.filter(|spec| spec.takes(arguments.len()) && self.is_plain());
+        let plain = found.filter(|command| command.takes(arguments.len()) && self.is_plain());
         let first = arguments.get(1).unwrap_or_default();
         let mut checked = None;
-        if !plain.is_some_and(|spec| self.is_surely_allowed(spec, first)) {
+        if !plain.is_some_and(|command| self.is_surely_allowed(command, first)) {
             let copy = copied(arguments);
-            let allowed = match table::resolve(&copy) {
-                Ok(spec) => {
-                    found = Some(spec);
-                    self.check(spec, &copy)?
+            let allowed = match Command::resolve(&copy) {
+                Ok(command) => {
+                    found = Some(command);
+                    self.check(command, &copy)?
                 }
                 Err(error) => Err(error),
             };
@@ -60,19 +62,19 @@ impl Session {
             }
             checked = Some(copy);
         }
-        let spec = found.expect("an unknown command is refused");
-        if plain.is_some() {
-            self.touch_in_place(spec, arguments);
-            if spec.name == "get" && self.get_directly(spec, arguments).is_some() {
+        let command = found.expect("an unknown command is refused");
+        if plain.is_some() && command.is_get() {
+            self.touch_in_place(command, arguments);
+            if self.get_directly(command, arguments).is_some() {
                 return Some(Flow::Continue);
             }
         }
         let mark = self.open(found, arguments, bytes);
         if mark.is_major && !self.transaction.is_open() {
-            self.audit_deletion(spec, arguments.len() - 1, self.database);
+            self.audit_deletion(command, arguments.len() - 1, self.database);
         }
-        if plain.is_none() || self.with_own_opcode(mark, spec, arguments).is_none() {
-            self.admit(mark, spec, checked.unwrap_or_else(|| copied(arguments)));
+        if plain.is_none() || self.with_own_opcode(mark, command, arguments).is_none() {
+            self.admit(mark, command, checked.unwrap_or_else(|| copied(arguments)));
         }
         Some(Flow::Continue)
     }
@@ -98,26 +100,26 @@ impl Session {
 
     fn open(
         &mut self,
-        spec: Option<&'static Spec>,
+        command: Option<&'static Command>,
         arguments: RespArguments<'_>,
         bytes: usize,
     ) -> Mark {
-        let has_key =
-            spec.is_some_and(|spec| matches!(spec.keys, Keys::OneKey | Keys::Range(1, ..)));
+        let has_key = command
+            .is_some_and(|command| matches!(command.keys, Keys::OneKey | Keys::Range(1, ..)));
         let mark = Mark {
             slot: self.slots.open(),
-            spec,
-            kind: spec.map_or(RequestKind::Other, |spec| self.kind_of(spec)),
+            command,
+            kind: command.map_or(RequestKind::Other, |command| self.kind_of(command)),
             version: self.version,
             wait: Wait::Read,
             started: self.now(),
             bytes,
-            held_bytes: self.memory_of(spec, arguments, bytes),
+            held_bytes: self.memory_of(command, arguments, bytes),
             key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
-            is_major: spec.is_some_and(|spec| deletes_much(spec, arguments.len() - 1)),
+            is_major: command.is_some_and(|command| deletes_much(command, arguments.len() - 1)),
         };
         (self.last_slot, self.repeatable) = (mark.slot, None);
-        self.pass.last_command = spec;
+        self.pass.last_command = command;
         self.memory_use.in_flight_bytes += mark.held_bytes;
         if self.slots.len() == 1 {
             self.reply_clock.begin(mark.started);
@@ -132,16 +134,18 @@ impl Session {
     }
 
     /// The commands of a transaction count as one read or write, at EXEC.
-    fn kind_of(&self, spec: &Spec) -> RequestKind {
+    fn kind_of(&self, command: &Command) -> RequestKind {
         if self.transaction.is_open() {
-            match spec.name {
-                "exec" if self.transaction.may_write() => RequestKind::Write,
-                "exec" => RequestKind::Read,
-                _ => RequestKind::Other,
+            if !command.is_exec() {
+                RequestKind::Other
+            } else if self.transaction.may_write() {
+                RequestKind::Write
+            } else {
+                RequestKind::Read
             }
-        } else if may_write(spec) {
+        } else if command.may_write() {
             RequestKind::Write
-        } else if spec.has(Flag::ReadOnly) {
+        } else if command.has(Flag::ReadOnly) {
             RequestKind::Read
         } else {
             RequestKind::Other
@@ -149,165 +153,185 @@ impl Session {
     }
 
     /// Refuses, delays, queues or runs a command.
-    fn admit(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
-        let name = spec.name;
-        self.pass.last_command = Some(spec);
-        if self.only_receives()
-            && !(name.ends_with("subscribe") || matches!(name, "ping" | "quit" | "reset"))
-        {
+    fn admit(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
+        let name = command.name;
+        self.pass.last_command = Some(command);
+        if self.only_receives() && !is_for_subscribers(command.route) {
             let allowed = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
             return self.reject(
                 mark,
                 Error::new(format!("ERR Can't execute '{name}': {allowed}")),
             );
         }
-        if spec.has(Flag::DenyOom)
+        if command.has(Flag::DenyOom)
             && let Some(reason) = self.context.port.disk_space.refusal()
         {
             return self.reject(mark, Error::new(format!("OOM {reason}")));
         }
-        if let Some(error) = self.cluster_refusal(spec, &arguments) {
+        if let Some(error) = self.cluster_refusal(command, &arguments) {
             return self.reject(mark, error);
         }
-        if let Some(error) = self.upgrade_refusal(spec, &arguments) {
+        if let Some(error) = self.upgrade_refusal(command, &arguments) {
             return self.reject(mark, error);
         }
-        if self.is_paused(spec) {
-            return self.wait_for_pause(mark, spec, arguments);
+        if self.is_paused(command) {
+            return self.wait_for_pause(mark, command, arguments);
         }
-        self.queue_or_run(mark, spec, arguments);
+        self.queue_or_run(mark, command, arguments);
     }
 
-    pub(super) fn queue_or_run(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
-        let name = spec.name;
-        self.observe(mark, spec, &arguments);
-        self.touch(spec, &arguments);
-        if self.transaction.is_open()
-            && !matches!(
-                name,
-                "exec" | "discard" | "multi" | "watch" | "quit" | "reset"
-            )
-        {
-            return self.queue(mark, spec, arguments);
+    pub(super) fn queue_or_run(
+        &mut self,
+        mark: Mark,
+        command: &'static Command,
+        arguments: Vec<Bytes>,
+    ) {
+        self.observe(mark, command, &arguments);
+        self.touch(command, &arguments);
+        if self.transaction.is_open() && is_queued(command.route) {
+            return self.queue(mark, command, arguments);
         }
-        self.track(spec, &arguments);
-        self.run(mark, spec, arguments);
-        self.forget_caching(spec);
+        self.track(command, &arguments);
+        self.run(mark, command, arguments);
+        self.forget_caching(command);
     }
 
-    fn run(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
-        if self.settings().is_none()
-            && self
-                .reparse_for_own_opcode(mark, spec, &arguments)
-                .is_some()
-        {
-            return;
+    fn run(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
+        match command.route {
+            Route::Opcode(_)
+                if self.settings().is_none()
+                    && self
+                        .reparse_for_own_opcode(mark, command, &arguments)
+                        .is_some() => {}
+            Route::Stateless | Route::Container => self.answer_without_state(mark, arguments),
+            Route::Opcode(Opcode::Get) | Route::View => self.run_on_view(mark, arguments),
+            Route::LogIfStoring if !has_store_option(&arguments) => {
+                self.run_on_view(mark, arguments)
+            }
+            Route::BlockingIfAsked if has_block_option(&arguments) => {
+                self.run_blocking(mark, arguments)
+            }
+            Route::BlockingIfAsked if !command.has(Flag::Write) => {
+                self.run_on_view(mark, arguments)
+            }
+            Route::Blocking(_) => self.run_blocking(mark, arguments),
+            Route::Pop(_) if self.is_pop(mark) => self.pop(mark, self.single_call(arguments)),
+            Route::Opcode(_)
+            | Route::Log
+            | Route::LogIfStoring
+            | Route::BlockingIfAsked
+            | Route::Pop(_) => self.propose(mark, self.single_call(arguments)),
+            Route::ViewThenLog => {
+                let call = self.single_call(arguments);
+                if self.context.writing_scripts.contains(&call) {
+                    self.propose(mark, call);
+                } else {
+                    self.try_on_view(mark, call);
+                }
+            }
+            Route::Staged => {
+                let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
+                let stored = async move { context.store(&call).await };
+                self.alone(mark, stored, move |session, result| {
+                    session.executed(mark, result)
+                });
+            }
+            Route::Direct(direct) => self.run_directly(mark, command, direct, arguments),
+            // These neither wait for earlier commands nor hold up later ones, so that a transaction can
+            // be pipelined. WATCH and EXEC order their own steps.
+            Route::Node(NodeCommand::Transaction(control)) => {
+                self.control_transaction(mark, command, control, &arguments)
+            }
+            Route::Node(node @ NodeCommand::Subscribe(_)) => {
+                self.start_subscribing(mark, command, node, arguments)
+            }
+            // It may change the connection or report on it, so the earlier commands finish first.
+            Route::Node(node) => self.after_earlier(mark, move |session| {
+                let reply = session.node_command(mark, command, node, arguments);
+                session.alone(mark, reply, move |session, reply| {
+                    session.answer_encoded(mark, reply);
+                });
+            }),
         }
-        match spec.name {
-            "keys" | "dbsize" if self.is_cluster => self.list_own_slots(mark, spec, arguments),
-            "function|delete" | "function|load" | "function|restore" if self.is_cluster => {
-                self.change_libraries(mark, arguments);
+    }
+
+    fn run_directly(
+        &mut self,
+        mark: Mark,
+        command: &'static Command,
+        direct: DirectCommand,
+        arguments: Vec<Bytes>,
+    ) {
+        match direct {
+            DirectCommand::ChangeLibraries if self.is_cluster => {
+                self.change_libraries(mark, arguments)
             }
-            "keys" => self.read(mark, Read::Keys(self.database, arguments[1].clone().into())),
-            "multi" | "discard" | "unwatch" => {
-                let result = self.control_transaction(spec.name);
-                self.answer(mark, result);
+            DirectCommand::ChangeLibraries => self.propose(mark, self.single_call(arguments)),
+            DirectCommand::DatabaseSize if self.is_cluster => {
+                self.list_own_slots(mark, self.node_call(command, arguments).own_size())
             }
-            "exec" => self.exec(mark),
-            "object|freq" => {
-                let (context, call) = (
-                    Arc::clone(&self.context),
-                    self.call_of(Request::command(arguments, self.version)),
-                );
-                self.alone(
-                    mark,
-                    async move { context.frequency(&call).await },
-                    move |session, result| session.answer(mark, result),
-                );
+            DirectCommand::DatabaseSize => self.read(mark, Read::Size(self.database)),
+            DirectCommand::Keys if self.is_cluster => {
+                self.list_own_slots(mark, self.node_call(command, arguments).own_keys())
             }
-            "watch" => self.watch(mark, spec, &arguments),
-            "publish" | "spublish" => self.publish(mark, spec, &arguments),
-            "subscribe" | "psubscribe" | "ssubscribe" => {
-                self.start_subscribing(mark, spec, arguments);
+            DirectCommand::Keys => {
+                self.read(mark, Read::Keys(self.database, arguments[1].clone().into()))
             }
-            "scan" => self.scan(mark, &arguments),
-            "dbsize" => self.read(mark, Read::Size(self.database)),
-            "select" => {
+            DirectCommand::ObjectFrequency => {
+                let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
+                let frequency = async move { context.frequency(&call).await };
+                self.alone(mark, frequency, move |session, result| {
+                    session.answer(mark, result)
+                });
+            }
+            DirectCommand::Ping if self.only_receives() && arguments.len() <= 2 => {
+                let text = arguments.get(1).cloned().unwrap_or_default();
+                self.answer(mark, Ok(Reply::bulks(["pong".into(), text])));
+            }
+            DirectCommand::Ping => self.answer_without_state(mark, arguments),
+            DirectCommand::Publish(topic) => self.publish(mark, command, topic, &arguments),
+            DirectCommand::Scan => self.scan(mark, &arguments),
+            // The commands in flight carry their database, so it need not wait for them.
+            DirectCommand::Select => {
                 let result =
                     arguments::database(&arguments[1]).map(|database| self.database = database);
                 self.answer(mark, result.map(|()| Reply::ok()));
             }
-            "ping" if self.only_receives() && arguments.len() <= 2 => {
-                self.answer(
-                    mark,
-                    Ok(Reply::bulks([
-                        "pong".into(),
-                        arguments.get(1).cloned().unwrap_or_default(),
-                    ])),
-                );
-            }
-            _ if matches!(spec.handler, Handler::Node) => {
-                self.after_earlier(mark, move |session| {
-                    session.run_on_node(mark, spec, arguments);
-                });
-            }
-            _ => self.run_on_state(
-                mark,
-                spec,
-                self.call_of(Request::command(arguments, self.version)),
-            ),
         }
     }
 
-    fn run_on_node(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
-        let reply = self.node_command(mark, spec, arguments);
-        self.alone(mark, reply, move |session, reply| {
-            session.answer_encoded(mark, reply);
-        });
+    fn single_call(&self, arguments: Vec<Bytes>) -> Arc<Call> {
+        self.call_of(Request::command(arguments, self.version))
+    }
+
+    fn answer_without_state(&mut self, mark: Mark, arguments: Vec<Bytes>) {
+        let outcome = self.single_call(arguments).without_state();
+        let reply = outcome.map_or_else(Reply::from, |outcome| outcome.reply);
+        self.answer_read(mark, reply.encode(mark.version));
+    }
+
+    fn run_on_view(&mut self, mark: Mark, arguments: Vec<Bytes>) {
+        self.read(mark, Read::Request(self.single_call(arguments)));
+    }
+
+    fn run_blocking(&mut self, mut mark: Mark, arguments: Vec<Bytes>) {
+        let call = self.single_call(arguments);
+        mark.kind = RequestKind::Wait;
+        // It reads outside the lane, and must see the connection's earlier writes.
+        self.after_earlier(mark, move |session| session.block(mark, call));
     }
 
     /// During an upgrade only the older opcodes work, also for connections that are not plain.
     fn reparse_for_own_opcode(
         &mut self,
         mark: Mark,
-        spec: &Spec,
+        command: &Command,
         arguments: &[Bytes],
     ) -> Option<()> {
         let encoded = Reply::bulks(arguments.to_vec()).encode(self.version);
         match RespParser::new(RespLimits::NODE).parse(&encoded).ok()? {
-            RespStep::Command { arguments, .. } => self.with_own_opcode(mark, spec, arguments),
+            RespStep::Command { arguments, .. } => self.with_own_opcode(mark, command, arguments),
             RespStep::Incomplete { .. } => None,
-        }
-    }
-
-    fn run_on_state(&mut self, mark: Mark, spec: &Spec, call: Arc<Call>) {
-        if spec.has(Flag::Loading) && matches!(spec.group, "connection" | "server") {
-            let reply = call
-                .without_state()
-                .map_or_else(Reply::from, |outcome| outcome.reply);
-            self.answer_read(mark, reply.encode(mark.version));
-        } else if spec.has(Flag::Blocking) && may_block(spec, &call.request.commands[0]) {
-            let kind = RequestKind::Wait;
-            let mark = Mark { kind, ..mark };
-            self.after_earlier(mark, move |session| session.block(mark, call));
-        } else if self.is_pop(mark) {
-            self.pop(mark, call);
-        } else if matches!(spec.group, "set" | "sorted-set") && spec.name.ends_with("store") {
-            let context = Arc::clone(&self.context);
-            self.alone(
-                mark,
-                async move { context.store(&call).await },
-                move |session, result| session.executed(mark, result),
-            );
-        } else if (spec.has(Flag::Write) && !lacks_store(spec, &call.request.commands[0]))
-            || spec.name == "time"
-            || (spec.has(Flag::MayWrite) && self.context.writing_scripts.contains(&call))
-        {
-            self.propose(mark, call);
-        } else if spec.has(Flag::MayWrite) {
-            self.try_on_view(mark, call);
-        } else {
-            self.read(mark, Read::Request(call));
         }
     }
 
@@ -317,24 +341,42 @@ impl Session {
     }
 }
 
-pub(super) fn may_write(spec: &Spec) -> bool {
-    spec.has(Flag::Write) || (spec.has(Flag::MayWrite) && !spec.has(Flag::ReadOnly))
+/// Whether a subscriber may send the command in RESP2.
+fn is_for_subscribers(route: Route) -> bool {
+    matches!(
+        route,
+        Route::Direct(DirectCommand::Ping)
+            | Route::Node(
+                NodeCommand::Subscribe(_)
+                    | NodeCommand::Unsubscribe(_)
+                    | NodeCommand::Connection(ConnectionCommand::Quit | ConnectionCommand::Reset)
+            )
+    )
 }
 
-/// Whether it is a command that writes only with the option STORE, without that option.
-fn lacks_store(spec: &Spec, arguments: &[Bytes]) -> bool {
-    matches!(spec.name, "sort" | "georadius" | "georadiusbymember")
-        && !arguments
-            .iter()
-            .any(|argument| arguments::keyword(argument).starts_with(b"store"))
+/// Whether an open transaction queues the command.
+fn is_queued(route: Route) -> bool {
+    match route {
+        Route::Node(NodeCommand::Transaction(control)) => control == TransactionCommand::Unwatch,
+        Route::Node(NodeCommand::Connection(
+            ConnectionCommand::Quit | ConnectionCommand::Reset,
+        )) => false,
+        _ => true,
+    }
 }
 
-/// Stream reads block only with an option.
-fn may_block(spec: &Spec, arguments: &[Bytes]) -> bool {
-    spec.group != "stream"
-        || arguments
-            .iter()
-            .any(|argument| arguments::is(argument, "block"))
+/// A key or a pattern may look like the option too. That only costs a log entry.
+fn has_store_option(arguments: &[Bytes]) -> bool {
+    arguments
+        .iter()
+        .any(|argument| arguments::keyword(argument).starts_with(b"store"))
+}
+
+/// A key may look like the option too. Without the option, the handler does not ask to wait.
+fn has_block_option(arguments: &[Bytes]) -> bool {
+    arguments
+        .iter()
+        .any(|argument| arguments::is(argument, "block"))
 }
 
 /// All arguments in one allocation: there may be a million.

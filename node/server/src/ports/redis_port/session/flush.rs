@@ -4,9 +4,11 @@
 //! its end all keys that existed at its start are gone, unless they were written again. Later
 //! commands on the same connection wait.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use kelp_raft::{CommandReply, OperationRef, ReplyStatus};
-use kelp_redis::{DATABASE_COUNT, Error, Reply};
+use kelp_redis::{Error, Reply};
 use kelp_wire::RespArguments;
 
 use super::{Mark, Session, Wait};
@@ -28,16 +30,18 @@ pub(super) struct Flush {
 
 impl Session {
     /// FLUSHDB [ASYNC | SYNC] and FLUSHALL alike; both are done when they are answered.
-    pub(super) fn flush(&mut self, mut mark: Mark, name: &str, arguments: RespArguments<'_>) {
+    pub(super) fn flush(
+        &mut self,
+        mut mark: Mark,
+        databases: RangeInclusive<u8>,
+        arguments: RespArguments<'_>,
+    ) {
         let mode = arguments.get(1).unwrap_or(b"sync");
         let known = mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async");
         if !known || arguments.len() > 2 {
             return self.error(mark, SYNTAX);
         }
-        let (database, database_last) = match name {
-            "flushall" => (0, DATABASE_COUNT - 1),
-            _ => (self.database, self.database),
-        };
+        let (database, database_last) = databases.into_inner();
         mark.wait = Wait::Flush;
         self.flush = Some(Flush {
             database,

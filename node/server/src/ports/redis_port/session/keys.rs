@@ -1,6 +1,6 @@
 //! The string and key commands that have opcodes of their own, which every feature version knows.
 //!
-//! They are cheaper than a Redis request: nothing is copied, and SET reads nothing.
+//! `kelp_redis::opcode` reads their arguments. This module makes the log operations of them.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use bytes::Bytes;
 use kelp_raft::access::CREDENTIAL_BYTES;
 use kelp_raft::{
     Batch, BatchBuilder, COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX, ConditionRef, Expiry,
-    KEY_BYTES_MAX, OperationRef, VALUE_BYTES_MAX,
+    KEY_BYTES_MAX, OperationRef, StampMillis, VALUE_BYTES_MAX,
 };
-use kelp_redis::Settings;
 use kelp_redis::acl::Action;
-use kelp_redis::arguments::integer;
-use kelp_redis::table::Spec;
+use kelp_redis::command::Command;
+use kelp_redis::opcode::{KeyOpcode, KeyWrite, Ttl};
+use kelp_redis::route::{Opcode, Route};
+use kelp_redis::{DATABASE_COUNT, Settings};
 use kelp_wire::RespArguments;
 
-use super::expiry::{SetOptions, expiry_of};
 use super::reply_clock::{PIECE_TIME_MAX, REPLY_TIME_MAX};
 use super::{DEADLINE, Mark, Read, Session, Wait};
 use crate::ports::connections::lane::footprint::Footprint;
@@ -30,31 +30,52 @@ impl Session {
     pub(super) fn with_own_opcode(
         &mut self,
         mark: Mark,
-        spec: &Spec,
+        command: &Command,
         arguments: RespArguments<'_>,
     ) -> Option<()> {
+        let Route::Opcode(opcode) = command.route else {
+            return None;
+        };
         let settings = self.settings();
-        match spec.name {
-            "get" => self.read(
+        match opcode {
+            Opcode::Get => self.read(
                 mark,
                 Read::Get(self.database, Bytes::copy_from_slice(arguments.get(1)?)),
             ),
             // No such key exists, which is an error only for the opcode.
-            "del" | "unlink" if settings.is_some() && !arguments.from(1).all(is_valid_key) => {
+            Opcode::Delete | Opcode::Unlink
+                if settings.is_some() && !arguments.from(1).all(is_valid_key) =>
+            {
                 return None;
             }
-            "unlink" if !self.may_log_batch(Action::Delete) => return None,
-            "mset" if !self.may_log_batch(Action::Set) => return None,
-            "del" | "unlink" => self.delete(mark, arguments),
-            _ if settings.is_some_and(|settings| settings != Settings::default()) => return None,
-            "mset" if !arguments.len().is_multiple_of(2) => self.set_all(mark, arguments),
-            "flushdb" | "flushall" if settings.is_none() => self.flush(mark, spec.name, arguments),
-            name if spec.group == "string" || settings.is_none() => {
-                let (answer, operation) = single_operation(name, arguments)?;
+            Opcode::Unlink if !self.may_log_batch(Action::Delete) => return None,
+            Opcode::Delete | Opcode::Unlink => self.delete(mark, arguments),
+            Opcode::MultiSet | Opcode::Key(_)
+                if settings.is_some_and(|settings| settings != Settings::default()) =>
+            {
+                return None;
+            }
+            Opcode::MultiSet
+                if arguments.len().is_multiple_of(2) || !self.may_log_batch(Action::Set) =>
+            {
+                return None;
+            }
+            Opcode::MultiSet => self.set_all(mark, arguments),
+            // These use their opcodes only while the feature version has no Redis requests.
+            Opcode::FlushDatabase
+            | Opcode::FlushAll
+            | Opcode::Key(KeyOpcode::Expire(_) | KeyOpcode::Persist)
+                if settings.is_some() =>
+            {
+                return None;
+            }
+            Opcode::FlushDatabase => self.flush(mark, self.database..=self.database, arguments),
+            Opcode::FlushAll => self.flush(mark, 0..=DATABASE_COUNT - 1, arguments),
+            Opcode::Key(opcode) => {
+                let (answer, operation) = single_operation(opcode, arguments)?;
                 self.may_log(&operation).then_some(())?;
                 self.write(mark, answer, &operation);
             }
-            _ => return None,
         }
         Some(())
     }
@@ -162,65 +183,61 @@ impl Session {
     }
 }
 
-fn single_operation<'a>(
-    name: &str,
-    arguments: RespArguments<'a>,
-) -> Option<(Answer, OperationRef<'a>)> {
-    let (key, second) = (arguments.get(1)?, arguments.get(2));
-    let add = |delta| {
-        (
-            Answer::Number,
-            OperationRef::Increment {
-                key,
-                delta,
-                expiry: Expiry::Never,
-            },
-        )
-    };
-    let put = |value, expiry| (Answer::Ok, OperationRef::Put { key, value, expiry });
-    let put_if = |condition, expiry| OperationRef::CompareAndSwap {
-        key,
-        condition,
-        value: second,
-        expiry,
-    };
-    let expire = |expiry| (Answer::OneOrZero, OperationRef::Expire { key, expiry });
-    Some(match name {
-        "set" => match SetOptions::parse(arguments.from(3))? {
-            SetOptions {
-                condition: None,
-                expiry,
-            } => put(second?, expiry),
-            SetOptions {
-                condition: Some(condition),
-                expiry,
-            } => (Answer::OkOrNull, put_if(condition, expiry)),
-        },
-        "setnx" => (
-            Answer::OneOrZero,
-            put_if(ConditionRef::Absent, Expiry::Never),
-        ),
-        "setex" | "psetex" => put(arguments.get(3)?, expiry_of(name.as_bytes(), second?)?),
-        "append" => (
-            Answer::Number,
-            OperationRef::Append {
-                key,
-                value: second?,
-            },
-        ),
-        "incr" => add(1),
-        "decr" => add(-1),
-        "incrby" => add(integer(second?).ok()?),
-        "decrby" => add(integer(second?).ok()?.checked_neg()?),
-        "persist" => expire(Expiry::Never),
-        "expire" | "pexpire" | "expireat" | "pexpireat" if arguments.len() == 3 => {
-            match integer(second?).ok()? {
-                ..=0 => (Answer::Deleted { keys: 1 }, OperationRef::Delete { key }),
-                _ => expire(expiry_of(name.as_bytes(), second?)?),
-            }
+fn single_operation(
+    opcode: KeyOpcode,
+    arguments: RespArguments<'_>,
+) -> Option<(Answer, OperationRef<'_>)> {
+    let key = arguments.get(1)?;
+    Some(match opcode.parse(arguments)? {
+        KeyWrite::Put {
+            value,
+            ttl,
+            must_exist,
+        } => {
+            let expiry = expiry_of(ttl);
+            let condition = match must_exist {
+                None => return Some((Answer::Ok, OperationRef::Put { key, value, expiry })),
+                Some(true) => ConditionRef::Exists,
+                Some(false) => ConditionRef::Absent,
+            };
+            let answer = if opcode == KeyOpcode::SetIfAbsent {
+                Answer::OneOrZero
+            } else {
+                Answer::OkOrNull
+            };
+            (
+                answer,
+                OperationRef::CompareAndSwap {
+                    key,
+                    condition,
+                    value: Some(value),
+                    expiry,
+                },
+            )
         }
-        _ => return None,
+        KeyWrite::Append(value) => (Answer::Number, OperationRef::Append { key, value }),
+        KeyWrite::Add(delta) => {
+            let expiry = Expiry::Never;
+            (
+                Answer::Number,
+                OperationRef::Increment { key, delta, expiry },
+            )
+        }
+        KeyWrite::Expire(ttl) => {
+            let expiry = expiry_of(ttl);
+            (Answer::OneOrZero, OperationRef::Expire { key, expiry })
+        }
+        KeyWrite::Delete => (Answer::Deleted { keys: 1 }, OperationRef::Delete { key }),
     })
+}
+
+fn expiry_of(ttl: Ttl) -> Expiry {
+    match ttl {
+        Ttl::Never => Expiry::Never,
+        Ttl::Keep => Expiry::Keep,
+        Ttl::AfterMillis(millis) => Expiry::After(millis),
+        Ttl::AtUnixMillis(millis) => Expiry::At(StampMillis::new(millis)),
+    }
 }
 
 /// The reply timeout of an atomic write. Megabytes or tens of thousands of keys take seconds on a

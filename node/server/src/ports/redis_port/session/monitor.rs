@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_redis::Reply;
 use kelp_redis::arguments::is;
-use kelp_redis::table::{Flag, Spec};
+use kelp_redis::command::Command;
+use kelp_redis::route::{AclCommand, ConnectionCommand, NodeCommand, Route, ServerCommand};
+use kelp_redis::table::Flag;
 
 use super::{Mark, Session};
 use crate::observe::logs::AUDIT_TARGET;
@@ -38,13 +40,13 @@ impl Session {
             || self.context.parameters.get(Local::SlowMicros) < SLOW_MICROS.cast_unsigned()
     }
 
-    pub(super) fn observe(&mut self, mark: Mark, spec: &Spec, arguments: &[Bytes]) {
+    pub(super) fn observe(&mut self, mark: Mark, command: &Command, arguments: &[Bytes]) {
         if !self.is_observed() {
             return;
         }
-        let arguments = redacted(spec, arguments);
+        let arguments = redacted(command, arguments);
         self.observed.insert(mark.slot, shortened(&arguments));
-        if spec.has(Flag::Admin) || !self.has_monitors() {
+        if command.has(Flag::Admin) || !self.has_monitors() {
             return;
         }
         let millis = self.context.port.clock.wall().get();
@@ -72,7 +74,7 @@ impl Session {
 
     pub(super) fn note_if_slow(&mut self, mark: &Mark, took: Duration) {
         let (context, observed) = (&self.context, self.observed.remove(&mark.slot));
-        let Some(spec) = mark.spec else { return };
+        let Some(command) = mark.command else { return };
         let unix_seconds = || context.port.clock.wall().get() / 1_000;
         let spike_millis = context.parameters.get(Local::SpikeMillis);
         if spike_millis > 0 && took >= Duration::from_millis(spike_millis) {
@@ -81,8 +83,14 @@ impl Session {
         if took >= Duration::from_micros(context.parameters.get(Local::SlowMicros)) {
             let key =
                 Some(Bytes::copy_from_slice(mark.key.as_bytes())).filter(|key| !key.is_empty());
-            let arguments = observed
-                .unwrap_or_else(|| spec.name.split('|').map(Bytes::from).chain(key).collect());
+            let arguments = observed.unwrap_or_else(|| {
+                command
+                    .name
+                    .split('|')
+                    .map(Bytes::from)
+                    .chain(key)
+                    .collect()
+            });
             let fields = [
                 Reply::count(unix_seconds()),
                 Reply::count(took.as_micros()),
@@ -107,15 +115,18 @@ impl Session {
 }
 
 /// The command without its credentials.
-fn redacted(spec: &Spec, arguments: &[Bytes]) -> Vec<Bytes> {
-    let is_secret = |at: usize| match spec.name {
-        "auth" => at > 0,
-        "acl|setuser" => at > 1,
-        "acl|dryrun" => at > 3,
-        "hello" => arguments[at.saturating_sub(2)..at]
+fn redacted(command: &Command, arguments: &[Bytes]) -> Vec<Bytes> {
+    let Route::Node(node) = command.route else {
+        return arguments.to_vec();
+    };
+    let is_secret = |at: usize| match node {
+        NodeCommand::Connection(ConnectionCommand::Auth) => at > 0,
+        NodeCommand::Acl(AclCommand::SetUser) => at > 1,
+        NodeCommand::Acl(AclCommand::DryRun) => at > 3,
+        NodeCommand::Connection(ConnectionCommand::Hello) => arguments[at.saturating_sub(2)..at]
             .iter()
             .any(|before| is(before, "auth")),
-        "config|set" => {
+        NodeCommand::Server(ServerCommand::ConfigSet) => {
             at > 0
                 && ["requirepass", "masterauth"]
                     .iter()

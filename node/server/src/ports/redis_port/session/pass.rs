@@ -5,7 +5,8 @@
 
 use kelp_raft::StateView;
 use kelp_redis::Settings;
-use kelp_redis::table::{self, Spec};
+use kelp_redis::command::Command;
+use kelp_redis::table;
 use kelp_seams::Monotonic;
 use kelp_wire::RespArguments;
 
@@ -19,7 +20,7 @@ pub(super) struct Pass {
     now: Option<Monotonic>,
     view: Option<StateView>,
     settings: Option<Settings>,
-    pub(super) last_command: Option<&'static Spec>,
+    pub(super) last_command: Option<&'static Command>,
     /// The newest finished commands that the metrics do not have yet, and their count.
     uncounted: Option<(Finished, u64)>,
 }
@@ -58,7 +59,7 @@ impl Session {
             .pass
             .last_command
             .take()
-            .map(|spec| (spec.name, self.now()));
+            .map(|command| (command.name, self.now()));
         let mut details = self.client.details();
         details.last_command = last_command.or(details.last_command);
         (details.database, details.version) = (self.database, self.version);
@@ -69,7 +70,7 @@ impl Session {
     /// voter and the value is in memory. Otherwise, and on errors, it does nothing and returns `None`.
     pub(super) fn get_directly(
         &mut self,
-        spec: &'static Spec,
+        command: &'static Command,
         arguments: RespArguments<'_>,
     ) -> Option<()> {
         let is_next = self.slots.len() == 0 && self.memory_use.may_serve();
@@ -84,11 +85,11 @@ impl Session {
         let reply = cached_value(self.pass.view.as_ref()?, self.database, key)?;
         self.has_memory_for(&reply).then_some(())?;
         self.slots.skip();
-        self.pass.last_command = Some(spec);
+        self.pass.last_command = Some(command);
         reply.encode_into(self.version, &mut self.memory_use.output.bytes);
         let result = CommandResult::Success;
         self.count(Finished {
-            command: Some(spec.index),
+            command: Some(command.index),
             kind: RequestKind::Read,
             result,
             started,

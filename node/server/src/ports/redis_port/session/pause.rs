@@ -3,34 +3,33 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_redis::table::Spec;
+use kelp_redis::command::{Command, Property};
+use kelp_redis::route::{AllNodesCommand, NodeCommand, Route};
 use tokio::sync::oneshot;
 
-use super::dispatch::may_write;
 use super::{Mark, RedisContext, Session};
 
 impl Session {
-    pub(super) fn is_paused(&self, spec: &Spec) -> bool {
-        // In Redis, PFCOUNT writes a cache.
-        let is_write = may_write(spec)
-            || spec.name == "pfcount"
-            || (spec.name == "exec" && self.transaction.may_write());
-        self.context.registry().pause_left(is_write).is_some() && spec.name != "client|unpause"
+    pub(super) fn is_paused(&self, command: &Command) -> bool {
+        let is_write =
+            counts_as_write(command) || (command.is_exec() && self.transaction.may_write());
+        let unpause = Route::Node(NodeCommand::AllNodes(AllNodesCommand::ClientUnpause));
+        self.context.registry().pause_left(is_write).is_some() && command.route != unpause
     }
 
     /// If the client leaves or the node stops meanwhile, the command is not executed.
     pub(super) fn wait_for_pause(
         &mut self,
         mark: Mark,
-        spec: &'static Spec,
+        command: &'static Command,
         arguments: Vec<Bytes>,
     ) {
-        let writes = if spec.name == "exec" {
+        let writes = if command.is_exec() {
             self.transaction.writes().cloned().collect()
         } else {
             vec![arguments.clone()]
         };
-        let is_write = may_write(spec) || matches!(spec.name, "pfcount" | "exec");
+        let is_write = counts_as_write(command) || command.is_exec();
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
         let (paused, cancelled) = oneshot::channel();
         self.tasks.paused = self.ending.is_none().then_some(paused);
@@ -50,9 +49,13 @@ impl Session {
                 return session.close_unanswered(mark);
             }
             let started = session.now();
-            session.queue_or_run(Mark { started, ..mark }, spec, arguments);
+            session.queue_or_run(Mark { started, ..mark }, command, arguments);
         });
     }
+}
+
+fn counts_as_write(command: &Command) -> bool {
+    command.may_write() || command.is(Property::WritesInRedis)
 }
 
 async fn are_harmless(context: &RedisContext, commands: Vec<Vec<Bytes>>) -> bool {

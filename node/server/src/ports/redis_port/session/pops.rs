@@ -15,7 +15,7 @@ use kelp_seams::Monotonic;
 
 use super::{Call, Mark, RedisContext, Session, Wait};
 use crate::ports::redis_port::execute::Executed;
-use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack, is_pop};
+use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack};
 use crate::ports::redis_port::proposal::Purpose;
 use crate::replica::proposer::outbox::WriteOutcome;
 
@@ -36,7 +36,8 @@ pub(super) struct Pops {
 impl Session {
     /// Whether it is a pop whose client wants the reply.
     pub(super) fn is_pop(&self, mark: Mark) -> bool {
-        mark.spec.is_some_and(is_pop) && !self.slots.is_silent(mark.slot)
+        mark.command.is_some_and(|command| command.pop().is_some())
+            && !self.slots.is_silent(mark.slot)
     }
 
     /// Sends a pop that does not block to the log, pipelined with the connection's other commands.

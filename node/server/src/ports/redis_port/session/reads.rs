@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use kelp_raft::{StateError, StateView};
 use kelp_redis::acl::{Action, KeyAccess, Rights};
+use kelp_redis::command::{Command, Group};
 use kelp_redis::{Reply, Request};
 use kelp_wire::{RespEncoder, Status};
 
@@ -77,7 +78,7 @@ impl Session {
 
     fn serve(&mut self, mark: Mark, read: Read, view: StateView) {
         // A request checks itself when it is executed.
-        let allowed = self.check_again(|rights| match (&read, mark.spec) {
+        let allowed = self.check_again(|rights| match (&read, mark.command) {
             (Read::Get(database, key), _) => {
                 rights.check_key(Action::Get, key, KeyAccess::Read)?;
                 rights.check_database(*database)
@@ -85,8 +86,8 @@ impl Session {
             (Read::Request(_), _) | (_, None) => Ok(()),
             (
                 Read::Keys(database, _) | Read::Size(database) | Read::Scan(database, _),
-                Some(spec),
-            ) => rights.check_in(*database, spec, &[]),
+                Some(command),
+            ) => rights.check_in(*database, command, &[]),
         });
         if let Err(error) = allowed {
             return self.refuse(mark, error);
@@ -145,9 +146,9 @@ impl Session {
     fn serve_request(&mut self, mark: Mark, call: Arc<Call>, view: StateView, rights: Arc<Rights>) {
         let seed = self.context.next_seed();
         // A script may compute for a second without reading anything.
-        let may_be_short = mark
-            .spec
-            .is_some_and(|spec| !matches!(spec.group, "scripting" | "transactions"));
+        let may_be_short = mark.command.is_some_and(|command| {
+            !matches!(command.group, Group::Scripting | Group::Transactions)
+        });
         let limited = (!rights.are_all()).then_some(&*rights);
         if may_be_short
             && let Some(outcome) = view.redis_cached_as(seed, call.database, &call.request, limited)
@@ -159,7 +160,7 @@ impl Session {
         if mark.slot == self.last_slot && mark.wait != Wait::SecondRead {
             self.repeatable = Some(Arc::clone(&call));
         }
-        let is_get = mark.spec.is_some_and(|spec| spec.name == "get");
+        let is_get = mark.command.is_some_and(Command::is_get);
         self.lane.read_from_disk(mark, move |out, mut limit| {
             if is_get {
                 // It reads one value, and a second try would read that again.

@@ -1,6 +1,7 @@
 //! Turns the results of commands into replies, metrics and slow log entries.
 
 use bytes::BytesMut;
+use kelp_redis::command::Group;
 use kelp_redis::{Error, Reply, Result};
 use kelp_wire::{RespEncoder, RespLimits};
 
@@ -94,7 +95,9 @@ impl Session {
     pub(super) fn answer_copy(&mut self, mark: Mark, reply: &[u8]) {
         // A script can return any error, and was executed all the same.
         if let [b'-', text @ ..] = reply
-            && mark.spec.is_none_or(|spec| spec.group != "scripting")
+            && mark
+                .command
+                .is_none_or(|command| command.group != Group::Scripting)
             && self.replaces_error(mark, text)
         {
             return;
@@ -174,7 +177,9 @@ impl Session {
                 if is_error {
                     // An error that the node has not made is the command's own reply.
                     let is_of_script = result == CommandResult::Success
-                        && mark.spec.is_some_and(|spec| spec.group == "scripting");
+                        && mark
+                            .command
+                            .is_some_and(|command| command.group == Group::Scripting);
                     let cause = causes::cause(&out[start..], is_of_script);
                     self.context.metrics.count_cause(cause);
                 }
@@ -212,9 +217,11 @@ impl Session {
         };
         self.reply_clock.replied(self.slots.next_reply(), now);
         let elapsed = now.saturating_duration_since(mark.started);
-        let Mark { spec, started, .. } = mark;
+        let Mark {
+            command, started, ..
+        } = mark;
         self.count(Finished {
-            command: spec.map(|spec| spec.index),
+            command: command.map(|command| command.index),
             kind: mark.kind,
             result,
             started,
@@ -224,7 +231,7 @@ impl Session {
             self.repeatable = None;
         }
         let request = Answered {
-            operation: spec.map_or("unknown", |spec| spec.name),
+            operation: command.map_or("unknown", |command| command.name),
             status: match result {
                 CommandResult::Success => "ok",
                 CommandResult::Failure | CommandResult::Refusal => "error",

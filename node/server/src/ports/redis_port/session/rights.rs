@@ -8,12 +8,12 @@ use bytes::Bytes;
 use kelp_raft::OperationRef;
 use kelp_raft::access::check_operation;
 use kelp_redis::acl::{Action, KeyAccess, MissingRight, Rights, is_free};
-use kelp_redis::table::{self, Flag, Handler, Spec};
+use kelp_redis::command::{Command, Group, Property};
+use kelp_redis::route::{ConnectionCommand, NodeCommand, Route};
+use kelp_redis::table::{Flag, Handler};
 use kelp_redis::{Error, Result};
 
 use super::Session;
-use super::audit::affects_node;
-use super::transaction::selected_by;
 use crate::access::{Checked, Verdict};
 use crate::ports::redis_port::FULL;
 use crate::ports::redis_port::answer::{NO_LOGIN, refusal_error};
@@ -22,37 +22,41 @@ use crate::ports::redis_port::clients::Interrupt;
 impl Session {
     /// Whether the command is allowed, judging by its first argument. If not, `check` decides.
     #[inline]
-    pub(super) fn is_surely_allowed(&self, spec: &Spec, first_argument: &[u8]) -> bool {
-        !runs_on_node(spec)
+    pub(super) fn is_surely_allowed(&self, command: &Command, first_argument: &[u8]) -> bool {
+        !runs_on_node(command)
             && self.gate.counted_user().is_some_and(|user| {
                 user.rights
-                    .surely_allow_in(self.database, spec, first_argument)
+                    .surely_allow_in(self.database, command, first_argument)
             })
     }
 
     /// Decides on a command of the right arity, and logs in if it says so. `None`: it must be
     /// presented again.
-    pub(super) fn check(&mut self, spec: &Spec, arguments: &[Bytes]) -> Option<Result<()>> {
-        match spec.name {
-            "auth" => return self.check_auth(&arguments[1..]),
-            "hello" => return self.check_hello(&arguments[1..]),
-            _ if spec.has(Flag::NoAuth) => return Some(Ok(())),
+    pub(super) fn check(&mut self, command: &Command, arguments: &[Bytes]) -> Option<Result<()>> {
+        match command.route {
+            Route::Node(NodeCommand::Connection(ConnectionCommand::Auth)) => {
+                return self.check_auth(&arguments[1..]);
+            }
+            Route::Node(NodeCommand::Connection(ConnectionCommand::Hello)) => {
+                return self.check_hello(&arguments[1..]);
+            }
+            _ if command.has(Flag::NoAuth) => return Some(Ok(())),
             _ => {}
         }
         let (transaction, database) = (&self.transaction, self.database);
         let verdict = self.gate.decide(|rights| {
-            rights.check_in(transaction.selected.unwrap_or(database), spec, arguments)?;
+            rights.check_in(transaction.selected.unwrap_or(database), command, arguments)?;
             let mut checked = if transaction.is_open() {
                 Checked::Again
             } else {
-                last_check(spec)
+                last_check(command)
             };
-            if spec.name == "exec" {
+            if command.is_exec() {
                 let mut database = database;
-                for (spec, arguments) in transaction.queued() {
-                    rights.check_in(database, spec, arguments)?;
-                    database = selected_by(spec, arguments).unwrap_or(database);
-                    checked = checked.max(last_check(spec));
+                for (command, arguments) in transaction.queued() {
+                    rights.check_in(database, command, arguments)?;
+                    database = command.selected_database(arguments).unwrap_or(database);
+                    checked = checked.max(last_check(command));
                 }
             }
             Ok(checked)
@@ -178,8 +182,8 @@ impl Session {
         let others = monitor.into_iter().chain(self.tracking_command());
         let mut commands = self.subscribed.commands().chain(others);
         let check = |rights: &Rights| {
-            commands.try_for_each(|command| match table::resolve(&command) {
-                Ok(spec) => rights.check_in(self.database, spec, &command),
+            commands.try_for_each(|arguments| match Command::resolve(&arguments) {
+                Ok(command) => rights.check_in(self.database, command, &arguments),
                 Err(_) => unreachable!("the connection has run this command"),
             })
         };
@@ -197,18 +201,17 @@ impl Session {
 
 /// Whether it needs neither a view nor the log, at least outside a transaction.
 #[inline]
-fn runs_on_node(spec: &Spec) -> bool {
-    !matches!(spec.handler, Handler::Data(_)) || spec.group == "pubsub"
+fn runs_on_node(command: &Command) -> bool {
+    !matches!(command.handler, Handler::Data(_)) || command.group == Group::PubSub
 }
 
 /// The commands of transactions only lead to a request, which is checked again.
-fn last_check(spec: &Spec) -> Checked {
-    match spec.name {
-        _ if !runs_on_node(spec) || is_free(spec) || spec.group == "transactions" => Checked::Again,
-        "publish" | "spublish" | "subscribe" | "psubscribe" | "ssubscribe" | "config|set" => {
-            Checked::Strictly
-        }
-        _ if affects_node(spec) => Checked::Strictly,
-        _ => Checked::Finally,
+fn last_check(command: &Command) -> Checked {
+    if !runs_on_node(command) || is_free(command) || command.group == Group::Transactions {
+        Checked::Again
+    } else if command.is(Property::AffectsOthers) {
+        Checked::Strictly
+    } else {
+        Checked::Finally
     }
 }

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kelp_redis::arguments::is;
-use kelp_redis::table::Spec;
+use kelp_redis::command::Command;
+use kelp_redis::route::NodeCommand;
+use kelp_redis::subscribers::Topic;
 use kelp_redis::{Error, Reply, Result};
 
 use super::{Mark, Session};
 use crate::base::lock::lock;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
-use crate::ports::redis_port::subscriptions::{Message, Scope};
+use crate::ports::redis_port::subscriptions::Message;
 
 /// The memory of a subscription besides its name.
 const SUBSCRIPTION_BYTES: usize = 512;
@@ -45,18 +46,24 @@ impl Subscribed {
 impl Session {
     /// A subscriber that reads after the message sees the publisher's earlier writes. Later commands
     /// do not wait.
-    pub(super) fn publish(&mut self, mark: Mark, spec: &'static Spec, arguments: &[Bytes]) {
+    pub(super) fn publish(
+        &mut self,
+        mark: Mark,
+        command: &'static Command,
+        topic: Topic,
+        arguments: &[Bytes],
+    ) {
         if mark.bytes > BODY_BYTES_MAX {
             return self.refuse(mark, too_large());
         }
         let (channel, payload, is_sharded) = (
             arguments[1].clone(),
             arguments[2].clone(),
-            is(&arguments[0], "spublish"),
+            topic == Topic::Shard,
         );
         let send = move |session: &mut Self| {
-            let (database, command) = (session.database, [spec.name.into(), channel.clone()]);
-            if let Err(error) = session.check_again(|own| own.check_in(database, spec, &command)) {
+            let (database, words) = (session.database, [command.name.into(), channel.clone()]);
+            if let Err(error) = session.check_again(|own| own.check_in(database, command, &words)) {
                 return session.refuse(mark, error);
             }
             let sent = session.context.port.clock.monotonic();
@@ -82,11 +89,12 @@ impl Session {
     pub(super) fn start_subscribing(
         &mut self,
         mark: Mark,
-        spec: &'static Spec,
+        command: &'static Command,
+        node: NodeCommand,
         arguments: Vec<Bytes>,
     ) {
         let start = move |session: &mut Self| {
-            let reply = session.node_command(mark, spec, arguments);
+            let reply = session.node_command(mark, command, node, arguments);
             session.spawn(reply, move |session, reply| {
                 session.answer_encoded(mark, reply);
             });
@@ -100,13 +108,8 @@ impl Session {
 
     /// Delays the replies to new subscriptions until scripts count them. If that takes too long, the
     /// connection is closed after the error, because it may already have received messages.
-    pub(super) fn once_counted(
-        &self,
-        command: &str,
-        replies: BytesMut,
-    ) -> BoxFuture<'static, BytesMut> {
-        let logged = self.context.subscriptions_logged();
-        let Some(logged) = logged.filter(|_| !command.ends_with("unsubscribe")) else {
+    pub(super) fn once_counted(&self, replies: BytesMut) -> BoxFuture<'static, BytesMut> {
+        let Some(logged) = self.context.subscriptions_logged() else {
             return std::future::ready(replies).boxed();
         };
         let (client, version) = (Arc::clone(&self.client), self.version);
@@ -121,90 +124,92 @@ impl Session {
         .boxed()
     }
 
-    /// Runs one of the six commands that start or end subscriptions. It has a reply for each name.
-    pub(super) fn change_subscriptions(
+    /// Starts subscriptions. There is a reply for each name.
+    pub(super) fn subscribe_to(
         &mut self,
-        command: &'static str,
+        command: &Command,
+        topic: Topic,
         names: &[Bytes],
     ) -> Result<BytesMut> {
-        let scope = match command {
-            "subscribe" | "unsubscribe" => Scope::Channel,
-            "psubscribe" | "punsubscribe" => Scope::Pattern,
-            _ => Scope::Shard,
-        };
-        let ends = command.ends_with("unsubscribe");
-        if !ends {
-            self.may_hold(
-                names
-                    .iter()
-                    .map(|name| SUBSCRIPTION_BYTES + name.len())
-                    .sum(),
-            )?;
-        }
-        let names = if names.is_empty() {
-            self.subscribed.names[scope as usize]
+        self.may_hold(
+            names
                 .iter()
-                .cloned()
-                .collect()
-        } else {
-            names.to_vec()
-        };
+                .map(|name| SUBSCRIPTION_BYTES + name.len())
+                .sum(),
+        )?;
         let mut out = BytesMut::new();
-        for name in names
-            .iter()
-            .map(Some)
-            .chain(names.is_empty().then_some(None))
-        {
-            match name {
-                Some(name) if ends => self.unsubscribe(scope, name),
-                Some(name) => self.subscribe(scope, Bytes::copy_from_slice(name)),
-                None => {}
-            }
-            let counts @ [channels, patterns, shards] =
-                self.subscribed.names.each_ref().map(BTreeSet::len);
-            self.client.details().subscriptions = counts;
-            let count = if scope == Scope::Shard {
-                shards
-            } else {
-                channels + patterns
-            };
-            Reply::Push(vec![
-                Reply::bulk(command),
-                Reply::optional(name.cloned()),
-                Reply::count(count),
-            ])
-            .encode_into(self.version, &mut out);
-        }
-        if ends {
-            self.send_messages_first();
+        for name in names {
+            self.subscribe(topic, Bytes::copy_from_slice(name));
+            self.confirm(command, topic, Some(name.clone()), &mut out);
         }
         Ok(out)
     }
 
+    /// Ends the named subscriptions, or all of a topic. There is a reply for each, and at least one.
+    pub(super) fn unsubscribe_from(
+        &mut self,
+        command: &Command,
+        topic: Topic,
+        mut names: Vec<Bytes>,
+    ) -> BytesMut {
+        if names.is_empty() {
+            names.extend(self.subscribed.names[topic as usize].iter().cloned());
+        }
+        let mut out = BytesMut::new();
+        if names.is_empty() {
+            self.confirm(command, topic, None, &mut out);
+        }
+        for name in names {
+            self.unsubscribe(topic, &name);
+            self.confirm(command, topic, Some(name), &mut out);
+        }
+        // After these replies, a client in RESP2 would take a message for the reply to a command.
+        self.send_messages_first();
+        out
+    }
+
+    /// Appends the reply about one name, and shows the new counts in CLIENT LIST.
+    fn confirm(&self, command: &Command, topic: Topic, name: Option<Bytes>, out: &mut BytesMut) {
+        let counts @ [channels, patterns, shards] =
+            self.subscribed.names.each_ref().map(BTreeSet::len);
+        self.client.details().subscriptions = counts;
+        let count = if topic == Topic::Shard {
+            shards
+        } else {
+            channels + patterns
+        };
+        let items = vec![
+            Reply::bulk(command.name),
+            Reply::optional(name),
+            Reply::count(count),
+        ];
+        Reply::Push(items).encode_into(self.version, out);
+    }
+
     pub(super) fn unsubscribe_all(&mut self) {
-        for scope in [Scope::Channel, Scope::Pattern, Scope::Shard] {
-            while let Some(name) = self.subscribed.names[scope as usize].first().cloned() {
-                self.unsubscribe(scope, &name);
+        for topic in [Topic::Channel, Topic::Pattern, Topic::Shard] {
+            while let Some(name) = self.subscribed.names[topic as usize].first().cloned() {
+                self.unsubscribe(topic, &name);
             }
         }
         self.client.details().subscriptions = [0; 3];
     }
 
-    fn subscribe(&mut self, scope: Scope, name: Bytes) {
-        if self.subscribed.names[scope as usize].insert(name.clone()) {
+    fn subscribe(&mut self, topic: Topic, name: Bytes) {
+        if self.subscribed.names[topic as usize].insert(name.clone()) {
             self.subscribed.bytes += SUBSCRIPTION_BYTES + name.len();
             let (now, registry) = (self.now(), self.context.registry());
-            registry.subscriber_counts.add(scope.topic(), &name);
-            lock(&registry.subscriptions).add(scope, name, &self.client, now);
+            registry.subscriber_counts.add(topic, &name);
+            lock(&registry.subscriptions).add(topic, name, &self.client, now);
         }
     }
 
-    fn unsubscribe(&mut self, scope: Scope, name: &Bytes) {
-        if self.subscribed.names[scope as usize].remove(name) {
+    fn unsubscribe(&mut self, topic: Topic, name: &Bytes) {
+        if self.subscribed.names[topic as usize].remove(name) {
             self.subscribed.bytes -= SUBSCRIPTION_BYTES + name.len();
             let registry = self.context.registry();
-            lock(&registry.subscriptions).remove(scope, name, self.client.id);
-            registry.subscriber_counts.remove(scope.topic(), name);
+            lock(&registry.subscriptions).remove(topic, name, self.client.id);
+            registry.subscriber_counts.remove(topic, name);
         }
     }
 }

@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use kelp_raft::Revision;
 use kelp_redis::arguments::{integer, is, keyword, next, shown};
-use kelp_redis::table::{Flag, Spec};
+use kelp_redis::command::{Command, Group, Property};
+use kelp_redis::table::Flag;
 use kelp_redis::{Error, Reply, Result};
 use kelp_wire::RespVersion;
 
@@ -129,9 +130,10 @@ impl Session {
     }
 
     /// CLIENT CACHING holds for one command or transaction.
-    pub(super) fn forget_caching(&mut self, spec: &Spec) {
+    pub(super) fn forget_caching(&mut self, command: &Command) {
         if let Some(tracking) = &mut self.tracking {
-            tracking.is_inverted &= self.transaction.is_open() || spec.name.starts_with("client|");
+            tracking.is_inverted &=
+                self.transaction.is_open() || command.is(Property::KeepsCaching);
         }
     }
 
@@ -179,12 +181,12 @@ impl Session {
     }
 
     /// Registers the keys that a command is about to read. For a script these are the declared ones.
-    pub(super) fn track(&self, spec: &Spec, arguments: &[Bytes]) {
+    pub(super) fn track(&self, command: &Command, arguments: &[Bytes]) {
         let tracks = self.tracking.as_ref().is_some_and(|tracking| {
             !tracking.is_broadcast && tracking.is_opt_in == tracking.is_inverted
         });
-        if tracks && is_cacheable(spec) {
-            for key in spec.keys_of(arguments) {
+        if tracks && is_cacheable(command) {
+            for key in command.keys_of(arguments) {
                 lock(&self.context.registry().tracking).remember(
                     self.client.id,
                     key,
@@ -195,9 +197,9 @@ impl Session {
     }
 
     /// Invalidates the keys of a read after its reply, because they may not be registered.
-    pub(super) fn invalidate_read(&self, spec: &Spec, arguments: &[Bytes]) {
-        if self.tracking.is_some() && is_cacheable(spec) {
-            for key in spec.keys_of(arguments) {
+    pub(super) fn invalidate_read(&self, command: &Command, arguments: &[Bytes]) {
+        if self.tracking.is_some() && is_cacheable(command) {
+            for key in command.keys_of(arguments) {
                 let keys = vec![Bytes::copy_from_slice(key)];
                 self.client
                     .deliver(Delivery::Invalidation(Some(keys), Revision::ABSENT));
@@ -297,8 +299,8 @@ impl Session {
     }
 }
 
-fn is_cacheable(spec: &Spec) -> bool {
-    spec.has(Flag::ReadOnly) || spec.group == "scripting"
+fn is_cacheable(command: &Command) -> bool {
+    command.has(Flag::ReadOnly) || command.group == Group::Scripting
 }
 
 impl Tracking {

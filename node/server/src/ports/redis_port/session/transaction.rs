@@ -9,15 +9,16 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
 use kelp_raft::{Revision, StateView};
-use kelp_redis::table::{Flag, Handler, Spec};
-use kelp_redis::{Error, Reply, Request, Result, Watch, arguments};
+use kelp_redis::command::Command;
+use kelp_redis::route::{ClientCommand, DirectCommand, NodeCommand, Route, TransactionCommand};
+use kelp_redis::table::Flag;
+use kelp_redis::{Error, Reply, Request, Result, Watch};
 use kelp_seams::mutant;
 use kelp_wire::RespEncoder;
 
-use super::audit::deletes_much;
-use super::dispatch::may_write;
 use super::{Call, Mark, Read, RedisContext, Session};
 use crate::base::lock::lock;
+use crate::ports::connections::bulk_delete::deletes_much;
 use crate::ports::redis_port::execute::Executed;
 use crate::ports::redis_port::watches::Key;
 
@@ -31,7 +32,9 @@ const NODE_REPLY_BYTES: usize = 1 << 20;
 /// After this many, EXEC reports a conflict.
 const CHECKS_MAX: usize = 8;
 
-type Queue = Vec<(&'static Spec, Vec<Bytes>)>;
+const WATCH: Route = Route::Node(NodeCommand::Transaction(TransactionCommand::Watch));
+
+type Queue = Vec<(&'static Command, Vec<Bytes>)>;
 
 #[derive(Default)]
 pub(super) struct Transaction {
@@ -63,12 +66,12 @@ impl Transaction {
     pub(super) fn may_write(&self) -> bool {
         if mutant!("exec_by_last_command") {
             let last = self.queue.as_ref().and_then(|queue| queue.last());
-            return last.is_some_and(|(spec, _)| may_write(spec));
+            return last.is_some_and(|(command, _)| command.may_write());
         }
         self.writes().next().is_some()
     }
 
-    pub(super) fn queued(&self) -> &[(&'static Spec, Vec<Bytes>)] {
+    pub(super) fn queued(&self) -> &[(&'static Command, Vec<Bytes>)] {
         self.queue.as_deref().unwrap_or_default()
     }
 
@@ -77,7 +80,7 @@ impl Transaction {
         self.queue
             .iter()
             .flatten()
-            .filter(|(spec, _)| may_write(spec))
+            .filter(|(command, _)| command.may_write())
             .map(|(_, arguments)| arguments)
     }
 
@@ -97,34 +100,51 @@ impl Transaction {
 }
 
 impl Session {
-    /// MULTI, DISCARD or UNWATCH.
-    pub(super) fn control_transaction(&mut self, command: &str) -> Result<Reply> {
-        match (command, self.transaction.is_open()) {
-            ("multi", true) => return Err(Error::of("ERR MULTI calls can not be nested")),
-            ("multi", false) => self.transaction.queue = Some(Vec::new()),
-            ("discard", false) => return Err(Error::of("ERR DISCARD without MULTI")),
-            _ => self.transaction = Transaction::default(),
-        }
-        Ok(Reply::ok())
+    pub(super) fn control_transaction(
+        &mut self,
+        mark: Mark,
+        command: &'static Command,
+        control: TransactionCommand,
+        arguments: &[Bytes],
+    ) {
+        let result = match (control, self.transaction.is_open()) {
+            (TransactionCommand::Exec, _) => return self.exec(mark),
+            (TransactionCommand::Watch, _) => return self.watch(mark, command, arguments),
+            (TransactionCommand::Multi, true) => {
+                Err(Error::of("ERR MULTI calls can not be nested"))
+            }
+            (TransactionCommand::Multi, false) => {
+                self.transaction.queue = Some(Vec::new());
+                Ok(())
+            }
+            (TransactionCommand::Discard, false) => Err(Error::of("ERR DISCARD without MULTI")),
+            (TransactionCommand::Discard | TransactionCommand::Unwatch, _) => {
+                self.transaction = Transaction::default();
+                Ok(())
+            }
+        };
+        self.answer(mark, result.map(|()| Reply::ok()));
     }
 
     /// Refuses a command, and with it an open transaction.
     pub(super) fn reject(&mut self, mark: Mark, mut error: Error) {
         self.transaction.has_failed = self.transaction.is_open();
-        if mark.spec.is_some_and(|spec| spec.name == "exec") {
+        if mark.command.is_some_and(Command::is_exec) {
             self.transaction = Transaction::default();
             error = error.discarding();
-        } else if mark.spec.is_some_and(|spec| spec.name == "watch") && self.gate.user().is_some() {
+        } else if mark.command.is_some_and(|command| command.route == WATCH)
+            && self.gate.user().is_some()
+        {
             self.fail_watch();
         }
         self.refuse(mark, error);
     }
 
-    pub(super) fn queue(&mut self, mark: Mark, spec: &'static Spec, arguments: Vec<Bytes>) {
-        if spec.has(Flag::DenyOom) && self.settings().is_some_and(|settings| settings.is_full) {
+    pub(super) fn queue(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
+        if command.has(Flag::DenyOom) && self.settings().is_some_and(|settings| settings.is_full) {
             return self.reject(mark, Error::out_of_memory());
         }
-        let bytes = if is_of_node(spec) {
+        let bytes = if is_of_node(command) {
             NODE_REPLY_BYTES
         } else {
             ITEM_BYTES
@@ -134,15 +154,17 @@ impl Session {
             return self.reject(mark, error);
         }
         self.transaction.queue_bytes += bytes;
-        self.transaction.selected = selected_by(spec, &arguments).or(self.transaction.selected);
+        self.transaction.selected = command
+            .selected_database(&arguments)
+            .or(self.transaction.selected);
         self.transaction
             .queue
             .get_or_insert_default()
-            .push((spec, arguments));
+            .push((command, arguments));
         self.answer(mark, Ok(Reply::simple("QUEUED")));
     }
 
-    pub(super) fn watch(&mut self, mark: Mark, spec: &'static Spec, arguments: &[Bytes]) {
+    pub(super) fn watch(&mut self, mark: Mark, command: &'static Command, arguments: &[Bytes]) {
         if self.transaction.is_open() {
             return self.answer(
                 mark,
@@ -164,9 +186,8 @@ impl Session {
         self.alone(
             mark,
             async move {
-                let (view, _) = context
-                    .view_for((credential, database), spec, &arguments)
-                    .await?;
+                let checked = context.view_for(credential, database, command, &arguments);
+                let view = checked.await?.view;
                 read_revisions(&context, view, keys).await
             },
             move |session, found| {
@@ -203,11 +224,11 @@ impl Session {
         self.audit_queue(&queue);
         let call = self.transaction_call(&queue, watched.as_ref());
         let absent = watched.filter(|watched| watched.absent().next().is_some());
-        let is_simple = !queue
-            .iter()
-            .any(|(spec, _)| is_of_node(spec) || spec.name == "select");
+        let is_simple = !queue.iter().any(|(command, _)| {
+            is_of_node(command) || command.route == Route::Direct(DirectCommand::Select)
+        });
         // Only trials limit the number of scripts that run on a view.
-        let needs_trial = !writes && queue.iter().any(|(spec, _)| spec.has(Flag::MayWrite));
+        let needs_trial = !writes && queue.iter().any(|(command, _)| command.has(Flag::MayWrite));
         if is_simple && absent.is_none() && !needs_trial {
             return if writes {
                 self.propose(mark, call);
@@ -249,25 +270,23 @@ impl Session {
 
     fn audit_queue(&self, queue: &Queue) {
         let mut database = self.database;
-        for (spec, arguments) in queue {
-            if spec.name == "select" {
-                database = arguments::database(&arguments[1]).unwrap_or(database);
-            } else if deletes_much(spec, arguments.len() - 1) {
-                self.audit_deletion(spec, arguments.len() - 1, database);
+        for (command, arguments) in queue {
+            database = command.selected_database(arguments).unwrap_or(database);
+            if deletes_much(command, arguments.len() - 1) {
+                self.audit_deletion(command, arguments.len() - 1, database);
             }
         }
     }
 
     fn transaction_call(&self, queue: &Queue, watched: Option<&Watched>) -> Arc<Call> {
         let keys = watched.iter().flat_map(|watched| &watched.keys);
-        let commands =
-            queue
-                .iter()
-                .filter(|(spec, _)| !is_of_node(spec))
-                .map(|(spec, arguments)| {
-                    self.track(spec, arguments);
-                    arguments.clone()
-                });
+        let commands = queue
+            .iter()
+            .filter(|(command, _)| !is_of_node(command))
+            .map(|(command, arguments)| {
+                self.track(command, arguments);
+                arguments.clone()
+            });
         self.call_of(Request {
             is_transaction: true,
             watches: keys
@@ -291,23 +310,26 @@ impl Session {
                 .map_or(0, |at| at + 1),
         );
         let (mut parts, mut has_tracking_changed) = (Vec::new(), false);
-        for (spec, arguments) in queue {
-            if is_of_node(spec) {
-                has_tracking_changed |= matches!(spec.name, "client|tracking" | "client|caching");
-                parts.push(self.node_command(mark, spec, arguments));
+        for (command, arguments) in queue {
+            if let Route::Node(node) = command.route {
+                has_tracking_changed |= matches!(
+                    node,
+                    NodeCommand::Client(ClientCommand::Tracking | ClientCommand::Caching)
+                );
+                parts.push(self.node_command(mark, command, node, arguments));
                 continue;
             }
             if has_tracking_changed {
-                self.invalidate_read(spec, &arguments);
+                self.invalidate_read(command, &arguments);
             }
-            if spec.name == "select" {
-                self.database = arguments::database(&arguments[1]).unwrap_or(self.database);
-            }
+            self.database = command
+                .selected_database(&arguments)
+                .unwrap_or(self.database);
             let before = replies.clone();
             Reply::decode(&mut replies);
             parts.push(std::future::ready(before[..before.len() - replies.len()].into()).boxed());
         }
-        if let Some(exec) = mark.spec {
+        if let Some(exec) = mark.command {
             self.forget_caching(exec);
         }
         let joined = async move {
@@ -405,11 +427,6 @@ async fn read_revisions(
     context.on_disk(read).await
 }
 
-/// The database that a valid SELECT chooses.
-pub(super) fn selected_by(spec: &Spec, arguments: &[Bytes]) -> Option<u8> {
-    (spec.name == "select").then(|| arguments::database(&arguments[1]).ok())?
-}
-
-fn is_of_node(spec: &Spec) -> bool {
-    matches!(spec.handler, Handler::Node)
+fn is_of_node(command: &Command) -> bool {
+    matches!(command.route, Route::Node(_))
 }

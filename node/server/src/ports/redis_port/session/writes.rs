@@ -130,8 +130,8 @@ impl Session {
             (details.is_blocked, details.interrupt) = (false, None);
             drop(details);
             // The invalidation by the write that ended the wait may have been sent already.
-            if let Some((spec, arguments)) = mark.spec.zip(arguments) {
-                session.invalidate_read(spec, &arguments);
+            if let Some((command, arguments)) = mark.command.zip(arguments) {
+                session.invalidate_read(command, &arguments);
             }
             // The wait is not latency.
             let mark = Mark {

@@ -1,0 +1,189 @@
+//! The commands of the node that need nothing of their connection but its identity.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kelp_raft::SyncMode;
+use kelp_redis::arguments::integer;
+use kelp_redis::command::Command;
+use kelp_redis::route::{AclCommand, AllNodesCommand, ServerCommand};
+use kelp_redis::{Error, Reply, Result};
+use kelp_wire::RespVersion;
+
+use super::RedisContext;
+use super::clients::Client;
+use super::info::{REDIS_VERSION, human};
+use super::peers::{bytes_of, sum};
+use crate::access::Actor;
+use crate::observe::logs::AUDIT_TARGET;
+
+/// One such command, which has passed the check of rights. It can run in a task of its own.
+pub(super) struct NodeCall {
+    pub(super) context: Arc<RedisContext>,
+    pub(super) client: Arc<Client>,
+    /// The caller, as the log names it.
+    pub(super) by: String,
+    pub(super) actor: Actor,
+    /// Whether it came through the cluster-mode port.
+    pub(super) is_cluster: bool,
+    pub(super) command: &'static Command,
+    /// The name comes first.
+    pub(super) arguments: Vec<Bytes>,
+}
+
+impl NodeCall {
+    pub(super) async fn acl(self, command: AclCommand) -> Result<Reply> {
+        self.context
+            .acl(self.actor, self.command, command, &self.arguments)
+            .await
+    }
+
+    pub(super) async fn server(self, command: ServerCommand) -> Result<Reply> {
+        let (context, rest) = (&self.context, self.after_subcommand());
+        Ok(match command {
+            ServerCommand::Info => {
+                let info = context
+                    .info(self.actor.credential, &self.arguments[1..])
+                    .await?;
+                if self.is_cluster {
+                    context.with_cluster_mode(info)
+                } else {
+                    info
+                }
+            }
+            ServerCommand::ConfigGet => context.config_get(rest).await?,
+            ServerCommand::ConfigSet => context.config_set(&self.by, self.actor, rest).await?,
+            ServerCommand::ConfigResetStatistics => {
+                context.statistics.reset();
+                let usage = &context.registry().usage;
+                usage.evicted_keys.store(0, Ordering::Relaxed);
+                Reply::ok()
+            }
+            ServerCommand::LastSave => Reply::count(context.port.clock.wall().get() / 1_000),
+            ServerCommand::LatencyHistogram => context.statistics.histograms(rest),
+            ServerCommand::Lolwut => Reply::text(format!(
+                "Kelp {}, for clients of Redis ver. {REDIS_VERSION}\n",
+                env!("CARGO_PKG_VERSION")
+            )),
+            ServerCommand::MemoryDoctor => {
+                let [memtables, clients, data] =
+                    context.memory_use().map(|bytes| human(bytes as u64));
+                Reply::text(format!(
+                    "This node stores {data}. In memory it holds {memtables} of recent writes and {clients} for clients.\n"
+                ))
+            }
+            ServerCommand::MemoryStatistics => Reply::fields(
+                ["memtables.bytes", "clients.normal", "dataset.bytes"]
+                    .into_iter()
+                    .zip(context.memory_use().map(Reply::count)),
+            ),
+            ServerCommand::ModuleList => Reply::Array(Vec::new()),
+            ServerCommand::Role => role(context),
+            ServerCommand::Wait => copies(context, &self.arguments[1..])?,
+        })
+    }
+
+    /// Asks all nodes, and makes one reply of their joined answers.
+    pub(super) async fn all_nodes(self, command: AllNodesCommand) -> Result<Reply> {
+        let (client, rest) = (&self.client, self.after_subcommand());
+        let is_kill = command == AllNodesCommand::ClientKill;
+        if is_kill {
+            self.context.check_killed_user(rest)?;
+        }
+        let answers = self.context.ask_all(client.id, &self.arguments).await?;
+        if is_kill || command == AllNodesCommand::ClientPause {
+            let (by, command) = (&self.by, self.command.name);
+            tracing::info!(target: AUDIT_TARGET, %by, command, "a client stops other clients");
+        }
+        if is_kill && answers.contains(&Reply::count(client.id)) {
+            client.quit();
+        }
+        merge(command, rest, &answers)
+    }
+
+    fn after_subcommand(&self) -> &[Bytes] {
+        self.arguments.get(2..).unwrap_or_default()
+    }
+}
+
+/// Encodes the reply or the error of `work`.
+pub(super) fn encoded(
+    work: impl Future<Output = Result<Reply>> + Send + 'static,
+    version: RespVersion,
+) -> BoxFuture<'static, BytesMut> {
+    work.map(move |result| result.unwrap_or_else(Reply::from).encode(version))
+        .boxed()
+}
+
+/// As in INFO, a node that cannot serve is a replica that must connect to its master.
+fn role(context: &RedisContext) -> Reply {
+    Reply::Array(if context.outage.can_serve() {
+        vec![
+            Reply::bulk("master"),
+            Reply::Integer(0),
+            Reply::Array(Vec::new()),
+        ]
+    } else {
+        vec![
+            Reply::bulk("slave"),
+            Reply::bulk("?"),
+            Reply::Integer(0),
+            Reply::bulk("connect"),
+            Reply::Integer(-1),
+        ]
+    })
+}
+
+/// WAIT and WAITAOF: an acknowledged write is already on a majority.
+fn copies(context: &RedisContext, numbers: &[Bytes]) -> Result<Reply> {
+    if numbers.iter().try_fold(0, |_, number| integer(number))? < 0 {
+        return Err(Error::of("ERR timeout is negative"));
+    }
+    let raft = &context.replica().raft;
+    let others = Reply::count(
+        raft.status()
+            .members
+            .values()
+            .filter(|member| member.voter)
+            .count()
+            / 2,
+    );
+    Ok(if numbers.len() == 2 {
+        others
+    } else {
+        Reply::Array(vec![
+            Reply::count(raft.sync_mode() == SyncMode::Always),
+            others,
+        ])
+    })
+}
+
+fn merge(command: AllNodesCommand, arguments: &[Bytes], answers: &[Reply]) -> Result<Reply> {
+    let texts = answers.iter().filter_map(bytes_of);
+    Ok(match command {
+        AllNodesCommand::ClientList => Reply::text(texts.collect::<Vec<_>>().concat()),
+        // The old form names one address.
+        AllNodesCommand::ClientKill if arguments.len() == 1 => answers
+            .first()
+            .map(|_| Reply::ok())
+            .ok_or(Error::of("ERR No such client"))?,
+        AllNodesCommand::ClientKill | AllNodesCommand::ClientUnblock => Reply::count(answers.len()),
+        AllNodesCommand::ClientPause | AllNodesCommand::ClientUnpause => Reply::ok(),
+        AllNodesCommand::Channels(_) => Reply::bulks(texts.collect::<BTreeSet<_>>()),
+        AllNodesCommand::PatternCount => Reply::count(texts.collect::<BTreeSet<_>>().len()),
+        AllNodesCommand::SubscriberCounts(_) => Reply::Array(
+            arguments
+                .iter()
+                .enumerate()
+                .flat_map(|(at, name)| {
+                    let counts = answers.iter().skip(at).step_by(arguments.len());
+                    [Reply::Bulk(name.clone()), Reply::Integer(sum(counts))]
+                })
+                .collect(),
+        ),
+    })
+}

@@ -1,0 +1,183 @@
+//! A complete row of the command table: its public [`Spec`], and all that decides how it runs.
+//!
+//! The ports and the check of rights read these fields. They do not compare names.
+
+use std::ops::Deref;
+
+use bytes::Bytes;
+
+use crate::acl::KeyUse;
+use crate::arguments;
+use crate::route::{DirectCommand, NodeCommand, Opcode, Pop, Route, TransactionCommand};
+use crate::table::{Flag, Spec};
+
+/// One row of the table. `table::rows` explains how rows are written.
+///
+/// Invariant: `route` is `Node` or `Container` exactly if the handler of `spec` is.
+#[derive(Clone, Copy, Debug)]
+pub struct Command {
+    pub spec: Spec,
+    pub group: Group,
+    pub route: Route,
+    /// The access that a user needs to its keys, without options.
+    pub(crate) key_use: KeyUse,
+    /// The sum of the bits of its properties.
+    pub(crate) properties: u32,
+}
+
+/// The group of a command in the manual and in COMMAND DOCS. It is also an ACL category.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Group {
+    Bitmap,
+    Cluster,
+    Connection,
+    Generic,
+    Geo,
+    Hash,
+    HyperLogLog,
+    List,
+    PubSub,
+    Scripting,
+    Server,
+    Set,
+    SortedSet,
+    Stream,
+    String,
+    Transactions,
+}
+
+/// Like [`Flag`], for what Redis clients do not see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Property {
+    /// Apply knows it only from [`crate::RELEASE_0_3_FEATURES`] on.
+    NewIn0_3,
+    /// It takes at most one argument more than its arity demands.
+    OneOptionalArgument,
+
+    /// It also needs read access if it has the option GET, or a condition on the value.
+    ReadsIfComparing,
+    /// It also needs read access if it has the option INCR.
+    ReadsIfIncrementing,
+    /// Its options BY and GET can read keys that are not among its arguments.
+    ReadsByPattern,
+    /// It affects or observes other clients and does not go through the log. So its check of rights
+    /// needs the newest users, which only a leader can confirm.
+    AffectsOthers,
+    /// Each call leaves an audit record.
+    Audited,
+
+    /// It deletes the keys that it names.
+    DeletesKeys,
+    /// It deletes all keys of the current database.
+    ClearsDatabase,
+    /// It deletes all keys of all databases.
+    ClearsAllDatabases,
+    /// It exchanges the two databases that it names.
+    SwapsDatabases,
+    /// The argument after its key names another database.
+    DatabaseAfterKey,
+    /// Its option DB names another database.
+    DatabaseOption,
+
+    /// Argument 2 is an offset in bytes, up to which a string grows.
+    GrowsToByteOffset,
+    /// Argument 2 is an offset in bits, up to which a string grows.
+    GrowsToBitOffset,
+    /// It only reads here, but writes in Redis. So CLIENT PAUSE WRITE delays it.
+    WritesInRedis,
+    /// It is a use of its keys for eviction, even after CLIENT NO-TOUCH.
+    AlwaysTouches,
+    /// It only inspects its keys, which is no use for eviction.
+    NeverTouches,
+    /// The choice of CLIENT CACHING still holds for the command after it.
+    KeepsCaching,
+}
+
+impl Command {
+    #[inline]
+    pub fn is(&self, property: Property) -> bool {
+        self.properties & property.bit() != 0
+    }
+
+    #[inline]
+    pub fn is_get(&self) -> bool {
+        matches!(self.route, Route::Opcode(Opcode::Get))
+    }
+
+    #[inline]
+    pub fn is_exec(&self) -> bool {
+        matches!(
+            self.route,
+            Route::Node(NodeCommand::Transaction(TransactionCommand::Exec))
+        )
+    }
+
+    /// Whether some call of it changes keys, or publishes.
+    #[inline]
+    pub fn may_write(&self) -> bool {
+        self.has(Flag::Write) || (self.has(Flag::MayWrite) && !self.has(Flag::ReadOnly))
+    }
+
+    /// Whether it deletes or replaces all keys of a database.
+    #[inline]
+    pub fn replaces_database(&self) -> bool {
+        self.is(Property::ClearsDatabase)
+            || self.is(Property::ClearsAllDatabases)
+            || self.is(Property::SwapsDatabases)
+    }
+
+    /// What it removes, if it is a pop.
+    pub fn pop(&self) -> Option<Pop> {
+        match self.route {
+            Route::Pop(pop) | Route::Blocking(pop) => Some(pop),
+            _ => None,
+        }
+    }
+
+    /// The database that it chooses, if it is a valid SELECT. The arity was checked.
+    pub fn selected_database(&self, arguments: &[Bytes]) -> Option<u8> {
+        let is_select = self.route == Route::Direct(DirectCommand::Select);
+        is_select.then(|| arguments::database(&arguments[1]).ok())?
+    }
+}
+
+impl Deref for Command {
+    type Target = Spec;
+
+    #[inline]
+    fn deref(&self) -> &Spec {
+        &self.spec
+    }
+}
+
+impl Group {
+    /// Its name in Redis.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Bitmap => "bitmap",
+            Self::Cluster => "cluster",
+            Self::Connection => "connection",
+            Self::Generic => "generic",
+            Self::Geo => "geo",
+            Self::Hash => "hash",
+            Self::HyperLogLog => "hyperloglog",
+            Self::List => "list",
+            Self::PubSub => "pubsub",
+            Self::Scripting => "scripting",
+            Self::Server => "server",
+            Self::Set => "set",
+            Self::SortedSet => "sorted-set",
+            Self::Stream => "stream",
+            Self::String => "string",
+            Self::Transactions => "transactions",
+        }
+    }
+}
+
+impl Property {
+    /// A row with a property beyond the 32nd does not compile, because the shift overflows.
+    #[inline]
+    pub(crate) const fn bit(self) -> u32 {
+        1 << self as u32
+    }
+}

@@ -1,0 +1,84 @@
+//! The syntax of the table's rows.
+//!
+//! ```text
+//! name  arity  [flags; properties]  keys: access,  route => handler,  since  summary;
+//!
+//! "hset" -4 [Write DenyOom Fast] OneKey: Write, Log => hset, "2.0.0" "Sets fields.";
+//! "move" 3 [Write; DatabaseAfterKey] OneKey: ReadWrite, Log => transfer, "1.0.0" "Moves a key.";
+//! "role" 1 [Loading] NoKey, Node(Server(ServerCommand::Role)), "2.8.12" "Reports the role.";
+//! ```
+//!
+//! The words are variants of `Flag`, `Property`, `Keys`, `KeyAccess` and `Route`. The access is what
+//! a user needs:
+//!
+//! | Access | Meaning |
+//! |---|---|
+//! | `Read`, `Write`, `ReadWrite` | This, to each key. `Write` suffices if no value is returned or compared |
+//! | Two of these | The first to the first key, the second to the others |
+//! | `All` and one of these | This, to every key in the store |
+//! | `Channel` | None, because its keys are channels |
+//!
+//! A row with keys and no access does not compile. Neither does a data command without a handler.
+
+/// Defines `COMMANDS` from a `Group` and its rows.
+macro_rules! commands {
+    ($group:ident: $(
+        $name:literal $arity:literal [$($flag:ident)* $(; $($property:ident)+)?]
+        $keys:ident $(($($key:expr),*))? $(: $($access:ident)+)?,
+        $route:ident $(($detail:expr))? $(=> $handler:expr)?,
+        $since:literal $summary:literal;
+    )*) => {
+        pub(crate) const COMMANDS: &[$crate::command::Command] = &[$($crate::command::Command {
+            spec: $crate::table::Spec {
+                index: 0,
+                name: $name,
+                arity: $arity,
+                flags: &[$($crate::table::Flag::$flag),*],
+                keys: $crate::table::Keys::$keys $(($($key),*))?,
+                group: $crate::command::Group::$group.name(),
+                since: $since,
+                summary: $summary,
+                handler: $crate::table::rows::handler!($route $(=> $handler)?),
+            },
+            group: $crate::command::Group::$group,
+            route: $crate::route::Route::$route $(($detail))?,
+            key_use: $crate::table::rows::key_use!($keys $(: $($access)+)?),
+            properties: 0 $($(| $crate::command::Property::$property.bit())+)?,
+        }),*];
+    };
+}
+
+macro_rules! handler {
+    (Node) => {
+        $crate::table::Handler::Node
+    };
+    (Container) => {
+        $crate::table::Handler::Container
+    };
+    ($route:ident => $handler:expr) => {
+        $crate::table::Handler::Data($handler)
+    };
+}
+
+macro_rules! key_use {
+    (NoKey) => {
+        $crate::acl::KeyUse::Nothing
+    };
+    ($keys:ident: Channel) => {
+        $crate::acl::KeyUse::Nothing
+    };
+    (NoKey: All $access:ident) => {
+        $crate::acl::KeyUse::All($crate::acl::KeyAccess::$access)
+    };
+    ($keys:ident: $access:ident) => {
+        $crate::table::rows::key_use!($keys: $access $access)
+    };
+    ($keys:ident: $first:ident $others:ident) => {
+        $crate::acl::KeyUse::Named(
+            $crate::acl::KeyAccess::$first,
+            $crate::acl::KeyAccess::$others,
+        )
+    };
+}
+
+pub(crate) use {commands, handler, key_use};
