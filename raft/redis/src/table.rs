@@ -338,8 +338,6 @@ pub(crate) fn unknown(arguments: &[Bytes]) -> Error {
 }
 
 #[cfg(test)]
-mod before;
-#[cfg(test)]
 mod manual;
 #[cfg(test)]
 mod tests;
