@@ -12,6 +12,7 @@ mod deferral;
 mod eviction;
 mod memory;
 mod metrics;
+mod opcodes;
 mod order;
 mod outage;
 mod outcomes;
