@@ -34,10 +34,11 @@ mod read;
 mod registry;
 mod samples;
 mod session;
-mod slots;
 mod slow_commands;
+mod state;
 mod statistics;
 mod subscriptions;
+mod timeouts;
 mod tracking;
 mod watches;
 
@@ -79,11 +80,9 @@ pub use outage::RespOutage;
 pub(crate) use peers::REDIS;
 pub(crate) use registry::Registry;
 
-use listener::PortMode;
+use answer::FULL;
+use listener::{PORT, PortMode};
 use session::Session;
-
-/// The name of the port in logs.
-const PORT: &str = "redis";
 
 /// Timeout for the first byte and the TLS handshake on a TLS-only port.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -93,8 +92,6 @@ const REJECTING_COUNT_MAX: usize = 64;
 
 /// How long a stopping node waits until its closed subscribers no longer count: several commits.
 const UNCOUNT_TIME_MAX: Duration = Duration::from_millis(250);
-
-const FULL: &str = "ERR max number of clients reached";
 
 const CROWDED: &str = "ERR max number of clients reached: too many have not logged in yet";
 
@@ -334,7 +331,7 @@ async fn meet_and_serve(
                 Err(text) => return reject(stream, text).await.map(|()| End::Refused),
             };
             let _counted = context.metrics.connected();
-            let session = Session::new(context, (caller, gate), slot, mode);
+            let session = Session::new(context, caller, gate, slot, mode);
             connection::serve(stream, unauthenticated, session, port, stop).await
         }
         Accepted::NotTls(stream) => {

@@ -14,6 +14,7 @@ use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 
 pub(super) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(super) const BROKEN_READ: &str = "ERR this node cannot read its storage; try another node";
+pub(super) const FULL: &str = "ERR max number of clients reached";
 pub(super) const NO_LOGIN: &str = "NOAUTH Authentication required.";
 pub(super) const SYNTAX: &str = "ERR syntax error";
 

@@ -26,7 +26,7 @@ use super::clients::{Client, Interrupt};
 use super::execute::{Call, Executed};
 use super::proposal::Purpose;
 use super::registry::WAIT_MAX;
-use super::session::REPLY_TIME_MAX;
+use super::timeouts::REPLY_TIME_MAX;
 use super::watches::Key;
 use crate::access::Access;
 pub(super) use queues::WaitQueues;

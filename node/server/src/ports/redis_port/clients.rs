@@ -53,6 +53,13 @@ pub(super) struct Client {
     memory: Arc<MemoryMetrics>,
 }
 
+/// The two ends of a connection.
+#[derive(Clone, Copy)]
+pub(super) struct Addresses {
+    pub(super) client: SocketAddr,
+    pub(super) listener: SocketAddr,
+}
+
 /// What CLIENT LIST shows.
 #[derive(Default)]
 #[expect(
@@ -121,14 +128,14 @@ impl Clients {
     pub(super) fn add(
         &self,
         id: u64,
-        (address, listener): (SocketAddr, SocketAddr),
+        addresses: Addresses,
         since: Monotonic,
         mailbox: Arc<Mailbox>,
     ) -> Arc<Client> {
         let client = Arc::new(Client {
             id,
-            address,
-            listener,
+            address: addresses.client,
+            listener: addresses.listener,
             since,
             mailbox,
             is_killed: AtomicBool::new(false),

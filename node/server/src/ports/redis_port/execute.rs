@@ -24,7 +24,7 @@ use super::RedisContext;
 use super::answer::{BROKEN_READ, lane_text};
 use super::long_trial::{shortage_error, without_dropped_results};
 use super::proposal::Purpose;
-use super::session::{DEADLINE, REPLY_TIME_MAX};
+use super::timeouts::{DEADLINE, REPLY_TIME_MAX};
 use crate::base::lock::lock;
 use crate::ports::connections::connection::start_round;
 use crate::ports::connections::disk_read::Shortage;

@@ -7,6 +7,9 @@ use kelp_client::Listener;
 
 use crate::security::tls::PortTls;
 
+/// The name of the port in logs.
+pub(super) const PORT: &str = "redis";
+
 /// A listener for Redis clients that does not accept yet.
 pub struct RedisListener {
     pub(crate) listener: Box<dyn Listener>,

@@ -10,7 +10,7 @@ use kelp_raft::{LogIndex, RaftStatus};
 use kelp_seams::Monotonic;
 
 use super::RedisContext;
-use super::session::REPLY_TIME_MAX;
+use super::timeouts::REPLY_TIME_MAX;
 use crate::base::lock::lock;
 use crate::ports::http::ReadinessSource;
 

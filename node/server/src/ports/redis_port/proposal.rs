@@ -13,7 +13,7 @@ use super::answer::{outcome_text, refusal_text};
 use super::clients::Client;
 use super::execute::{Call, Executed};
 use super::outage::WAIT_TIME_MAX;
-use super::session::REPLY_TIME_MAX;
+use super::timeouts::REPLY_TIME_MAX;
 use crate::replica::proposer::outbox::{Refusal, WriteOutcome};
 
 /// The pause before a write that was not executed is sent again: about one commit.
@@ -62,7 +62,7 @@ impl RedisContext {
         let command = Operation::Redis { request }.command(call.database);
         let since = replica.clock.monotonic();
         loop {
-            let outcome = self.attempt(call, &command, purpose, (since, time_max));
+            let outcome = self.attempt(call, &command, purpose, since, time_max);
             let (outcome, now) = (outcome.await, replica.clock.monotonic());
             let has_time =
                 || now + RETRY_PAUSE < since + time_max || self.keeps_waiting(since, now);
@@ -138,7 +138,8 @@ impl RedisContext {
         call: &Call,
         command: &Command,
         purpose: Purpose<'_>,
-        (since, time_max): (Monotonic, Duration),
+        since: Monotonic,
+        time_max: Duration,
     ) -> WriteOutcome {
         let client = match purpose {
             Purpose::Pop(client) if client.has_left() => {

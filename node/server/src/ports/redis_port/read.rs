@@ -95,7 +95,8 @@ impl ScanJob {
     pub(super) fn serve(
         &self,
         database: u8,
-        (view, rights): (&StateView, &Rights),
+        view: &StateView,
+        rights: &Rights,
         access: Access,
         encoder: &mut RespEncoder<'_>,
     ) -> Result<Option<Status>, StateError> {

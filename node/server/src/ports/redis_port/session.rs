@@ -5,7 +5,8 @@
 //! several steps, and those that change the connection.
 //!
 //! The session has no socket: the connection feeds it bytes, mailbox messages and ReadIndex
-//! results, and sends its output.
+//! results, and sends its output. The types in `state` hold what a connection has chosen and queued;
+//! the modules here connect them with the lane and the registry. `dispatch` is the place to start.
 
 mod audit;
 mod client;
@@ -25,7 +26,6 @@ mod pause;
 mod pops;
 mod reads;
 mod replies;
-mod reply_clock;
 mod rights;
 mod scan;
 mod server;
@@ -39,7 +39,6 @@ mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_raft::{ReadError, StateView};
@@ -49,11 +48,10 @@ use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
 
 use super::RedisContext;
 use super::answer::Answer;
-use super::clients::Client;
-use super::execute::Call;
+use super::clients::{Addresses, Client};
 use super::listener::PortMode;
 use super::read::Read;
-use super::slots::Slots;
+use super::state::{ReplyClock, ReplyOrder, Subscribed, Tracking, Transaction};
 use crate::access::Gate;
 use crate::observe::{ReadAhead, RequestKind};
 use crate::ports::connections::caller::Caller;
@@ -69,11 +67,6 @@ use crate::ports::connections::{KeyStart, SMALL_REQUEST_BYTES};
 use deletion::Deletion;
 use flush::Flush;
 use pass::Pass;
-pub(super) use reply_clock::REPLY_TIME_MAX;
-use reply_clock::ReplyClock;
-
-/// The deadline of a command, even if earlier replies keep restarting the reply timer.
-pub(super) const DEADLINE: Duration = Duration::from_mins(1);
 
 /// Maximum command bytes in flight per connection; a larger command runs alone. A cluster that
 /// commits 2 MiB per second answers them all in time.
@@ -106,6 +99,15 @@ enum Wait {
     Deletion,
 }
 
+/// Whether more commands can come, and why not.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Input {
+    Open,
+    NodeStops,
+    /// The client may still read.
+    ClosedByClient,
+}
+
 /// The metadata of a command, for its reply and the metrics.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
@@ -134,7 +136,7 @@ pub(super) struct Session {
     version: RespVersion,
     database: u8,
     lane: Lane<Mark, Read>,
-    slots: Slots,
+    replies: ReplyOrder,
     memory_use: MemoryUse,
     flush: Option<Flush>,
     deletion: Option<Deletion>,
@@ -144,22 +146,16 @@ pub(super) struct Session {
     failures: failures::Failures,
     tasks: tasks::Tasks,
     messages: messages::Messages,
-    transaction: transaction::Transaction,
-    subscribed: subscribe::Subscribed,
-    tracking: Option<Box<tracking::Tracking>>,
-    reply_mode: client::ReplyMode,
-    /// The slot of the last command. Only that one may be repeated, or the order would change.
-    last_slot: u64,
-    /// The request of that command, while it may be repeated.
-    repeatable: Option<Arc<Call>>,
+    transaction: Transaction,
+    subscribed: Subscribed,
+    tracking: Tracking,
     /// The commands in flight by slot, while SLOWLOG has a lowered threshold.
     observed: BTreeMap<u64, Vec<Bytes>>,
-    /// Set when input ends: whether that is because the node stops.
-    ending: Option<bool>,
+    input: Input,
     /// Whether the next command is a login, which waits for all earlier ones.
     is_login_next: bool,
     /// Taken when the connection has its first user.
-    slot: Option<ClientSlot>,
+    client_slot: Option<ClientSlot>,
 }
 
 impl ProtocolSession for Session {
@@ -204,7 +200,7 @@ impl ProtocolSession for Session {
     }
 
     fn is_greeted(&self) -> bool {
-        self.slot.is_some() && self.gate.user().is_some()
+        self.client_slot.is_some() && self.gate.user().is_some()
     }
 
     /// Applies backpressure instead of refusing, because Redis clients do not retry. One command
@@ -222,9 +218,9 @@ impl ProtocolSession for Session {
             && !self.tasks.pause_input()
             && !self.client.is_quitting()
             && !self.holds_invalidations()
-            && memory_use.accepts_input(self.slots.len())
+            && memory_use.accepts_input(self.replies.len())
             && (memory_use.output.len() < UNAUTHENTICATED_BYTES_MAX || self.is_greeted())
-            && (self.slots.len() == 0 || (!self.is_login_next && may_take()))
+            && (self.replies.len() == 0 || (!self.is_login_next && may_take()))
     }
 
     fn read_ahead(&self) -> Option<ReadAhead> {
@@ -236,20 +232,25 @@ impl ProtocolSession for Session {
     }
 
     fn is_idle(&self) -> bool {
-        self.slots.len() == 0
+        self.replies.len() == 0
     }
 
     fn is_timed(&self) -> bool {
-        self.messages.are_waiting || (self.slots.len() > 0 && !self.tasks.is_blocking())
+        self.messages.are_waiting || (self.replies.len() > 0 && !self.tasks.is_blocking())
     }
 
     fn input_ends(&mut self, is_stopping: bool) {
-        self.ending = Some(is_stopping && self.ending.is_none());
+        // Once the client has closed its side, a stop does not change that.
+        self.input = if is_stopping && self.input == Input::Open {
+            Input::NodeStops
+        } else {
+            Input::ClosedByClient
+        };
         self.tasks.paused = None;
         self.client.details().interrupt = None;
         if self.has_closed_its_side() && self.tasks.is_blocking() {
             self.client.leave();
-            self.close_at(self.slots.next_reply());
+            self.close_at(self.replies.next_reply());
         }
     }
 
@@ -261,7 +262,7 @@ impl ProtocolSession for Session {
 
     fn report_held(&mut self, input_bytes: usize) {
         let queues =
-            self.lane.allocated() + self.slots.allocated() + self.slots.undelivered.bytes();
+            self.lane.allocated() + self.replies.allocated() + self.replies.undelivered().bytes();
         self.memory_use
             .report(input_bytes + queues + self.parser.allocated() + self.state_bytes());
     }
@@ -272,7 +273,7 @@ impl ProtocolSession for Session {
 
     fn release_queues(&mut self) {
         self.lane.release_queues();
-        self.slots.release();
+        self.replies.release();
     }
 
     fn frame(&mut self, input: &[u8]) -> Frame {
@@ -303,7 +304,7 @@ impl ProtocolSession for Session {
             Ok(RespStep::Incomplete { needed }) => Frame::Incomplete { needed },
             Err(error) => {
                 tracing::debug!(%error, "redis client sent a malformed command");
-                if self.slots.is_unused() {
+                if self.replies.is_unused() {
                     self.note_wrong_protocol(&error);
                 }
                 self.closing_message(&format!("ERR {error}"));
@@ -341,13 +342,13 @@ impl ProtocolSession for Session {
     }
 
     fn advance(&mut self) {
-        let next_reply = self.slots.next_reply();
+        let next_reply = self.replies.next_reply();
         self.serve_ready();
         self.lane.release();
         self.reply_finished();
         self.start_deferred();
         self.send_messages();
-        if self.slots.next_reply() != next_reply && self.output().is_empty() {
+        if self.replies.next_reply() != next_reply && self.output().is_empty() {
             // No output will be sent for silent replies, so nothing else resumes parsing.
             self.client.wake();
         }
@@ -373,7 +374,7 @@ impl ProtocolSession for Session {
             self.lane.wait_for_client(now);
         }
         self.check_pops(now);
-        if self.slots.len() > 0
+        if self.replies.len() > 0
             && !self.context.keeps_waiting(self.reply_clock.since(), now)
             && self.reply_clock.is_over(now)
         {
@@ -387,8 +388,9 @@ impl ProtocolSession for Session {
 impl Session {
     pub(super) fn new(
         context: Arc<RedisContext>,
-        (caller, gate): (Caller, Gate),
-        slot: Option<ClientSlot>,
+        caller: Caller,
+        gate: Gate,
+        client_slot: Option<ClientSlot>,
         mode: PortMode,
     ) -> Self {
         let port = &context.port;
@@ -396,7 +398,11 @@ impl Session {
         if context.outage.reconnects() {
             lane.mailbox().stop_at_failure();
         }
-        let (addresses, mailbox) = ((caller.address(), mode.address), Arc::clone(lane.mailbox()));
+        let addresses = Addresses {
+            client: caller.address(),
+            listener: mode.address,
+        };
+        let mailbox = Arc::clone(lane.mailbox());
         let session = Self {
             client: context.registry().clients.add(
                 context.next_client(),
@@ -411,7 +417,7 @@ impl Session {
             version: RespVersion::default(),
             database: 0,
             lane,
-            slots: Slots::default(),
+            replies: ReplyOrder::default(),
             memory_use: MemoryUse::new(port),
             flush: None,
             deletion: None,
@@ -421,16 +427,14 @@ impl Session {
             failures: failures::Failures::default(),
             tasks: tasks::Tasks::new(),
             messages: messages::Messages::default(),
-            transaction: transaction::Transaction::default(),
-            subscribed: subscribe::Subscribed::default(),
-            tracking: None,
-            reply_mode: client::ReplyMode::On,
-            last_slot: 0,
-            repeatable: None,
+            transaction: Transaction::default(),
+            subscribed: Subscribed::default(),
+            tracking: Tracking::default(),
+
             observed: BTreeMap::new(),
-            ending: None,
+            input: Input::Open,
             is_login_next: false,
-            slot,
+            client_slot,
             context,
         };
         session.show_user();
@@ -439,8 +443,10 @@ impl Session {
 
     /// The memory of its queued commands, watched keys, subscriptions and tracked prefixes.
     fn state_bytes(&self) -> usize {
-        let prefixes = self.tracking.as_ref().map_or(0, |tracking| tracking.bytes);
-        self.transaction.bytes() + self.subscribed.bytes + self.tasks.blocking_bytes + prefixes
+        self.transaction.bytes()
+            + self.subscribed.bytes()
+            + self.tracking.bytes()
+            + self.tasks.blocking_bytes
     }
 
     /// Refuses to grow that state by `more` bytes beyond the connection's limit or the node's budget.

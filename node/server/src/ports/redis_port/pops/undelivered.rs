@@ -70,7 +70,7 @@ mod tests {
     use super::*;
     use crate::ports::connections::output::Output;
     use crate::ports::redis_port::execute::Call;
-    use crate::ports::redis_port::slots::Slots;
+    use crate::ports::redis_port::state::ReplyOrder;
 
     #[test]
     fn an_element_is_kept_until_the_last_byte_of_its_reply_is_written() {
@@ -80,21 +80,21 @@ mod tests {
             credential: Credential::Node,
         });
         let reply = Bytes::from("$1\r\na\r\n");
-        let (mut slots, mut output) = (Slots::default(), Output::default());
+        let (mut slots, mut output) = (ReplyOrder::default(), Output::default());
         let [first, second, other, _unanswered, last] = [(); 5].map(|()| slots.open());
         for slot in [last, other, second, first] {
             if slot != other {
                 let popped = Popped::of(&call, &reply).unwrap();
-                slots.undelivered.insert(slot, popped);
+                slots.undelivered_mut().insert(slot, popped);
             }
             slots.answer_with(slot, &mut output, reply.clone().into());
         }
         let kept = [6, 1, 6, 1, 7].map(|bytes| {
-            slots.undelivered.sent(bytes);
-            slots.undelivered.bytes() / reply.len()
+            slots.undelivered_mut().sent(bytes);
+            slots.undelivered().bytes() / reply.len()
         });
         assert_eq!(kept, [3, 2, 2, 1, 1]);
-        let popped: BTreeMap<_, _> = slots.undelivered.into_popped();
+        let popped: BTreeMap<_, _> = std::mem::take(slots.undelivered_mut()).into_popped();
         assert!(popped.into_keys().eq([last]));
     }
 }

@@ -6,16 +6,23 @@ use kelp_seams::ManualClock;
 use kelp_wire::RespVersion;
 
 use super::*;
-use crate::ports::redis_port::clients::Client;
+
+use crate::ports::redis_port::clients::{Addresses, Client};
 
 const START: Monotonic = Monotonic::from_nanos(0);
 
 fn subscribed() -> (Registry, Arc<Client>) {
     let registry = Registry::new(NodeId::new(2), Boot::new(1), Arc::new(ManualClock::new()));
     let address = ([127, 0, 0, 1], 1).into();
-    let client = registry
-        .clients
-        .add(1, (address, address), START, Arc::default());
+    let client = registry.clients.add(
+        1,
+        Addresses {
+            client: address,
+            listener: address,
+        },
+        START,
+        Arc::default(),
+    );
     client.details().subscriptions[0] = 1;
     lock(&registry.subscriptions).add(Topic::Channel, "c".into(), &client, START);
     (registry, client)

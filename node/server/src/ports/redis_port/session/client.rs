@@ -6,18 +6,10 @@ use kelp_redis::route::ClientCommand;
 use kelp_redis::{Error, Reply, Result};
 
 use super::{Mark, Session};
+use crate::ports::redis_port::state::ReplyMode;
 
 /// Maximum length of a client name or library field. Redis has no limit; a listing needs one.
 const NAME_BYTES_MAX: usize = 1_024;
-
-/// The setting of CLIENT REPLY.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ReplyMode {
-    On,
-    Off,
-    /// Off for the next command.
-    Skip,
-}
 
 impl Session {
     pub(super) fn client_command(
@@ -37,10 +29,10 @@ impl Session {
                 let name = self.client.details().name.clone();
                 return Ok(Reply::optional((!name.is_empty()).then(|| name.into())));
             }
-            (ClientCommand::GetRedirect, _) => return Ok(self.redirect()),
-            (ClientCommand::Tracking, _) => return self.set_tracking(arguments),
-            (ClientCommand::TrackingInfo, _) => return Ok(self.tracking_info()),
-            (ClientCommand::Caching, choice) => return self.set_caching(choice),
+            (ClientCommand::GetRedirect, _) => return Ok(self.tracking.redirect_reply()),
+            (ClientCommand::Tracking, _) => self.set_tracking(arguments)?,
+            (ClientCommand::TrackingInfo, _) => return Ok(self.tracking.describe()),
+            (ClientCommand::Caching, choice) => self.tracking.set_caching(choice)?,
             (ClientCommand::SetName, _) => self.client.details().name = client_name(&arguments[0])?,
             (ClientCommand::SetInfo, b"lib-name") => {
                 self.client.details().library = plain(&shown(&arguments[0]), &arguments[1])?;
@@ -61,14 +53,9 @@ impl Session {
             (ClientCommand::NoTouch, b"on" | b"off") => {
                 self.client.details().no_touch = word == b"on"
             }
-            (ClientCommand::Reply, b"on" | b"off" | b"skip") => {
-                self.reply_mode = match (&word[..], self.reply_mode) {
-                    (b"on", _) => ReplyMode::On,
-                    (b"skip", ReplyMode::On) => ReplyMode::Skip,
-                    _ => ReplyMode::Off,
-                };
-                self.slots.set_silent(mark.slot, word != b"on");
-            }
+            (ClientCommand::Reply, b"on") => self.replies.set_mode(mark.slot, ReplyMode::On),
+            (ClientCommand::Reply, b"off") => self.replies.set_mode(mark.slot, ReplyMode::Off),
+            (ClientCommand::Reply, b"skip") => self.replies.set_mode(mark.slot, ReplyMode::Skip),
             (ClientCommand::NoEvict | ClientCommand::NoTouch | ClientCommand::Reply, _) => {
                 return Err(Error::syntax());
             }

@@ -5,32 +5,31 @@ use kelp_redis::arguments::integer;
 use kelp_redis::command::{Command, Property};
 use kelp_wire::{RespArguments, VALUE_BYTES_MAX};
 
-use super::Session;
+use crate::ports::redis_port::RedisContext;
 
 /// The list of this many arguments is as small as the rest of a command's metadata.
 const ARGUMENT_COUNT_FREE: usize = 4;
 
-impl Session {
-    /// `bytes` is the length of the command as it was sent.
-    pub(super) fn memory_of(
-        &self,
-        command: Option<&Command>,
-        arguments: RespArguments<'_>,
-        bytes: usize,
-    ) -> usize {
-        let listed = arguments.len().saturating_sub(ARGUMENT_COUNT_FREE) * size_of::<Bytes>();
-        // A few bytes of these make apply write a long string. Counting that keeps a pipeline from
-        // putting many into one entry.
-        let offsets_per_byte = match command {
-            Some(command) if command.is(Property::GrowsToByteOffset) => 1,
-            Some(command) if command.is(Property::GrowsToBitOffset) => 8,
-            _ => return bytes + listed,
-        };
-        if self.context.port.budget.plan().has_memory_for_any_entry() {
-            return bytes + listed;
-        }
-        let offset = arguments.get(2).and_then(|offset| integer(offset).ok());
-        let offset = offset.and_then(|offset| usize::try_from(offset).ok());
-        bytes + listed + VALUE_BYTES_MAX.min(offset.unwrap_or(0) / offsets_per_byte)
+/// `bytes` is the length of the command as it was sent.
+#[inline]
+pub(super) fn memory_of(
+    context: &RedisContext,
+    command: Option<&Command>,
+    arguments: RespArguments<'_>,
+    bytes: usize,
+) -> usize {
+    let listed = arguments.len().saturating_sub(ARGUMENT_COUNT_FREE) * size_of::<Bytes>();
+    // A few bytes of these make apply write a long string. Counting that keeps a pipeline from
+    // putting many into one entry.
+    let offsets_per_byte = match command {
+        Some(command) if command.is(Property::GrowsToByteOffset) => 1,
+        Some(command) if command.is(Property::GrowsToBitOffset) => 8,
+        _ => return bytes + listed,
+    };
+    if context.port.budget.plan().has_memory_for_any_entry() {
+        return bytes + listed;
     }
+    let offset = arguments.get(2).and_then(|offset| integer(offset).ok());
+    let offset = offset.and_then(|offset| usize::try_from(offset).ok());
+    bytes + listed + VALUE_BYTES_MAX.min(offset.unwrap_or(0) / offsets_per_byte)
 }

@@ -19,10 +19,15 @@ use kelp_redis::table::{Flag, Keys};
 use kelp_redis::{Error, Reply, Request, arguments};
 use kelp_wire::{RespArguments, RespLimits, RespParser, RespStep, RespVersion};
 
-use super::client::ReplyMode;
-use super::{Call, Flow, KeyStart, Mark, Read, Session, Wait, guard};
+use super::command_memory::memory_of;
+use super::upgrade::upgrade_refusal;
+use super::{Mark, Session, Wait, guard};
 use crate::observe::RequestKind;
+use crate::ports::connections::KeyStart;
 use crate::ports::connections::bulk_delete::deletes_much;
+use crate::ports::connections::connection::Flow;
+use crate::ports::redis_port::execute::Call;
+use crate::ports::redis_port::read::Read;
 
 impl Session {
     /// Handles one command of length `bytes`. `None`: nothing has happened, and it must be presented
@@ -37,6 +42,7 @@ impl Session {
             return Some(self.reject_http());
         }
         let mut found = Command::find(name).filter(|command| !command.has(Flag::Internal));
+        // This precedes the check of rights, which may wait or log in.
         if self.has_failed_pipeline() {
             let mark = self.open(found, arguments, bytes);
             self.refuse_behind_failure(mark);
@@ -44,6 +50,8 @@ impl Session {
         }
         let plain = found.filter(|command| command.takes(arguments.len()) && self.is_plain());
         let first = arguments.get(1).unwrap_or_default();
+        // The quick check needs no copy. The full one may ask for the command again, so nothing
+        // before its end opens a slot or counts the command.
         let mut checked = None;
         if !plain.is_some_and(|command| self.is_surely_allowed(command, first)) {
             let copy = copied(arguments);
@@ -63,6 +71,7 @@ impl Session {
             checked = Some(copy);
         }
         let command = found.expect("an unknown command is refused");
+        // A GET that is answered here needs no slot, so this precedes `open`.
         if plain.is_some() && command.is_get() {
             self.touch_in_place(command, arguments);
             if self.get_directly(command, arguments).is_some() {
@@ -70,6 +79,7 @@ impl Session {
             }
         }
         let mark = self.open(found, arguments, bytes);
+        // The record precedes the delete. A queued delete is recorded at EXEC.
         if mark.is_major && !self.transaction.is_open() {
             self.audit_deletion(command, arguments.len() - 1, self.database);
         }
@@ -91,13 +101,14 @@ impl Session {
     /// Whether nothing needs to see, queue or delay the connection's commands.
     fn is_plain(&self) -> bool {
         !self.transaction.is_open()
-            && self.subscribed.bytes == 0
-            && self.tracking.is_none()
-            && self.reply_mode == ReplyMode::On
+            && self.subscribed.is_empty()
+            && !self.tracking.is_on()
+            && self.replies.is_on()
             && !self.is_observed()
             && self.context.registry().pause_left(true).is_none()
     }
 
+    /// Opens the reply slot of a command, and counts its memory until it is answered.
     fn open(
         &mut self,
         command: Option<&'static Command>,
@@ -107,28 +118,22 @@ impl Session {
         let has_key = command
             .is_some_and(|command| matches!(command.keys, Keys::OneKey | Keys::Range(1, ..)));
         let mark = Mark {
-            slot: self.slots.open(),
+            slot: self.replies.open_command(),
             command,
             kind: command.map_or(RequestKind::Other, |command| self.kind_of(command)),
             version: self.version,
             wait: Wait::Read,
             started: self.now(),
             bytes,
-            held_bytes: self.memory_of(command, arguments, bytes),
+            held_bytes: memory_of(&self.context, command, arguments, bytes),
             key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
             is_major: command.is_some_and(|command| deletes_much(command, arguments.len() - 1)),
         };
-        (self.last_slot, self.repeatable) = (mark.slot, None);
+
         self.pass.last_command = command;
         self.memory_use.in_flight_bytes += mark.held_bytes;
-        if self.slots.len() == 1 {
+        if self.replies.len() == 1 {
             self.reply_clock.begin(mark.started);
-        }
-        if self.reply_mode != ReplyMode::On {
-            self.slots.set_silent(mark.slot, true);
-            if self.reply_mode == ReplyMode::Skip {
-                self.reply_mode = ReplyMode::On;
-            }
         }
         mark
     }
@@ -152,10 +157,11 @@ impl Session {
         }
     }
 
-    /// Refuses, delays, queues or runs a command.
+    /// Refuses, delays, queues or runs a command that has passed the check of rights.
     fn admit(&mut self, mark: Mark, command: &'static Command, arguments: Vec<Bytes>) {
         let name = command.name;
         self.pass.last_command = Some(command);
+        // Refusals precede the queue, so that they fail an open transaction.
         if self.only_receives() && !is_for_subscribers(command.route) {
             let allowed = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
             return self.reject(
@@ -171,9 +177,10 @@ impl Session {
         if let Some(error) = self.cluster_refusal(command, &arguments) {
             return self.reject(mark, error);
         }
-        if let Some(error) = self.upgrade_refusal(command, &arguments) {
+        if let Some(error) = upgrade_refusal(&self.context, command, &arguments) {
             return self.reject(mark, error);
         }
+        // The pause comes last: a command that is refused anyway does not wait for it.
         if self.is_paused(command) {
             return self.wait_for_pause(mark, command, arguments);
         }
@@ -186,13 +193,16 @@ impl Session {
         command: &'static Command,
         arguments: Vec<Bytes>,
     ) {
+        // MONITOR shows a command of a transaction when it is queued.
         self.observe(mark, command, &arguments);
         self.touch(command, &arguments);
         if self.transaction.is_open() && is_queued(command.route) {
             return self.queue(mark, command, arguments);
         }
+        // Keys are registered before they are read, or a write in between would not invalidate them.
         self.track(command, &arguments);
         self.run(mark, command, arguments);
+        // Only now: EXEC registers the keys of its commands while it runs.
         self.forget_caching(command);
     }
 
@@ -337,7 +347,7 @@ impl Session {
 
     /// In RESP2, a subscriber cannot tell replies from messages.
     pub(super) fn only_receives(&self) -> bool {
-        self.version == RespVersion::V2 && self.subscribed.bytes > 0
+        self.version == RespVersion::V2 && !self.subscribed.is_empty()
     }
 }
 

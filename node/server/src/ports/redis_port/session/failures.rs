@@ -28,8 +28,7 @@ const BEHIND: &str = "LOADING an earlier command of this pipeline has failed; no
 #[derive(Default)]
 pub(super) struct Failures {
     failed: Option<Failed>,
-    /// The connection closes when the replies before this slot are sent.
-    closes_at: Option<u64>,
+
     /// The slot of the last write that was executed.
     pub(super) last_executed: u64,
     /// Since when the next command waits for a leader to confirm its rights.
@@ -48,7 +47,7 @@ impl Session {
     /// Sees each error of the node, given without its `-`. Returns true if it has replied in another
     /// way, or closes the connection instead.
     pub(super) fn replaces_error(&mut self, mark: Mark, text: &[u8]) -> bool {
-        if let Some(popped) = self.slots.undelivered.remove(mark.slot) {
+        if let Some(popped) = self.replies.undelivered_mut().remove(mark.slot) {
             popped.put_back(&self.context);
         }
         if !self.context.outage.reconnects() {
@@ -75,7 +74,7 @@ impl Session {
     /// Counts a failure if the node has closed the connection on a waiting command because it cannot
     /// serve. Such a command gets no error that could be counted.
     pub(super) fn count_closed_in_outage(&self) {
-        if !self.client.is_killed() || self.slots.len() == 0 {
+        if !self.client.is_killed() || self.replies.len() == 0 {
             return;
         }
         if self.context.is_isolated() {
@@ -117,7 +116,7 @@ impl Session {
         let has_ended = failed
             .last_behind
             .is_none_or(|at| at + PIPELINE_PAUSE <= now);
-        if has_ended && self.slots.len() == 0 && self.memory_use.output.is_empty() {
+        if has_ended && self.replies.len() == 0 && self.memory_use.output.is_empty() {
             self.failures.failed = None;
             self.lane.mailbox().resume();
         }
@@ -148,15 +147,12 @@ impl Session {
     /// Takes no more commands, and closes without the replies from `slot` on.
     pub(super) fn close_at(&mut self, slot: u64) {
         self.client.quit();
-        let earlier = self.failures.closes_at.unwrap_or(slot);
-        self.failures.closes_at = Some(earlier.min(slot));
+        self.replies.close_at(slot);
     }
 
     /// Whether the replies before the slot of [`Session::close_at`] are sent.
     pub(super) fn has_reached_close(&self) -> bool {
-        let closes_at = self.failures.closes_at;
-        closes_at.is_some_and(|slot| slot <= self.slots.next_reply())
-            && self.memory_use.output.is_empty()
+        self.replies.has_reached_close() && self.memory_use.output.is_empty()
     }
 
     /// Times out all commands in flight, so that those that were not sent never are.
@@ -169,7 +165,7 @@ impl Session {
             last_behind: None,
         });
         failed.slot = failed.slot.min(mark.slot);
-        if failed.slot != self.last_slot {
+        if !self.replies.is_last(failed.slot) {
             failed.last_behind = Some(now);
         }
         if is_first {

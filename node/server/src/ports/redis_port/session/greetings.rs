@@ -7,11 +7,11 @@ use kelp_redis::arguments::{integer, is, shown};
 use kelp_redis::{Error, Reply, Result};
 use kelp_wire::RespVersion;
 
-use super::client::{ReplyMode, client_name};
-use super::transaction::Transaction;
-use super::{Frame, Session};
+use super::Session;
+use super::client::client_name;
 use crate::access::{Checked, Refusal, Verdict};
-use crate::ports::redis_port::FULL;
+use crate::ports::connections::connection::Frame;
+use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::info::REDIS_VERSION;
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the \
@@ -81,9 +81,10 @@ impl Session {
 
     /// Returns to the state of a new connection, except for its user.
     pub(super) fn reset(&mut self) {
-        self.transaction = Transaction::default();
+        self.transaction.clear();
         self.stop_receiving();
-        (self.version, self.database, self.reply_mode) = (RespVersion::default(), 0, ReplyMode::On);
+        (self.version, self.database) = (RespVersion::default(), 0);
+        self.replies.reset_mode();
         let mut details = self.client.details();
         details.name.clear();
         (details.no_evict, details.no_touch) = (false, false);
@@ -120,7 +121,7 @@ impl Session {
             let text = "ERR Command not allowed inside a transaction";
             return Some(Err(Error::of(text)));
         }
-        self.is_login_next = self.slots.len() > 0;
+        self.is_login_next = self.replies.len() > 0;
         if self.is_login_next {
             return None;
         }

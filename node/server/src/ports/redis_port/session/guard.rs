@@ -4,8 +4,9 @@ use std::fmt::Display;
 
 use kelp_wire::{MAGIC, Status};
 
-use super::{Flow, Session};
-use crate::ports::redis_port::PORT;
+use super::Session;
+use crate::ports::connections::connection::Flow;
+use crate::ports::redis_port::listener::PORT;
 use crate::security::handshake_refusal::HandshakeRefusal;
 
 const BINARY: &str =
@@ -29,7 +30,7 @@ impl Session {
 
     /// Refuses a client of the binary protocol, which would otherwise wait forever for a reply.
     pub(super) fn refuses_binary(&mut self, input: &[u8]) -> bool {
-        let is_binary = input.first() == Some(&MAGIC) && self.slots.is_unused();
+        let is_binary = input.first() == Some(&MAGIC) && self.replies.is_unused();
         if is_binary {
             self.note_wrong_protocol(&"it speaks the protocol of the client port");
             self.closing_message(BINARY);

@@ -17,11 +17,12 @@ use kelp_redis::route::{Opcode, Route};
 use kelp_redis::{DATABASE_COUNT, Settings};
 use kelp_wire::RespArguments;
 
-use super::reply_clock::{PIECE_TIME_MAX, REPLY_TIME_MAX};
-use super::{DEADLINE, Mark, Read, Session, Wait};
+use super::{Mark, Session, Wait};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::redis_port::answer::{Answer, SYNTAX, too_large_text};
 use crate::ports::redis_port::execute::request_too_large;
+use crate::ports::redis_port::read::Read;
+use crate::ports::redis_port::timeouts::{DEADLINE, PIECE_TIME_MAX, REPLY_TIME_MAX};
 
 impl Session {
     /// Starts a command of the right arity. Returns `None`, and does nothing, if it needs a Redis

@@ -95,12 +95,12 @@ impl Session {
 
     fn push(&mut self, message: &Reply, goes_first: bool) {
         let output = &mut self.memory_use.output;
-        if goes_first || self.slots.len() == 0 {
+        if goes_first || self.replies.len() == 0 {
             return message.encode_into(self.version, &mut output.bytes);
         }
-        let slot = self.slots.open();
-        self.slots
+        let slot = self.replies.open();
+        self.replies
             .answer_with(slot, output, message.encode(self.version));
-        self.memory_use.waiting_bytes = self.slots.bytes();
+        self.memory_use.waiting_bytes = self.replies.bytes();
     }
 }

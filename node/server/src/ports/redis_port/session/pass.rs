@@ -73,7 +73,7 @@ impl Session {
         command: &'static Command,
         arguments: RespArguments<'_>,
     ) -> Option<()> {
-        let is_next = self.slots.len() == 0 && self.memory_use.may_serve();
+        let is_next = self.replies.len() == 0 && self.memory_use.may_serve();
         let key = arguments.get(1).filter(|_| is_next)?;
         let started = self.now();
         if self.pass.view.is_none() {
@@ -84,7 +84,7 @@ impl Session {
         }
         let reply = cached_value(self.pass.view.as_ref()?, self.database, key)?;
         self.has_memory_for(&reply).then_some(())?;
-        self.slots.skip();
+        self.replies.skip();
         self.pass.last_command = Some(command);
         reply.encode_into(self.version, &mut self.memory_use.output.bytes);
         let result = CommandResult::Success;

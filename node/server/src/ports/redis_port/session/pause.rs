@@ -7,7 +7,8 @@ use kelp_redis::command::{Command, Property};
 use kelp_redis::route::{AllNodesCommand, NodeCommand, Route};
 use tokio::sync::oneshot;
 
-use super::{Mark, RedisContext, Session};
+use super::{Input, Mark, Session};
+use crate::ports::redis_port::RedisContext;
 
 impl Session {
     pub(super) fn is_paused(&self, command: &Command) -> bool {
@@ -32,7 +33,7 @@ impl Session {
         let is_write = counts_as_write(command) || command.is_exec();
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
         let (paused, cancelled) = oneshot::channel();
-        self.tasks.paused = self.ending.is_none().then_some(paused);
+        self.tasks.paused = (self.input == Input::Open).then_some(paused);
         let ended = async move {
             let is_write = is_write && !are_harmless(&context, writes).await;
             client.details().is_blocked = true;

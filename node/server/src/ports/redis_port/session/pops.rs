@@ -13,8 +13,9 @@ use kelp_raft::{OperationRef, ReplyStatus};
 use kelp_redis::Result;
 use kelp_seams::Monotonic;
 
-use super::{Call, Mark, RedisContext, Session, Wait};
-use crate::ports::redis_port::execute::Executed;
+use super::{Input, Mark, Session, Wait};
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::pops::{Abandoned, Popped, PutBack};
 use crate::ports::redis_port::proposal::Purpose;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -37,7 +38,7 @@ impl Session {
     /// Whether it is a pop whose client wants the reply.
     pub(super) fn is_pop(&self, mark: Mark) -> bool {
         mark.command.is_some_and(|command| command.pop().is_some())
-            && !self.slots.is_silent(mark.slot)
+            && !self.replies.is_silent(mark.slot)
     }
 
     /// Sends a pop that does not block to the log, pipelined with the connection's other commands.
@@ -63,7 +64,7 @@ impl Session {
         let call = call.expect("a pop waits until its only outcome");
         match &outcome {
             WriteOutcome::Done { reply, .. } if reply.status != ReplyStatus::TryAgain => {}
-            WriteOutcome::Done { .. } if mark.slot == self.last_slot => {
+            WriteOutcome::Done { .. } if self.replies.is_last(mark.slot) => {
                 return self.pop_alone(mark, call);
             }
             _ => return self.proposed(mark, outcome),
@@ -83,7 +84,7 @@ impl Session {
         if self.is_pop(mark)
             && let Some(popped) = Popped::of(call, &reply)
         {
-            self.slots.undelivered.insert(mark.slot, popped);
+            self.replies.undelivered_mut().insert(mark.slot, popped);
         }
         self.answer_encoded(mark, reply.into());
     }
@@ -94,7 +95,7 @@ impl Session {
             return;
         };
         let has_left = self.has_closed_its_side()
-            && *first == self.slots.next_reply()
+            && *first == self.replies.next_reply()
             && self.reply_clock.since() + HALF_CLOSED_TIME_MAX <= now;
         if has_left || self.context.is_isolated() {
             self.client.kill();
@@ -104,7 +105,7 @@ impl Session {
     /// How many bytes may be written now. A closed socket accepts the first write and fails only
     /// later ones, so a single byte goes ahead of the reply to a pop.
     pub(super) fn probed_bytes_max(&self) -> usize {
-        if !self.has_closed_its_side() || self.slots.undelivered.is_empty() {
+        if !self.has_closed_its_side() || self.replies.undelivered().is_empty() {
             return usize::MAX;
         }
         match self.pops.probed {
@@ -115,7 +116,7 @@ impl Session {
     }
 
     pub(super) fn note_sent(&mut self, bytes: usize) {
-        self.slots.undelivered.sent(bytes);
+        self.replies.undelivered_mut().sent(bytes);
         if self.has_closed_its_side() && self.pops.probed.is_none() {
             self.pops.probed = Some(self.context.port.clock.monotonic());
         }
@@ -124,7 +125,7 @@ impl Session {
     /// Drops the unsent pops of a connection that has ended, and undoes the others.
     pub(super) fn abandon_pops(&mut self) {
         self.client.leave();
-        if self.pops.waiting.is_empty() && self.slots.undelivered.is_empty() {
+        if self.pops.waiting.is_empty() && self.replies.undelivered().is_empty() {
             return;
         }
         self.lane.drop_unsent_pops();
@@ -135,13 +136,13 @@ impl Session {
         let abandoned = Abandoned {
             waiting: waiting.collect(),
             mailbox: Arc::clone(self.lane.mailbox()),
-            popped: std::mem::take(&mut self.slots.undelivered).into_popped(),
+            popped: std::mem::take(self.replies.undelivered_mut()).into_popped(),
         };
         abandoned.put_back(&self.context);
     }
 
     pub(super) fn has_closed_its_side(&self) -> bool {
-        self.ending == Some(false)
+        self.input == Input::ClosedByClient
     }
 
     /// Runs a pop outside the lane, where it can wait for a feature version or be sent again.
@@ -160,7 +161,7 @@ impl Session {
         match result {
             Ok((mut guard, executed)) => {
                 if let Some((_, revision)) = executed.position {
-                    self.note_own_write(revision);
+                    self.tracking.note_own_write(revision);
                 }
                 guard.reply = None;
                 self.deliver(mark, &guard.call, executed.reply);

@@ -13,14 +13,16 @@ use kelp_redis::command::{Command, Group};
 use kelp_redis::{Reply, Request};
 use kelp_wire::{RespEncoder, Status};
 
-use super::{Call, DEADLINE, Mark, Read, Session, Wait};
+use super::{Mark, Session, Wait};
 use crate::ports::connections::SMALL_REPLY_BYTES;
 use crate::ports::connections::disk_read::{ReadLimit, Shortage};
 use crate::ports::connections::lane::footprint::Footprint;
 use crate::ports::connections::mailbox::ServedRead;
 use crate::ports::redis_port::answer::BROKEN_READ;
+use crate::ports::redis_port::execute::Call;
 use crate::ports::redis_port::long_trial::shortage_error;
-use crate::ports::redis_port::read::{Access, SIZE_EXACT_MAX, cached_value, keys, size};
+use crate::ports::redis_port::read::{Access, Read, SIZE_EXACT_MAX, cached_value, keys, size};
+use crate::ports::redis_port::timeouts::DEADLINE;
 
 /// The status of a read that met an overdue key.
 const OVERDUE: Status = Status::NotFound;
@@ -35,7 +37,7 @@ impl Session {
     pub(super) fn serve_ready(&mut self) {
         while let Some(next) = self.lane.peek_ready()
             && (self.memory_use.may_serve()
-                || (next.slot == self.slots.next_reply() && self.memory_use.output.is_empty()))
+                || (next.slot == self.replies.next_reply() && self.memory_use.output.is_empty()))
             && let Some((mark, read, view)) = self.lane.next_ready()
         {
             self.serve(mark, read, view);
@@ -56,9 +58,8 @@ impl Session {
                 return self.error(mark, BROKEN_READ);
             }
         };
-        if let Some(call) = self
-            .repeatable
-            .take_if(|_| status == OVERDUE && mark.slot == self.last_slot)
+        if status == OVERDUE
+            && let Some(call) = self.replies.take_repeatable(mark.slot)
         {
             let (context, wait) = (Arc::clone(&self.context), Wait::SecondRead);
             let advanced = async move { context.advance_clock().await };
@@ -128,7 +129,7 @@ impl Session {
             Read::Scan(database, job) => {
                 let serve = move |access, out: &mut bytes::BytesMut| {
                     let mut encoder = RespEncoder::new(out, mark.version);
-                    job.serve(database, (&view, &rights), access, &mut encoder)
+                    job.serve(database, &view, &rights, access, &mut encoder)
                 };
                 let mut reply = bytes::BytesMut::new();
                 match serve(Access::Memory, &mut reply).transpose() {
@@ -157,8 +158,8 @@ impl Session {
         {
             return self.answer(mark, Ok(outcome.reply));
         }
-        if mark.slot == self.last_slot && mark.wait != Wait::SecondRead {
-            self.repeatable = Some(Arc::clone(&call));
+        if self.replies.is_last(mark.slot) && mark.wait != Wait::SecondRead {
+            self.replies.keep_for_repeat(Arc::clone(&call));
         }
         let is_get = mark.command.is_some_and(Command::is_get);
         self.lane.read_from_disk(mark, move |out, mut limit| {

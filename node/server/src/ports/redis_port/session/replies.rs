@@ -11,6 +11,7 @@ use crate::observe::CommandResult;
 use crate::ports::connections::disk_read::Shortage;
 use crate::ports::connections::lane::RequestOutcome;
 use crate::ports::connections::{Answered, SMALL_REPLY_BYTES};
+use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::answer::{self, Answer};
 use crate::ports::redis_port::causes;
 use crate::ports::redis_port::long_trial::shortage_error;
@@ -26,7 +27,7 @@ impl Session {
     pub(super) fn reply_finished(&mut self) {
         while let Some((mark, completed)) = self.lane.next_outcome() {
             if let RequestOutcome::Written(WriteOutcome::Done { reply, .. }) = &completed {
-                self.note_own_write(reply.revision);
+                self.tracking.note_own_write(reply.revision);
                 self.failures.last_executed = mark.slot;
             }
             match (completed, mark.wait) {
@@ -110,7 +111,7 @@ impl Session {
 
     /// Like `answer_copy`, for a reply that may be long.
     pub(super) fn answer_encoded(&mut self, mark: Mark, reply: BytesMut) {
-        let unsent = self.memory_use.output.len() + self.slots.bytes() + reply.len();
+        let unsent = self.memory_use.output.len() + self.replies.bytes() + reply.len();
         if reply.len() > SHORT_REPLY_BYTES
             && unsent > SMALL_REPLY_BYTES
             && self.memory_use.is_overflowing()
@@ -128,7 +129,7 @@ impl Session {
         if reply.starts_with(b"-") {
             return self.answer_copy(mark, &reply);
         }
-        self.slots
+        self.replies
             .answer_with(mark.slot, &mut self.memory_use.output, reply);
         self.finished(mark, CommandResult::Success);
     }
@@ -166,10 +167,10 @@ impl Session {
     fn append(
         &mut self,
         mark: Mark,
-        encode: impl FnOnce(&mut BytesMut, &super::RedisContext) -> CommandResult,
+        encode: impl FnOnce(&mut BytesMut, &RedisContext) -> CommandResult,
     ) {
         let result = self
-            .slots
+            .replies
             .answer(mark.slot, &mut self.memory_use.output, |out| {
                 let start = out.len();
                 let result = encode(out, &self.context);
@@ -194,13 +195,13 @@ impl Session {
 
     /// Queues the closing message after the pending replies.
     pub(super) fn closing_message(&mut self, text: &str) {
-        let slot = self.slots.open();
+        let slot = self.replies.open();
         let (version, output) = (self.version, &mut self.memory_use.output);
-        self.slots.answer(slot, output, |out| {
+        self.replies.answer(slot, output, |out| {
             RespEncoder::new(out, version).error(text);
             Some(())
         });
-        self.memory_use.waiting_bytes = self.slots.bytes();
+        self.memory_use.waiting_bytes = self.replies.bytes();
         self.context
             .metrics
             .failed(causes::cause(text.as_bytes(), false));
@@ -208,14 +209,14 @@ impl Session {
 
     pub(super) fn finished(&mut self, mark: Mark, result: CommandResult) {
         self.memory_use.in_flight_bytes -= mark.held_bytes;
-        self.memory_use.waiting_bytes = self.slots.bytes();
+        self.memory_use.waiting_bytes = self.replies.bytes();
         // A read is executed within the pass, and may be slow.
         let now = if mark.wait == Wait::Read {
             self.context.port.clock.monotonic()
         } else {
             self.now()
         };
-        self.reply_clock.replied(self.slots.next_reply(), now);
+        self.reply_clock.replied(self.replies.next_reply(), now);
         let elapsed = now.saturating_duration_since(mark.started);
         let Mark {
             command, started, ..
@@ -227,9 +228,8 @@ impl Session {
             started,
         });
         self.note_if_slow(&mark, elapsed);
-        if mark.slot == self.last_slot {
-            self.repeatable = None;
-        }
+        // An answered command is not repeated.
+        drop(self.replies.take_repeatable(mark.slot));
         let request = Answered {
             operation: command.map_or("unknown", |command| command.name),
             status: match result {

@@ -15,9 +15,9 @@ use kelp_redis::{Error, Result};
 
 use super::Session;
 use crate::access::{Checked, Verdict};
-use crate::ports::redis_port::FULL;
-use crate::ports::redis_port::answer::{NO_LOGIN, refusal_error};
+use crate::ports::redis_port::answer::{FULL, NO_LOGIN, refusal_error};
 use crate::ports::redis_port::clients::Interrupt;
+use crate::ports::redis_port::state::Queued;
 
 impl Session {
     /// Whether the command is allowed, judging by its first argument. If not, `check` decides.
@@ -45,7 +45,11 @@ impl Session {
         }
         let (transaction, database) = (&self.transaction, self.database);
         let verdict = self.gate.decide(|rights| {
-            rights.check_in(transaction.selected.unwrap_or(database), command, arguments)?;
+            rights.check_in(
+                transaction.selected().unwrap_or(database),
+                command,
+                arguments,
+            )?;
             let mut checked = if transaction.is_open() {
                 Checked::Again
             } else {
@@ -53,7 +57,10 @@ impl Session {
             };
             if command.is_exec() {
                 let mut database = database;
-                for (command, arguments) in transaction.queued() {
+                for Queued {
+                    command, arguments, ..
+                } in transaction.queued()
+                {
                     rights.check_in(database, command, arguments)?;
                     database = command.selected_database(arguments).unwrap_or(database);
                     checked = checked.max(last_check(command));
@@ -165,21 +172,21 @@ impl Session {
     /// Takes a client slot if the connection has its first user. Without a free one it quits, and
     /// returns false.
     pub(super) fn take_slot(&mut self) -> bool {
-        if self.slot.is_some() || self.gate.user().is_none() || self.client.is_quitting() {
+        if self.client_slot.is_some() || self.gate.user().is_none() || self.client.is_quitting() {
             return true;
         }
-        self.slot = self.context.port.slots.slot();
-        if self.slot.is_none() {
+        self.client_slot = self.context.port.slots.slot();
+        if self.client_slot.is_none() {
             self.client.quit();
         }
-        self.slot.is_some()
+        self.client_slot.is_some()
     }
 
     /// Whether the user may run the commands by which the connection has subscribed, monitors or tracks.
     fn may_still_receive(&self) -> bool {
         let monitor = self.client.details().is_monitor;
         let monitor = monitor.then(|| vec!["monitor".into()]);
-        let others = monitor.into_iter().chain(self.tracking_command());
+        let others = monitor.into_iter().chain(self.tracking.command());
         let mut commands = self.subscribed.commands().chain(others);
         let check = |rights: &Rights| {
             commands.try_for_each(|arguments| match Command::resolve(&arguments) {

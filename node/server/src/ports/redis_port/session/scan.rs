@@ -8,10 +8,10 @@ use kelp_raft::{PeerBus, PeerClass};
 use kelp_redis::arguments::{integer, keyword};
 use kelp_redis::{Error, Glob, Result};
 
-use super::{Mark, Read, Session};
+use super::{Mark, Session};
 use crate::ports::redis_port::RedisContext;
 use crate::ports::redis_port::cursors::{self, Cursor, Form};
-use crate::ports::redis_port::read::ScanJob;
+use crate::ports::redis_port::read::{Read, ScanJob};
 
 /// The default COUNT.
 const PAGE_KEYS: usize = 10;

@@ -58,7 +58,7 @@ impl Session {
             NodeCommand::Subscribe(topic) => {
                 match self.subscribe_to(command, topic, &arguments[1..]) {
                     Ok(replies) => {
-                        self.slots.set_silent(mark.slot, false);
+                        self.replies.force_reply(mark.slot);
                         return self.once_counted(replies);
                     }
                     Err(error) => Err(error),
@@ -66,7 +66,7 @@ impl Session {
             }
             NodeCommand::Unsubscribe(topic) => {
                 let replies = self.unsubscribe_from(command, topic, arguments.split_off(1));
-                self.slots.set_silent(mark.slot, false);
+                self.replies.force_reply(mark.slot);
                 return std::future::ready(replies).boxed();
             }
             // Only UNWATCH is queued, and EXEC has already forgotten the keys.
@@ -118,13 +118,13 @@ impl Session {
             ConnectionCommand::WhoAmI => return Ok(Reply::bulk(self.gate.user_name().to_owned())),
             ConnectionCommand::Quit => self.client.quit(),
             ConnectionCommand::Reset => {
-                if self.subscribed.bytes > 0 {
+                if !self.subscribed.is_empty() {
                     self.send_messages_first();
                 }
                 self.reset();
                 self.gate.log_out();
                 self.show_user();
-                self.slots.set_silent(mark.slot, false);
+                self.replies.force_reply(mark.slot);
                 return Ok(Reply::simple("RESET"));
             }
             ConnectionCommand::Monitor if mark.command.is_some_and(Command::is_exec) => {

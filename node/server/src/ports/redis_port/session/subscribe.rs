@@ -1,6 +1,5 @@
 //! A connection's subscriptions, and PUBLISH.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -14,34 +13,11 @@ use kelp_redis::{Error, Reply, Result};
 use super::{Mark, Session};
 use crate::base::lock::lock;
 use crate::ports::redis_port::peers::{BODY_BYTES_MAX, too_large};
+use crate::ports::redis_port::state::Subscribed;
 use crate::ports::redis_port::subscriptions::Message;
-
-/// The memory of a subscription besides its name.
-const SUBSCRIPTION_BYTES: usize = 512;
 
 const NOT_COUNTED: &str =
     "TRYAGAIN no leader has recorded the subscription; connect and subscribe again";
-
-#[derive(Default)]
-pub(super) struct Subscribed {
-    names: [BTreeSet<Bytes>; 3],
-    /// Their memory; 0 without any.
-    pub(super) bytes: usize,
-}
-
-impl Subscribed {
-    /// The commands that make these subscriptions.
-    pub(super) fn commands(&self) -> impl Iterator<Item = Vec<Bytes>> {
-        let commands = ["subscribe", "psubscribe", "ssubscribe"].into_iter();
-        let used = commands
-            .zip(&self.names)
-            .filter(|(_, names)| !names.is_empty());
-        used.map(|(command, names)| {
-            let name = std::iter::once(command.into());
-            name.chain(names.iter().cloned()).collect()
-        })
-    }
-}
 
 impl Session {
     /// A subscriber that reads after the message sees the publisher's earlier writes. Later commands
@@ -131,12 +107,7 @@ impl Session {
         topic: Topic,
         names: &[Bytes],
     ) -> Result<BytesMut> {
-        self.may_hold(
-            names
-                .iter()
-                .map(|name| SUBSCRIPTION_BYTES + name.len())
-                .sum(),
-        )?;
+        self.may_hold(names.iter().map(Subscribed::bytes_of).sum())?;
         let mut out = BytesMut::new();
         for name in names {
             self.subscribe(topic, Bytes::copy_from_slice(name));
@@ -153,7 +124,7 @@ impl Session {
         mut names: Vec<Bytes>,
     ) -> BytesMut {
         if names.is_empty() {
-            names.extend(self.subscribed.names[topic as usize].iter().cloned());
+            names = self.subscribed.names(topic);
         }
         let mut out = BytesMut::new();
         if names.is_empty() {
@@ -170,14 +141,8 @@ impl Session {
 
     /// Appends the reply about one name, and shows the new counts in CLIENT LIST.
     fn confirm(&self, command: &Command, topic: Topic, name: Option<Bytes>, out: &mut BytesMut) {
-        let counts @ [channels, patterns, shards] =
-            self.subscribed.names.each_ref().map(BTreeSet::len);
-        self.client.details().subscriptions = counts;
-        let count = if topic == Topic::Shard {
-            shards
-        } else {
-            channels + patterns
-        };
+        self.client.details().subscriptions = self.subscribed.counts();
+        let count = self.subscribed.count_in_reply(topic);
         let items = vec![
             Reply::bulk(command.name),
             Reply::optional(name),
@@ -188,7 +153,7 @@ impl Session {
 
     pub(super) fn unsubscribe_all(&mut self) {
         for topic in [Topic::Channel, Topic::Pattern, Topic::Shard] {
-            while let Some(name) = self.subscribed.names[topic as usize].first().cloned() {
+            for name in self.subscribed.names(topic) {
                 self.unsubscribe(topic, &name);
             }
         }
@@ -196,8 +161,7 @@ impl Session {
     }
 
     fn subscribe(&mut self, topic: Topic, name: Bytes) {
-        if self.subscribed.names[topic as usize].insert(name.clone()) {
-            self.subscribed.bytes += SUBSCRIPTION_BYTES + name.len();
+        if self.subscribed.add(topic, &name) {
             let (now, registry) = (self.now(), self.context.registry());
             registry.subscriber_counts.add(topic, &name);
             lock(&registry.subscriptions).add(topic, name, &self.client, now);
@@ -205,8 +169,7 @@ impl Session {
     }
 
     fn unsubscribe(&mut self, topic: Topic, name: &Bytes) {
-        if self.subscribed.names[topic as usize].remove(name) {
-            self.subscribed.bytes -= SUBSCRIPTION_BYTES + name.len();
+        if self.subscribed.remove(topic, name) {
             let registry = self.context.registry();
             lock(&registry.subscriptions).remove(topic, name, self.client.id);
             registry.subscriber_counts.remove(topic, name);

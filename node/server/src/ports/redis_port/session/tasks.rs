@@ -8,7 +8,8 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Call, Mark, Session};
+use super::{Mark, Session};
+use crate::ports::redis_port::execute::Call;
 
 type Step = Box<dyn FnOnce(&mut Session) + Send>;
 
@@ -55,7 +56,7 @@ impl Session {
         mark: Mark,
         step: impl FnOnce(&mut Self) + Send + 'static,
     ) {
-        if self.slots.next_reply() == mark.slot {
+        if self.replies.next_reply() == mark.slot {
             self.run_step(mark, step);
         } else {
             self.tasks.deferred = Some((mark, Box::new(step)));
@@ -112,7 +113,7 @@ impl Session {
         if let Some((mark, step)) = self
             .tasks
             .deferred
-            .take_if(|(mark, _)| mark.slot == self.slots.next_reply())
+            .take_if(|(mark, _)| mark.slot == self.replies.next_reply())
         {
             self.run_step(mark, step);
             // Parsing has already had its turn in this pass.

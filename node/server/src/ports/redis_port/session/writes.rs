@@ -7,9 +7,9 @@ use kelp_raft::{OperationRef, ReplyStatus, is_digest};
 use kelp_redis::Result;
 use tokio::sync::oneshot;
 
-use super::{Call, Mark, Session, Wait};
+use super::{Input, Mark, Session, Wait};
 use crate::ports::redis_port::answer::Answer;
-use crate::ports::redis_port::execute::Executed;
+use crate::ports::redis_port::execute::{Call, Executed};
 use crate::ports::redis_port::pops::PutBack;
 use crate::ports::redis_port::proposal::Purpose;
 use crate::replica::proposer::outbox::WriteOutcome;
@@ -32,7 +32,7 @@ impl Session {
                     call.database,
                     &[OperationRef::Redis { request: &request }],
                 );
-                self.repeatable = Some(call);
+                self.replies.keep_for_repeat(call);
             }
             Err(error) => self.refuse(mark, error),
         }
@@ -58,10 +58,7 @@ impl Session {
         }
         let context = Arc::clone(&self.context);
         let then = move |session: &mut Self, result| session.executed(mark, result);
-        match (
-            status,
-            self.repeatable.take_if(|_| mark.slot == self.last_slot),
-        ) {
+        match (status, self.replies.take_repeatable(mark.slot)) {
             (ReplyStatus::TryAgain, Some(call)) => {
                 self.alone(mark, async move { context.propose(&call).await }, then);
             }
@@ -88,7 +85,7 @@ impl Session {
                 position: Some((_, revision)),
                 ..
             }) => {
-                self.note_own_write(revision);
+                self.tracking.note_own_write(revision);
                 self.answer_encoded(mark, reply.into());
             }
             Ok(Executed { reply, .. }) => self.answer_read(mark, reply.into()),
@@ -98,7 +95,7 @@ impl Session {
 
     /// Runs a blocking command. All earlier commands are answered.
     pub(super) fn block(&mut self, mark: Mark, call: Arc<Call>) {
-        if self.ending.is_some() {
+        if self.input != Input::Open {
             return self.close_unanswered(mark);
         }
         let bytes = call.request.commands[0].len() * WAITING_KEY_BYTES;
@@ -111,8 +108,8 @@ impl Session {
         let (context, client) = (Arc::clone(&self.context), Arc::clone(&self.client));
         let arguments = self
             .tracking
-            .as_ref()
-            .map(|_| call.request.commands[0].clone());
+            .is_on()
+            .then(|| call.request.commands[0].clone());
         let work = async move {
             let reply = context
                 .block(&client, &call, interrupted)

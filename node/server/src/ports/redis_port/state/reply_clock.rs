@@ -8,13 +8,9 @@ use std::time::Duration;
 
 use kelp_seams::Monotonic;
 
-/// Checked every 50 ms, so replies come within 2.5 s.
-pub(crate) const REPLY_TIME_MAX: Duration = Duration::from_millis(2_400);
+use crate::ports::redis_port::timeouts::REPLY_TIME_MAX;
 
-/// Timeout for each chunk of a command that takes several log entries.
-pub(super) const PIECE_TIME_MAX: Duration = Duration::from_secs(10);
-
-pub(super) struct ReplyClock {
+pub(in crate::ports::redis_port) struct ReplyClock {
     /// The command whose reply is the next one.
     next: u64,
     since: Monotonic,
@@ -22,7 +18,7 @@ pub(super) struct ReplyClock {
 }
 
 impl ReplyClock {
-    pub(super) fn new(now: Monotonic) -> Self {
+    pub(crate) fn new(now: Monotonic) -> Self {
         Self {
             next: 0,
             since: now,
@@ -31,23 +27,23 @@ impl ReplyClock {
     }
 
     /// The client begins to wait.
-    pub(super) fn begin(&mut self, now: Monotonic) {
+    pub(crate) fn begin(&mut self, now: Monotonic) {
         self.since = now;
         self.time_max = REPLY_TIME_MAX;
     }
 
     /// Since when the client waits.
-    pub(super) fn since(&self) -> Monotonic {
+    pub(crate) fn since(&self) -> Monotonic {
         self.since
     }
 
     /// Extends the timeout to at least `time`.
-    pub(super) fn allow(&mut self, time: Duration) {
+    pub(crate) fn allow(&mut self, time: Duration) {
         self.time_max = self.time_max.max(time);
     }
 
     /// Records that all commands before `next` have their replies.
-    pub(super) fn replied(&mut self, next: u64, now: Monotonic) {
+    pub(crate) fn replied(&mut self, next: u64, now: Monotonic) {
         if next != self.next {
             self.next = next;
             self.since = now;
@@ -55,7 +51,7 @@ impl ReplyClock {
     }
 
     /// Returns whether the timeout has expired, and then restarts it.
-    pub(super) fn is_over(&mut self, now: Monotonic) -> bool {
+    pub(crate) fn is_over(&mut self, now: Monotonic) -> bool {
         let is_over = now.saturating_duration_since(self.since) >= self.time_max;
         if is_over {
             self.since = now;

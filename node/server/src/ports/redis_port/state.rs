@@ -1,0 +1,18 @@
+//! The parts of one connection's state, each with its own invariants.
+//!
+//! The session holds one of each, and connects them with the socket, the lane and the registry. They
+//! know neither the session nor each other, except that a transaction owns its watched keys.
+
+mod reply_clock;
+mod reply_order;
+mod subscribed;
+mod tracking;
+mod transaction;
+mod watched_keys;
+
+pub(super) use reply_clock::ReplyClock;
+pub(super) use reply_order::{ReplyMode, ReplyOrder};
+pub(super) use subscribed::Subscribed;
+pub(super) use tracking::Tracking;
+pub(super) use transaction::{Queued, Transaction};
+pub(super) use watched_keys::WatchedKeys;

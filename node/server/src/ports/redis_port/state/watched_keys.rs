@@ -1,0 +1,152 @@
+//! The keys that one connection watches, with the revisions that it has seen.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_raft::{Revision, StateError, StateView};
+use kelp_redis::{Reply, Result, Watch};
+use kelp_seams::mutant;
+
+use crate::base::lock::lock;
+use crate::ports::redis_port::RedisContext;
+use crate::ports::redis_port::execute::{Call, Executed};
+use crate::ports::redis_port::watches::Key;
+
+/// The memory of a watched key, besides its name.
+const KEY_BYTES: usize = 160;
+
+/// Apply asks for another check when an unrelated key of the same bucket was removed, which is rare.
+/// After this many, EXEC reports a conflict.
+const CHECKS_MAX: usize = 8;
+
+/// Invariants:
+/// - Each key is in the registry, from before its revision is read until this is dropped. So no
+///   write after that read is missed.
+/// - A key whose read is pending or has failed counts as changed.
+pub(in crate::ports::redis_port) struct WatchedKeys {
+    context: Arc<RedisContext>,
+    keys: BTreeMap<Key, Seen>,
+    bytes: usize,
+    /// How often the registry had skipped changes when the first key was added.
+    gaps: u64,
+}
+
+/// What WATCH has read of a key.
+#[derive(Clone, Copy)]
+pub(in crate::ports::redis_port) struct Seen {
+    /// 0 if the key was absent.
+    revision: u64,
+    /// The revision of the view.
+    read_at: Revision,
+}
+
+impl WatchedKeys {
+    pub(super) fn new(context: &Arc<RedisContext>) -> Self {
+        let gaps = lock(&context.registry().watches).gaps();
+        Self {
+            context: Arc::clone(context),
+            keys: BTreeMap::new(),
+            bytes: 0,
+            gaps,
+        }
+    }
+
+    /// The memory of watching this key.
+    pub(crate) fn bytes_of(key: &Bytes) -> usize {
+        KEY_BYTES + key.len()
+    }
+
+    /// Returns the key if it is new. Its revision must then be read.
+    pub(crate) fn add(&mut self, key: Key) -> Option<Key> {
+        if self.keys.contains_key(&key) {
+            return None;
+        }
+        self.bytes += Self::bytes_of(&key.1);
+        // No key has this revision.
+        let unread = Seen {
+            revision: u64::MAX,
+            read_at: Revision::new(u64::MAX),
+        };
+        self.keys.insert(key.clone(), unread);
+        lock(&self.context.registry().watches).add(key.clone());
+        Some(key)
+    }
+
+    /// Reads the revisions of added keys. It may block.
+    pub(crate) fn read(
+        view: &StateView,
+        keys: Vec<Key>,
+    ) -> std::result::Result<Vec<(Key, Seen)>, StateError> {
+        let (read_at, mut view) = (view.revision()?, view.redis(0)?);
+        let seen = keys.into_iter().map(|key| {
+            let found = view.lookup(key.0, &key.1)?;
+            let revision = found.map_or(0, |value| value.revision);
+            Ok((key, Seen { revision, read_at }))
+        });
+        seen.collect()
+    }
+
+    /// Takes the result of [`WatchedKeys::read`].
+    pub(crate) fn note_read(&mut self, seen: Vec<(Key, Seen)>) {
+        self.keys.extend(seen);
+    }
+
+    /// The keys and revisions that apply compares.
+    pub(crate) fn watches(&self) -> Vec<Watch> {
+        let watches = self.keys.iter().map(|((database, key), seen)| Watch {
+            database: *database,
+            key: key.clone(),
+            revision: seen.revision,
+        });
+        watches.collect()
+    }
+
+    /// Whether a key was absent. The transaction then needs [`WatchedKeys::propose`].
+    pub(crate) fn has_absent(&self) -> bool {
+        self.absent().next().is_some()
+    }
+
+    /// Proposes a transaction once no absent key was written up to now. Apply checks the rest.
+    pub(crate) async fn propose(&self, mut call: Call) -> Result<Executed> {
+        for _ in 0..CHECKS_MAX {
+            call.request.absent_through = self.context.catch_up().await?.get();
+            if self.was_absent_key_written() && !mutant!("watch_only_revisions") {
+                break;
+            }
+            let executed = self.context.propose(&call).await?;
+            if !executed.is_blocked {
+                return Ok(executed);
+            }
+        }
+        Ok(call.answered(&Reply::NullArray))
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.keys.len()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    fn absent(&self) -> impl Iterator<Item = (&Key, &Seen)> {
+        self.keys.iter().filter(|(_, seen)| seen.revision == 0)
+    }
+
+    fn was_absent_key_written(&self) -> bool {
+        let watches = lock(&self.context.registry().watches);
+        watches.gaps() != self.gaps
+            || self
+                .absent()
+                .any(|(key, seen)| watches.was_written_after(key, seen.read_at))
+    }
+}
+
+impl Drop for WatchedKeys {
+    fn drop(&mut self) {
+        for key in std::mem::take(&mut self.keys).into_keys() {
+            lock(&self.context.registry().watches).remove(key);
+        }
+    }
+}
