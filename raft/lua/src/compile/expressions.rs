@@ -110,6 +110,7 @@ impl Generator<'_> {
 
     /// Drops extra values, and fills up with `nil`.
     pub(super) fn push_exactly(&mut self, values: &[Expression], count: usize) -> Result {
+        // Reserving first refuses too many values, and gives `end`. They are then pushed one by one.
         let first = self.reserve(count)?;
         let end = self.top();
         self.release(first);
@@ -152,6 +153,8 @@ impl Generator<'_> {
             early.extend(self.branch(operand, stop)?);
         }
         let mut jumps = self.branch(last, when)?;
+        // An operand that stops the evaluation is the result. Otherwise the code continues after
+        // the last test.
         if stop == when {
             jumps.extend(early);
         } else {
@@ -220,6 +223,7 @@ impl Generator<'_> {
     }
 
     fn closure(&mut self, function: &Function) -> Result<Operand> {
+        // The child is generated in a state of its own, and takes none of these registers.
         let child = self.function(function)?;
         let index = self.current.prototype.children.len() as u32;
         self.current.prototype.children.push(child);
@@ -274,6 +278,7 @@ impl Generator<'_> {
     ) -> Result<Operand> {
         if let Some(name) = method {
             self.line = line;
+            // The object is copied to the first argument before the method overwrites it.
             self.emit(Instruction::Move(target + 1, target.into()));
             let key = self.string(name);
             self.read(target, Place::Index(target.into(), key))?;
@@ -283,6 +288,7 @@ impl Generator<'_> {
         let count = self
             .push_all(arguments)?
             .map(|count| count + u8::from(method.is_some()));
+        // The arguments may have moved the line, and an error must name that of the call.
         self.line = line;
         self.note(target.into());
         self.produce(target, Instruction::Call(target, count, Some(1)))
@@ -305,6 +311,7 @@ impl Generator<'_> {
         let target = self.top();
         let mut left = self.late_operand(first, false)?;
         for Operation(operator, right, line) in operations {
+            // The right operand may assign to a captured variable on the left, which is read after it.
             let right = self.operand(right)?;
             self.read_late(target);
             self.line = *line;
@@ -342,6 +349,7 @@ impl Generator<'_> {
             if index > 0 {
                 exits.push(self.emit(Instruction::JumpIf(stop, target.into(), 0)));
             }
+            // Each operand uses the same register, which holds the result wherever the jump is taken.
             self.push(operand)?;
             self.release(target);
         }

@@ -112,6 +112,7 @@ impl Generator<'_> {
         self.emit(Instruction::Return(0, Some(0)));
         self.bytes += PROTOTYPE_BYTES;
         let prototype = mem::replace(&mut self.current, outer).prototype;
+        // The outer function is current again, and the captures are its places.
         let captures = function.upvalues.iter().map(|id| match self.variable(*id) {
             Place::Upvalue(index) => Capture::Upvalue(index),
             _ => Capture::Register(self.registers[*id]),
@@ -195,7 +196,8 @@ impl Generator<'_> {
         self.describe(register, kind, &self.variables[id].name);
     }
 
-    /// Records the origin of an operand of the next instruction.
+    /// Records the origin of an operand of the next instruction. Call it before that is emitted, and
+    /// before the register is released, which forgets the origin.
     pub(super) fn note(&mut self, operand: Operand) {
         if let Some(Some(origin)) = self.current.used.get(operand as usize) {
             let prototype = &mut self.current.prototype;
@@ -269,6 +271,8 @@ impl Generator<'_> {
             Statement::Call(call) => self.push_many(call, Some(0)),
             Statement::Local(variables, values) => self.local(variables, values),
             Statement::LocalFunction(id, function) => {
+                // The variable is bound before the closure is made, so that a recursive function
+                // captures its own cell.
                 self.local(&[*id], &[])?;
                 self.assign(
                     &[Expression::Variable(*id)],
@@ -286,6 +290,7 @@ impl Generator<'_> {
                 Ok(())
             }),
             Statement::Repeat(body, condition) => self.breakable(|this, start| {
+                // Not `block`: the condition sees the variables of the body.
                 for statement in body {
                     this.statement(statement)?;
                 }
@@ -304,6 +309,7 @@ impl Generator<'_> {
     }
 
     fn local(&mut self, variables: &[VariableId], values: &[Expression]) -> Result {
+        // The values land in the registers that then become the variables.
         self.push_exactly(values, variables.len())?;
         self.bind(variables);
         Ok(())
@@ -327,6 +333,7 @@ impl Generator<'_> {
             if index + 1 < arms.len() || !otherwise.is_empty() {
                 exits.push(self.emit(Instruction::Jump(0)));
             }
+            // After the exit jump, which only this arm may reach.
             self.land(&skips);
         }
         self.block(otherwise)?;
@@ -341,8 +348,10 @@ impl Generator<'_> {
         if header.is_numeric {
             self.emit(Instruction::ForPrepare(first));
         }
+        // The test stands after the body, so that an iteration needs one jump.
         let entry = self.emit(Instruction::Jump(0));
         let body = self.here();
+        // Binding is a part of the body, so a captured variable gets a new cell in each iteration.
         self.reserve(header.variables.len())?;
         self.bind(&header.variables);
         self.block(&header.body)?;
@@ -374,6 +383,7 @@ impl Generator<'_> {
     fn assign(&mut self, targets: &[Expression], values: &[Expression], line: u32) -> Result {
         let top = self.top();
         if let ([target], [value]) = (targets, values) {
+            // The table and the key are evaluated before the value, as in Lua 5.1.
             let place = self.place(target, false)?;
             let value = self.operand(value)?;
             self.read_late(top);
@@ -391,6 +401,8 @@ impl Generator<'_> {
             let first = Operand::from(self.top());
             self.push_exactly(values, targets.len())?;
             self.read_late(top);
+            // All values exist before the first store, so `a, b = b, a` swaps. Lua 5.1 stores from
+            // right to left, which shows if two targets are the same.
             for (offset, place) in places.into_iter().enumerate().rev() {
                 self.store(place, first + offset as Operand, line);
             }

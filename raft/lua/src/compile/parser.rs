@@ -147,6 +147,7 @@ impl Parser<'_> {
             self.expressions()?
         };
         self.lexer.require("do")?;
+        // After the values of the loop, which do not see its variables.
         let variables = self.declare(names)?;
         let body = self.loop_body()?;
         self.lexer.close("end", "for", line)?;
@@ -183,6 +184,7 @@ impl Parser<'_> {
 
     fn local(&mut self, line: u32) -> Result<Statement> {
         if self.lexer.accept("function")? {
+            // Before the body, which may call the function.
             let variable = self.scopes.declare(self.lexer.name()?, line)?;
             return Ok(Statement::LocalFunction(
                 variable,
@@ -195,6 +197,7 @@ impl Parser<'_> {
         } else {
             Vec::new()
         };
+        // After the values: `local x = x` reads the outer variable.
         Ok(Statement::Local(self.declare(names)?, values))
     }
 

@@ -84,6 +84,8 @@ impl Scopes {
         };
         let variable = &mut self.variables[id];
         variable.is_used = true;
+        // Each function between the use and the declaration passes the variable on. From the inside
+        // out, the first that has it already shows that the others do.
         for OpenFunction { tree, .. } in self.functions[variable.level..].iter_mut().rev() {
             variable.is_captured = true;
             if tree.upvalues.contains(&id) {

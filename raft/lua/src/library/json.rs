@@ -1,5 +1,7 @@
 //! The `cjson` library: its options and the encoder. Options last until the run ends.
 
+use std::ops::RangeInclusive;
+
 use super::{Functions, json_decode, shape};
 use crate::{Error, Id, Result, Value, Vm, number};
 
@@ -15,21 +17,21 @@ pub(super) const FUNCTIONS: Functions = &[
     ("decode", json_decode::decode),
     ("encode_sparse_array", |vm| {
         choice(vm, SWITCH, |options| &mut options.sparse_as_object)?;
-        integer(vm, 2, (0, OPTION_MAX), |options| &mut options.sparse_ratio)?;
-        integer(vm, 3, (0, OPTION_MAX), |options| &mut options.sparse_safe)
+        integer(vm, 2, 0..=OPTION_MAX, |options| &mut options.sparse_ratio)?;
+        integer(vm, 3, 0..=OPTION_MAX, |options| &mut options.sparse_safe)
     }),
     ("encode_max_depth", |vm| {
-        integer(vm, 1, (1, OPTION_MAX), |options| {
+        integer(vm, 1, 1..=OPTION_MAX, |options| {
             &mut options.encode_depth_max
         })
     }),
     ("decode_max_depth", |vm| {
-        integer(vm, 1, (1, OPTION_MAX), |options| {
+        integer(vm, 1, 1..=OPTION_MAX, |options| {
             &mut options.decode_depth_max
         })
     }),
     ("encode_number_precision", |vm| {
-        integer(vm, 1, (1, number::DIGITS), |options| &mut options.digits)
+        integer(vm, 1, 1..=number::DIGITS, |options| &mut options.digits)
     }),
     ("encode_keep_buffer", |vm| {
         choice(vm, SWITCH, |options| &mut options.keep_buffer)
@@ -78,12 +80,13 @@ type Selector = fn(&mut JsonOptions) -> &mut usize;
 fn integer(
     vm: &mut Vm<'_>,
     position: usize,
-    (low, high): (usize, usize),
+    allowed: RangeInclusive<usize>,
     option: Selector,
 ) -> Result {
     let current = *option(&mut vm.json);
     let value = vm.integer_or(position, current as i64)? as usize;
-    if !(low..=high).contains(&value) {
+    if !allowed.contains(&value) {
+        let (low, high) = allowed.into_inner();
         return Err(vm.argument_error(1, format!("expected integer between {low} and {high}")));
     }
     *option(&mut vm.json) = value;
