@@ -1,8 +1,8 @@
 //! What all collection types share: the record, and the choice between the two layouts.
 //!
-//! A small collection is *inline*: its elements are in its record. A large one is *apart*: each
+//! A small collection is *inline*: its elements are in its record. A large one is *in rows*: each
 //! element is a row below a prefix with the user key and an id. It becomes inline again only after
-//! it was empty. The id is the revision at which it went apart, so rows that a blind SET left behind
+//! it was empty. The id is the revision at which it moved to rows, so rows that a blind SET left behind
 //! never belong to a later collection.
 
 pub(crate) mod copy;
@@ -33,7 +33,7 @@ pub(crate) struct Collection {
     pub(crate) count: u64,
     /// Fields of the type. They never contain the prefix, so rows can be copied to another key.
     pub(crate) header: Bytes,
-    /// Name and value of each element; empty when it is apart.
+    /// Name and value of each element; empty when it is in rows.
     pub(crate) inline: Vec<Row>,
     /// 0 while it is inline.
     id: u64,
@@ -127,7 +127,7 @@ impl Collection {
         })
     }
 
-    /// The prefix of a value's rows and its number of elements, if it is apart.
+    /// The prefix of a value's rows and its number of elements, if it is in rows.
     pub(crate) fn rows_of(database: u8, key: &[u8], value: &Value) -> Result<Option<(Bytes, u64)>> {
         if value.kind == Kind::String {
             return Ok(None);
@@ -166,7 +166,7 @@ impl Collection {
     }
 
     /// Switches to rows, and returns the inline elements for the caller to write.
-    pub(crate) fn go_apart(&mut self, context: &Context<'_>) -> Vec<Row> {
+    pub(crate) fn move_to_rows(&mut self, context: &Context<'_>) -> Vec<Row> {
         self.id = context.environment.revision;
         self.prefix = element_prefix(context.database, &self.key, self.id);
         std::mem::take(&mut self.inline)

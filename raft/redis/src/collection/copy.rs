@@ -59,7 +59,7 @@ pub(crate) fn write_rows(context: &mut Context<'_>, prefix: &[u8], rows: Vec<Row
         .try_for_each(|(rest, value)| context.put(join(&[prefix, &rest]), value))
 }
 
-/// Writes the record of a copy whose rows, if it is apart, were written under `id`.
+/// Writes the record of a copy whose rows, if it is in rows, were written under `id`.
 pub(crate) fn publish(
     context: &mut Context<'_>,
     key: &Bytes,

@@ -43,7 +43,7 @@ impl Collection {
         Ok(found)
     }
 
-    /// Writes the row of a member. The collection is apart; the caller updates the count.
+    /// Writes the row of a member. The collection is in rows; the caller updates the count.
     pub(crate) fn put_member(
         &self,
         context: &mut Context<'_>,
@@ -75,7 +75,7 @@ impl Collection {
         if !self.is_overfull(context) {
             return Ok(Vec::new());
         }
-        let moved = self.go_apart(context);
+        let moved = self.move_to_rows(context);
         for (name, value) in &moved {
             self.put_member(context, name, value.clone())?;
         }

@@ -99,7 +99,7 @@ pub(crate) fn distinct(
         .collect()
 }
 
-/// The least work of `distinct` for a collection that is apart.
+/// The least work of `distinct` for a collection in rows.
 pub(crate) fn distinct_work_min(collection: &Collection, count: u64) -> u64 {
     if prefers_draws(collection, count) {
         count.saturating_mul(SEEK_WORK)

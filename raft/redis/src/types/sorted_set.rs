@@ -1,6 +1,6 @@
 //! Sorted sets: their commands, and what other types need of them.
 //!
-//! The commands work on a [`SortedSet`], which hides the two layouts. A set that is apart has an
+//! The commands work on a [`SortedSet`], which hides the two layouts. A set in rows has an
 //! `Index` for order and rank.
 
 mod add;

@@ -1,4 +1,4 @@
-//! Streams and their consumer groups. A stream is always apart.
+//! Streams and their consumer groups. A stream is always in rows.
 //!
 //! Deliveries, claims and acknowledgements write only the rows of their group. As in Redis, they
 //! neither fail a WATCH nor wake blocked readers.

@@ -106,7 +106,7 @@ impl<'a> StagedStore<'a> {
             "zrangestore" => sorted_set::range_part(context, self.arguments, from)?,
             _ => sorted_set::combined_part(context, self.arguments, self.kind, from)?,
         };
-        // A collection that goes apart takes the revision as its id.
+        // A collection that moves to rows takes the revision as its id.
         let revision = std::mem::replace(&mut context.environment.revision, id);
         let added = match self.kind {
             Kind::Set => part

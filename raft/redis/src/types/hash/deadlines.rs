@@ -124,7 +124,7 @@ pub(super) fn live_count(context: &Context<'_>, hash: &Hash) -> Result<u64> {
     collection.count.checked_sub(expired).ok_or(CORRUPT)
 }
 
-/// Whether a field of a hash that is apart expires later. Checking the first such deadline also
+/// Whether a field of a hash in rows expires later. Checking the first such deadline also
 /// shows a read whether it is overdue.
 fn has_future_deadline(context: &Context<'_>, collection: &Collection) -> Result<bool> {
     let Some((key, _)) = context.first(future_span(context, collection), Direction::Forward)?

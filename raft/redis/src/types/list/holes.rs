@@ -34,6 +34,7 @@ impl List {
             return Ok(from.at(positions, distance));
         }
         let (reachable, _) = from.split(positions, distance + self.hole_count() + 1);
+        // Holes are counted from that end inward, because each can move the element past the next.
         for block in self.blocks(context, &reachable, from) {
             let block = block?;
             let innermost = from.at(&block.positions(), BLOCK_POSITIONS - 1);
@@ -102,6 +103,7 @@ impl List {
         let numbers = block_numbers(removed);
         let (outer, innermost) = end.split(&numbers, numbers.end - numbers.start - 1);
         self.delete_rows(context, HOLES, outer)?;
+        // Only the innermost block can also have holes that stay.
         let mut block = self.block(context, innermost.start)?;
         for hole in block.holes().filter(|hole| removed.contains(hole)) {
             block.mark(hole, false);

@@ -61,26 +61,35 @@ pub(super) fn blmpop(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<R
 }
 
 pub(super) fn lmove(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let ends = (End::parse(&arguments[3])?, End::parse(&arguments[4])?);
-    move_one(context, arguments, ends).map(Reply::optional)
+    let (from, to) = (End::parse(&arguments[3])?, End::parse(&arguments[4])?);
+    move_one(context, arguments, from, to).map(Reply::optional)
 }
 
 pub(super) fn rpoplpush(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    move_one(context, arguments, (End::Tail, End::Head)).map(Reply::optional)
+    move_one(context, arguments, End::Tail, End::Head).map(Reply::optional)
 }
 
 pub(super) fn blmove(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    let ends = (End::parse(&arguments[3])?, End::parse(&arguments[4])?);
-    move_or_wait(context, arguments, ends)
+    move_or_wait(
+        context,
+        arguments,
+        End::parse(&arguments[3])?,
+        End::parse(&arguments[4])?,
+    )
 }
 
 pub(super) fn brpoplpush(context: &mut Context<'_>, arguments: &[Bytes]) -> Result<Reply> {
-    move_or_wait(context, arguments, (End::Tail, End::Head))
+    move_or_wait(context, arguments, End::Tail, End::Head)
 }
 
-fn move_or_wait(context: &mut Context<'_>, arguments: &[Bytes], ends: (End, End)) -> Result<Reply> {
+fn move_or_wait(
+    context: &mut Context<'_>,
+    arguments: &[Bytes],
+    from: End,
+    to: End,
+) -> Result<Reply> {
     let timeout = timeout(&arguments[arguments.len() - 1])?;
-    Ok(match move_one(context, arguments, ends)? {
+    Ok(match move_one(context, arguments, from, to)? {
         None if !context.is_nested => wait(context, &arguments[1..2], timeout),
         moved => Reply::optional(moved),
     })
@@ -89,7 +98,8 @@ fn move_or_wait(context: &mut Context<'_>, arguments: &[Bytes], ends: (End, End)
 fn move_one(
     context: &mut Context<'_>,
     arguments: &[Bytes],
-    (from, to): (End, End),
+    from: End,
+    to: End,
 ) -> Result<Option<Bytes>> {
     let mut source = List::open(context, &arguments[1])?;
     if source.is_empty() {

@@ -1,4 +1,4 @@
-//! The elements of a list that is apart. Each is a row whose key is its *position*.
+//! The elements of a list in rows. Each is a row whose key is its *position*.
 //!
 //! Positions ascend from head to tail. They are consecutive except for the holes that LREM leaves.
 

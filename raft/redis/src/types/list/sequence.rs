@@ -1,6 +1,6 @@
 //! A list in either layout. An *index* counts elements from the head, starting at 0.
 //!
-//! Inline elements are handled here, and `rows` handles a list that is apart.
+//! Inline elements are handled here, and `rows` handles a list in rows.
 
 use std::ops::Range;
 
@@ -20,7 +20,7 @@ pub(super) const FIRST_POSITION: u64 = 1 << 63;
 
 /// An open list. An absent key is an empty list.
 ///
-/// Invariants, while it is apart:
+/// Invariants, while it is in rows:
 /// - All rows are within `positions`, whose first and last position hold elements.
 /// - Exactly the other positions without an element are marked as holes.
 pub(super) struct List {
@@ -164,14 +164,14 @@ impl List {
             self.put_row(context, position, item)?;
         }
         self.collection.count += 1;
-        self.go_apart_if_overfull(context)
+        self.move_to_rows_if_overfull(context)
     }
 
     /// Replaces the element at `index`, which exists.
     pub(super) fn set(&mut self, context: &mut Context<'_>, index: u64, item: Bytes) -> Result<()> {
         if self.collection.is_inline() {
             self.collection.inline[slot(index)].0 = item;
-            return self.go_apart_if_overfull(context);
+            return self.move_to_rows_if_overfull(context);
         }
         let position = self.position_of(context, index)?;
         self.put_row(context, position, item)
@@ -219,9 +219,9 @@ impl List {
         Ok(())
     }
 
-    fn go_apart_if_overfull(&mut self, context: &mut Context<'_>) -> Result<()> {
+    fn move_to_rows_if_overfull(&mut self, context: &mut Context<'_>) -> Result<()> {
         if self.collection.is_overfull(context) {
-            for (item, _) in self.collection.go_apart(context) {
+            for (item, _) in self.collection.move_to_rows(context) {
                 let position = self.extend(End::Tail);
                 self.put_row(context, position, item)?;
             }

@@ -166,7 +166,7 @@ fn rewrite(context: &mut Context<'_>, set: &mut Collection) -> Result<()> {
         names.push(name);
     }
     context.delete_span(set.span(MEMBERS), set.count)?;
-    set.go_apart(context);
+    set.move_to_rows(context);
     names
         .iter()
         .try_for_each(|name| set.put_member(context, name, Bytes::new()))

@@ -1,8 +1,8 @@
-//! Order and rank of a sorted set that is apart.
+//! Order and rank of a sorted set in rows.
 //!
-//! Each member has an order row at its position. About one position in 256 is also a *post* of
-//! level 0, and one in 65,536 a post of both levels. A post counts the members from itself up to the
-//! next post of its level. A hash chooses the posts, so they need no balancing.
+//! Each member has an order row at its position. About one position in 256 is also a *rank counter* of
+//! level 0, and one in 65,536 a counter of both levels. A counter holds the number of members from itself up to the
+//! next counter of its level. A hash chooses the counters, so they need no balancing.
 //!
 //! ```text
 //! level 1   (3)      5
@@ -20,11 +20,11 @@ use crate::layout::{put_sized, put_varint, take_sized, take_varint};
 use crate::{Context, Direction, Error, Result, Row, Span};
 
 pub(super) const ORDER: u8 = 2;
-/// The table of each level of posts.
-pub(super) const POSTS: [u8; LEVEL_COUNT] = [3, 4];
+/// The table of each level of counters.
+pub(super) const COUNTERS: [u8; LEVEL_COUNT] = [3, 4];
 const LEVEL_COUNT: usize = 2;
 
-/// Reading this many members is cheaper than finding a rank through the posts.
+/// Reading this many members is cheaper than finding a rank through the counters.
 pub(super) const WALK_COUNT_MAX: u64 = 256;
 
 const BAD_COUNT: Error = Error::Corrupt("count in a sorted set");
@@ -34,18 +34,18 @@ const BAD_COUNT: Error = Error::Corrupt("count in a sorted set");
 /// Invariants:
 /// - Unless it was emptied, `lowest` and `highest` are positions of members. No scan leaves these
 ///   bounds, so none passes the tombstones of a set that is trimmed at an end.
-/// - On each level, `leading` and the counts of all posts add up to `count`.
+/// - On each level, `leading` and the counts of all counters add up to `count`.
 #[derive(Debug)]
 pub(super) struct Index {
     pub(super) count: u64,
-    /// The members before the first post of each level.
+    /// The members before the first counter of each level.
     pub(super) leading: [u64; LEVEL_COUNT],
     pub(super) lowest: Bytes,
     pub(super) highest: Bytes,
 }
 
 impl Index {
-    /// Writes the posts of a new set. The positions ascend, and there is at least one.
+    /// Writes the counters of a new set. The positions ascend, and there is at least one.
     pub(super) fn build(
         context: &mut Context<'_>,
         set: &Collection,
@@ -55,8 +55,8 @@ impl Index {
         for position in positions.iter().rev() {
             for (level, count) in leading.iter_mut().enumerate() {
                 *count += 1;
-                if is_post(position, level) {
-                    put_post(context, set, level, position, std::mem::take(count))?;
+                if is_counter(position, level) {
+                    put_counter(context, set, level, position, std::mem::take(count))?;
                 }
             }
         }
@@ -160,22 +160,27 @@ impl Index {
         let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
             return Ok(());
         };
+        // All members are counted before any becomes a counter, because that only splits a count.
         let changes: Vec<_> = positions.iter().map(|position| (position, 1)).collect();
         for level in 0..LEVEL_COUNT {
             self.adjust(context, set, level, &changes)?;
         }
         self.count += positions.len() as u64;
+        // The bounds widen before the counters are added, because their scans stay within them.
         self.lowest = first.min(&self.lowest).clone();
         self.highest = last.max(&self.highest).clone();
         for level in 0..LEVEL_COUNT {
-            for position in positions.iter().filter(|position| is_post(position, level)) {
-                self.add_post(context, set, level, position)?;
+            for position in positions
+                .iter()
+                .filter(|position| is_counter(position, level))
+            {
+                self.add_counter(context, set, level, position)?;
             }
         }
         Ok(())
     }
 
-    /// Deletes the order rows and posts of members. The positions ascend;
+    /// Deletes the order rows and counters of members. The positions ascend;
     /// `is_run` says that no other member lies between them.
     pub(super) fn remove(
         &mut self,
@@ -196,10 +201,10 @@ impl Index {
             }
         }
         for level in 0..LEVEL_COUNT {
-            // The preceding post takes over the members of a removed one.
+            // The preceding counter takes over the members of a removed one.
             let mut changes = Vec::new();
             for position in positions {
-                let change = take_post(context, set, level, position)?.cast_signed() - 1;
+                let change = take_counter(context, set, level, position)?.cast_signed() - 1;
                 match changes.last_mut() {
                     Some((_, sum)) if is_run => *sum += change,
                     _ => changes.push((position, change)),
@@ -214,6 +219,7 @@ impl Index {
         if self.count == 0 {
             return Ok(());
         }
+        // The bounds narrow last: the scans above had to reach the removed positions.
         if *first == self.lowest {
             let rest = after(if is_run { last } else { first })..ALL.end;
             self.lowest = nth(self.rows(context, set, rest, Direction::Forward), 0)?;
@@ -225,7 +231,7 @@ impl Index {
         Ok(())
     }
 
-    /// Adds each change to the post before its position, with one seek and one write per post.
+    /// Adds each change to the counter before its position, with one seek and one write per counter.
     fn adjust(
         &mut self,
         context: &mut Context<'_>,
@@ -234,34 +240,36 @@ impl Index {
         mut changes: &[(&Bytes, i64)],
     ) -> Result<()> {
         while let Some((last, _)) = changes.last() {
-            let (post, count) = self.post_before(context, set, level, last)?;
-            let start = changes.partition_point(|(position, _)| Some(*position) < post.as_ref());
+            let (counter, count) = self.counter_before(context, set, level, last)?;
+            let start = changes.partition_point(|(position, _)| Some(*position) < counter.as_ref());
             let change = changes[start..].iter().map(|(_, change)| change).sum();
             let count = count.checked_add_signed(change).ok_or(BAD_COUNT)?;
-            self.set_count(context, set, level, post, count)?;
+            self.set_count(context, set, level, counter, count)?;
             changes = &changes[..start];
         }
         Ok(())
     }
 
-    /// Makes a counted member a post. The level below must be complete.
-    fn add_post(
+    /// Makes a counted member a counter. The level below must be complete.
+    fn add_counter(
         &mut self,
         context: &mut Context<'_>,
         set: &Collection,
         level: usize,
         position: &Bytes,
     ) -> Result<()> {
-        let (post, count) = self.post_before(context, set, level, position)?;
-        let between = post.clone().unwrap_or(ALL.start)..position.clone();
+        let (counter, count) = self.counter_before(context, set, level, position)?;
+        let between = counter.clone().unwrap_or(ALL.start)..position.clone();
         let kept = match level.checked_sub(1) {
             _ if *position == self.highest => count.checked_sub(1).ok_or(BAD_COUNT)?,
             None => self.sum(context, set, ORDER, between)?,
-            Some(below) if post.is_some() => self.sum(context, set, POSTS[below], between)?,
-            Some(below) => self.leading[below] + self.sum(context, set, POSTS[below], between)?,
+            Some(below) if counter.is_some() => self.sum(context, set, COUNTERS[below], between)?,
+            Some(below) => {
+                self.leading[below] + self.sum(context, set, COUNTERS[below], between)?
+            }
         };
-        self.set_count(context, set, level, post, kept)?;
-        put_post(
+        self.set_count(context, set, level, counter, kept)?;
+        put_counter(
             context,
             set,
             level,
@@ -270,8 +278,8 @@ impl Index {
         )
     }
 
-    /// The last post below `position` and its count, or else the leading count.
-    fn post_before(
+    /// The last counter below `position` and its count, or else the leading count.
+    fn counter_before(
         &self,
         context: &Context<'_>,
         set: &Collection,
@@ -281,11 +289,11 @@ impl Index {
         if self.leading[level] < self.count {
             let below = ALL.start..position.clone();
             if let Some(row) = self
-                .scan(context, set, POSTS[level], below, Direction::Reverse)
+                .scan(context, set, COUNTERS[level], below, Direction::Reverse)
                 .next()
             {
-                let (post, mut value) = row?;
-                return Ok((Some(post), take_varint(&mut value)?));
+                let (counter, mut value) = row?;
+                return Ok((Some(counter), take_varint(&mut value)?));
             }
         }
         Ok((None, self.leading[level]))
@@ -296,17 +304,17 @@ impl Index {
         context: &mut Context<'_>,
         set: &Collection,
         level: usize,
-        post: Option<Bytes>,
+        counter: Option<Bytes>,
         count: u64,
     ) -> Result<()> {
-        match post {
-            Some(post) => put_post(context, set, level, &post, count)?,
+        match counter {
+            Some(counter) => put_counter(context, set, level, &counter, count)?,
             None => self.leading[level] = count,
         }
         Ok(())
     }
 
-    /// Position and rank of the last post that is below `end` and has at most `rank_max`, or else of
+    /// Position and rank of the last counter that is below `end` and has at most `rank_max`, or else of
     /// the lowest member.
     fn descend(
         &self,
@@ -318,18 +326,18 @@ impl Index {
         let (mut start, mut rank) = (self.lowest.clone(), 0);
         for level in (0..LEVEL_COUNT).rev().filter(|_| rank_max > 0) {
             let mut next_rank = rank.max(self.leading[level]);
-            let mut posts = self.scan(
+            let mut counters = self.scan(
                 context,
                 set,
-                POSTS[level],
+                COUNTERS[level],
                 start.clone()..end.clone(),
                 Direction::Forward,
             );
             while next_rank <= rank_max
-                && let Some(row) = posts.next()
+                && let Some(row) = counters.next()
             {
-                let (post, mut value) = row?;
-                (start, rank) = (post, next_rank);
+                let (counter, mut value) = row?;
+                (start, rank) = (counter, next_rank);
                 next_rank += take_varint(&mut value)?;
             }
         }
@@ -367,12 +375,12 @@ impl Index {
     }
 }
 
-pub(super) fn is_post(position: &[u8], level: usize) -> bool {
+pub(super) fn is_counter(position: &[u8], level: usize) -> bool {
     const SPACING: [u64; LEVEL_COUNT] = [1 << 8, 1 << 16];
     hash_of(position).is_multiple_of(SPACING[level])
 }
 
-fn put_post(
+fn put_counter(
     context: &mut Context<'_>,
     set: &Collection,
     level: usize,
@@ -381,20 +389,20 @@ fn put_post(
 ) -> Result<()> {
     let mut value = Vec::new();
     put_varint(&mut value, count);
-    context.put(set.row_key(POSTS[level], position), value.into())
+    context.put(set.row_key(COUNTERS[level], position), value.into())
 }
 
-/// Deletes a post and returns its count; 0 if the position is not a post.
-fn take_post(
+/// Deletes a counter and returns its count; 0 if the position is not a counter.
+fn take_counter(
     context: &mut Context<'_>,
     set: &Collection,
     level: usize,
     position: &[u8],
 ) -> Result<u64> {
-    if !is_post(position, level) {
+    if !is_counter(position, level) {
         return Ok(0);
     }
-    let key = set.row_key(POSTS[level], position);
+    let key = set.row_key(COUNTERS[level], position);
     let mut value = context.get(&key)?.ok_or(BAD_COUNT)?;
     context.delete(key)?;
     take_varint(&mut value)

@@ -347,7 +347,7 @@ pub(crate) fn extend(
     Ok(())
 }
 
-/// Adds new members to an inline set, which goes apart if they do not fit.
+/// Adds new members to an inline set, which moves to rows if they do not fit.
 fn extend_inline(
     context: &mut Context<'_>,
     set: &mut Collection,
@@ -368,7 +368,7 @@ fn extend_inline(
 /// Writes the inline elements, of which there is at least one, as the only rows of a new id.
 fn move_into_rows(context: &mut Context<'_>, set: &mut Collection) -> Result<()> {
     context.require(set.inline.len() as u64, 2 * WRITE_WORK)?;
-    let rows = set.go_apart(context).into_iter();
+    let rows = set.move_to_rows(context).into_iter();
     let mut positions = rows
         .map(|(name, score)| put_rows(context, set, &name, score))
         .collect::<Result<Vec<_>>>()?;

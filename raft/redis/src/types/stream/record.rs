@@ -51,7 +51,7 @@ impl Stream {
     }
 
     pub(super) fn new(context: &Context<'_>, mut collection: Collection) -> Self {
-        collection.go_apart(context);
+        collection.move_to_rows(context);
         Self {
             entries: IdTable::new(collection.row_key(ENTRIES, &[])),
             last_id: StreamId::MIN,

@@ -5,18 +5,18 @@ use bytes::Bytes;
 use crate::collection::Collection;
 use crate::layout::put_varint;
 use crate::testing::Server;
-use crate::types::sorted_set::index::{Index, ORDER, POSTS};
+use crate::types::sorted_set::index::{COUNTERS, Index, ORDER};
 use crate::types::sorted_set::position::{self, before_score};
 use crate::{Context, Kind, Reply, Result};
 
 const COUNT: u32 = 10_000_000;
 
 /// Writes the rows of a set that lie near its ends and its middle. Member `mN` has the score and
-/// rank N, and the posts are evenly spaced.
+/// rank N, and the counters are evenly spaced.
 fn write_large(context: &mut Context<'_>) -> Result<Reply> {
-    const FIRST_POST: u32 = 200;
+    const FIRST_COUNTER: u32 = 200;
     let mut set = Collection::open_or_new(context, &"k".into(), Kind::SortedSet)?;
-    set.go_apart(context);
+    set.move_to_rows(context);
     let at = |rank: u32| position::of(format!("m{rank}").as_bytes(), rank.into());
     for rank in (0..400)
         .chain(COUNT / 2 - 400..COUNT / 2 + 400)
@@ -29,8 +29,8 @@ fn write_large(context: &mut Context<'_>) -> Result<Reply> {
         )?;
         context.put(set.row_key(ORDER, &at(rank)), Bytes::new())?;
     }
-    for (table, spacing) in POSTS.into_iter().zip([256_u32, 65_536]) {
-        for rank in (FIRST_POST..COUNT).step_by(spacing as usize) {
+    for (table, spacing) in COUNTERS.into_iter().zip([256_u32, 65_536]) {
+        for rank in (FIRST_COUNTER..COUNT).step_by(spacing as usize) {
             if [0, COUNT / 2, COUNT]
                 .iter()
                 .any(|near| near.abs_diff(rank) < 300 * spacing)
@@ -43,7 +43,7 @@ fn write_large(context: &mut Context<'_>) -> Result<Reply> {
     }
     let index = Index {
         count: COUNT.into(),
-        leading: [FIRST_POST.into(); 2],
+        leading: [FIRST_COUNTER.into(); 2],
         lowest: at(0),
         highest: at(COUNT - 1),
     };

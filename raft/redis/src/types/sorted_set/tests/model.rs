@@ -1,15 +1,15 @@
-//! Ranks and posts of a large set against a sorted vector.
+//! Ranks and counters of a large set against a sorted vector.
 
 use bytes::Bytes;
 
 use crate::layout::element_prefix;
 use crate::testing::{Random, Server};
-use crate::types::sorted_set::index::is_post;
+use crate::types::sorted_set::index::is_counter;
 use crate::types::sorted_set::position;
 use crate::{Reply, Row};
 
-/// A member is named by its score. These are posts of both levels.
-const HIGH_POSTS: [u32; 8] = [
+/// A member is named by its score. These are counters of both levels.
+const HIGH_COUNTERS: [u32; 8] = [
     23_827, 46_754, 112_470, 139_016, 163_117, 168_015, 247_047, 371_934,
 ];
 
@@ -32,7 +32,7 @@ fn rows(server: &Server, key: &[u8]) -> Vec<Row> {
 fn change(server: &mut Server, model: &mut Vec<u32>, random: &mut Random, pool: &[u32]) {
     let size = random.pick(&[1, 3, 70, 200]);
     let mut chosen: Vec<_> = (0..size).map(|_| random.pick(pool)).collect();
-    chosen.extend([(); 2].map(|()| random.pick(&HIGH_POSTS)));
+    chosen.extend([(); 2].map(|()| random.pick(&HIGH_COUNTERS)));
     let list = |word: fn(&u32) -> String| chosen.iter().map(word).collect::<String>();
     let size = size.min(model.len());
     match random.below(10) {
@@ -72,12 +72,13 @@ fn change(server: &mut Server, model: &mut Vec<u32>, random: &mut Random, pool: 
 }
 
 #[test]
-fn ranks_agree_with_a_model_while_posts_are_added_and_removed() {
-    let is_post = |score: u32, level| is_post(&position::of(&name(score), score.into()), level);
-    assert!(HIGH_POSTS.iter().all(|score| is_post(*score, 1)));
-    let scores = (HIGH_POSTS[0]..HIGH_POSTS[7] + 9_000).step_by(13);
+fn ranks_agree_with_a_model_while_counters_are_added_and_removed() {
+    let is_counter =
+        |score: u32, level| is_counter(&position::of(&name(score), score.into()), level);
+    assert!(HIGH_COUNTERS.iter().all(|score| is_counter(*score, 1)));
+    let scores = (HIGH_COUNTERS[0]..HIGH_COUNTERS[7] + 9_000).step_by(13);
     let pool: Vec<_> = scores
-        .filter(|score| score % 16 == 0 || is_post(*score, 0))
+        .filter(|score| score % 16 == 0 || is_counter(*score, 0))
         .chain(0..20)
         .collect();
     let (mut server, mut model, mut random) = (Server::new(), Vec::new(), Random::new(1));
