@@ -25,7 +25,7 @@ use axum::response::{IntoResponse, Response};
 use cluster::Collected;
 use futures_util::future::BoxFuture;
 use kelp_redis::acl::{Action, Denial, Rights};
-use kelp_server::access::{Checked, Gate, Refusal};
+use kelp_server::access::{Gate, Refusal, RightsCheck};
 use kelp_server::ports::connections::PortContext;
 use kelp_server::ports::http::{CHALLENGE, Client, Console, ConsoleParts};
 use rounds::Rounds;
@@ -79,7 +79,7 @@ impl Call {
     /// Decides on the request like [`Gate::decide`], and waits for the verdict.
     pub(crate) async fn check(
         &mut self,
-        check: impl Fn(&Rights) -> Result<Checked, Denial>,
+        check: impl Fn(&Rights) -> Result<RightsCheck, Denial>,
     ) -> Result<(), ApiError> {
         let verdict = self
             .gate
@@ -197,7 +197,7 @@ impl Api {
             login::identify(&mut call).await?;
         }
         if let Needs::Right(action) = endpoint.needs {
-            call.check(|rights| rights.check(action).map(|()| Checked::Finally))
+            call.check(|rights| rights.check(action).map(|()| RightsCheck::Final))
                 .await?;
         }
         (endpoint.handler)(call).await

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use change::{Deletion, Write};
 use database::Database;
 use kelp_command::json_bytes::JsonBytes;
-use kelp_server::access::Checked;
+use kelp_server::access::RightsCheck;
 use kelp_server::ports::client_port::with_client;
 use kelp_wire::{CollectionType, Revision};
 use rows::Position;
@@ -95,7 +95,7 @@ async fn as_caller<F: Future<Output = Answer>>(
     let number = query.parsed("db")?.unwrap_or(0);
     query.finish()?;
     // The client port has one status for a missing login and a missing right; HTTP has two.
-    call.check(|_| Ok(Checked::Again)).await?;
+    call.check(|_| Ok(RightsCheck::Repeated)).await?;
     let work = |client| work(Database::new(client, number));
     with_client(call.node, call.gate, work).await
 }

@@ -5,7 +5,7 @@ use axum::http::header::{AUTHORIZATION, COOKIE, SET_COOKIE};
 use axum::response::{IntoResponse, Response};
 use kelp_raft::access::Credential;
 use kelp_redis::acl::{Action, KeyAccess, Rights};
-use kelp_server::access::{Checked, Refusal};
+use kelp_server::access::{Refusal, RightsCheck};
 use kelp_server::ports::http::client;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -146,7 +146,7 @@ pub(crate) fn log_out(call: &Call) -> Response {
 /// `GET /api/v1/caller`
 pub(crate) async fn caller(mut call: Call) -> Result<Response, ApiError> {
     call.request.query()?.finish()?;
-    call.check(|_| Ok(Checked::Finally)).await?;
+    call.check(|_| Ok(RightsCheck::Final)).await?;
     let caller = Caller::new(call.rights()?, call.has_session);
     Ok(json_response(&json!({ "caller": caller })))
 }

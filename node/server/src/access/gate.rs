@@ -23,15 +23,15 @@ use crate::security::certs::Identity;
 use crate::security::tls::ClientCertificate;
 use starting::Asked;
 
-/// Where an allowed request is checked for the last time.
+/// Whether the check at the gate is the last one of a request. A later variant demands more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Checked {
-    /// Again on its view or in apply, or it needs no right.
-    Again,
+pub enum RightsCheck {
+    /// It is checked again on its view or in apply, or it needs no right.
+    Repeated,
     /// Only here, so the table should be the newest. It only reports, and is allowed without a leader.
-    Finally,
+    Final,
     /// Only here, and it affects or observes other clients. It is refused without a leader.
-    Strictly,
+    FinalWithLeader,
 }
 
 /// The decision about a request or a login.
@@ -176,17 +176,20 @@ impl Gate {
 
     /// Decides on a request. `check` is the port's one function that knows its right and keys.
     #[inline]
-    pub fn decide(&mut self, check: impl Fn(&Rights) -> Result<Checked, MissingRight>) -> Verdict {
+    pub fn decide(
+        &mut self,
+        check: impl Fn(&Rights) -> Result<RightsCheck, MissingRight>,
+    ) -> Verdict {
         if self.is_starting
             && let Some(verdict) = self.hold_back(&check)
         {
             return verdict;
         }
         let verdict = match self.user.as_ref().map(|user| check(&user.rights)) {
-            Some(Ok(Checked::Again)) if self.is_noted => return Verdict::Allowed,
-            Some(Ok(Checked::Again)) => Verdict::Allowed,
-            Some(Ok(Checked::Finally)) => self.allow_if_newest(),
-            Some(Ok(Checked::Strictly)) => self.allow_only_if_newest(),
+            Some(Ok(RightsCheck::Repeated)) if self.is_noted => return Verdict::Allowed,
+            Some(Ok(RightsCheck::Repeated)) => Verdict::Allowed,
+            Some(Ok(RightsCheck::Final)) => self.allow_if_newest(),
+            Some(Ok(RightsCheck::FinalWithLeader)) => self.allow_only_if_newest(),
             Some(Err(denial)) => {
                 let verdict = self.refuse_if_newest(Refusal::Denied(denial));
                 self.logged(self.user_name().as_bytes(), verdict)

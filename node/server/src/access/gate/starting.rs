@@ -10,7 +10,7 @@ use kelp_raft::access::{Credential, UserId};
 use kelp_redis::acl::{MissingRight, Rights};
 use tokio::time::Instant;
 
-use super::{Checked, Gate, Verdict, Waited};
+use super::{Gate, RightsCheck, Verdict, Waited};
 use crate::access::lookup::Found;
 
 /// How long a connection uses an answer: the hello and the requests of one command share it.
@@ -29,7 +29,7 @@ impl Gate {
     #[cold]
     pub(super) fn hold_back(
         &mut self,
-        check: &dyn Fn(&Rights) -> Result<Checked, MissingRight>,
+        check: &dyn Fn(&Rights) -> Result<RightsCheck, MissingRight>,
     ) -> Option<Verdict> {
         if self.access.has_confirmed() {
             (self.is_starting, self.asked) = (false, None);
@@ -56,11 +56,11 @@ impl Gate {
                 self.has_features = true;
                 user.as_ref()
                     .is_some_and(|user| check(&user.rights).is_ok())
-                    && checked != Checked::Strictly
+                    && checked != RightsCheck::FinalWithLeader
             }
-            Found::NothingNewer => checked != Checked::Strictly || has_leader,
-            Found::Closed => checked != Checked::Strictly && is_admin,
-            Found::NoAnswer => checked != Checked::Strictly,
+            Found::NothingNewer => checked != RightsCheck::FinalWithLeader || has_leader,
+            Found::Closed => checked != RightsCheck::FinalWithLeader && is_admin,
+            Found::NoAnswer => checked != RightsCheck::FinalWithLeader,
         };
         if is_allowed {
             return None;

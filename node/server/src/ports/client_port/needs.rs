@@ -9,7 +9,7 @@ use kelp_wire::{ExtendedRequest, Operations, Request, RespVersion, Watch, key_af
 
 use super::read::check_scan;
 use super::session::translate;
-use crate::access::Checked;
+use crate::access::RightsCheck;
 use crate::observe::reports::{ReportKind, ReportRequest};
 use crate::ports::administration::AccessRequest;
 
@@ -18,7 +18,7 @@ use crate::ports::administration::AccessRequest;
 pub(super) fn check(
     rights: &Rights,
     request: &ExtendedRequest<'_>,
-) -> Result<Checked, MissingRight> {
+) -> Result<RightsCheck, MissingRight> {
     match request {
         ExtendedRequest::Plain(request) => check_plain(rights, request),
         ExtendedRequest::Redis {
@@ -33,17 +33,17 @@ pub(super) fn check(
             if *database != 0 {
                 rights.check_named_database(*database)?;
             }
-            Ok(Checked::Again)
+            Ok(RightsCheck::Repeated)
         }
         // The enum is not exhaustive. A form without a plain one is refused as unsupported.
-        other => other
-            .plain()
-            .map_or(Ok(Checked::Again), |plain| check_plain(rights, &plain)),
+        other => other.plain().map_or(Ok(RightsCheck::Repeated), |plain| {
+            check_plain(rights, &plain)
+        }),
     }
 }
 
 #[inline]
-fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<Checked, MissingRight> {
+fn check_plain(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, MissingRight> {
     let checked = check_action(rights, request)?;
     if let Some(database) = database_of(request) {
         rights.check_named_database(database)?;
@@ -76,8 +76,8 @@ fn database_of(request: &Request<'_>) -> Option<u8> {
 }
 
 #[inline]
-fn check_action(rights: &Rights, request: &Request<'_>) -> Result<Checked, Denial> {
-    let finally = |action| rights.check(action).map(|()| Checked::Finally);
+fn check_action(rights: &Rights, request: &Request<'_>) -> Result<RightsCheck, Denial> {
+    let finally = |action| rights.check(action).map(|()| RightsCheck::Final);
     let again = match *request {
         Request::Hello(_) | Request::Echo { .. } | Request::Session { .. } => Ok(()),
         Request::Get { key, .. } => rights.check_key(Action::Get, key, KeyAccess::Read),
@@ -111,12 +111,12 @@ fn check_action(rights: &Rights, request: &Request<'_>) -> Result<Checked, Denia
         Request::Status => return finally(Action::Status),
         Request::Metrics => return finally(Action::Metrics),
         Request::SlowLog => return finally(Action::SlowLog),
-        Request::Backup { .. } => return check_backup(rights).map(|()| Checked::Finally),
+        Request::Backup { .. } => return check_backup(rights).map(|()| RightsCheck::Final),
         Request::Members { change, .. } => {
-            return members_action(change).map_or(Ok(Checked::Finally), finally);
+            return members_action(change).map_or(Ok(RightsCheck::Final), finally);
         }
     };
-    again.map(|()| Checked::Again)
+    again.map(|()| RightsCheck::Repeated)
 }
 
 pub(super) fn check_watch(rights: &Rights, watch: &Watch<'_>) -> Result<(), Denial> {

@@ -15,7 +15,7 @@ use kelp_redis::acl::Action;
 use tokio::time::timeout;
 
 use super::{HttpPort, PORT};
-use crate::access::{Checked, Gate, Peer, Refusal};
+use crate::access::{Gate, Peer, Refusal, RightsCheck};
 use crate::observe::HandshakeRefusal;
 
 /// How long a probe waits for the decision about its reasons. A kubelet gives up after a second.
@@ -97,7 +97,7 @@ pub async fn log_in(gate: &mut Gate, headers: &HeaderMap) -> Result<(), Refusal>
 }
 
 async fn decide(gate: &mut Gate, action: Action) -> Result<(), Refusal> {
-    gate.settle(|gate| gate.decide(|own| Ok(own.check(action).map(|()| Checked::Finally)?)))
+    gate.settle(|gate| gate.decide(|own| Ok(own.check(action).map(|()| RightsCheck::Final)?)))
         .await
 }
 

@@ -3,7 +3,7 @@
 use kelp_wire::{FEATURE_STOP_NOTICE, Hello, Status};
 
 use super::{RequestMark, Session};
-use crate::access::{Checked, Refusal, Verdict};
+use crate::access::{Refusal, RightsCheck, Verdict};
 use crate::ports::client_port::{PORT, answer};
 use crate::ports::connections::connection::Flow;
 use crate::security::handshake_refusal::HandshakeRefusal;
@@ -45,7 +45,7 @@ impl Session {
 
     fn log_in(&mut self, hello: &Hello<'_>) -> Option<Result<(), (Status, String)>> {
         let verdict = if hello.user.is_empty() {
-            self.gate.decide(|_| Ok(Checked::Again))
+            self.gate.decide(|_| Ok(RightsCheck::Repeated))
         } else {
             // Reads in flight were allowed for the former user.
             self.has_user_changed = true;

@@ -9,7 +9,7 @@ use kelp_wire::RespVersion;
 
 use super::Session;
 use super::client::client_name;
-use crate::access::{Checked, Refusal, Verdict};
+use crate::access::{Refusal, RightsCheck, Verdict};
 use crate::ports::connections::connection::Frame;
 use crate::ports::redis_port::answer::FULL;
 use crate::ports::redis_port::info::REDIS_VERSION;
@@ -49,7 +49,7 @@ impl Session {
         match Hello::parse(arguments).map(|hello| hello.login) {
             Err(error) => Some(Err(error)),
             Ok(Some((user, password))) => self.log_in(user, password),
-            Ok(None) => match self.gate.decide(|_| Ok(Checked::Again)) {
+            Ok(None) => match self.gate.decide(|_| Ok(RightsCheck::Repeated)) {
                 Verdict::Refused(Refusal::NoLogin) => Some(Err(Error::of(HELLO_WITHOUT_LOGIN))),
                 verdict => self.outcome_of(verdict),
             },
@@ -101,7 +101,7 @@ impl Session {
     /// Closes a connection without a user whose command is too long for that. It has one after all
     /// if this node's table was outdated.
     pub(super) fn refuse_long_command(&mut self, needed: usize) -> Frame {
-        match self.gate.decide(|_| Ok(Checked::Again)) {
+        match self.gate.decide(|_| Ok(RightsCheck::Repeated)) {
             Verdict::Allowed => Frame::Incomplete { needed },
             Verdict::Later => Frame::Later,
             Verdict::Refused(_) => {

@@ -14,7 +14,7 @@ use kelp_redis::table::{Flag, Handler};
 use kelp_redis::{Error, Result};
 
 use super::Session;
-use crate::access::{Checked, Verdict};
+use crate::access::{RightsCheck, Verdict};
 use crate::ports::redis_port::answer::{FULL, NO_LOGIN, refusal_error};
 use crate::ports::redis_port::clients::Interrupt;
 use crate::ports::redis_port::state::Queued;
@@ -51,7 +51,7 @@ impl Session {
                 arguments,
             )?;
             let mut checked = if transaction.is_open() {
-                Checked::Again
+                RightsCheck::Repeated
             } else {
                 last_check(command)
             };
@@ -213,12 +213,12 @@ fn runs_on_node(command: &Command) -> bool {
 }
 
 /// The commands of transactions only lead to a request, which is checked again.
-fn last_check(command: &Command) -> Checked {
+fn last_check(command: &Command) -> RightsCheck {
     if !runs_on_node(command) || is_free(command) || command.group == Group::Transactions {
-        Checked::Again
+        RightsCheck::Repeated
     } else if command.is(Property::AffectsOthers) {
-        Checked::Strictly
+        RightsCheck::FinalWithLeader
     } else {
-        Checked::Finally
+        RightsCheck::Final
     }
 }
