@@ -23,7 +23,7 @@ pub(crate) use key_use::KeyUse;
 pub use missing::MissingRight;
 pub use rights::{COMMAND_RULES_MAX, Denial, Rights, RuleError};
 pub use scope::CHANNEL_RULES_MAX;
-pub(crate) use scope::CHECK_STEPS_MAX;
+pub(crate) use scope::{CHECK_STEPS_MAX, ScopedCall};
 pub use targets::{CATEGORIES, in_category, is_free};
 
 use crate::route::NodeCommand::{Acl, Connection};

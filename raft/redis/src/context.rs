@@ -13,7 +13,7 @@ use kelp_seams::mutant;
 use kelp_wire::{KEY_BYTES_MAX, RespVersion, VALUE_BYTES_MAX};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights};
+use crate::acl::{CHECK_STEPS_MAX, Denial, MissingRight, Rights, ScopedCall};
 use crate::command::Command;
 use crate::layout::RECORD;
 use crate::script::RecentPrograms;
@@ -294,7 +294,12 @@ impl<'a> Context<'a> {
         let (Some(rights), mut steps) = (self.rights, CHECK_STEPS_MAX) else {
             return Ok(None);
         };
-        let checked = rights.check_within(self.database, spec, arguments, &mut steps);
+        let call = ScopedCall {
+            database: self.database,
+            command: spec.command(),
+            arguments,
+        };
+        let checked = rights.check_within(call, &mut steps);
         self.charge(CHECK_STEPS_MAX - steps)?;
         Ok(checked.err())
     }

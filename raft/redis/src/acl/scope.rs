@@ -32,6 +32,14 @@ pub(super) struct Scope {
     databases: Option<BTreeSet<u8>>,
 }
 
+/// A command of the right arity, with the database in which it runs.
+#[derive(Clone, Copy)]
+pub(crate) struct ScopedCall<'a> {
+    pub(crate) database: u8,
+    pub(crate) command: &'a Command,
+    pub(crate) arguments: &'a [Bytes],
+}
+
 impl Scope {
     /// Applies a rule. `None` if it is neither about channels nor about databases.
     pub(super) fn apply(&mut self, rule: &[u8]) -> Option<Result<(), RuleError>> {
@@ -82,35 +90,24 @@ impl Scope {
         }
     }
 
-    /// Checks a command that runs in `database`, and takes the work of matching from `steps`.
-    pub(super) fn check(
-        &self,
-        database: u8,
-        command: &Command,
-        arguments: &[Bytes],
-        steps: &mut u64,
-    ) -> Result<(), MissingRight> {
-        if command.has(Flag::PubSub) {
-            return self.check_channels(command, arguments, steps);
+    /// Checks a call, and takes the work of matching from `steps`.
+    pub(super) fn check(&self, call: ScopedCall<'_>, steps: &mut u64) -> Result<(), MissingRight> {
+        if call.command.has(Flag::PubSub) {
+            return self.check_channels(call, steps);
         }
         if self.databases.is_none() {
             return Ok(());
         }
-        let mut used = used_databases(database, command, arguments).into_iter();
+        let mut used = used_databases(call).into_iter();
         used.try_for_each(|database| self.check_database(database))
     }
 
     /// A pattern must equal a rule, as in Redis: to compare what two patterns match is too costly.
-    fn check_channels(
-        &self,
-        command: &Command,
-        arguments: &[Bytes],
-        steps: &mut u64,
-    ) -> Result<(), MissingRight> {
+    fn check_channels(&self, call: ScopedCall<'_>, steps: &mut u64) -> Result<(), MissingRight> {
         let Some(rules) = &self.channels else {
             return Ok(());
         };
-        let (count, topic) = match command.route {
+        let (count, topic) = match call.command.route {
             Route::Direct(DirectCommand::Publish(topic)) => (1, topic),
             Route::Node(NodeCommand::Subscribe(topic)) => (usize::MAX, topic),
             _ => return Ok(()),
@@ -121,7 +118,7 @@ impl Scope {
                 Glob::from(rule.clone()).matches_within(name, steps) == Some(true)
             }
         };
-        let mut names = arguments.iter().skip(1).take(count);
+        let mut names = call.arguments.iter().skip(1).take(count);
         match names.find(|name| !rules.iter().any(|rule| allows(rule, name))) {
             Some(name) => Err(MissingRight::Channel(Bytes::copy_from_slice(name))),
             None => Ok(()),
@@ -155,7 +152,8 @@ impl Scope {
 }
 
 /// The databases that a command selects, reads or writes. An invalid number fails the command later.
-fn used_databases(current: u8, command: &Command, arguments: &[Bytes]) -> Vec<u8> {
+fn used_databases(call: ScopedCall<'_>) -> Vec<u8> {
+    let (current, command, arguments) = (call.database, call.command, call.arguments);
     let number = |argument: &Bytes| arguments::database(argument).ok();
     let from = |first: usize| arguments.get(first..).unwrap_or_default();
     let all = || (0..DATABASE_COUNT).collect();

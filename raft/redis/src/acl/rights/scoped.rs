@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Rights;
 use crate::Request;
-use crate::acl::scope::CHECK_STEPS_MAX;
+use crate::acl::scope::{CHECK_STEPS_MAX, ScopedCall};
 use crate::acl::{Denial, MissingRight, RuleError};
 use crate::command::Command;
 use crate::table::{self, Spec};
@@ -67,7 +67,12 @@ impl Rights {
         spec: &Spec,
         arguments: &[Bytes],
     ) -> Result<(), MissingRight> {
-        self.check_within(database, spec, arguments, &mut { CHECK_STEPS_MAX })
+        let call = ScopedCall {
+            database,
+            command: spec.command(),
+            arguments,
+        };
+        self.check_within(call, &mut { CHECK_STEPS_MAX })
     }
 
     /// Like `surely_allow`, as a part of `check_in`.
@@ -86,13 +91,11 @@ impl Rights {
     /// Like `check_in`, and takes the work of matching channels from `steps`.
     pub(crate) fn check_within(
         &self,
-        database: u8,
-        spec: &Spec,
-        arguments: &[Bytes],
+        call: ScopedCall<'_>,
         steps: &mut u64,
     ) -> Result<(), MissingRight> {
-        self.check_command(spec, arguments)?;
-        self.scope.check(database, spec.command(), arguments, steps)
+        self.check_command(call.command, call.arguments)?;
+        self.scope.check(call, steps)
     }
 
     /// Like `check_request_in`, and takes the work of matching channels from `steps`.
@@ -109,15 +112,20 @@ impl Rights {
         for watch in request.watches.iter().filter(|watch| !watch.key.is_empty()) {
             self.check_database(watch.database)?;
         }
-        for command in &request.commands {
+        for logged in &request.commands {
             let is_staged =
-                Command::resolve_any(command).is_ok_and(|spec| spec.name == "kelp.stage");
-            let command = &command[if is_staged { 2 } else { 0 }..];
-            let Ok(row) = Command::resolve(command) else {
+                Command::resolve_any(logged).is_ok_and(|command| command.name == "kelp.stage");
+            let arguments = &logged[if is_staged { 2 } else { 0 }..];
+            let Ok(command) = Command::resolve(arguments) else {
                 continue;
             };
-            self.scope.check(database, row, command, steps)?;
-            database = row.selected_database(command).unwrap_or(database);
+            let call = ScopedCall {
+                database,
+                command,
+                arguments,
+            };
+            self.scope.check(call, steps)?;
+            database = command.selected_database(arguments).unwrap_or(database);
         }
         Ok(())
     }
