@@ -2,8 +2,8 @@
 //!
 //! A small collection is *inline*: its elements are in its record. A large one is *in rows*: each
 //! element is a row below a prefix with the user key and an id. It becomes inline again only after
-//! it was empty. The id is the revision at which it moved to rows, so rows that a blind SET left behind
-//! never belong to a later collection.
+//! it was empty. The id is the revision at which it moved to rows, so rows that a blind SET left
+//! behind never belong to a later collection.
 
 pub(crate) mod copy;
 pub(crate) mod cursor;

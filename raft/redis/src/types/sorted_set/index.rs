@@ -1,8 +1,9 @@
 //! Order and rank of a sorted set in rows.
 //!
-//! Each member has an order row at its position. About one position in 256 is also a *rank counter* of
-//! level 0, and one in 65,536 a counter of both levels. A counter holds the number of members from itself up to the
-//! next counter of its level. A hash chooses the counters, so they need no balancing.
+//! Each member has an order row at its position. About one position in 256 also has a *rank counter*
+//! of level 0, and one in 65,536 has one of both levels. A counter holds the number of members from
+//! its position up to the next counter of its level. A hash chooses the positions, so the counters
+//! need no balancing.
 //!
 //! ```text
 //! level 1   (3)      5
@@ -55,7 +56,7 @@ impl Index {
         for position in positions.iter().rev() {
             for (level, count) in leading.iter_mut().enumerate() {
                 *count += 1;
-                if is_counter(position, level) {
+                if has_counter(position, level) {
                     put_counter(context, set, level, position, std::mem::take(count))?;
                 }
             }
@@ -160,7 +161,7 @@ impl Index {
         let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
             return Ok(());
         };
-        // All members are counted before any becomes a counter, because that only splits a count.
+        // All members are counted before any gets a counter, because that only splits a count.
         let changes: Vec<_> = positions.iter().map(|position| (position, 1)).collect();
         for level in 0..LEVEL_COUNT {
             self.adjust(context, set, level, &changes)?;
@@ -172,7 +173,7 @@ impl Index {
         for level in 0..LEVEL_COUNT {
             for position in positions
                 .iter()
-                .filter(|position| is_counter(position, level))
+                .filter(|position| has_counter(position, level))
             {
                 self.add_counter(context, set, level, position)?;
             }
@@ -250,7 +251,7 @@ impl Index {
         Ok(())
     }
 
-    /// Makes a counted member a counter. The level below must be complete.
+    /// Gives a counted member a counter. The level below must be complete.
     fn add_counter(
         &mut self,
         context: &mut Context<'_>,
@@ -375,7 +376,7 @@ impl Index {
     }
 }
 
-pub(super) fn is_counter(position: &[u8], level: usize) -> bool {
+pub(super) fn has_counter(position: &[u8], level: usize) -> bool {
     const SPACING: [u64; LEVEL_COUNT] = [1 << 8, 1 << 16];
     hash_of(position).is_multiple_of(SPACING[level])
 }
@@ -392,14 +393,14 @@ fn put_counter(
     context.put(set.row_key(COUNTERS[level], position), value.into())
 }
 
-/// Deletes a counter and returns its count; 0 if the position is not a counter.
+/// Deletes a counter and returns its count; 0 if the position has none.
 fn take_counter(
     context: &mut Context<'_>,
     set: &Collection,
     level: usize,
     position: &[u8],
 ) -> Result<u64> {
-    if !is_counter(position, level) {
+    if !has_counter(position, level) {
         return Ok(0);
     }
     let key = set.row_key(COUNTERS[level], position);

@@ -4,11 +4,11 @@ use bytes::Bytes;
 
 use crate::layout::element_prefix;
 use crate::testing::{Random, Server};
-use crate::types::sorted_set::index::is_counter;
+use crate::types::sorted_set::index::has_counter;
 use crate::types::sorted_set::position;
 use crate::{Reply, Row};
 
-/// A member is named by its score. These are counters of both levels.
+/// A member is named by its score. These have counters of both levels.
 const HIGH_COUNTERS: [u32; 8] = [
     23_827, 46_754, 112_470, 139_016, 163_117, 168_015, 247_047, 371_934,
 ];
@@ -73,12 +73,12 @@ fn change(server: &mut Server, model: &mut Vec<u32>, random: &mut Random, pool: 
 
 #[test]
 fn ranks_agree_with_a_model_while_counters_are_added_and_removed() {
-    let is_counter =
-        |score: u32, level| is_counter(&position::of(&name(score), score.into()), level);
-    assert!(HIGH_COUNTERS.iter().all(|score| is_counter(*score, 1)));
+    let has_counter =
+        |score: u32, level| has_counter(&position::of(&name(score), score.into()), level);
+    assert!(HIGH_COUNTERS.iter().all(|score| has_counter(*score, 1)));
     let scores = (HIGH_COUNTERS[0]..HIGH_COUNTERS[7] + 9_000).step_by(13);
     let pool: Vec<_> = scores
-        .filter(|score| score % 16 == 0 || is_counter(*score, 0))
+        .filter(|score| score % 16 == 0 || has_counter(*score, 0))
         .chain(0..20)
         .collect();
     let (mut server, mut model, mut random) = (Server::new(), Vec::new(), Random::new(1));
