@@ -11,7 +11,7 @@ use io_uring::{IoUring, opcode};
 use kelp_seams::{Rng, SeededRng};
 use memmap2::Mmap;
 
-use crate::workload::rate;
+use crate::rounds::{medians, rate};
 
 /// A write-ahead log file.
 const LOG_BYTES: u64 = 64 << 20;
@@ -53,26 +53,13 @@ pub fn compare(rounds: u64) -> Result<()> {
         SeededRng::new(offset).fill(&mut bytes);
         tables.write_all_at(&bytes, offset)?;
     }
-    let mut rates = WAYS.map(|_| Vec::new());
-    for round in 0..rounds {
-        let mut order: Vec<usize> = (0..WAYS.len()).collect();
-        if round % 2 == 1 {
-            order.reverse();
-        }
-        for place in order {
-            let (name, way) = WAYS[place];
-            let file = if name.starts_with("read") {
-                &tables
-            } else {
-                &log
-            };
-            rates[place].push(way(file).context(name)?);
-        }
-    }
+    let rates = medians(&WAYS, rounds, |&(name, way), _| {
+        let is_read = name.starts_with("read");
+        way(if is_read { &tables } else { &log }).context(name)
+    })?;
     println!("| call | a second |\n|---|---:|");
-    for ((name, _), mut rates) in WAYS.into_iter().zip(rates) {
-        rates.sort_by(f64::total_cmp);
-        println!("| {name} | {:.0} |", rates[rates.len() / 2]);
+    for ((name, _), rate) in WAYS.into_iter().zip(rates) {
+        println!("| {name} | {rate:.0} |");
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use kelp_seams::{Rng, SeededRng};
 
 use crate::data::{KEY_BYTES, VALUE_BYTES, Values, key};
 use crate::engine::{Suite, find};
+use crate::rounds::medians;
 
 const RECORD_BYTES: u64 = (KEY_BYTES + VALUE_BYTES) as u64;
 
@@ -114,22 +115,20 @@ fn directory_bytes(directory: &Path) -> Result<u64> {
 pub fn reopen(engines: &[String], rounds: u64) -> Result<()> {
     println!("| start after a kill | milliseconds |\n|---|---:|");
     for name in engines {
-        let mut times = Vec::new();
-        for _ in 0..rounds {
+        let [time] = medians(&[name], rounds, |name, _| {
             let directory = tempfile::tempdir_in(".")?;
             let mut child = Command::new(std::env::current_exe()?);
             child
-                .args(["--engines", name, "--fill"])
+                .args(["--engines", name.as_str(), "--fill"])
                 .arg(directory.path());
             // The child aborts, so its status is ignored.
             child.status()?;
             let started = Instant::now();
             let engine = find(name)?(directory.path(), Suite::Workloads)?;
             engine.get(&key(0))?;
-            times.push(started.elapsed().as_secs_f64() * 1e3);
-        }
-        times.sort_by(f64::total_cmp);
-        println!("| {name} | {:.0} |", times[times.len() / 2]);
+            Ok(started.elapsed().as_secs_f64() * 1e3)
+        })?;
+        println!("| {name} | {time:.0} |");
     }
     Ok(())
 }

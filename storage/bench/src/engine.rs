@@ -17,7 +17,7 @@ use anyhow::{Context as _, Result};
 use crate::data::Record;
 use crate::tally::Tally;
 
-/// A set of measurements, with its configuration of the engines.
+/// A set of workloads, with its configuration of the engines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Suite {
     /// Fills, seeks, synced writes and YCSB, with more data than cache.

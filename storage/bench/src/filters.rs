@@ -7,6 +7,7 @@ use kelp_seams::{Rng, SeededRng};
 use kelp_storage::{Database, DatabaseOptions, Keyspace, KeyspaceOptions, Seams, WriteBatch};
 
 use crate::data::{Values, key, shuffled};
+use crate::rounds::medians;
 
 const RECORDS: u64 = 1_000_000;
 const LOOKUPS: u64 = 100_000;
@@ -14,35 +15,27 @@ const LOOKUPS: u64 = 100_000;
 /// Prints the median lookup time. Both keyspaces have the same records and cache size.
 pub fn compare(rounds: u64) -> Result<()> {
     let directory = tempfile::tempdir_in(".")?;
-    let mut times = [Vec::new(), Vec::new()];
-    for round in 0..rounds {
-        for turn in 0..2_usize {
-            let which = if round % 2 == 0 { turn } else { 1 - turn };
-            let options = KeyspaceOptions {
-                filter_bits_per_key: [10, 0][which],
-                ..KeyspaceOptions::default()
-            };
-            let path = directory.path().join(which.to_string());
-            let settings = DatabaseOptions {
-                block_cache_bytes: 64 << 20,
-                scrub_interval: None,
-                ..DatabaseOptions::default()
-            };
-            let database = Database::open(&path, settings, Seams::system()?)?;
-            let keyspace = database.keyspace_with("bench", options)?;
-            if round == 0 {
-                fill(&database, &keyspace)?;
-            }
-            lookup_absent(&keyspace, 1)?;
-            let begun = Instant::now();
-            lookup_absent(&keyspace, round + 2)?;
-            times[which].push(begun.elapsed().as_secs_f64() * 1e9 / LOOKUPS as f64);
+    let [with, without] = medians(&[10, 0], rounds, |&bits, round| {
+        let options = KeyspaceOptions {
+            filter_bits_per_key: bits,
+            ..KeyspaceOptions::default()
+        };
+        let path = directory.path().join(bits.to_string());
+        let settings = DatabaseOptions {
+            block_cache_bytes: 64 << 20,
+            scrub_interval: None,
+            ..DatabaseOptions::default()
+        };
+        let database = Database::open(&path, settings, Seams::system()?)?;
+        let keyspace = database.keyspace_with("bench", options)?;
+        if round == 0 {
+            fill(&database, &keyspace)?;
         }
-    }
-    let [with, without] = times.map(|mut times| {
-        times.sort_by(f64::total_cmp);
-        times[times.len() / 2]
-    });
+        lookup_absent(&keyspace, 1)?;
+        let begun = Instant::now();
+        lookup_absent(&keyspace, round + 2)?;
+        Ok(begun.elapsed().as_secs_f64() * 1e9 / LOOKUPS as f64)
+    })?;
     println!("| a key that is not there | nanoseconds |\n|---|---:|");
     println!("| with filters | {with:.0} |\n| without | {without:.0} |");
     println!("\nratio {:.1}", without / with);

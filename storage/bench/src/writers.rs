@@ -8,6 +8,7 @@ use kelp_seams::{Rng, SeededRng};
 use kelp_storage::{Database, DatabaseOptions, Keyspace, Seams, WriteBatch};
 
 use crate::data::{Values, key};
+use crate::rounds::medians;
 
 const SPAN: Duration = Duration::from_secs(2);
 
@@ -15,17 +16,7 @@ const SPAN: Duration = Duration::from_secs(2);
 pub fn compare(rounds: u64) -> Result<()> {
     println!("| threads | one keyspace | a keyspace for each | ratio |\n|---:|---:|---:|---:|");
     for threads in [1, 2, 4, 8] {
-        let mut rates = [Vec::new(), Vec::new()];
-        for round in 0..rounds {
-            for turn in 0..2_usize {
-                let which = if round % 2 == 0 { turn } else { 1 - turn };
-                rates[which].push(measure(threads, [1, threads][which])?);
-            }
-        }
-        let [one, each] = rates.map(|mut rates| {
-            rates.sort_by(f64::total_cmp);
-            rates[rates.len() / 2]
-        });
+        let [one, each] = medians(&[1, threads], rounds, |&count, _| measure(threads, count))?;
         println!("| {threads} | {one:.0} | {each:.0} | {:.2} |", each / one);
     }
     Ok(())

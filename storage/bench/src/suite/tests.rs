@@ -2,10 +2,14 @@ use std::cell::Cell;
 
 use clap::Parser as _;
 
-use super::graphs::Axis;
+use super::child::Database;
+use super::kinds::{Cells, ENGINES, Workload};
 use super::ranking::Ranking;
-use super::timing::{Measured, repeat};
+use super::results::Figure;
+use super::timing::{Limits, Measured, repeat};
 use super::*;
+use crate::Arguments;
+use crate::data::Values;
 
 const BRIEF: Limits = Limits {
     min: Duration::from_nanos(1),
@@ -43,7 +47,7 @@ fn every_engine_passes_every_workload_and_only_the_hash_index_refuses_one() {
     let mut refused = Vec::new();
     for name in ENGINES {
         let database = cells
-            .load(Database::create(engine::find(name).unwrap()).unwrap())
+            .load(Database::create(name, Suite::Kinds).unwrap())
             .expect(name);
         for workload in Workload::ALL {
             match cells
@@ -63,7 +67,7 @@ fn a_wrong_or_missing_value_fails_every_workload() {
     let values = Values::new(1);
     let cells = Cells::new(&values, 150, 1);
     let database = cells
-        .load(Database::create(engine::find("lmdb").unwrap()).unwrap())
+        .load(Database::create("lmdb", Suite::Kinds).unwrap())
         .unwrap();
     let engine = &*database.engine;
     let check = || {
@@ -89,26 +93,22 @@ fn a_wrong_or_missing_value_fails_every_workload() {
 }
 
 /// Results of one size from the rate of each engine; 0 stands for a refusal.
-fn results(keys: u64, rows: &[(Workload, [f64; 4])]) -> Results {
+fn results(keys: u64, rows: &[(&'static str, [f64; 4])]) -> Results {
     let engines = ["kelp-hash", "kelp-tree", "leveldb", "lmdb"].map(str::to_owned);
-    let mut results = Results::new(&engines, &[keys]);
+    let mut results = Results::new(&engines, &[keys], rows.iter().map(|row| row.0).collect());
     for &(workload, rates) in rows {
         for (engine, rate) in engines.iter().zip(rates) {
-            let measured = Measured {
-                rate,
-                records: 1,
-                is_cut: engine == "leveldb",
-            };
-            let line = results::line(workload, (rate > 0.0).then_some(measured));
+            let is_cut = engine == "leveldb" && workload.ends_with("writes");
+            let line = results::line(workload, (rate > 0.0).then_some(Figure { rate, is_cut }));
             results.add(engine, keys, &line).unwrap();
         }
     }
     results
 }
 
-const ROWS: [(Workload, [f64; 4]); 2] = [
-    (Workload::RandomWrites, [1_359_900.0, 5e5, 1e5, 2e5]),
-    (Workload::PrefixScan, [0.0, 2e6, 4e6, 8e6]),
+const ROWS: [(&str, [f64; 4]); 2] = [
+    ("random writes", [1_359_900.0, 5e5, 1e5, 2e5]),
+    ("prefix scan", [0.0, 2e6, 4e6, 8e6]),
 ];
 
 #[test]
@@ -121,31 +121,32 @@ fn a_table_marks_the_fastest_engine_cut_writes_and_refusals() {
 | random writes | **1.36M** | 500k | 100k† | 200k |
 | prefix scan | refused | 2.00M | 4.00M | **8.00M** |
 ";
-    assert_eq!(report::tables(&results(1_000, &ROWS)), expected);
+    assert_eq!(
+        report::tables(&results(1_000, &ROWS), "records per second"),
+        expected
+    );
 }
 
 #[test]
-fn goals_compare_the_best_kind_and_only_at_their_size() {
-    let goals = report::goals(&results(KEYS_MAX, &ROWS));
+fn a_table_of_two_engines_has_their_ratio() {
+    let mut results = results(1_000, &ROWS);
+    results.engines.truncate(2);
     let expected = "\
-| random writes | kelp-hash | 1.36M | 13.59 | 13.6 | missed | lmdb | 6.79 | 1.0 | met |
-| prefix scan | kelp-tree | 2.00M | 0.50 | 0.1 | met | lmdb | 0.25 | 1.0 | missed |
+| random writes | **1.36M** | 500k (2.72x) |
+| prefix scan | refused | **2.00M** |
 ";
-    assert!(goals.ends_with(expected), "{goals}");
-    assert_eq!(report::goals(&results(1_000, &ROWS)), "");
+    let table = report::tables(&results, "records per second");
+    assert!(table.ends_with(expected), "{table}");
 }
 
 #[test]
 fn a_median_of_an_even_count_lies_between_the_middle_rounds() {
-    let mut results = Results::new(&["lmdb".to_owned()], &[1]);
+    let mut results = Results::new(&["lmdb".to_owned()], &[1], vec!["full scan"]);
     for (rate, median) in [(90, 90.0), (10, 50.0), (20, 20.0), (40, 30.0)] {
         results
             .add("lmdb", 1, &format!("full scan\t{rate}\tfalse"))
             .unwrap();
-        assert_eq!(
-            results.median(Workload::FullScan, 1, "lmdb").unwrap().rate,
-            median
-        );
+        assert_eq!(results.median("full scan", 1, "lmdb").unwrap().rate, median);
     }
     for wrong in ["full scan", "full scan\tfast\tfalse", "other\t1\tfalse"] {
         assert!(results.add("lmdb", 1, wrong).is_err(), "{wrong}");
@@ -159,36 +160,11 @@ fn rates_have_three_digits() {
 }
 
 #[test]
-fn a_report_replaces_only_the_results_of_a_page() {
-    let page = |results| format!("# Page\n\n## Results\n\n{results}\n## Advice\n\nKept.\n");
-    let replaced = report::with_results(&page("Old.\n\n### 1 key\n"), "New.\n");
-    assert_eq!(replaced.unwrap(), page("New.\n"));
-    assert!(report::with_results("# Page\n", "New.\n").is_err());
-}
-
-#[test]
 fn bars_are_shares_of_the_fastest_engine() {
-    let svg = graphs::bars(&results(10, &ROWS[1..]));
+    let svg = graph::bars(&results(10, &ROWS[1..]), "records per second");
     let widths = svg.lines().filter(|line| line.starts_with("<rect x"));
     let widths: Vec<_> = widths.filter_map(|line| line.split('\'').nth(5)).collect();
     assert_eq!(widths, ["0.0", "43.8", "87.5", "175.0"]);
-}
-
-#[test]
-fn an_axis_spans_whole_powers_of_ten() {
-    let axis = Axis::around([20_000.0, 300.0].into_iter(), 300.0, 0.0);
-    let ticks: Vec<_> = axis
-        .ticks()
-        .map(|(at, label)| format!("{label} at {at:.0}"))
-        .collect();
-    assert_eq!(
-        ticks,
-        ["100 at 300", "1k at 200", "10k at 100", "100k at 0"]
-    );
-    assert_eq!(
-        Axis::around([10.0].into_iter(), 0.0, 50.0).place(100.0),
-        50.0
-    );
 }
 
 #[test]
@@ -208,8 +184,11 @@ fn a_ranking_weighs_profiles_equally_and_counts_recursion_once() {
 }
 
 #[test]
-fn each_suite_has_its_default_engines() {
-    let engines = |line: &str| Options::parse_from(line.split(' ')).engines;
+fn each_suite_has_its_default_engines_and_sizes() {
+    let options = |line: &str| Arguments::parse_from(line.split(' ')).suite;
+    assert_eq!(options("bench").keys, [1_000_000]);
+    assert_eq!(options("bench --suite kinds").keys.len(), 7);
+    let engines = |line| options(line).engines;
     assert_eq!(engines("bench --suite kinds"), ENGINES);
     assert_eq!(engines("bench --suite kinds --engines redb"), ["redb"]);
     assert_eq!(engines("bench")[..2], ["kelp", "rocksdb"]);

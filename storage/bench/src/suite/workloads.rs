@@ -1,4 +1,5 @@
-//! The workloads. Each runs on the data left by the previous ones.
+//! Fills, seeks, synced writes and YCSB, with more data than cache. Each workload runs on the data
+//! left by the previous ones.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -7,12 +8,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use kelp_seams::{Rng, SeededRng};
 
+use super::child::Child;
+use super::mix;
+use super::results::Figure;
 use crate::data::{Values, key, shuffled};
 use crate::engine::Engine;
-use crate::mix;
+use crate::rounds::rate;
 
 /// Runs one measurement; returns operations per second.
-pub type Workload = fn(&dyn Engine, &Scale) -> Result<f64>;
+type Workload = fn(&dyn Engine, &Scale) -> Result<f64>;
 
 /// Workload sizes.
 #[derive(Clone, Copy, Debug)]
@@ -27,9 +31,9 @@ pub struct Scale {
 }
 
 /// Workloads that share a database, in order; the flag means: wait for compaction first.
-pub const FILLS: &[(&str, bool, Workload)] = &[("fillseq", false, fill_sequential)];
+const FILLS: &[(&str, bool, Workload)] = &[("fillseq", false, fill_sequential)];
 
-pub const REST: &[(&str, bool, Workload)] = &[
+const REST: &[(&str, bool, Workload)] = &[
     ("fillrandom", false, fill_random),
     ("overwrite", false, fill_random),
     ("readrandom", true, read_present),
@@ -43,7 +47,7 @@ pub const REST: &[(&str, bool, Workload)] = &[
 ];
 
 /// The YCSB workloads, on a separate database.
-pub const MIXES: &[(&str, bool, Workload)] = &[
+const MIXES: &[(&str, bool, Workload)] = &[
     ("load", false, fill_random),
     ("YCSB A", true, |engine, scale| {
         mix::run(engine, scale, mix::A)
@@ -64,6 +68,41 @@ pub const MIXES: &[(&str, bool, Workload)] = &[
         mix::run(engine, scale, mix::E)
     }),
 ];
+
+/// The smallest size: a seek starts at least 100 records before the end.
+pub const KEYS_MIN: u64 = 101;
+
+pub fn names() -> Vec<&'static str> {
+    let all = FILLS.iter().chain(REST).chain(MIXES);
+    all.map(|(name, ..)| *name).collect()
+}
+
+/// Measures the selected workloads, and runs the fills that precede them.
+pub fn run(child: &Child<'_>) -> Result<()> {
+    let scale = Scale {
+        records: child.keys,
+        reads: child.options.reads,
+        synced: child.options.synced,
+        seed: child.seed,
+    };
+    for workloads in [FILLS, REST, MIXES] {
+        let database = child.create_database()?;
+        let engine = &*database.engine;
+        for &(name, is_settled, measure) in workloads {
+            if child.options.wants(name) {
+                if is_settled {
+                    engine.settle()?;
+                }
+                let is_cut = false;
+                let figure = |rate| Some(Figure { rate, is_cut });
+                child.report(name, || measure(engine, &scale).map(figure))?;
+            } else if !is_settled {
+                measure(engine, &scale)?;
+            }
+        }
+    }
+    Ok(())
+}
 
 /// Background writes per second.
 const WRITE_RATE: u64 = 20_000;
@@ -105,12 +144,6 @@ fn queue(engine: &dyn Engine, scale: &Scale) -> Result<f64> {
         }
         Ok(())
     })
-}
-
-pub fn rate(operations: u64, work: impl FnOnce() -> Result<()>) -> Result<f64> {
-    let started = Instant::now();
-    work()?;
-    Ok(operations as f64 / started.elapsed().as_secs_f64())
 }
 
 fn fill(engine: &dyn Engine, numbers: &[u64], seed: u64) -> Result<f64> {

@@ -1,16 +1,36 @@
-//! The six workloads. Keys, values and expected results are prepared outside the measured time.
+//! Six workloads with all data in the cache, for Kelp's kinds of keyspace and other engines.
+//!
+//! Keys, values and expected results are prepared outside the measured time.
 
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use tempfile::TempDir;
 
+use super::child::{Child, Database};
 use super::timing::{Limits, Measured, repeat};
 use crate::data::{KEY_BYTES, Record, Values, shuffled};
-use crate::engine::{Engine, Open, Suite};
+use crate::engine::Engine;
 use crate::tally::Tally;
 
-pub const BATCH_RECORDS: usize = 1_000;
+/// The default engines.
+pub const ENGINES: [&str; 8] = [
+    "kelp-lsm",
+    "kelp-hash",
+    "kelp-tree",
+    "leveldb",
+    "rocksdb",
+    "fjall",
+    "redb",
+    "lmdb",
+];
+
+/// The default sizes.
+pub const SIZES: [&str; 7] = ["1", "10", "100", "1000", "10000", "100000", "1000000"];
+
+/// The largest size. The caches are sized for it.
+pub const KEYS_MAX: u64 = 1_000_000;
+
+const BATCH_RECORDS: usize = 1_000;
 
 /// A prefix lacks the last two digits of a key, so it selects up to 100 records.
 const PREFIX_BYTES: usize = KEY_BYTES - 2;
@@ -22,7 +42,7 @@ const SAMPLE_RECORDS: usize = 1_000;
 /// Reads get this fraction of the time of writes: their rate does not change while they run.
 const READ_TIME_DIVISOR: u32 = 3;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
     SequentialWrites,
     RandomWrites,
@@ -61,20 +81,36 @@ impl Workload {
     }
 }
 
-/// An engine in a directory that is removed after the engine has closed.
-pub struct Database {
-    pub engine: Box<dyn Engine>,
-    _directory: TempDir,
-}
-
-impl Database {
-    pub fn create(open: Open) -> Result<Self> {
-        let directory = tempfile::tempdir_in(".")?;
-        Ok(Self {
-            engine: open(directory.path(), Suite::Kinds)?,
-            _directory: directory,
-        })
+/// Measures the selected workloads.
+pub fn run(child: &Child<'_>) -> Result<()> {
+    let limits = Limits {
+        min: child.options.seconds_min,
+        max: child.options.seconds_max,
+    };
+    let values = Values::new(child.seed);
+    let cells = Cells::new(&values, child.keys, child.seed);
+    let mut loaded = None;
+    for workload in Workload::ALL {
+        let name = workload.name();
+        if !child.options.wants(name) {
+            continue;
+        }
+        // Each write workload has an empty database; the read workloads share a loaded one.
+        let empty;
+        let database = match &mut loaded {
+            _ if workload.writes() => {
+                empty = child.create_database()?;
+                &empty
+            }
+            Some(database) => database,
+            None => loaded.insert(cells.load(child.create_database()?).context("loading")?),
+        };
+        let engine = &*database.engine;
+        if let Some(measured) = child.report(name, || cells.measure(workload, engine, limits))? {
+            cells.verify(workload, engine, measured).context(name)?;
+        }
     }
+    Ok(())
 }
 
 /// The data of the workloads at one size.
@@ -165,7 +201,10 @@ impl<'a> Cells<'a> {
                 scanned(found, *expected)
             }),
         };
-        measured.map(Some)
+        let mut measured = measured?;
+        // The rate of reads does not depend on how many were done.
+        measured.is_cut &= workload.writes();
+        Ok(Some(measured))
     }
 
     /// Reads back a sample of what a workload has written, with its last record.

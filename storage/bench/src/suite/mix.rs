@@ -3,9 +3,10 @@
 use anyhow::{Result, ensure};
 use kelp_seams::{Rng, SeededRng};
 
+use super::workloads::Scale;
 use crate::data::{Values, key};
 use crate::engine::Engine;
-use crate::workload::{Scale, rate};
+use crate::rounds::rate;
 
 /// The Zipfian constant from the paper.
 const SKEW: f64 = 0.99;
