@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::stage::{Stage, directory};
+use super::stage::{Site, Stage, directory};
 use crate::base::direction::Direction;
 use crate::base::durability::WriteOptions;
 use crate::base::error::StorageError;
 use crate::database::{Database, DatabaseOptions};
 use crate::disk::file_number::FileNumber;
-use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
+use crate::disk::vfs::{Fault, FaultOperation, FaultRule, MemFs, Vfs};
 use crate::entries::batch::WriteBatch;
 use crate::keyspace::read_view::ReadView;
 use crate::keyspace::{AtomicBatch, Keyspace};
@@ -28,41 +28,10 @@ use crate::keyspace::{AtomicBatch, Keyspace};
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
-/// A database with manually stepped jobs.
-struct Site {
-    disk: MemFs,
-    faults: FaultFs,
-    stage: Stage,
-    database: Database,
-}
-
 impl Site {
-    fn new() -> Self {
-        Self::on(MemFs::new(), DatabaseOptions::for_tests())
-    }
-
-    fn on(disk: MemFs, options: DatabaseOptions) -> Self {
-        let faults = FaultFs::over(disk.clone());
-        let stage = Stage::new(Arc::new(faults.clone()));
-        Self {
-            database: stage.open_with(options).unwrap(),
-            disk,
-            faults,
-            stage,
-        }
-    }
-
     /// The database that a killed process leaves.
     fn restarted(&self) -> Self {
-        Self::on(self.disk.kill_clone(), self.database.shared.options.clone())
-    }
-
-    fn keyspace(&self, name: &str) -> Keyspace {
-        self.database.keyspace(name).unwrap()
-    }
-
-    fn run(&self) {
-        self.stage.executor.run_until_idle();
+        Self::with(self.disk.kill_clone(), self.database.shared.options.clone())
     }
 
     /// Writes `keys` in batches, and lets the jobs work in between.

@@ -7,7 +7,7 @@ use kelp_seams::{Clock, Executor, ManualClock, SeededRng, SteppedExecutor};
 
 use super::super::*;
 use crate::base::ids::LogIndex;
-use crate::disk::vfs::Vfs;
+use crate::disk::vfs::{FaultFs, MemFs, Vfs};
 use crate::log::{Durable, EntryTerm, LogEntry, LogPosition};
 
 pub(crate) struct Stage {
@@ -46,6 +46,43 @@ impl Stage {
         self.executor.run_until_idle();
         self.clock.advance(Duration::from_millis(20));
         self.executor.run_until_idle();
+    }
+}
+
+/// A database with fault injection and manually stepped jobs.
+pub(crate) struct Site {
+    pub(crate) disk: MemFs,
+    pub(crate) faults: FaultFs,
+    pub(crate) stage: Stage,
+    pub(crate) database: Database,
+}
+
+impl Site {
+    pub(crate) fn new() -> Self {
+        Self::on(MemFs::new())
+    }
+
+    pub(crate) fn on(disk: MemFs) -> Self {
+        Self::with(disk, DatabaseOptions::for_tests())
+    }
+
+    pub(crate) fn with(disk: MemFs, options: DatabaseOptions) -> Self {
+        let faults = FaultFs::over(disk.clone());
+        let stage = Stage::new(Arc::new(faults.clone()));
+        Self {
+            database: stage.open_with(options).unwrap(),
+            disk,
+            faults,
+            stage,
+        }
+    }
+
+    pub(crate) fn keyspace(&self, name: &str) -> Keyspace {
+        self.database.keyspace(name).unwrap()
+    }
+
+    pub(crate) fn run(&self) {
+        self.stage.executor.run_until_idle();
     }
 }
 

@@ -7,7 +7,7 @@ use kelp_seams::{Executor, SystemClock, ThreadExecutor};
 
 use super::*;
 use crate::base::durability::Durability;
-use crate::database::tests::stage::{Outcomes, directory, entry, must, position};
+use crate::database::tests::stage::{Outcomes, Site, directory, entry, must, position};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, Vfs};
 use crate::log::LogNumber;
@@ -15,46 +15,12 @@ use crate::log::LogNumber;
 const ENOSPC: i32 = 28;
 const EIO: i32 = 5;
 
-/// A database with disk fault injection and manually stepped jobs.
-struct Bench {
-    disk: MemFs,
-    faults: FaultFs,
-    stage: Stage,
-    database: Database,
-}
-
-impl Bench {
-    fn new() -> Self {
-        Self::on(MemFs::new())
-    }
-
-    fn on(disk: MemFs) -> Self {
-        let faults = FaultFs::over(disk.clone());
-        let stage = Stage::new(Arc::new(faults.clone()));
-        let database = stage.open().unwrap();
-        Self {
-            disk,
-            faults,
-            stage,
-            database,
-        }
-    }
-
-    fn keyspace(&self, name: &str) -> Keyspace {
-        self.database.keyspace(name).unwrap()
-    }
-
-    fn run(&self) {
-        self.stage.executor.run_until_idle();
-    }
-
-    fn log_files(&self) -> usize {
-        let names = self.disk.list(directory()).unwrap();
-        let files = names
-            .iter()
-            .filter(|name| FileNumber::from_wal_name(name).is_some());
-        files.count()
-    }
+fn log_files(site: &Site) -> usize {
+    let names = site.disk.list(directory()).unwrap();
+    let files = names
+        .iter()
+        .filter(|name| FileNumber::from_wal_name(name).is_some());
+    files.count()
 }
 
 fn one(key: &str, value: &str) -> WriteBatch {
@@ -69,15 +35,15 @@ fn value(keyspace: &Keyspace, key: &str) -> Option<Bytes> {
 
 #[test]
 fn what_was_written_is_there_after_an_open_without_any_flush() {
-    let bench = Bench::new();
-    let users = bench.keyspace("users");
+    let site = Site::new();
+    let users = site.keyspace("users");
     users.write(one("a", "1")).unwrap();
     let mut batch = one("b", "2");
     batch.delete("a");
     let written = users.write(batch).unwrap();
-    bench.database.close();
-    let bench = Bench::on(bench.disk);
-    let users = bench.keyspace("users");
+    site.database.close();
+    let site = Site::on(site.disk);
+    let users = site.keyspace("users");
     assert_eq!(users.view().sequence(), written.last);
     assert_eq!(
         scan(&users.view(), Direction::Forward),
@@ -87,7 +53,7 @@ fn what_was_written_is_there_after_an_open_without_any_flush() {
         users.write(one("c", "3")).unwrap().first,
         written.last.advanced_by(1)
     );
-    assert_eq!(bench.database.metrics().flushes, 0);
+    assert_eq!(site.database.metrics().flushes, 0);
 }
 
 #[test]
@@ -103,22 +69,22 @@ fn each_durability_keeps_its_promise() {
         (Durability::Always, [true, true, true]),
     ];
     for (durability, expected) in durabilities {
-        let bench = Bench::new();
-        let users = bench.keyspace("users");
+        let site = Site::new();
+        let users = site.keyspace("users");
         users
             .write_with(one("first", ""), WriteOptions::new(Durability::Always))
             .unwrap();
         users
             .write_with(one("key", "value"), WriteOptions::new(durability))
             .unwrap();
-        let killed = bench.disk.kill_clone();
-        bench.stage.idle();
-        let killed_later = bench.disk.kill_clone();
-        bench.stage.clock.advance(Duration::from_millis(480));
-        bench.run();
+        let killed = site.disk.kill_clone();
+        site.stage.idle();
+        let killed_later = site.disk.kill_clone();
+        site.stage.clock.advance(Duration::from_millis(480));
+        site.run();
         let nothing_unsynced = SeededRng::new(1);
-        let mut power_cuts = (0..40).map(|_| bench.disk.crash_clone(&nothing_unsynced));
-        let found = |disk: MemFs| value(&Bench::on(disk).keyspace("users"), "key").is_some();
+        let mut power_cuts = (0..40).map(|_| site.disk.crash_clone(&nothing_unsynced));
+        let found = |disk: MemFs| value(&Site::on(disk).keyspace("users"), "key").is_some();
         let in_all = power_cuts.all(found);
         assert_eq!(
             [found(killed), found(killed_later), in_all],
@@ -130,21 +96,18 @@ fn each_durability_keeps_its_promise() {
 
 #[test]
 fn a_batch_for_several_keyspaces_is_one_write() {
-    let bench = Bench::new();
-    let (users, mails) = (bench.keyspace("users"), bench.keyspace("mails"));
+    let site = Site::new();
+    let (users, mails) = (site.keyspace("users"), site.keyspace("mails"));
     users.write(one("before", "")).unwrap();
     let mut batch = AtomicBatch::new();
     batch.put(&users, "ann", "1");
     batch.put(&mails, "ann@example.org", "ann");
     batch.delete(&users, "before");
-    let logged = bench
-        .database
-        .write(batch, WriteOptions::default())
-        .unwrap();
+    let logged = site.database.write(batch, WriteOptions::default()).unwrap();
     logged.persist().unwrap();
-    let bench = Bench::on(bench.disk.crash_clone(&SeededRng::new(1)));
-    let (users, mails) = (bench.keyspace("users"), bench.keyspace("mails"));
-    let views = bench.database.views(&[&mails, &users, &mails]);
+    let site = Site::on(site.disk.crash_clone(&SeededRng::new(1)));
+    let (users, mails) = (site.keyspace("users"), site.keyspace("mails"));
+    let views = site.database.views(&[&mails, &users, &mails]);
     let numbers: Vec<_> = views.iter().map(|view| view.sequence().get()).collect();
     assert_eq!(numbers, [1, 3, 1]);
     assert_eq!(value(&users, "before"), None);
@@ -153,10 +116,10 @@ fn a_batch_for_several_keyspaces_is_one_write() {
 
 #[test]
 fn a_keyspace_is_logged_or_not_for_ever() {
-    let bench = Bench::new();
+    let site = Site::new();
     let (logged, own) = (
-        bench.keyspace("logged"),
-        bench.database.unlogged_keyspace("own"),
+        site.keyspace("logged"),
+        site.database.unlogged_keyspace("own"),
     );
     let own = own.unwrap();
     assert!(logged.is_logged() && !own.is_logged());
@@ -164,20 +127,20 @@ fn a_keyspace_is_logged_or_not_for_ever() {
     let mut batch = AtomicBatch::new();
     batch.put(&logged, "key", "");
     batch.put(&own, "key", "");
-    let refused = bench.database.write(batch, WriteOptions::default());
+    let refused = site.database.write(batch, WriteOptions::default());
     assert!(matches!(
         refused,
         Err(StorageError::WrongKind { is_logged: false })
     ));
     assert_eq!(value(&logged, "key"), None);
-    bench.database.close();
-    let bench = Bench::on(bench.disk);
-    let refused = bench.database.unlogged_keyspace("logged").unwrap_err();
+    site.database.close();
+    let site = Site::on(site.disk);
+    let refused = site.database.unlogged_keyspace("logged").unwrap_err();
     assert_eq!(
         refused.to_string(),
         "the keyspace is in the write-ahead log"
     );
-    let refused = bench.database.keyspace("own").unwrap_err();
+    let refused = site.database.keyspace("own").unwrap_err();
     assert_eq!(
         refused.to_string(),
         "the keyspace is not in the write-ahead log"
@@ -186,55 +149,51 @@ fn a_keyspace_is_logged_or_not_for_ever() {
 
 #[test]
 fn the_log_keeps_what_is_in_no_table_and_no_more() {
-    let bench = Bench::new();
-    let (idle, busy) = (bench.keyspace("idle"), bench.keyspace("busy"));
+    let site = Site::new();
+    let (idle, busy) = (site.keyspace("idle"), site.keyspace("busy"));
     idle.write(one("key", "value")).unwrap();
     for number in 0..60 {
         busy.write(one(&format!("key {number:02}"), &"v".repeat(300)))
             .unwrap();
-        bench.run();
+        site.run();
     }
-    let kept = bench.log_files();
+    let kept = log_files(&site);
     assert!(
         kept > 8,
         "{kept} files hold 60 values and one that is only there"
     );
     idle.flush();
     busy.flush();
-    bench.run();
+    site.run();
     for _ in 0..2 {
         // An obsolete file is removed at the next sync.
         busy.write_with(one("last", ""), WriteOptions::new(Durability::Always))
             .unwrap();
-        bench.run();
+        site.run();
     }
-    assert!(
-        bench.log_files() <= 2,
-        "{} files are left",
-        bench.log_files()
-    );
-    bench.database.close();
-    let bench = Bench::on(bench.disk);
-    assert_eq!(value(&bench.keyspace("idle"), "key"), Some("value".into()));
+    assert!(log_files(&site) <= 2, "{} files are left", log_files(&site));
+    site.database.close();
+    let site = Site::on(site.disk);
+    assert_eq!(value(&site.keyspace("idle"), "key"), Some("value".into()));
     assert_eq!(
-        scan(&bench.keyspace("busy").view(), Direction::Forward).len(),
+        scan(&site.keyspace("busy").view(), Direction::Forward).len(),
         61
     );
 }
 
 #[test]
 fn a_keyspace_that_holds_up_the_log_is_flushed() {
-    let bench = Bench::new();
-    let (idle, busy) = (bench.keyspace("idle"), bench.keyspace("busy"));
+    let site = Site::new();
+    let (idle, busy) = (site.keyspace("idle"), site.keyspace("busy"));
     idle.write(one("key", "value")).unwrap();
     let options = DatabaseOptions::for_tests();
     for number in 0..options.wal_bytes_max / 300 + 40 {
         busy.write(one(&format!("key {number:04}"), &"v".repeat(300)))
             .unwrap();
-        bench.run();
+        site.run();
     }
     assert_eq!(idle.memtable_usage(), MemtableUsage::default());
-    let bytes = u64::try_from(bench.log_files()).unwrap() * options.wal_file_bytes;
+    let bytes = u64::try_from(log_files(&site)).unwrap() * options.wal_file_bytes;
     assert!(
         bytes < 2 * options.wal_bytes_max,
         "{bytes} bytes of log are kept"
@@ -244,12 +203,12 @@ fn a_keyspace_that_holds_up_the_log_is_flushed() {
 #[test]
 fn a_log_file_goes_once_a_slow_follower_has_its_entries() {
     const BEHIND: u64 = 40;
-    let bench = Bench::new();
+    let site = Site::new();
     let (logged, own) = (
-        bench.keyspace("logged"),
-        bench.database.unlogged_keyspace("own").unwrap(),
+        site.keyspace("logged"),
+        site.database.unlogged_keyspace("own").unwrap(),
     );
-    let log = bench.database.log(LogNumber::new(1)).unwrap();
+    let log = site.database.log(LogNumber::new(1)).unwrap();
     let write = |index: u64| {
         log.append(vec![entry(index, vec![7; 300])], must())
             .unwrap();
@@ -260,80 +219,75 @@ fn a_log_file_goes_once_a_slow_follower_has_its_entries() {
                 keyspace.flush();
             }
         }
-        bench.run();
+        site.run();
     };
     (0..BEHIND).for_each(write);
-    let needed = bench.log_files();
+    let needed = log_files(&site);
     assert!(needed > 8, "{needed} files hold {BEHIND} entries");
     for index in BEHIND..20 * BEHIND {
         write(index);
         log.discard_prefix(position(index - BEHIND)).unwrap();
-        let files = bench.log_files();
+        let files = log_files(&site);
         assert!(files <= needed + 3, "{files} files instead of {needed}");
     }
     log.discard_prefix(position(20 * BEHIND - 1)).unwrap();
     log.append(Vec::new(), must()).unwrap();
-    bench.run();
-    assert!(
-        bench.log_files() <= 2,
-        "{} files are left",
-        bench.log_files()
-    );
+    site.run();
+    assert!(log_files(&site) <= 2, "{} files are left", log_files(&site));
 }
 
 /// Logged writes do add files, flushed or not: all files after the first needed one are kept.
 #[test]
 fn unlogged_writes_add_no_files_to_a_log_that_a_follower_needs() {
-    let bench = Bench::new();
-    let own = bench.database.unlogged_keyspace("own").unwrap();
-    let log = bench.database.log(LogNumber::new(1)).unwrap();
+    let site = Site::new();
+    let own = site.database.unlogged_keyspace("own").unwrap();
+    let log = site.database.log(LogNumber::new(1)).unwrap();
     for index in 0..40 {
         log.append(vec![entry(index, vec![7; 300])], must())
             .unwrap();
-        bench.run();
+        site.run();
     }
-    let needed = bench.log_files();
+    let needed = log_files(&site);
     for number in 0..400 {
         let batch = one(&format!("key {number:03}"), &"v".repeat(300));
         own.write(batch).unwrap();
-        bench.run();
+        site.run();
     }
     log.append(Vec::new(), must()).unwrap();
-    bench.run();
-    assert!(bench.database.metrics().flushes > 3);
-    assert_eq!(bench.log_files(), needed);
+    site.run();
+    assert!(site.database.metrics().flushes > 3);
+    assert_eq!(log_files(&site), needed);
 }
 
 #[test]
 fn the_loss_of_a_log_file_that_a_keyspace_needs_is_corruption() {
-    let bench = Bench::new();
-    let (idle, busy) = (bench.keyspace("idle"), bench.keyspace("busy"));
+    let site = Site::new();
+    let (idle, busy) = (site.keyspace("idle"), site.keyspace("busy"));
     idle.write(one("key", "value")).unwrap();
     for number in 0..20 {
         busy.write(one(&format!("key {number:02}"), &"v".repeat(300)))
             .unwrap();
     }
     busy.flush();
-    bench.run();
-    bench.database.close();
-    let mut names = bench.disk.list(directory()).unwrap();
+    site.run();
+    site.database.close();
+    let mut names = site.disk.list(directory()).unwrap();
     names.sort();
     let oldest = names
         .iter()
         .find(|name| FileNumber::from_wal_name(name).is_some());
-    bench
-        .disk
+    site.disk
         .remove(&directory().join(oldest.unwrap()))
         .unwrap();
-    let refused = bench.stage.open().unwrap_err().to_string();
+    let refused = site.stage.open().unwrap_err().to_string();
     let expected = "keyspace idle had 1 operations when the file began, 0 are there";
     assert!(refused.contains(expected), "{refused}");
 }
 
 #[test]
 fn a_no_stall_write_is_refused_during_a_stall() {
-    let bench = Bench::new();
-    let users = bench.keyspace("users");
+    let site = Site::new();
+    let users = site.keyspace("users");
     let mut written = 0;
     let options = WriteOptions {
         no_stall: true,
@@ -347,18 +301,18 @@ fn a_no_stall_write_is_refused_during_a_stall() {
     };
     assert!(matches!(refused, StorageError::Stalled));
     assert!(written > 10, "{written} memtables of 8 KiB had room");
-    assert_eq!(bench.database.metrics().stalls, 1);
-    bench.run();
+    assert_eq!(site.database.metrics().stalls, 1);
+    site.run();
     users.write_with(one("later", ""), options).unwrap();
     assert_eq!(value(&users, "0"), Some("v".repeat(1_000).into()));
 }
 
 #[test]
 fn a_full_disk_refuses_writes_until_there_is_space() {
-    let bench = Bench::new();
-    let users = bench.keyspace("users");
+    let site = Site::new();
+    let users = site.keyspace("users");
     users.write(one("before", "")).unwrap();
-    bench.faults.add(FaultRule {
+    site.faults.add(FaultRule {
         count: u64::MAX,
         ..FaultRule::once(Some(FaultOperation::Write), 0, Fault::Errno(ENOSPC))
     });
@@ -373,26 +327,25 @@ fn a_full_disk_refuses_writes_until_there_is_space() {
         StorageError::DiskFull { is_visible: false }
     ));
     assert!(value(&users, "caught").is_some() && value(&users, "refused").is_none());
-    bench.faults.clear();
-    bench.stage.clock.advance(Duration::from_millis(100));
-    bench.run();
+    site.faults.clear();
+    site.stage.clock.advance(Duration::from_millis(100));
+    site.run();
     users
         .write_with(one("after", ""), WriteOptions::new(Durability::Always))
         .unwrap();
-    let bench = Bench::on(bench.disk.crash_clone(&SeededRng::new(1)));
-    let keys = scan(&bench.keyspace("users").view(), Direction::Forward);
+    let site = Site::on(site.disk.crash_clone(&SeededRng::new(1)));
+    let keys = scan(&site.keyspace("users").view(), Direction::Forward);
     let keys: Vec<_> = keys.into_iter().map(|(key, _)| key).collect();
     assert_eq!(keys, ["after", "before", "caught"]);
 }
 
 #[test]
 fn a_failed_sync_ends_writing_and_reads_go_on() {
-    let bench = Bench::new();
-    let users = bench.keyspace("users");
+    let site = Site::new();
+    let users = site.keyspace("users");
     users.write(one("key", "value")).unwrap();
     let lost = Fault::LostSync { errno: EIO };
-    bench
-        .faults
+    site.faults
         .add(FaultRule::once(Some(FaultOperation::Sync), 0, lost));
     let always = WriteOptions::new(Durability::Always);
     for key in ["caught", "later"] {
@@ -404,8 +357,8 @@ fn a_failed_sync_ends_writing_and_reads_go_on() {
 
 #[test]
 fn callbacks_run_in_order_whichever_thread_writes() {
-    let bench = Bench::new();
-    let users = bench.keyspace("users");
+    let site = Site::new();
+    let users = site.keyspace("users");
     let outcomes = Outcomes::default();
     let next = Arc::new(AtomicUsize::new(0));
     for number in 0..20 {
@@ -428,19 +381,19 @@ fn callbacks_run_in_order_whichever_thread_writes() {
             assert_eq!(outcomes.counts(), before);
         }
         if number % 7 == 0 {
-            bench.run();
+            site.run();
         }
     }
-    bench.run();
+    site.run();
     assert_eq!(outcomes.counts(), (20, 0));
 }
 
 #[test]
 fn a_closed_database_takes_no_writes() {
-    let bench = Bench::new();
-    let users = bench.keyspace("users");
+    let site = Site::new();
+    let users = site.keyspace("users");
     users.write(one("key", "")).unwrap();
-    bench.database.close();
+    site.database.close();
     assert!(matches!(
         users.write(one("late", "")),
         Err(StorageError::Closed)

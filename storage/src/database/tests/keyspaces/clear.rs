@@ -37,7 +37,7 @@ fn a_clear_does_the_same_disk_operations_for_any_count_of_keys() {
             manifest_bytes: 1 << 20,
             ..DatabaseOptions::for_tests()
         };
-        let site = Site::on(MemFs::new(), options);
+        let site = Site::with(MemFs::new(), options);
         let keyspace = site.keyspace("a");
         site.fill(&keyspace, 0..count);
         keyspace.write(puts(0..1)).unwrap();
@@ -107,7 +107,7 @@ fn a_clear_or_drop_releases_the_log_and_the_memory() {
             wal_bytes_max: 1 << 20,
             ..DatabaseOptions::for_tests()
         };
-        let site = Site::on(MemFs::new(), options);
+        let site = Site::with(MemFs::new(), options);
         let keyspace = site.keyspace("a");
         site.fill(&keyspace, 0..300);
         assert!(site.database.metrics().wal_files > 5);

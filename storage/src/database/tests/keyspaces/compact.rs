@@ -137,7 +137,7 @@ fn with_two_tables() -> (Site, Keyspace) {
         block_cache_bytes: 0,
         ..DatabaseOptions::for_tests()
     };
-    let site = Site::on(MemFs::new(), options);
+    let site = Site::with(MemFs::new(), options);
     let keyspace = site.keyspace("a");
     for _ in 0..2 {
         keyspace.write(puts(0..20)).unwrap();

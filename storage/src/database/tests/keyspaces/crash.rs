@@ -61,7 +61,7 @@ fn check(site: &Site) -> (bool, bool) {
 }
 
 fn check_image(image: MemFs) -> (bool, bool) {
-    let site = Site::on(image, DatabaseOptions::for_tests());
+    let site = Site::on(image);
     let found = check(&site);
     let used = ["a", "b"].map(|name| site.keyspace(name).disk_bytes());
     assert_eq!(

@@ -27,7 +27,7 @@ fn all_memtables_together_stay_within_the_budget() {
         wal_bytes_max: u64::MAX,
         ..DatabaseOptions::for_tests()
     };
-    let site = Site::on(MemFs::new(), options);
+    let site = Site::with(MemFs::new(), options);
     let keyspaces = create(&site.database, 60);
     let write = |keyspace: &Keyspace| keyspace.write_with(puts(0..25), NO_STALL);
     let count = keyspaces
@@ -85,7 +85,7 @@ fn every_keyspace_is_flushed_in_time_and_compacted_with_few_open_files() {
         open_tables_max: 16,
         ..DatabaseOptions::for_tests()
     };
-    let site = Site::on(MemFs::new(), options);
+    let site = Site::with(MemFs::new(), options);
     let keyspaces = create(&site.database, 100);
     for _ in 0..2 {
         for keyspace in &keyspaces {
@@ -113,7 +113,7 @@ fn the_marks_of_many_keyspaces_are_a_small_part_of_the_log() {
         memtable_bytes: 1 << 20,
         ..DatabaseOptions::for_tests()
     };
-    let site = Site::on(MemFs::new(), options);
+    let site = Site::with(MemFs::new(), options);
     // Their marks alone are longer than a file of these options.
     let keyspaces = create(&site.database, 300);
     for keyspace in keyspaces.iter().chain(&keyspaces) {

@@ -51,7 +51,7 @@ fn a_removal_frees_the_files_of_a_compaction_that_waits_for_its_rate_limit() {
             compaction_bytes_per_second: Some(1),
             ..DatabaseOptions::default()
         };
-        let site = Site::on(MemFs::new(), options);
+        let site = Site::with(MemFs::new(), options);
         let keyspace = site.keyspace("a");
         for round in 0..4 {
             let mut batch = puts(0..1);

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use kelp_seams::{Rng, SeededRng};
 
-use super::database::{Model, Subject, check_all, directory, open, open_over};
+use super::database::{Model, Subject, check_all, open};
 use crate::crash_driver::{CrashDriver, Crashes, stop_watching, with_seed};
+use crate::database::tests::stage::directory;
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{Fault, FaultFs, FaultOperation, FaultRule, MemFs, Vfs};
 
@@ -21,7 +22,7 @@ type Image = crate::crash_driver::Image<(), u64>;
 
 /// Opens the image, checks it, cuts the power again, opens it again, and goes on.
 fn check(image: &Image, history: &History, rng: &SeededRng) {
-    let (database, executor, _) = open(&image.disk);
+    let (database, stage) = open(image.disk.clone());
     let keyspace = database.unlogged_keyspace("state").unwrap();
     let view = keyspace.view();
     let shown = view.sequence().get();
@@ -29,12 +30,12 @@ fn check(image: &Image, history: &History, rng: &SeededRng) {
     let model = &history[&shown];
     check_all(&view, model);
     let cut = image.disk.crash_clone(rng);
-    executor.run_until_idle();
+    stage.executor.run_until_idle();
     check_all(&keyspace.view(), model);
     drop((view, keyspace, database));
-    let (database, executor, _) = open(&cut);
+    let (database, stage) = open(cut);
     let keyspace = database.unlogged_keyspace("state").unwrap();
-    executor.run_until_idle();
+    stage.executor.run_until_idle();
     assert_eq!(
         keyspace.view().sequence().get(),
         shown,
@@ -97,8 +98,7 @@ fn check_files(subject: &Subject) {
 fn run(seed: u64) {
     let disk = MemFs::new();
     let faults = FaultFs::over(disk.clone());
-    let opened = open_over(Arc::new(faults.clone()));
-    let mut subject = Subject::of(disk.clone(), opened, seed, 300);
+    let mut subject = Subject::through(faults.clone(), disk.clone(), seed, 300);
     subject.settle();
     let mut history = History::from([(0, Model::new())]);
     let driver = CrashDriver::<(), u64>::new(());
@@ -111,7 +111,7 @@ fn run(seed: u64) {
     let rng = SeededRng::new(seed);
     for _ in 0..80 {
         // Long enough for every pause after a failure.
-        subject.clock.advance(Duration::from_secs(20));
+        subject.stage.clock.advance(Duration::from_secs(20));
         if subject.below(3) == 0 {
             faults.add(random_fault(&subject.rng));
         }
@@ -119,8 +119,8 @@ fn run(seed: u64) {
         let sequence = subject.keyspace.view().sequence().get();
         history.insert(sequence, subject.model.clone());
         match subject.below(3) {
-            0 => drop(subject.executor.run_until_idle()),
-            1 => drop(subject.executor.step_one()),
+            0 => drop(subject.stage.executor.run_until_idle()),
+            1 => drop(subject.stage.executor.step_one()),
             _ if subject.below(4) == 0 => subject.settle(),
             _ => {}
         }
@@ -132,7 +132,7 @@ fn run(seed: u64) {
     stop_watching(&disk);
     faults.clear();
     for _ in 0..3 {
-        subject.clock.advance(Duration::from_secs(20));
+        subject.stage.clock.advance(Duration::from_secs(20));
         subject.settle();
     }
     assert_eq!(subject.database.metrics().memtables, 0);

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_seams::{Clock, Executor, ManualClock, Rng, SeededRng, SteppedExecutor};
+use kelp_seams::{Rng, SeededRng};
 
 use crate::base::direction::Direction;
 use crate::crash_driver::with_seed;
-use crate::database::{Database, DatabaseOptions, Seams};
+use crate::database::tests::stage::{Stage, directory};
+use crate::database::{Database, DatabaseOptions};
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::{MemFs, Vfs};
 use crate::entries::batch::WriteBatch;
@@ -23,18 +23,13 @@ pub(super) type Model = BTreeMap<Bytes, Bytes>;
 /// A manually stepped database and its model.
 pub(super) struct Subject {
     pub(super) disk: MemFs,
-    pub(super) executor: Arc<SteppedExecutor>,
-    pub(super) clock: Arc<ManualClock>,
+    pub(super) stage: Stage,
     pub(super) keyspace: Keyspace,
     pub(super) database: Database,
     pub(super) model: Model,
     pub(super) rng: SeededRng,
     options: KeyspaceOptions,
     key_count: u64,
-}
-
-pub(super) fn directory() -> &'static Path {
-    Path::new("/data")
 }
 
 pub(super) fn options() -> DatabaseOptions {
@@ -48,21 +43,9 @@ pub(super) fn options() -> DatabaseOptions {
     }
 }
 
-pub(super) fn open(disk: &MemFs) -> (Database, Arc<SteppedExecutor>, Arc<ManualClock>) {
-    open_over(Arc::new(disk.clone()))
-}
-
-pub(super) fn open_over(vfs: Arc<dyn Vfs>) -> (Database, Arc<SteppedExecutor>, Arc<ManualClock>) {
-    let clock = Arc::new(ManualClock::new());
-    let executor = Arc::new(SteppedExecutor::new(Arc::clone(&clock) as Arc<dyn Clock>));
-    let seams = Seams {
-        vfs,
-        clock: Arc::clone(&clock) as Arc<dyn Clock>,
-        rng: Arc::new(SeededRng::new(1)),
-        executor: Arc::clone(&executor) as Arc<dyn Executor>,
-    };
-    let database = Database::open(directory(), options(), seams).unwrap();
-    (database, executor, clock)
+pub(super) fn open(vfs: impl Vfs) -> (Database, Stage) {
+    let stage = Stage::new(Arc::new(vfs));
+    (stage.open_with(options()).unwrap(), stage)
 }
 
 impl Subject {
@@ -71,23 +54,17 @@ impl Subject {
     }
 
     pub(super) fn on(disk: MemFs, seed: u64, key_count: u64) -> Self {
-        let opened = open(&disk);
-        Self::of(disk, opened, seed, key_count)
+        Self::through(disk.clone(), disk, seed, key_count)
     }
 
-    /// Wraps a database that was opened on `disk`, possibly through a wrapper.
-    pub(super) fn of(
-        disk: MemFs,
-        (database, executor, clock): (Database, Arc<SteppedExecutor>, Arc<ManualClock>),
-        seed: u64,
-        key_count: u64,
-    ) -> Self {
+    /// Opens `disk` through `vfs`, which may wrap it.
+    pub(super) fn through(vfs: impl Vfs, disk: MemFs, seed: u64, key_count: u64) -> Self {
+        let (database, stage) = open(vfs);
         Self {
-            clock,
             keyspace: database.unlogged_keyspace("state").unwrap(),
             options: KeyspaceOptions::unlogged(),
             disk,
-            executor,
+            stage,
             database,
             model: Model::new(),
             rng: SeededRng::new(seed),
@@ -151,19 +128,19 @@ impl Subject {
     /// Flushes everything and lets all background work end.
     pub(super) fn settle(&self) {
         self.keyspace.flush();
-        self.executor.run_until_idle();
+        self.stage.executor.run_until_idle();
     }
 
     /// Everything that was flushed is there after a restart.
     fn reopen(&mut self) {
         self.settle();
         self.database.close();
-        let (database, executor, clock) = open(&self.disk);
+        let (database, stage) = open(self.disk.clone());
         self.keyspace = database
             .keyspace_with(self.keyspace.name(), self.options)
             .unwrap();
-        (self.database, self.executor, self.clock) = (database, executor, clock);
-        self.executor.run_until_idle();
+        (self.database, self.stage) = (database, stage);
+        self.stage.executor.run_until_idle();
     }
 
     /// Reads some keys and a range in both directions.
@@ -252,7 +229,7 @@ fn run(seed: u64, actions: usize) -> usize {
             24..34 => {
                 // Stop the jobs at a random step.
                 for _ in 0..subject.below(12) {
-                    subject.executor.step_one();
+                    subject.stage.executor.step_one();
                 }
             }
             34 => subject.settle(),
@@ -267,7 +244,7 @@ fn run(seed: u64, actions: usize) -> usize {
                 subject.reopen();
                 subject.check_all();
             }
-            _ => drop(subject.executor.run_until_idle()),
+            _ => drop(subject.stage.executor.run_until_idle()),
         }
         subject.check_some();
         levels = levels.max(subject.deep_levels());
@@ -310,7 +287,7 @@ fn overwriting_everything_many_times_leaves_about_one_copy_on_the_disk() {
             batch.put(Bytes::copy_from_slice(&key), value);
             subject.keyspace.write(batch).unwrap();
             while !subject.keyspace.has_room() {
-                assert!(subject.executor.step_one(), "nothing makes room");
+                assert!(subject.stage.executor.step_one(), "nothing makes room");
             }
         }
     }
@@ -350,7 +327,7 @@ fn deleting_everything_leaves_next_to_nothing() {
     for _ in 0..2_000 {
         subject.write();
         if !subject.keyspace.has_room() {
-            subject.executor.run_until_idle();
+            subject.stage.executor.run_until_idle();
         }
     }
     subject.settle();
@@ -359,7 +336,7 @@ fn deleting_everything_leaves_next_to_nothing() {
         let mut batch = WriteBatch::new();
         batch.delete(key);
         subject.keyspace.write(batch).unwrap();
-        subject.executor.run_until_idle();
+        subject.stage.executor.run_until_idle();
     }
     subject.settle();
     subject.check_all();
@@ -398,7 +375,7 @@ fn sorted_runs_read_as_a_map_says_and_stay_few() {
             match subject.below(12) {
                 0 => subject.check_some(),
                 1 => subject.settle(),
-                _ => drop(subject.executor.step_one()),
+                _ => drop(subject.stage.executor.step_one()),
             }
             runs_max = runs_max.max(subject.deep_levels());
             if round % 500 == 498 {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::database::{Subject, directory};
+use super::database::Subject;
+use crate::database::tests::stage::directory;
 use crate::disk::file_number::FileNumber;
 use crate::disk::vfs::Vfs;
 use crate::entries::batch::WriteBatch;
@@ -33,7 +34,7 @@ fn rewrite(subject: &Subject) {
         batch.put((number % 2_000).to_be_bytes().to_vec(), vec![7; 40]);
         subject.keyspace.write(batch).unwrap();
         while !subject.keyspace.has_room() {
-            assert!(subject.executor.step_one(), "nothing makes room");
+            assert!(subject.stage.executor.step_one(), "nothing makes room");
         }
     }
     subject.settle();
