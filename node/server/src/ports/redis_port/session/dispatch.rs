@@ -129,7 +129,6 @@ impl Session {
             key: KeyStart::of(arguments.get(1).filter(|_| has_key).unwrap_or_default()),
             is_major: command.is_some_and(|command| deletes_much(command, arguments.len() - 1)),
         };
-
         self.pass.last_command = command;
         self.memory_use.in_flight_bytes += mark.held_bytes;
         if self.replies.len() == 1 {
@@ -216,13 +215,13 @@ impl Session {
             Route::Stateless | Route::Container => self.answer_without_state(mark, arguments),
             Route::Opcode(Opcode::Get) | Route::View => self.run_on_view(mark, arguments),
             Route::LogIfStoring if !has_store_option(&arguments) => {
-                self.run_on_view(mark, arguments)
+                self.run_on_view(mark, arguments);
             }
             Route::BlockingIfAsked if has_block_option(&arguments) => {
-                self.run_blocking(mark, arguments)
+                self.run_blocking(mark, arguments);
             }
             Route::BlockingIfAsked if !command.has(Flag::Write) => {
-                self.run_on_view(mark, arguments)
+                self.run_on_view(mark, arguments);
             }
             Route::Blocking(_) => self.run_blocking(mark, arguments),
             Route::Pop(_) if self.is_pop(mark) => self.pop(mark, self.single_call(arguments)),
@@ -243,17 +242,17 @@ impl Session {
                 let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
                 let stored = async move { context.store(&call).await };
                 self.alone(mark, stored, move |session, result| {
-                    session.executed(mark, result)
+                    session.executed(mark, result);
                 });
             }
             Route::Direct(direct) => self.run_directly(mark, command, direct, arguments),
-            // These neither wait for earlier commands nor hold up later ones, so that a transaction can
-            // be pipelined. WATCH and EXEC order their own steps.
+            // MULTI does not wait for earlier commands, so a transaction can be pipelined. WATCH and
+            // EXEC order their own steps.
             Route::Node(NodeCommand::Transaction(control)) => {
-                self.control_transaction(mark, command, control, &arguments)
+                self.control_transaction(mark, command, control, &arguments);
             }
             Route::Node(node @ NodeCommand::Subscribe(_)) => {
-                self.start_subscribing(mark, command, node, arguments)
+                self.start_subscribing(mark, command, node, arguments);
             }
             // It may change the connection or report on it, so the earlier commands finish first.
             Route::Node(node) => self.after_earlier(mark, move |session| {
@@ -274,24 +273,24 @@ impl Session {
     ) {
         match direct {
             DirectCommand::ChangeLibraries if self.is_cluster => {
-                self.change_libraries(mark, arguments)
+                self.change_libraries(mark, arguments);
             }
             DirectCommand::ChangeLibraries => self.propose(mark, self.single_call(arguments)),
             DirectCommand::DatabaseSize if self.is_cluster => {
-                self.list_own_slots(mark, self.node_call(command, arguments).own_size())
+                self.list_own_slots(mark, self.node_call(command, arguments).own_size());
             }
             DirectCommand::DatabaseSize => self.read(mark, Read::Size(self.database)),
             DirectCommand::Keys if self.is_cluster => {
-                self.list_own_slots(mark, self.node_call(command, arguments).own_keys())
+                self.list_own_slots(mark, self.node_call(command, arguments).own_keys());
             }
             DirectCommand::Keys => {
-                self.read(mark, Read::Keys(self.database, arguments[1].clone().into()))
+                self.read(mark, Read::Keys(self.database, arguments[1].clone().into()));
             }
             DirectCommand::ObjectFrequency => {
                 let (context, call) = (Arc::clone(&self.context), self.single_call(arguments));
                 let frequency = async move { context.frequency(&call).await };
                 self.alone(mark, frequency, move |session, result| {
-                    session.answer(mark, result)
+                    session.answer(mark, result);
                 });
             }
             DirectCommand::Ping if self.only_receives() && arguments.len() <= 2 => {

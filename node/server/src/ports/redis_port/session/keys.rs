@@ -24,6 +24,8 @@ use crate::ports::redis_port::execute::request_too_large;
 use crate::ports::redis_port::read::Read;
 use crate::ports::redis_port::timeouts::{DEADLINE, PIECE_TIME_MAX, REPLY_TIME_MAX};
 
+const DATABASE_LAST: u8 = DATABASE_COUNT - 1;
+
 impl Session {
     /// Starts a command of the right arity. Returns `None`, and does nothing, if it needs a Redis
     /// request: for its options, its errors, notifications and eviction, or because the user lacks
@@ -71,7 +73,7 @@ impl Session {
                 return None;
             }
             Opcode::FlushDatabase => self.flush(mark, self.database..=self.database, arguments),
-            Opcode::FlushAll => self.flush(mark, 0..=DATABASE_COUNT - 1, arguments),
+            Opcode::FlushAll => self.flush(mark, 0..=DATABASE_LAST, arguments),
             Opcode::Key(opcode) => {
                 let (answer, operation) = single_operation(opcode, arguments)?;
                 self.may_log(&operation).then_some(())?;
