@@ -25,16 +25,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
 use kelp_seams::{Clock, Executor, JobHandle};
+use kelp_state::{
+    ChainHash, Changes, EntryApplier, KnownFeatures, LogIndex, NodeId, ReplicatedTime, Revision,
+    StateError,
+};
 use kelp_storage::{Keyspace, StagedVersion, StorageError};
 use tokio::sync::{oneshot, watch};
 
-use crate::apply::EntryApplier;
-use crate::changes::Changes;
-use crate::features::KnownFeatures;
 use crate::integrity::Integrity;
-use crate::model::{ChainHash, LogIndex, NodeId, ReplicatedTime, Revision};
 use crate::observer::{ApplyObserver, ChangeListener};
-use crate::state::StateError;
 
 pub(crate) use chunk::Chunk;
 use job::ApplierJob;

@@ -15,11 +15,11 @@
 //!
 //! Entries that overwrite others are accepted, because some waiting entries may never commit.
 
+use kelp_state::LogIndex;
 use kelp_storage::Log;
 use tokio::sync::watch;
 
 use crate::applier::Progress;
-use crate::model::LogIndex;
 
 /// The most unapplied entries: a minute at 2,000 per second. Each may take a few hundred bytes in
 /// the state machine's queue.

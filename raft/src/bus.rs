@@ -11,8 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-
-use crate::model::NodeId;
+use kelp_state::NodeId;
 
 /// The connection that a peer message travels on.
 ///

@@ -24,15 +24,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use kelp_seams::{Boottime, Clock, WallMillis, mutant};
+use kelp_state::internal::DATES;
+use kelp_state::{MachineClock, NodeId, Operation, ReplicatedTime, StampMillis, StateReader};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
 use crate::applier::Progress;
-use crate::features::DATES;
-use crate::model::{MachineClock, NodeId, Operation, ReplicatedTime, StampMillis};
 use crate::raft::Raft;
-use crate::state::StateReader;
 use crate::state_machine::OpenRaft;
 use crate::type_config::node_of;
 

@@ -1,34 +1,11 @@
-//! Big-endian reading and writing for the formats of this crate.
+//! Reads the big-endian fields of peer messages, and of the vote and owner records.
 //!
 //! [`Reader`] consumes a [`Bytes`] and hands out slices of it without copying. It never panics:
-//! a short or oversized input is a [`CodecError`]. Writers put into a `BytesMut` directly; only
-//! length-prefixed strings need help.
+//! a short or oversized input is a [`CodecError`]. It names the field, for the operator's log.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 
-/// Longest string in a message: an address or a member name.
-pub(crate) const STRING_BYTES_MAX: usize = 255;
-
-/// Why bytes from a peer or from the log cannot be read.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub(crate) enum CodecError {
-    /// The input ends inside a field.
-    #[error("input ends inside {0}")]
-    Truncated(&'static str),
-    /// A field holds a value that the format does not define.
-    #[error("{field} has undefined value {value}")]
-    Undefined { field: &'static str, value: u64 },
-    /// Bytes follow the last field.
-    #[error("{0} bytes follow the last field")]
-    Trailing(usize),
-    /// A count or length is above its limit.
-    #[error("{0} is above its limit")]
-    TooLarge(&'static str),
-    /// A string is not UTF-8.
-    #[error("{0} is not utf-8")]
-    NotText(&'static str),
-}
+pub(crate) use kelp_state::internal::CodecError;
 
 /// Reads fields from the front of a message.
 pub(crate) struct Reader {
@@ -84,14 +61,6 @@ impl Reader {
         Ok(self.rest.split_to(count))
     }
 
-    /// Reads a string with a one-byte length prefix.
-    pub(crate) fn string(&mut self, field: &'static str) -> Result<String, CodecError> {
-        let count = usize::from(self.u8(field)?);
-        let bytes = self.bytes(count, field)?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| CodecError::NotText(field))?;
-        Ok(text.to_owned())
-    }
-
     pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
@@ -108,15 +77,4 @@ impl Reader {
             Err(CodecError::Trailing(self.rest.len()))
         }
     }
-}
-
-/// Writes a string with a one-byte length prefix.
-///
-/// # Panics
-///
-/// When the string is longer than [`STRING_BYTES_MAX`]; callers validate their input first.
-pub(crate) fn put_string(out: &mut BytesMut, text: &str) {
-    let count = u8::try_from(text.len()).expect("callers check string lengths");
-    out.put_u8(count);
-    out.put_slice(text.as_bytes());
 }

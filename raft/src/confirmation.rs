@@ -19,9 +19,9 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
+use kelp_state::NodeId;
 use openraft::{RaftState, ServerState};
 
-use crate::model::NodeId;
 use crate::type_config::{LogId, TypeConfig, Vote, node_of};
 
 /// The greatest vote submitted to this replica's log, whether or not it is durable yet.

@@ -17,6 +17,7 @@ mod term_boundaries;
 
 use std::sync::Arc;
 
+use kelp_state::LogIndex;
 use kelp_storage::{Log, StorageError};
 use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
@@ -24,7 +25,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bus::HandleError;
 use crate::confirmation::SubmittedVote;
-use crate::model::LogIndex;
 use crate::payload;
 use crate::type_config::{LogId, LogPayload, RaftEntry, TypeConfig, log_id_of};
 

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
+use kelp_state::{ClusterId, LogIndex, NodeId, UnknownFeatures};
 use kelp_storage::StorageError;
-
-use crate::features::UnknownFeatures;
-use crate::model::{ClusterId, LogIndex, NodeId};
 
 /// Why a replica does not start.
 #[derive(Debug, thiserror::Error)]

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
@@ -21,7 +22,6 @@ use tokio::time::sleep;
 use crate::confirmation::SubmittedVote;
 use crate::links::Links;
 use crate::log_store::LogStore;
-use crate::model::NodeId;
 use crate::server::LeaderContact;
 use crate::state_machine::OpenRaft;
 use crate::type_config::{TypeConfig, Vote, node_of, raft_node};

@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 
-use crate::access::{ACCESS, AccessCommand, AccessTable, AuditRecord};
 use crate::codec::CodecError;
 use crate::message::{self, PeerReply, PeerRequest, RaftKind};
-use crate::state::{decode_directory, decode_machine, decode_revision_base};
 use crate::{payload, vote_record};
+
+pub use kelp_state::internal::state_records;
 
 /// Decodes a request between nodes, envelope and body.
 pub fn peer_request(bytes: &Bytes) {
@@ -93,27 +93,6 @@ pub fn log_payload(bytes: &Bytes) {
 /// Decodes the vote that the log keeps.
 pub fn vote_record(bytes: &Bytes) {
     check(bytes.clone(), vote_record::decode, vote_record::encode);
-}
-
-/// Decodes the records of the state that only this crate reads.
-pub fn state_records(bytes: &[u8]) {
-    let _ = decode_directory(bytes);
-    let _ = decode_revision_base(bytes);
-    let _ = decode_machine(bytes);
-    let _ = AuditRecord::decode(bytes);
-    for kind in 0..4 {
-        let _ = AccessTable::default().read_row(&[ACCESS, kind], bytes);
-    }
-    if let Ok(command) = AccessCommand::decode(bytes) {
-        assert_eq!(
-            AccessCommand::decode(&command.encode()).as_ref(),
-            Ok(&command)
-        );
-        let mut table = AccessTable::default();
-        if table.check(&command.change, 0).is_ok() {
-            table.change(command.change, 0);
-        }
-    }
 }
 
 /// If `bytes` decode, checks that the value survives a round trip.

@@ -20,9 +20,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kelp_state::{ChainHash, LogIndex, NodeId, StampMillis, Term};
 use kelp_storage::{EntryTerm, LogPosition, StorageError};
 
-use crate::model::{ChainHash, LogIndex, NodeId, StampMillis, Term};
 use crate::raft::Role;
 
 /// A vote, ordered as Raft compares votes.

@@ -15,11 +15,10 @@ mod ranges;
 use std::collections::VecDeque;
 
 use kelp_seams::Executor;
+use kelp_state::{ChainHash, HashRange, LogIndex};
 use kelp_storage::ReadView;
 use tokio::sync::watch;
 
-use crate::apply::HashRange;
-use crate::model::{ChainHash, LogIndex};
 use chains::RecentChains;
 pub use ranges::RangeHash;
 use ranges::{RangeTask, Ranges};

@@ -27,19 +27,15 @@
 //!   unflushed entries are replayed at startup (`recovery`).
 //! - A node whose next entry was discarded installs the flushed state atomically (`snapshot`).
 
-pub mod access;
 mod applier;
-mod apply;
 mod backlog;
 mod bus;
-mod changes;
 mod clocks;
 mod codec;
 mod confirmation;
 mod conflict;
 mod error;
 mod failover;
-mod features;
 #[doc(hidden)]
 pub mod fuzzing;
 mod inspect;
@@ -48,7 +44,6 @@ mod links;
 mod log_store;
 mod membership;
 mod message;
-mod model;
 mod network;
 mod observer;
 mod options;
@@ -61,7 +56,6 @@ mod retention;
 mod server;
 mod snapshot;
 mod sole_voter;
-mod state;
 mod state_machine;
 mod survivor;
 mod sync_mode;
@@ -69,43 +63,36 @@ mod type_config;
 mod vote_record;
 
 #[cfg(test)]
-mod golden;
-#[cfg(test)]
 mod testing;
-#[cfg(test)]
-mod testing_redis;
-#[cfg(test)]
-mod testing_state;
 
 #[doc(hidden)]
 pub use applier::write_volume::WriteVolume;
-pub use apply::reference;
-pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
 pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
-pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
 pub use error::{ProposeError, RaftError, ReadError, StartError};
-pub use features::{
-    ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, REDIS_FEATURES, RELEASE_0_3_FEATURES,
-    UnknownFeatures, sstable_format,
-};
 pub use inspect::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
     InspectedVote, InspectedWork, Inspection,
 };
 pub use integrity::RangeHash;
+pub use kelp_state::{
+    ACCESS_FEATURES, AppendError, AppliedEntry, AppliedRecord, AppliedSubBatch, ApplyError, Batch,
+    BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX,
+    CachedRecord, ChainHash, ChainRecord, Change, Changed, Changes, ClusterId, Command,
+    CommandHead, CommandIdentity, CommandOpcode, CommandRef, CommandReply, Commands, Condition,
+    ConditionRef, DatabaseId, Deadline, DecodeError, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET,
+    ENTRY_COMMANDS_MAX, Entry, EntryApplier, EntryBuilder, EntryFull, EntryOutcome, Expiry,
+    GroupId, HELD_BYTES_FEATURES, HashPass, HashRange, KEY_BYTES_MAX, KnownFeatures, Limits,
+    LogIndex, MachineClock, Member, MembershipRecord, MetaKey, NodeId, NodeProgress, Operation,
+    OperationError, OperationRef, Page, PageLimits, ParseClusterIdError, REDIS_FEATURES,
+    RELEASE_0_3_FEATURES, Record, RedisView, ReplicatedTime, ReplyStatus, Revision, SWEEP_KEYS_MAX,
+    Scan, ScanRange, ScanStep, ScanSteps, SessionId, SessionRecord, StampMillis, StateError,
+    StateKey, StateReader, StateView, SubBatch, SubBatchBuilder, SubBatchId, SubBatchOutcome,
+    TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder, TransactionRef, Trimmed,
+    TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, access, decode_replies, deferred_from,
+    encode_replies, is_digest, reference, sstable_format,
+};
 pub use membership::{MemberChange, MemberChanged, MemberError};
 pub use message::{EnvelopeError, NODE_KIND_FIRST, PEER_MESSAGE_VERSION, PeerReply, PeerRequest};
-pub use model::{
-    AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
-    COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,
-    CommandOpcode, CommandRef, CommandReply, Commands, Condition, ConditionRef, DatabaseId,
-    Deadline, DecodeError, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX, Entry,
-    EntryBuilder, EntryFull, EntryOutcome, Expiry, GroupId, KEY_BYTES_MAX, LogIndex, MachineClock,
-    Member, NodeId, Operation, OperationError, OperationRef, ParseClusterIdError, ReplicatedTime,
-    ReplyStatus, Revision, SWEEP_KEYS_MAX, SessionId, StampMillis, SubBatch, SubBatchBuilder,
-    SubBatchId, SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
-    TransactionRef, VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
-};
 pub use observer::{ApplyObserver, ChangeListener, OwnSubBatch};
 pub use options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts, Timing};
 pub use raft::{
@@ -116,11 +103,6 @@ pub use read_index::ReadPoint;
 pub use restore::{NewCluster, RestoreError, restore, restore_without_users};
 pub use retention::LogRetention;
 pub use snapshot::{SNAPSHOT_BYTES_PER_SECOND, SnapshotTransfer};
-pub use state::{
-    AppliedRecord, CachedRecord, ChainRecord, HashPass, Limits, MembershipRecord, MetaKey,
-    NodeProgress, Page, PageLimits, Record, RedisView, Scan, ScanRange, ScanStep, ScanSteps,
-    SessionRecord, StateError, StateKey, StateReader, StateView,
-};
 pub use survivor::{RecoverError, Survivor, recover, survivor};
 
 pub use raft::DiskEnd;

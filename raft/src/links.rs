@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kelp_state::{GroupId, NodeId};
 use openraft::RPCTypes;
 use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
 
 use crate::bus::{BusError, PeerBus, PeerClass, SendPermit};
 use crate::clocks::MemberClocks;
 use crate::message::{PeerReply, RaftKind};
-use crate::model::{GroupId, NodeId};
 use crate::options::Timing;
 use crate::type_config::{TypeConfig, raft_node};
 

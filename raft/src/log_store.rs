@@ -25,13 +25,12 @@ use tokio::sync::oneshot;
 use crate::applier::ReadAhead;
 use crate::confirmation::SubmittedVote;
 use crate::conflict::{CommittedElsewhere, TermBoundaries};
-use crate::payload;
 use crate::sole_voter::SoleVoter;
 use crate::sync_mode::LogSync;
 use crate::type_config::{
     LogId, RaftEntry, TypeConfig, Vote, leader_of, log_id_of, position_of, term_of,
 };
-use crate::vote_record;
+use crate::{payload, vote_record};
 
 /// Bytes of entries read at once, for replication and for apply. One larger entry is read alone.
 pub(crate) const READ_BYTES_MAX: usize = 2 << 20;

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use kelp_state::{Boot, LogIndex, Member, NodeId};
 use kelp_storage::DatabaseId;
-
-use crate::model::{Boot, LogIndex, Member, NodeId};
 
 /// A membership change. Only one runs at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,10 +11,10 @@ mod snapshot;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kelp_seams::WallMillis;
+use kelp_state::internal::CONFIRM_LEADER;
+use kelp_state::{GroupId, NodeId};
 
 use crate::codec::{CodecError, Reader};
-use crate::features;
-use crate::model::{GroupId, NodeId};
 use crate::type_config::{self, LeaderId, LogId, Vote};
 
 pub(crate) use append::{decode_append, decode_append_reply, encode_append, encode_append_reply};
@@ -77,7 +77,7 @@ impl RaftKind {
     /// The feature version that added this kind; 0 if every binary supports it.
     pub(crate) fn features_min(self) -> u32 {
         match self {
-            Self::Confirm => features::CONFIRM_LEADER,
+            Self::Confirm => CONFIRM_LEADER,
             _ => 0,
         }
     }

@@ -1,10 +1,7 @@
 //! Notifications about applied entries.
 
+use kelp_state::{BatchNumber, Change, StateView, SubBatchOutcome};
 use kelp_storage::{Boot, LogIndex};
-
-use crate::changes::Change;
-use crate::model::{BatchNumber, SubBatchOutcome};
-use crate::state::StateView;
 
 /// One of this node's own sub-batches in an applied entry.
 pub struct OwnSubBatch<'a> {

@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::mutant;
+use kelp_state::{ClusterId, GroupId, KnownFeatures, NodeId};
 use kelp_storage::{Database, Seams};
 use openraft::{Config, SnapshotPolicy};
 
 use crate::backlog::UNAPPLIED_MAX;
 use crate::bus::PeerBus;
 use crate::error::StartError;
-use crate::features::KnownFeatures;
-use crate::model::{ClusterId, GroupId, NodeId};
 use crate::observer::ApplyObserver;
 use crate::retention::LogRetention;
 

@@ -21,6 +21,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Executor, mutant};
+use kelp_state::{
+    Changes, KnownFeatures, LogIndex, Member, NodeId, Operation, ReplicatedTime, StampMillis,
+    StateError, StateReader, StateView,
+};
 use kelp_storage::Log;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError as OpenraftError};
@@ -28,16 +32,12 @@ use tokio::sync::watch;
 
 use crate::applier::{Applier, Progress, Unflushed};
 use crate::bus::PeerHandler;
-use crate::changes::Changes;
 use crate::clocks::ReplicatedClock;
 use crate::error::{RaftError, ReadError};
-use crate::features::KnownFeatures;
 use crate::links::Links;
-use crate::model::{LogIndex, Member, NodeId, Operation, ReplicatedTime, StampMillis};
 use crate::read_index::{ProvedPoint, ReadIndex, ReadPoint};
 use crate::server::{LeaderContact, Server};
 use crate::snapshot::Shipping;
-use crate::state::{StateError, StateReader, StateView};
 use crate::state_machine::OpenRaft;
 use crate::sync_mode::LogSync;
 use crate::type_config::{MemberNode, raft_node};

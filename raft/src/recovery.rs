@@ -10,18 +10,15 @@ mod unsynced;
 use std::io;
 use std::sync::Arc;
 
+use kelp_state::{Changes, LogIndex, StateError, StateReader, UnknownFeatures};
 use kelp_storage::{Log, StorageError};
 
 use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
-use crate::changes::Changes;
 use crate::error::StartError;
-use crate::features::UnknownFeatures;
 use crate::log_store::{LogStore, READ_BYTES_MAX};
 use crate::message::Meta;
-use crate::model::LogIndex;
 use crate::options::{RaftOptions, RaftParts};
 use crate::snapshot::read_meta;
-use crate::state::{StateError, StateReader};
 use crate::sync_mode::SyncMode;
 use crate::type_config::position_of;
 

@@ -11,21 +11,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_seams::{WallMillis, mutant};
+use kelp_state::access::{AUDIT_RECORDS_MAX, AuditRecord};
+use kelp_state::internal::{
+    AuditCounts, AuditKind, cluster_ranges, encode_newest_node, encode_revision_base, trust_range,
+    users_range,
+};
+use kelp_state::{
+    AppliedRecord, ChainHash, ChainRecord, ClusterId, GroupId, Member, MembershipRecord, MetaKey,
+    NodeId, Revision, StateError, StateReader, StateView,
+};
 use kelp_storage::{
     BackupError, BackupFolder, Database, Direction, EntryTerm, Keyspace, LogIndex, LogPosition,
     StagedVersion, StorageError, WriteBatch,
 };
 
-use crate::access::{
-    AUDIT_RECORDS_MAX, AuditCounts, AuditKind, AuditRecord, trust_range, users_range,
-};
-use crate::model::{ChainHash, ClusterId, GroupId, Member, NodeId, Revision};
 use crate::payload;
 use crate::raft::encode_owner;
-use crate::state::{
-    AppliedRecord, ChainRecord, MembershipRecord, MetaKey, StateError, StateReader, StateView,
-    cluster_ranges, encode_newest_node, encode_revision_base,
-};
 use crate::type_config::{LogPayload, MemberNode, Membership, raft_node};
 
 /// The revision gap after a restore. It covers later writes of the old cluster, at 65,536 revisions

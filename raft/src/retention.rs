@@ -16,12 +16,12 @@ mod followers;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_state::LogIndex;
 use kelp_storage::{Keyspace, Log};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{Notify, watch};
 
 use crate::applier::{Progress, Unflushed};
-use crate::model::LogIndex;
 use crate::snapshot::{self, Image, Shipping};
 use crate::state_machine::OpenRaft;
 

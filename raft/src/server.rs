@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::{Clock, Monotonic};
+use kelp_state::{GroupId, KnownFeatures, LogIndex, NodeId};
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
 use crate::backlog::Backlog;
@@ -17,9 +18,7 @@ use crate::bus::{HandleError, PeerClass, PeerHandler};
 use crate::confirmation::SubmittedVote;
 use crate::conflict::ConflictCheck;
 use crate::failover::Failover;
-use crate::features::KnownFeatures;
 use crate::message::{self, EnvelopeError, PeerReply, PeerRequest, RaftKind, SnapshotReply};
-use crate::model::{GroupId, LogIndex, NodeId};
 use crate::read_index::ReadIndex;
 use crate::snapshot::Receiver;
 use crate::state_machine::OpenRaft;

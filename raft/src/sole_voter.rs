@@ -12,8 +12,7 @@
 use std::sync::{Mutex, MutexGuard};
 
 use kelp_seams::mutant;
-
-use crate::model::LogIndex;
+use kelp_state::LogIndex;
 
 /// The permission to read without a round.
 #[derive(Debug, Default)]

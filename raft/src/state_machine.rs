@@ -8,13 +8,13 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt};
+use kelp_state::LogIndex;
 use kelp_storage::Keyspace;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
 use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
 use crate::message::Meta;
-use crate::model::LogIndex;
 use crate::snapshot::{self, Image, Shipping, Snapshot, SnapshotCounters};
 use crate::type_config::{LogId, LogPayload, StoredMembership, TypeConfig};
 

@@ -9,21 +9,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 
 use kelp_seams::mutant;
+use kelp_state::{
+    ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, StateError, StateReader,
+};
 use kelp_storage::{
     Database, EntryTerm, IndexedBatch, Keyspace, Log, LogNumber, LogPosition, StorageError,
 };
 
-use crate::apply::EntryApplier;
 use crate::codec::CodecError;
 use crate::error::chain;
 use crate::log_store::READ_BYTES_MAX;
-use crate::model::{ClusterId, GroupId, LogIndex, Member, NodeId};
-use crate::payload;
 use crate::raft::decode_owner;
 use crate::restore::{FirstMember, RestoreError, bootstrap_from_state};
-use crate::state::{StateError, StateReader};
 use crate::type_config::{LeaderId, Membership, Vote, node_of, raft_node};
-use crate::vote_record;
+use crate::{payload, vote_record};
 
 /// The cluster information in a stopped node's data.
 #[derive(Clone, Debug)]

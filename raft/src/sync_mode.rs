@@ -14,10 +14,10 @@ use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use kelp_state::NodeId;
 use kelp_storage::{Durable, Log, LogEntry, Seams, StorageError, Vfs};
 use tokio::sync::oneshot;
 
-use crate::model::NodeId;
 use crate::type_config::{Membership, raft_node};
 
 /// More than a second of entries at full load, and few enough to fill in at a start.

@@ -3,13 +3,13 @@
 //! openraft sees node ids as `u64` and a log entry as opaque bytes; everything outside the
 //! modules that name openraft sees [`NodeId`] and [`Entry`](crate::Entry).
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
+use kelp_state::{EntryOutcome, Member, NodeId, StampMillis};
 use kelp_storage::{EntryTerm, LogIndex, LogPosition};
 use openraft::raft::AppendEntriesRequest;
-
-use crate::model::{EntryOutcome, Member, NodeId, StampMillis};
 
 openraft::declare_raft_types!(
     /// The instantiation of openraft in this crate.
@@ -107,6 +107,14 @@ pub(crate) fn raft_node(node: NodeId) -> u64 {
 /// Converts a node id from openraft, which only ever holds 16-bit ids.
 pub(crate) fn node_of(raft: u64) -> NodeId {
     NodeId::new(u16::try_from(raft).expect("openraft returns only ids that were 16 bits wide"))
+}
+
+/// The voter sets that must each reach a majority; two in a joint configuration.
+pub(crate) fn voter_sets(membership: &Membership) -> Vec<BTreeSet<NodeId>> {
+    let configs = membership.get_joint_config().iter();
+    configs
+        .map(|voters| voters.iter().copied().map(node_of).collect())
+        .collect()
 }
 
 /// A log id as storage wants it.

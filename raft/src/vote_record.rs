@@ -34,8 +34,8 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Vote, CodecError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::golden;
     use crate::type_config::LeaderId;
+    use kelp_state::testing::golden;
 
     #[test]
     fn a_vote_survives_the_log_and_keeps_its_bytes() {

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 
 use super::operation::{Operation, Reply};
 

@@ -98,7 +98,7 @@ fn line_of(event: &Event) -> Line {
         } => {
             let what = LineEvent::Invoke {
                 p: process.get(),
-                node: node.map(kelp_raft::NodeId::get),
+                node: node.map(kelp_state::NodeId::get),
                 operation: operation.into(),
             };
             (at, what)
@@ -108,7 +108,7 @@ fn line_of(event: &Event) -> Line {
             let what = match outcome {
                 Outcome::Ok(reply) => LineEvent::Ok {
                     call,
-                    rev: reply.revision.map(kelp_raft::Revision::get),
+                    rev: reply.revision.map(kelp_state::Revision::get),
                     seen: (&reply.seen).into(),
                 },
                 Outcome::Fail(why) => LineEvent::Fail {

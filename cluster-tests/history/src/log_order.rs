@@ -32,7 +32,7 @@ mod replay;
 mod tests;
 
 use bytes::Bytes;
-use kelp_raft::{LogIndex, Term};
+use kelp_state::{LogIndex, Term};
 
 use super::recorder::History;
 use super::refused::Refused;

@@ -1,8 +1,8 @@
 //! The requests and replies of a history.
 
 use bytes::Bytes;
-pub use kelp_raft::Condition;
-use kelp_raft::Revision;
+pub use kelp_state::Condition;
+use kelp_state::Revision;
 
 /// A request. All requests use the default database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

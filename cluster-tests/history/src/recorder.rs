@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kelp_raft::NodeId;
 use kelp_seams::Monotonic;
+use kelp_state::NodeId;
 
 use super::call::{Call, CallId, End, Mark, Moment, NemesisMark, Outcome, ProcessId};
 use super::operation::{Operation, Reply};

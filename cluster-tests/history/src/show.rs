@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use kelp_raft::{NodeId, Revision};
 use kelp_seams::Monotonic;
+use kelp_state::{NodeId, Revision};
 
 use super::call::{Call, Outcome};
 use super::operation::{Change, Condition, Operation, Page, Reply, Seen, Step};

@@ -78,7 +78,7 @@ fn bar(call: &Call) -> Bar {
     Bar {
         id: call.id.get(),
         process: call.process.get(),
-        node: call.node.map(kelp_raft::NodeId::get),
+        node: call.node.map(kelp_state::NodeId::get),
         kind: call.operation.kind(),
         outcome: outcome.map_or("info", Outcome::kind),
         from: millis(call.began.time),

@@ -98,7 +98,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "apply_nondeterministic",
-        place: "raft/src/apply/execute.rs",
+        place: "raft/state/src/apply/execute.rs",
         bug: "What a command reads is looked for in memory only, and taken for absent \
               where the disk would have to be asked. What is in memory differs from node to node.",
         shows_under: &[],
@@ -107,7 +107,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "apply_without_rights",
-        place: "raft/src/apply/execute/access.rs",
+        place: "raft/state/src/apply/execute/access.rs",
         bug: "Only the port checks the rights of a write, on a table that may lag.",
         shows_under: &[],
         finder: "a write with a right that was taken",
@@ -270,7 +270,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "lose_dedupe_in_snapshot",
-        place: "raft/src/apply.rs",
+        place: "raft/state/src/apply.rs",
         bug: "A state that is loaded, at a start or out of a snapshot, has forgotten \
               which sub-batches were executed. This node refuses what the others execute.",
         shows_under: &[
@@ -455,7 +455,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "reuse_node_id",
-        place: "raft/src/apply.rs",
+        place: "raft/state/src/apply.rs",
         bug: "Which id was given last is not kept, so a new node gets that of a removed one. \
               What the old one promised counts as the new one's word.",
         shows_under: &[FaultKind::Members],
@@ -463,21 +463,21 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "scan_without_batch",
-        place: "raft/src/apply/execute/pending.rs",
+        place: "raft/state/src/apply/execute/pending.rs",
         bug: "A scan in apply misses the elements that earlier sub-batches have not stored yet.",
         shows_under: &[],
         finder: "a transaction misses elements of a list",
     },
     Mutant {
         name: "seed_by_batch",
-        place: "raft/src/apply/execute/redis.rs",
+        place: "raft/state/src/apply/execute/redis.rs",
         bug: "Random numbers depend on how many entries a replica applies together.",
         shows_under: &[],
         finder: "replicas differ in what they executed",
     },
     Mutant {
         name: "session_command_twice",
-        place: "raft/src/apply/execute/once.rs",
+        place: "raft/state/src/apply/execute/once.rs",
         bug: "A write that a client sends again, under the number that it had, is executed again.",
         shows_under: &[
             FaultKind::Kill,
@@ -515,7 +515,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "snapshot_without_membership",
-        place: "raft/src/apply.rs",
+        place: "raft/state/src/apply.rs",
         bug: "The membership is not a part of the state. After a start, or out of a \
               snapshot, a node knows no members: it neither votes nor leads.",
         shows_under: &[
@@ -559,7 +559,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "sub_batch_twice",
-        place: "raft/src/apply/deduplicate.rs",
+        place: "raft/state/src/apply/deduplicate.rs",
         bug: "The last sub-batch of a node is executed again when it comes again.",
         shows_under: &[
             FaultKind::Kill,
@@ -573,7 +573,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "sweep_without_looking",
-        place: "raft/src/apply/execute/expiry.rs",
+        place: "raft/state/src/apply/execute/expiry.rs",
         bug: "The sweep removes each key whose deadline has passed once, also when the key was \
               written again or given more time since.",
         shows_under: &[],

@@ -6,20 +6,20 @@ use std::sync::atomic::Ordering;
 
 use kelp_redis::Event;
 use kelp_seams::{Completion, Job, Next, Step};
+use kelp_state::internal::RedisEffects;
+use kelp_state::{
+    AppliedEntry, ApplyError, Changes, EntryApplier, KnownFeatures, NodeId, Revision, StateError,
+    StateView, UnknownFeatures,
+};
 use kelp_storage::{IndexedBatch, Keyspace, StagedVersion, StorageError};
 use openraft::storage::ApplyResponder;
 use tokio::sync::watch;
 
 use super::{ApplyMode, Chunk, Mailbox, Progress, SlowEntries, Task, Ticket, Unflushed, Work};
-use crate::apply::{AppliedEntry, ApplyError, EntryApplier, RedisEffects};
-use crate::changes::Changes;
 use crate::error::chain;
-use crate::features::{KnownFeatures, UnknownFeatures};
 use crate::integrity::Integrity;
-use crate::model::{NodeId, Revision};
 use crate::observer::{ApplyObserver, OwnSubBatch};
 use crate::payload;
-use crate::state::{StateError, StateView};
 use crate::type_config::{LogPayload, TypeConfig, position_of};
 
 /// Key and value bytes after which a step ends in the middle of a chunk, so that a write stall can
@@ -289,7 +289,7 @@ impl ApplierJob {
     ) -> Result<(), TaskError> {
         self.known.check(self.entries.features())?;
         let mut volume = self.mailbox.lock().write_volume;
-        volume.add(&batch, self.entries.redis_settings.maxmemory != 0);
+        volume.add(&batch, self.entries.redis_settings().maxmemory != 0);
         volume.revision = self.entries.last_revision().get();
         let batch = batch.into_batch();
         if applied.iter().any(|(_, effects, _)| effects.work > 0) {
@@ -421,6 +421,6 @@ pub(super) fn progress_of(entries: &EntryApplier) -> Progress {
         time: entries.time(),
         features: entries.features(),
         chain: entries.chain_hash(),
-        redis_settings: entries.redis_settings,
+        redis_settings: entries.redis_settings(),
     }
 }

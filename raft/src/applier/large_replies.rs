@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use crate::model::Revision;
+use kelp_state::Revision;
 
 /// What one entry can produce below feature version 10.
 const BYTES_MAX: usize = 384 << 20;

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use kelp_state::EntryApplier;
+use kelp_state::access::AccessTable;
 use tokio::sync::watch;
-
-use crate::access::AccessTable;
-use crate::apply::EntryApplier;
 
 /// Channels that change only with their value, because every connection waits on the table.
 #[derive(Default)]

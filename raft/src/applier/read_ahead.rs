@@ -11,12 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use kelp_redis::Request;
 use kelp_seams::{Executor, Job, JobHandle, Next, Step};
+use kelp_state::{CommandOpcode, Commands, Entry, LogIndex, OperationRef, StateError, StateView};
 use kelp_storage::Keyspace;
 
 use super::Unflushed;
 use crate::error::chain;
-use crate::model::{CommandOpcode, Commands, Entry, LogIndex, OperationRef};
-use crate::state::{StateError, StateView};
 
 /// Waiting entries; beyond this the oldest is dropped. More than are in flight during one sync.
 const QUEUE_COUNT_MAX: usize = 16;

@@ -7,8 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kelp_redis::{Request, table};
 use kelp_seams::{Clock, Monotonic};
-
-use crate::model::{Entry, LogIndex, OperationRef};
+use kelp_state::{Entry, LogIndex, OperationRef};
 
 /// Most of the time that a Redis client gives a command, and about what the work budget allows.
 const SLOW: Duration = Duration::from_secs(1);
@@ -102,8 +101,8 @@ mod tests {
     use kelp_seams::ManualClock;
 
     use super::*;
-    use crate::model::Operation;
-    use crate::testing_redis::{entry_of, redis};
+    use kelp_state::Operation;
+    use kelp_state::testing::redis::{entry_of, redis};
 
     #[test]
     fn a_slow_entry_counts_once_and_already_while_it_runs() {

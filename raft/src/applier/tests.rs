@@ -6,21 +6,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
+use kelp_state::testing::{KNOWN_FEATURES, keyspace};
+use kelp_state::{
+    BatchNumber, Changes, Entry, LogIndex, Operation, StampMillis, StateView, SubBatchBuilder,
+    SubBatchId, VALUE_BYTES_MAX,
+};
 use kelp_storage::{
     Boot, Database, DatabaseOptions, EntryTerm, Fault, FaultFs, FaultOperation, FaultRule,
     LogPosition, MemFs, Seams, WriteBatch,
 };
 
 use super::*;
-use crate::changes::Changes;
-use crate::model::{
-    BatchNumber, Entry, LogIndex, Operation, StampMillis, SubBatchBuilder, SubBatchId,
-    VALUE_BYTES_MAX,
-};
 use crate::observer::ApplyObserver;
-use crate::state::StateView;
 use crate::testing::Recorder;
-use crate::testing_state::{KNOWN_FEATURES, keyspace};
 use crate::type_config::{EntryBytes, LogPayload, RaftEntry, log_id_of};
 
 #[test]

@@ -3,8 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use kelp_seams::Clock;
-
-use crate::model::{MachineClock, StampMillis};
+use kelp_state::{MachineClock, StampMillis};
 
 /// Older replies, as seen after a suspend, are ignored: TTLs must be accurate to a second.
 const ANSWER_MILLIS_MAX: u64 = 1_000;

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use kelp_seams::{Boottime, Clock, WallMillis};
-
-use crate::model::NodeId;
+use kelp_state::NodeId;
 
 /// Wall clocks agree if they differ by at most this many milliseconds.
 const SKEW_MILLIS_MAX: u64 = 1_000;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::model::{ChainHash, LogIndex};
+use kelp_state::{ChainHash, LogIndex};
 
 /// Entries whose hash is remembered: some seconds at full speed, in 64 KiB.
 const ENTRIES_MAX: usize = 4_096;

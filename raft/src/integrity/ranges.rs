@@ -6,12 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use kelp_seams::{Executor, Job, JobHandle, Next, Step};
+use kelp_state::{HashRange, LogIndex};
 use kelp_storage::{Direction, ReadView, StorageError};
 use tokio::sync::watch;
 use xxhash_rust::xxh3::Xxh3;
-
-use crate::apply::HashRange;
-use crate::model::LogIndex;
 
 /// The queue capacity. The leader requests one range at a time, so a replica with a full queue is
 /// far behind and may skip some.

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kelp_seams::{Clock, ManualClock, SteppedExecutor};
+use kelp_state::testing::keyspace;
 use kelp_storage::{Keyspace, WriteBatch};
 
 use super::*;
-use crate::testing_state::keyspace;
 
 #[test]
 fn hashes_of_the_newest_entries_are_known_and_those_of_no_others() {

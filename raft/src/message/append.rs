@@ -1,6 +1,7 @@
 //! The append request (log entries or a heartbeat) and its reply.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_state::GroupId;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::{
@@ -8,7 +9,6 @@ use super::{
     read_optional_log_id, read_vote, request_header,
 };
 use crate::codec::{CodecError, Reader};
-use crate::model::GroupId;
 use crate::payload;
 use crate::type_config::{LogId, RaftEntry, TypeConfig};
 

@@ -1,6 +1,7 @@
 //! Votes, pre-votes and leader transfer, and their replies.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_state::{GroupId, NodeId};
 use openraft::raft::{
     TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
@@ -10,7 +11,6 @@ use super::{
     read_vote, request_header,
 };
 use crate::codec::{CodecError, Reader};
-use crate::model::{GroupId, NodeId};
 use crate::type_config::{TypeConfig, node_of, raft_node};
 
 const ACCEPTED: u8 = 0;

@@ -1,10 +1,10 @@
 //! Messages for reads: a follower's read index request (no body) and leader confirmation.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_state::{GroupId, LogIndex, NodeId, StampMillis, Term};
 
 use super::{RaftKind, VOTE_BYTES, put_vote, read_vote, request_header};
 use crate::codec::{CodecError, Reader};
-use crate::model::{GroupId, LogIndex, NodeId, StampMillis, Term};
 use crate::read_index::ReadPoint;
 use crate::type_config::Vote;
 

@@ -4,6 +4,7 @@
 //! position and the sender continues from there, also after a broken connection.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kelp_state::GroupId;
 use openraft::SnapshotMeta;
 use openraft::type_config::alias::SnapshotMetaOf;
 
@@ -12,7 +13,6 @@ use super::{
     request_header,
 };
 use crate::codec::{CodecError, Reader};
-use crate::model::GroupId;
 use crate::payload;
 use crate::type_config::{LogPayload, StoredMembership, TypeConfig, Vote};
 

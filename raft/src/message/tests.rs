@@ -1,5 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use kelp_state::testing::golden;
+use kelp_state::{LogIndex, StampMillis, Term};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
     VoteRequest, VoteResponse,
@@ -7,9 +9,6 @@ use openraft::raft::{
 use proptest::prelude::*;
 
 use super::*;
-use crate::golden;
-use crate::model::StampMillis;
-use crate::model::{LogIndex, Term};
 use crate::read_index::ReadPoint;
 use crate::type_config::{
     EntryBytes, LogPayload, MemberNode, Membership, RaftEntry, StoredMembership, TypeConfig,

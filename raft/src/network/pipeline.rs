@@ -20,6 +20,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, Stream, StreamExt};
+use kelp_state::LogIndex;
 use openraft::RPCTypes;
 use openraft::errors::{NetworkError, RPCError};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
@@ -29,7 +30,6 @@ use super::{Client, Window};
 use crate::bus::{BusError, PeerClass};
 use crate::links::CallError;
 use crate::message::{self, RaftKind};
-use crate::model::LogIndex;
 use crate::type_config::{LogId, TypeConfig};
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;

@@ -1,7 +1,11 @@
+use std::collections::BTreeSet;
+
+use kelp_state::internal::{MEMBERSHIP_V1, MEMBERSHIP_V2};
+use kelp_state::testing::golden;
+use kelp_state::{NodeId, StampMillis};
 use proptest::prelude::*;
 
 use super::*;
-use crate::golden;
 
 fn membership() -> LogPayload {
     let member = MemberNode {
@@ -51,8 +55,9 @@ fn a_membership_of_the_first_version_is_read() {
 
 #[test]
 fn the_newest_member_is_the_one_with_the_highest_id() {
-    assert_eq!(newest_member(encode(&membership())), Ok(NodeId::new(2)));
-    assert!(newest_member(Bytes::from_static(&[BLANK])).is_err());
+    let newest = |payload: &[u8]| MembershipPayload::decode(payload).map(|own| own.newest_node());
+    assert_eq!(newest(&encode(&membership())), Ok(NodeId::new(2)));
+    assert!(newest(&[BLANK]).is_err());
 }
 
 #[test]
@@ -66,7 +71,13 @@ fn an_entry_is_stored_as_the_bytes_that_were_proposed() {
 fn a_payload_without_members_for_its_voters_is_refused() {
     // One config with voter 9 and no members at all.
     let bytes = Bytes::from_static(&[MEMBERSHIP_V1, 1, 0, 1, 0, 9, 0, 0]);
+    assert!(MembershipPayload::decode(&bytes).is_err());
     assert!(decode(bytes).is_err());
+}
+
+#[test]
+fn an_empty_voter_set_is_refused() {
+    assert!(MembershipPayload::decode(&[MEMBERSHIP_V1, 1, 0, 0, 0, 0]).is_err());
 }
 
 proptest! {

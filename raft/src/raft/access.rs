@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_state::access::AccessTable;
 use tokio::sync::watch;
 
 use super::Raft;
-use crate::access::AccessTable;
 
 impl Raft {
     /// The applied access table. A change is published before a read can wait for its entry, and

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use kelp_seams::mutant;
+use kelp_state::{LogIndex, Revision, StateError, StateView};
 use kelp_storage::PinnedVersion;
 use tokio::time::{Instant, sleep};
 
 use super::Raft;
 use crate::error::{ReadError, chain};
-use crate::model::{LogIndex, Revision};
-use crate::state::{StateError, StateView};
 
 /// The poll interval for the flush, which takes at least a few milliseconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -1,11 +1,11 @@
 //! The durable end of the log, on this and other replicas.
 
+use kelp_state::{Boot, NodeId};
 use kelp_storage::{EntryTerm, LogPosition};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
 use super::Raft;
-use crate::model::{Boot, NodeId};
 use crate::type_config::{position_of, raft_node, term_of};
 use crate::vote_record;
 

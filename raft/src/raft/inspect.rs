@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use kelp_state::{LogIndex, Term};
 use kelp_storage::{EntryTerm, LogEntry, LogPosition};
 use openraft::async_runtime::WatchReceiver;
 use xxhash_rust::xxh3::xxh3_64;
@@ -11,10 +12,8 @@ use crate::inspect::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
     InspectedVote, InspectedWork, Inspection,
 };
-use crate::model::{LogIndex, Term};
-use crate::payload;
 use crate::type_config::{LogPayload, Membership, Vote, node_of, position_of, term_of};
-use crate::vote_record;
+use crate::{payload, vote_record};
 
 /// Most bytes of entries returned per call.
 const SHOWN_BYTES_MAX: usize = 64 << 20;

@@ -3,12 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use kelp_state::{ChainHash, KnownFeatures, LogIndex};
 use tokio::sync::watch;
 
 use super::Raft;
-use crate::features::KnownFeatures;
 use crate::integrity::RangeHash;
-use crate::model::{ChainHash, LogIndex};
 
 impl Raft {
     /// The feature versions that this binary supports.

@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use kelp_state::LogIndex;
+
 use super::Raft;
-use crate::model::LogIndex;
 
 impl Raft {
     /// The commit index in the last message of a leader. Unlike the one in the status, it can be

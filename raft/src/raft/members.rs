@@ -8,6 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kelp_state::internal::STRING_BYTES_MAX;
+use kelp_state::{LogIndex, Member, NodeId};
 use openraft::ChangeMembers;
 use openraft::Instant;
 use openraft::async_runtime::WatchReceiver;
@@ -15,10 +17,8 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError as Ope
 use openraft::raft::Precondition;
 
 use super::{Raft, RaftStatus, Role};
-use crate::codec::STRING_BYTES_MAX;
 use crate::error::{RaftError, ReadError};
 use crate::membership::{MemberChange, MemberChanged, MemberError};
-use crate::model::{LogIndex, Member, NodeId};
 use crate::payload;
 use crate::sync_mode::SyncMode;
 use crate::type_config::{LogId, MemberNode, TypeConfig, node_of, raft_node};

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use kelp_state::{Entry, EntryBuilder, EntryOutcome};
 use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
@@ -12,7 +13,6 @@ use tokio::sync::oneshot;
 
 use super::Raft;
 use crate::error::ProposeError;
-use crate::model::{Entry, EntryBuilder, EntryOutcome};
 use crate::payload;
 use crate::type_config::{EntryBytes, TypeConfig, node_of};
 

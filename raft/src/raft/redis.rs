@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_redis::Settings;
+use kelp_state::{CommandReply, LogIndex, REDIS_FEATURES, is_digest};
 
 use super::Raft;
-use crate::apply::is_digest;
-use crate::features::REDIS_FEATURES;
-use crate::model::{CommandReply, LogIndex};
 use crate::observer::ChangeListener;
 
 /// How long a node may take to apply an entry that the leader has applied. An entry takes seconds at

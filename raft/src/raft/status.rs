@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kelp_seams::Monotonic;
+use kelp_state::{LogIndex, Member, NodeId, Term, UnknownFeatures};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::{Instant, RaftMetrics, ServerState};
@@ -12,8 +13,6 @@ use tokio::sync::watch;
 
 use super::Raft;
 use crate::conflict::COMMITTED_ELSEWHERE;
-use crate::features::UnknownFeatures;
-use crate::model::{LogIndex, Member, NodeId, Term};
 use crate::snapshot::SnapshotTransfer;
 use crate::type_config::{LogId, MemberNode, NO_NODE, StoredMembership, TypeConfig, node_of};
 

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_state::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 
 use super::Raft;
 use crate::error::RaftError;
-use crate::model::NodeId;
 use crate::type_config::{LogId, NO_NODE, TypeConfig, Vote, raft_node};
 
 impl Raft {

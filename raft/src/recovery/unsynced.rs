@@ -1,11 +1,11 @@
 //! The start after a process that had a relaxed sync mode and did not shut down.
 
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::{Log, LogEntry};
 
 use crate::error::StartError;
 use crate::log_store::{LogStore, READ_BYTES_MAX};
 use crate::message::Meta;
-use crate::model::{LogIndex, NodeId};
 use crate::payload;
 use crate::sync_mode::{SYNCED_EVERY, has_others};
 use crate::type_config::LogPayload;

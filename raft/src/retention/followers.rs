@@ -11,8 +11,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic, mutant};
-
-use crate::model::{LogIndex, NodeId};
+use kelp_state::{LogIndex, NodeId};
 
 /// The log is not kept for a follower that is silent this long. Exceeds typical cloud disk stalls.
 const SILENCE_MAX: Duration = Duration::from_secs(30);

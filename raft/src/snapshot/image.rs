@@ -3,14 +3,13 @@
 use std::io;
 
 use kelp_seams::{Executor, mutant};
+use kelp_state::{DecodeError, MetaKey, StateError, StateView};
 use kelp_storage::{Keyspace, PinnedVersion, StagedVersion};
 use openraft::SnapshotMeta;
 use openraft::type_config::alias::SnapshotOf;
 
 use crate::message::Meta;
-use crate::model::DecodeError;
 use crate::payload;
-use crate::state::{MetaKey, StateError, StateView};
 use crate::type_config::{StoredMembership, TypeConfig, log_id_of};
 
 /// The files of a snapshot.

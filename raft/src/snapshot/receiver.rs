@@ -17,6 +17,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Executor, Monotonic, Rng, WorkLost};
+use kelp_state::{KnownFeatures, NodeId, StateView, UnknownFeatures};
 use kelp_storage::{Database, Keyspace, Staging};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::AppendEntriesResponse;
@@ -27,10 +28,7 @@ use super::progress::Progress;
 use super::shipping::{GRACE_PERIOD, SnapshotCounters};
 use super::{Image, Shipping, Snapshot, read_meta};
 use crate::error::chain;
-use crate::features::{KnownFeatures, UnknownFeatures};
 use crate::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId};
-use crate::model::NodeId;
-use crate::state::StateView;
 use crate::state_machine::OpenRaft;
 use crate::type_config::{Vote, empty_append};
 

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kelp_state::{NodeId, StateView};
 use kelp_storage::PinnedVersion;
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::raft::SnapshotResponse;
@@ -23,8 +24,6 @@ use crate::message::{
     self, BEGIN_BYTES_MAX, CHUNK_BYTES_MAX, Position, RaftKind, SnapshotBegin, SnapshotChunk,
     SnapshotReply, TransferId,
 };
-use crate::model::NodeId;
-use crate::state::StateView;
 use crate::type_config::{TypeConfig, Vote};
 
 /// The receiver's processing time per message. A disk that needs longer for a megabyte is stuck.

@@ -12,13 +12,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Executor, Monotonic};
+use kelp_state::{LogIndex, NodeId};
 use kelp_storage::PinnedVersion;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::{Image, Snapshot, image};
 use crate::message::Meta;
-use crate::model::{LogIndex, NodeId};
 use crate::retention::Followers;
 
 /// How long both sides keep a transfer's state after it ends. Allows for many reconnections, or for

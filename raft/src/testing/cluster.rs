@@ -9,16 +9,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kelp_seams::{Clock, MachineBoot, Rng, SeededRng, SteppedExecutor};
+use kelp_state::testing::KNOWN_FEATURES;
+use kelp_state::{
+    BatchNumber, Boot, ChainHash, ClusterId, EntryBuilder, EntryOutcome, GroupId, KnownFeatures,
+    LogIndex, Member, NodeId, Operation, SubBatch, SubBatchBuilder, SubBatchId, SubBatchOutcome,
+};
 use kelp_storage::{Database, DatabaseOptions, Direction, FaultFs, MemFs, Seams};
 use tokio::time::Instant;
 
 use super::stepping::{stepping, wait_unless};
 use super::{LocalNetwork, VirtualClock, eventually, within_timeout};
-use crate::features::KnownFeatures;
-use crate::model::{
-    BatchNumber, Boot, ChainHash, ClusterId, EntryBuilder, EntryOutcome, GroupId, LogIndex, Member,
-    NodeId, Operation, SubBatch, SubBatchBuilder, SubBatchId, SubBatchOutcome,
-};
 use crate::observer::{ApplyObserver, OwnSubBatch};
 use crate::options::{
     APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, FixedOptions, RaftOptions, RaftParts, Timing,
@@ -26,7 +26,6 @@ use crate::options::{
 use crate::raft::{Raft, RaftStatus, Role};
 use crate::retention::LogRetention;
 use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
-use crate::testing_state::KNOWN_FEATURES;
 
 /// How long the tasks of a dead process may take to end, in virtual time.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);

@@ -12,11 +12,11 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use kelp_state::NodeId;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
-use crate::model::NodeId;
 
 /// What happens to a message.
 #[derive(Debug, Clone, Copy)]

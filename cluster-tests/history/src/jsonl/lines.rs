@@ -1,8 +1,8 @@
 //! The serde types of the lines. Field names are short, as in similar history formats.
 
 use bytes::Bytes;
-use kelp_raft::{NodeId, Revision};
 use kelp_seams::Monotonic;
+use kelp_state::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
 
 use crate::call::{CallId, Mark, Moment, NemesisMark, Outcome, ProcessId};

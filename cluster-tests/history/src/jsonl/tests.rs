@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use kelp_raft::{NodeId, Revision};
 use kelp_seams::Monotonic;
+use kelp_state::{NodeId, Revision};
 use proptest::prelude::*;
 
 use super::*;

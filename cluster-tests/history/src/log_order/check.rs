@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kelp_raft::Revision;
 use kelp_seams::Monotonic;
+use kelp_state::Revision;
 
 use super::LogOrderReport;
 use super::places::{Places, reported_place};

@@ -1,8 +1,8 @@
 //! The replies of the reference model, in the terms of a history.
 
 use bytes::Bytes;
-use kelp_raft::reference::Executed;
-use kelp_raft::{ReplyStatus, Revision};
+use kelp_state::reference::Executed;
+use kelp_state::{ReplyStatus, Revision};
 use kelp_wire::{Status, TransactionReply};
 
 use crate::operation::{Operation, Reply, Seen, Step};

@@ -1,7 +1,7 @@
 //! Builds the failure report for a history, with the surrounding events.
 
 use bytes::Bytes;
-use kelp_raft::Revision;
+use kelp_state::Revision;
 
 use super::check::{Checker, Floor};
 use super::expected::Expected;

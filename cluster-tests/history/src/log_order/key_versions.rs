@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kelp_raft::Revision;
+use kelp_state::Revision;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Version {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kelp_raft::Revision;
+use kelp_state::Revision;
 
 use super::plain::normal;
 use super::replay::Replay;

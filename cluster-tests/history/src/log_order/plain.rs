@@ -1,7 +1,7 @@
 //! Commands of the log as the operations of a history.
 
 use bytes::Bytes;
-use kelp_raft::{ConditionRef, Expiry, OperationRef};
+use kelp_state::{ConditionRef, Expiry, OperationRef};
 
 use crate::operation::{Change, Condition, Operation, Step};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use kelp_raft::Revision;
+use kelp_state::Revision;
 
 use super::replay::Replay;
 use crate::operation::{Operation, Page, Record, Reply, Seen};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kelp_raft::reference::{Executed, KeyChange, ReferenceModel};
-use kelp_raft::{Entry, OperationRef, Revision, SubBatchId, SubBatchOutcome, Term};
+use kelp_state::reference::{Executed, KeyChange, ReferenceModel};
+use kelp_state::{Entry, OperationRef, Revision, SubBatchId, SubBatchOutcome, Term};
 
 use super::LoggedEntry;
 use super::expected::Expected;

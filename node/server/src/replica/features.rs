@@ -2,7 +2,7 @@
 //!
 //! The leader queries the members and raises the cluster's feature version, through the log, to the
 //! highest common one. An older binary then refuses to run. The versions are listed in `kelp_raft`
-//! (`raft/src/features.rs`).
+//! (`raft/state/src/features.rs`).
 
 mod message;
 mod raise;

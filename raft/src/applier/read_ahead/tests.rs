@@ -1,11 +1,10 @@
 //! Counts the disk reads of apply and of the read-ahead.
 
+use kelp_state::testing::redis::{FlushedState, entry_of, fixture, redis};
+use kelp_state::{EntryApplier, Operation};
 use kelp_storage::{EntryTerm, IndexedBatch, LogPosition};
 
 use super::*;
-use crate::apply::EntryApplier;
-use crate::model::Operation;
-use crate::testing_redis::{FlushedState, entry_of, fixture, redis};
 
 const NEXT: LogIndex = LogIndex::new(2);
 
@@ -26,7 +25,7 @@ fn apply(state: &FlushedState, index: u64, payload: &Bytes) -> u64 {
 
 /// Collections of several blocks each, none of them cached.
 fn cold() -> (FlushedState, ReadAhead) {
-    let state = FlushedState::new();
+    let state = FlushedState::default();
     apply(&state, 0, &entry_of(0, 1, &[]));
     apply(&state, 1, &entry_of(1, 1, &fixture(400)));
     let state = state.reopened();
@@ -75,7 +74,7 @@ fn apply_reads_no_disk_after_the_read_ahead() {
 #[test]
 fn only_redis_requests_on_tables_are_queued_and_applied_ones_are_dropped() {
     let payload = entry_of(2, 1, &[redis("lpop l")]);
-    let ahead = spawn(&FlushedState::new());
+    let ahead = spawn(&FlushedState::default());
     ahead.appended(NEXT, &payload);
     assert_eq!(ahead.shared.queue().len(), 0);
 

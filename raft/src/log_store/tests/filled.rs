@@ -9,20 +9,18 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt, stream};
+use kelp_state::testing::KNOWN_FEATURES;
+use kelp_state::{Changes, GroupId, NodeId, StateReader};
 use kelp_storage::{Keyspace, PinnedVersion, StagedVersion};
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 
 use super::Engine;
 use crate::applier::{Applier, Unflushed};
-use crate::changes::Changes;
 use crate::message::Meta;
-use crate::model::{GroupId, NodeId};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
-use crate::state::StateReader;
 use crate::state_machine::{Builder, StateMachine};
 use crate::testing::Recorder;
-use crate::testing_state::KNOWN_FEATURES;
 use crate::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, TypeConfig};
 
 /// Bytes that are copied at once.

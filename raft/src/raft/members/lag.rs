@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kelp_state::{LogIndex, NodeId};
 use tokio::time::Instant;
 
-use crate::model::{LogIndex, NodeId};
 use crate::raft::RaftStatus;
 
 /// A learner that lacks an older entry has not caught up. As a voter it may delay commits by its

@@ -9,10 +9,10 @@
 
 use std::time::Duration;
 
+use kelp_state::{Boot, LogIndex, Member, NodeId};
 use kelp_storage::DatabaseId;
 
 use crate::membership::{MemberChange, MemberError};
-use crate::model::{Boot, LogIndex, Member, NodeId};
 use crate::raft::{Raft, RaftStatus};
 
 impl Raft {

@@ -252,7 +252,7 @@ async fn a_change_whose_leader_is_lost_half_way_is_finished_by_the_next() {
 async fn a_node_that_never_started_is_removed_at_its_join_deadline() {
     let cluster = Cluster::start(ClusterOptions::new(3)).await;
     let raft = cluster.raft(cluster.leader().await);
-    let soon = crate::model::StampMillis::new(raft.now_stamp().get() + 2_000);
+    let soon = kelp_state::StampMillis::new(raft.now_stamp().get() + 2_000);
     let invited = MemberChange::Add {
         node: None,
         member: Member {

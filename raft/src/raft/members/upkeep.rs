@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kelp_seams::mutant;
+use kelp_state::{LogIndex, NodeId, StampMillis};
 use openraft::ChangeMembers;
 
 use super::lag::caught_up;
 use crate::membership::{MemberChange, MemberError};
-use crate::model::{LogIndex, NodeId, StampMillis};
 use crate::raft::{Raft, RaftStatus, Role};
 
 /// The poll interval, which bounds the delay before a caught-up learner is promoted. Each poll

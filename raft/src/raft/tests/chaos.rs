@@ -9,10 +9,10 @@
 use std::ops::Range;
 
 use kelp_seams::{Rng, SeededRng};
+use kelp_state::{BatchNumber, Boot, ChainHash, Revision, SubBatchId, SubBatchOutcome, Term};
 use kelp_storage::LogIndex;
 
 use super::*;
-use crate::model::{BatchNumber, Boot, ChainHash, Revision, SubBatchId, SubBatchOutcome, Term};
 use crate::retention::LogRetention;
 use crate::testing::{Cluster, ClusterOptions, Part, Rafts, Verdict, attempt, put, sub_batch};
 

@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering as AtomicOrdering};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use kelp_state::testing::KNOWN_FEATURES;
 use tokio::time::Instant;
 
 use super::*;
 use crate::bus::PeerClass;
 use crate::message::RaftKind;
 use crate::testing::{Cluster, ClusterOptions, Part, Verdict, entry, put};
-use crate::testing_state::KNOWN_FEATURES;
 
 const DEADLINE: Duration = Duration::from_secs(1);
 

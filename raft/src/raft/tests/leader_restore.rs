@@ -5,8 +5,8 @@
 //! same log id, and Raft would not detect that.
 
 use bytes::Bytes;
+use kelp_state::{BatchNumber, Boot, NodeId, SubBatchId};
 
-use crate::model::{BatchNumber, Boot, NodeId, SubBatchId};
 use crate::options::{FixedOptions, LeaderRestore};
 use crate::testing::{Cluster, ClusterOptions, Part, put, sub_batch};
 

@@ -1,10 +1,10 @@
 //! Proposals: order, outcomes, and sub-batches that are sent twice.
 
 use bytes::Bytes;
+use kelp_state::SubBatchOutcome;
 
 use super::*;
 use crate::error::ProposeError;
-use crate::model::SubBatchOutcome;
 use crate::testing::{Cluster, ClusterOptions, Part, entry, eventually, put};
 
 #[tokio::test(start_paused = true)]
@@ -181,7 +181,7 @@ async fn the_observer_hears_of_own_sub_batches_with_the_state_right_after_them()
     let expected: Vec<_> = (1..)
         .zip(&outcomes)
         .map(|(batch, outcome)| {
-            let batch = crate::model::BatchNumber::new(batch);
+            let batch = kelp_state::BatchNumber::new(batch);
             (
                 outcome.index,
                 batch,

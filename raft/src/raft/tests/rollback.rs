@@ -1,10 +1,10 @@
 //! Two of three disks are rolled back while the third node, which has the lost writes, is down.
 
 use kelp_seams::SeededRng;
+use kelp_state::{BatchNumber, Boot, SubBatchId};
 
 use super::snapshots::{PURGE_PAUSE, minimal_retention};
 use super::*;
-use crate::model::{BatchNumber, Boot, SubBatchId};
 use crate::testing::{Cluster, put, sub_batch};
 
 const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];

@@ -3,13 +3,13 @@
 mod broken;
 mod crashes;
 
+use kelp_state::ScanRange;
 use kelp_storage::{DatabaseOptions, Fault, FaultOperation, FaultRule};
 
 use super::*;
 use crate::bus::PeerClass;
 use crate::message::{self, PeerRequest, Position, RaftKind};
 use crate::retention::LogRetention;
-use crate::state::ScanRange;
 use crate::testing::{Cluster, ClusterOptions, Part, Verdict, attempt, eventually, put};
 
 /// Values that fill a memtable of the tests in a few hundred writes.
@@ -273,7 +273,7 @@ async fn an_install_ends_the_preference_for_a_snapshot_that_the_node_was_sending
     let shipping = Arc::clone(&cluster.raft(victim).inner.shipping);
     let (meta, pinned) = (
         openraft::SnapshotMeta::default(),
-        crate::testing_state::keyspace().pin(),
+        kelp_state::testing::keyspace().pin(),
     );
     drop(shipping.start(follower(&cluster, victim), &meta, &pinned));
     assert!(shipping.preferred().is_some());

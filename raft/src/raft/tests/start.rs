@@ -7,6 +7,8 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use kelp_seams::{Executor, ManualClock, SeededRng, SteppedExecutor};
+use kelp_state::testing::KNOWN_FEATURES;
+use kelp_state::{AppliedRecord, ClusterId, GroupId, MetaKey};
 use kelp_storage::{
     Database, DatabaseOptions, EntryTerm, Fault, FaultOperation, FaultRule, LogEntry, LogNumber,
     LogPosition, MemFs, Seams, WriteBatch,
@@ -16,19 +18,15 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use super::*;
 use crate::bus::{BusError, PeerBus, PeerClass};
 use crate::error::{ProposeError, StartError};
-use crate::message;
-use crate::model::{ClusterId, GroupId};
 use crate::options::{
     APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, FixedOptions, RaftOptions, RaftParts, Timing,
     raft_config,
 };
-use crate::payload;
 use crate::retention::LogRetention;
 use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
-use crate::state::{AppliedRecord, MetaKey};
 use crate::testing::{Cluster, ClusterOptions, Recorder, entry, put, stepping};
-use crate::testing_state::KNOWN_FEATURES;
 use crate::type_config::{LeaderId, LogId, LogPayload, RaftEntry, Vote};
+use crate::{message, payload};
 
 struct NoPeers;
 
@@ -213,7 +211,7 @@ async fn members_are_checked_before_they_are_written() {
         voter,
         ..Member::default()
     };
-    let long = "n".repeat(crate::codec::STRING_BYTES_MAX + 1);
+    let long = "n".repeat(kelp_state::internal::STRING_BYTES_MAX + 1);
     for members in [
         BTreeMap::from([(NodeId::new(1), member("one", false))]),
         BTreeMap::from([(NodeId::new(1), member(&long, true))]),

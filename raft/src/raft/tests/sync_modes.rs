@@ -1,13 +1,12 @@
 //! What a relaxed sync mode may lose, and what it may not.
 
 use bytes::Bytes;
+use kelp_state::{EntryBuilder, Watched};
 use kelp_storage::DatabaseOptions;
 use tokio::time::sleep;
 
 use super::sole_voter::{FIRST, add_learner};
 use super::*;
-use crate::changes::Watched;
-use crate::model::EntryBuilder;
 use crate::sync_mode::{SYNCED_EVERY, SyncMode, SyncModeError};
 use crate::testing::{Cluster, ClusterOptions};
 

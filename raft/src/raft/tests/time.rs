@@ -6,12 +6,6 @@ use bytes::Bytes;
 use kelp_seams::Clock;
 use tokio::time::{Instant, sleep};
 
-use crate::features::DATES;
-use crate::model::{
-    BatchNumber, Boot, Deadline, Expiry, NodeId, Operation, StampMillis, SubBatchId,
-};
-use crate::testing::{Cluster, ClusterOptions, sub_batch};
-
 const SECOND: i64 = 1_000;
 const HOUR: i64 = 3_600 * SECOND;
 const DAY: i64 = 24 * HOUR;
@@ -46,6 +40,10 @@ enum Event {
     AllMachinesStart,
 }
 use Event::{AllMachinesStart, AllStart, LeaderStarts, SetAll, SetOne};
+use kelp_state::internal::DATES;
+use kelp_state::{BatchNumber, Boot, Deadline, Expiry, NodeId, Operation, StampMillis, SubBatchId};
+
+use crate::testing::{Cluster, ClusterOptions, sub_batch};
 
 /// A cluster whose nodes log their clock offsets.
 struct Fixture {

@@ -1,8 +1,8 @@
 use kelp_seams::{ManualClock, SteppedExecutor};
+use kelp_state::testing::keyspace;
 use openraft::SnapshotMeta;
 
 use super::*;
-use crate::testing_state::keyspace;
 use crate::type_config::{LeaderId, LogId, StoredMembership};
 
 /// Bytes per second.

@@ -1,6 +1,6 @@
 //! Each test plants one anomaly, which must be detected and classified.
 
-use kelp_raft::{LogIndex, Revision};
+use kelp_state::{LogIndex, Revision};
 
 use super::scenario::{Scenario, append, delete, done, nothing, own, put, read, value, write};
 use crate::{Anomaly, CallId, Change, Condition, Operation, Reply, Seen};

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kelp_raft::{
+use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+use kelp_state::{
     CommandReply, EntryApplier, ReplyStatus, ScanRange, StateView, SubBatch, SubBatchOutcome,
 };
-use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
 use kelp_storage::{
     Database, DatabaseOptions, EntryTerm, IndexedBatch, Keyspace, LogPosition, MemFs, Seams,
 };

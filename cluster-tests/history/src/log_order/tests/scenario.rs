@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kelp_raft::{
+use kelp_seams::Monotonic;
+use kelp_state::{
     BatchBuilder, BatchNumber, Boot, Entry, Expiry, LogIndex, NodeId, Revision, StampMillis,
     SubBatch, SubBatchBuilder, SubBatchId, Term, TransactionBuilder,
 };
-use kelp_seams::Monotonic;
 
 use crate::log_order::{LogOrderReport, LoggedEntry, check_log_order};
 use crate::{Anomaly, CallId, Change, History, Operation, ProcessId, Refused, Reply, Seen, Step};
@@ -58,35 +58,35 @@ pub(super) fn done() -> Reply {
 }
 
 /// The log command for an operation.
-pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
+pub(super) fn command(operation: &Operation) -> kelp_state::Command {
     let operation = match operation.clone() {
-        Operation::Lease { key, value, millis } => kelp_raft::Operation::Put {
+        Operation::Lease { key, value, millis } => kelp_state::Operation::Put {
             key,
             value,
             expiry: Expiry::After(millis),
         },
-        Operation::Expire { key, millis } => kelp_raft::Operation::Expire {
+        Operation::Expire { key, millis } => kelp_state::Operation::Expire {
             key,
             expiry: millis.map_or(Expiry::Never, Expiry::After),
         },
-        Operation::Write { key, value } => kelp_raft::Operation::put(key, value),
-        Operation::Delete { key } => kelp_raft::Operation::Delete { key },
+        Operation::Write { key, value } => kelp_state::Operation::put(key, value),
+        Operation::Delete { key } => kelp_state::Operation::Delete { key },
         Operation::CompareAndSwap {
             key,
             condition,
             value,
-        } => kelp_raft::Operation::CompareAndSwap {
+        } => kelp_state::Operation::CompareAndSwap {
             key,
             condition,
             value,
             expiry: Expiry::Never,
         },
-        Operation::Increment { key, delta } => kelp_raft::Operation::Increment {
+        Operation::Increment { key, delta } => kelp_state::Operation::Increment {
             key,
             delta,
             expiry: Expiry::Never,
         },
-        Operation::Append { key, value } => kelp_raft::Operation::Append { key, value },
+        Operation::Append { key, value } => kelp_state::Operation::Append { key, value },
         Operation::Batch(changes) => {
             let mut batch = BatchBuilder::new();
             for change in changes {
@@ -97,7 +97,7 @@ pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
                     Change::Delete { key } => batch.delete(&key).unwrap(),
                 }
             }
-            kelp_raft::Operation::Batch(batch.finish().unwrap())
+            kelp_state::Operation::Batch(batch.finish().unwrap())
         }
         Operation::Transact { conditions, steps } => {
             let mut transaction = TransactionBuilder::new();
@@ -106,15 +106,15 @@ pub(super) fn command(operation: &Operation) -> kelp_raft::Command {
             }
             for step in steps {
                 let step = match step {
-                    Step::Read { key } => kelp_raft::Operation::Get { key },
+                    Step::Read { key } => kelp_state::Operation::Get { key },
                     Step::Change(Change::Put { key, value }) => {
-                        kelp_raft::Operation::put(key, value)
+                        kelp_state::Operation::put(key, value)
                     }
-                    Step::Change(Change::Delete { key }) => kelp_raft::Operation::Delete { key },
+                    Step::Change(Change::Delete { key }) => kelp_state::Operation::Delete { key },
                 };
                 transaction.then(&step.borrow()).unwrap();
             }
-            kelp_raft::Operation::Transaction(transaction.finish())
+            kelp_state::Operation::Transaction(transaction.finish())
         }
         read => panic!("{read} is not logged"),
     };

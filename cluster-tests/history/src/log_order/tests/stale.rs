@@ -1,6 +1,6 @@
 //! Reads with bounded staleness.
 
-use kelp_raft::Revision;
+use kelp_state::Revision;
 
 use super::scenario::{Scenario, own, value, write};
 use crate::{Anomaly, CallId, Operation, ProcessId, Reply};

@@ -2,7 +2,7 @@
 //!
 //! Apply compares revisions, which cannot show that an absent key was created and removed again. So
 //! the node checks that case here before it proposes the transaction, and apply covers the entries
-//! in between (`raft/src/apply/execute/removals.rs`).
+//! in between (`raft/state/src/apply/execute/removals.rs`).
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kelp_state::{Member, Term};
+
 use super::*;
-use crate::model::{Member, Term};
 use crate::raft::SnapshotStatus;
 
 fn status(learner: Member, matched: Option<u64>) -> RaftStatus {

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use kelp_seams::{Rng, SeededRng};
+use kelp_state::testing::KNOWN_FEATURES;
 
 use super::*;
 use crate::message::{CHUNK_BYTES_MAX, PeerReply, SnapshotReply};
 use crate::testing::eventually;
-use crate::testing_state::KNOWN_FEATURES;
 use crate::type_config::LogId;
 
 /// A state of several files, some of which take several chunks.

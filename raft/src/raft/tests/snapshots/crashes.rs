@@ -5,11 +5,10 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+use kelp_state::{GroupId, StateReader};
 use kelp_storage::{Database, MemFs, Seams};
 
 use super::*;
-use crate::model::GroupId;
-use crate::state::StateReader;
 use crate::testing::entry;
 
 type Disks = BTreeMap<NodeId, MemFs>;

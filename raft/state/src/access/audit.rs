@@ -1,0 +1,168 @@
+//! Audit records: who changed the cluster or deleted much.
+//!
+//! Each kind of record is a sequence of its own in the state, so that a user who may only write
+//! cannot displace the records of administration. The numbers count the records of both kinds.
+
+use std::ops::Bound;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use kelp_storage::{Direction, ReadView};
+
+use super::stored::{AUDIT, AUDIT_OF_DELETIONS, VERSION, key, put_short, read_text, read_version};
+use crate::model::{DecodeError, NodeId, SliceReader};
+use crate::state::{StateError, StateView};
+
+/// The records of each kind that the state keeps: years of administration, in a few megabytes.
+pub const AUDIT_RECORDS_MAX: u64 = 10_000;
+
+/// One record. It holds no password and no value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditRecord {
+    /// Its number in the cluster, from 0.
+    pub number: u64,
+    /// When it was applied, in Unix milliseconds.
+    pub time: u64,
+    /// The node that received the request.
+    pub node: NodeId,
+    /// The user.
+    pub user: String,
+    /// The client's address; empty if it is not known.
+    pub source: String,
+    /// What was requested.
+    pub command: String,
+}
+
+impl AuditRecord {
+    #[doc(hidden)]
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::new();
+        out.put_u8(VERSION);
+        out.put_u64(self.number);
+        out.put_u64(self.time);
+        out.put_u16(self.node.get());
+        for text in [&self.user, &self.source, &self.command] {
+            put_short(text.as_bytes(), &mut out);
+        }
+        out.freeze()
+    }
+
+    /// Reads a stored record.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = SliceReader::new(bytes, "audit record");
+        read_version(&mut reader)?;
+        let record = Self {
+            number: reader.u64()?,
+            time: reader.u64()?,
+            node: NodeId::new(reader.u16()?),
+            user: read_text(&mut reader)?,
+            source: read_text(&mut reader)?,
+            command: read_text(&mut reader)?,
+        };
+        reader.finish().map(|()| record)
+    }
+}
+
+/// What a record is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuditKind {
+    /// A change of the cluster, its users or its certificates.
+    Administration,
+    /// A deletion of many keys.
+    Deletion,
+}
+
+impl AuditKind {
+    const ALL: [Self; 2] = [Self::Administration, Self::Deletion];
+
+    /// The key of the record that has `position` records of its kind before it.
+    #[doc(hidden)]
+    pub fn key(self, position: u64) -> Bytes {
+        let kind = match self {
+            Self::Administration => AUDIT,
+            Self::Deletion => AUDIT_OF_DELETIONS,
+        };
+        key(kind, &position.to_be_bytes())
+    }
+
+    fn bounds(self, first: u64) -> (Bound<Bytes>, Bound<Bytes>) {
+        let [first, last] = [first, u64::MAX].map(|position| Bound::Included(self.key(position)));
+        (first, last)
+    }
+
+    /// The records of this kind that were ever written.
+    fn count(self, view: &ReadView) -> Result<u64, StateError> {
+        let Some(row) = view.range(self.bounds(0), Direction::Reverse).next() else {
+            return Ok(0);
+        };
+        let (key, _) = row?;
+        let position = SliceReader::new(&key[2..], "audit key").u64();
+        let position = position.map_err(|source| StateError::corrupt(&key, source))?;
+        Ok(position.saturating_add(1))
+    }
+
+    /// The position of the first kept record whose number is at least `number`, by binary search.
+    fn position_of(self, view: &ReadView, number: u64) -> Result<u64, StateError> {
+        let mut end = self.count(view)?;
+        let mut start = end.saturating_sub(AUDIT_RECORDS_MAX);
+        while start < end {
+            let middle = start.midpoint(end);
+            let key = self.key(middle);
+            if read_row(&key, &view.get(&key)?.unwrap_or_default())?.number < number {
+                start = middle + 1;
+            } else {
+                end = middle;
+            }
+        }
+        Ok(start)
+    }
+}
+
+/// How many records of each kind were ever written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AuditCounts([u64; 2]);
+
+impl AuditCounts {
+    #[doc(hidden)]
+    pub fn load(view: &ReadView) -> Result<Self, StateError> {
+        let [first, second] = AuditKind::ALL.map(|kind| kind.count(view));
+        Ok(Self([first?, second?]))
+    }
+
+    /// The number of the next record.
+    #[doc(hidden)]
+    pub fn end(self) -> u64 {
+        self.0[0].saturating_add(self.0[1])
+    }
+
+    /// Counts a record, and returns its position among those of its kind.
+    #[doc(hidden)]
+    pub fn add(&mut self, kind: AuditKind) -> u64 {
+        let count = &mut self.0[kind as usize];
+        std::mem::replace(count, count.saturating_add(1))
+    }
+}
+
+impl StateView {
+    /// The audit records from the number `first` on, oldest first. It may read the disk.
+    pub fn audit_records(
+        &self,
+        first: u64,
+        count_max: usize,
+    ) -> Result<Vec<AuditRecord>, StateError> {
+        let (view, mut records) = (self.engine(), Vec::new());
+        for kind in AuditKind::ALL {
+            let bounds = kind.bounds(kind.position_of(view, first)?);
+            for row in view.range(bounds, Direction::Forward).take(count_max) {
+                let (key, value) = row?;
+                records.push(read_row(&key, &value)?);
+            }
+        }
+        records.sort_by_key(|record| record.number);
+        records.truncate(count_max);
+        Ok(records)
+    }
+}
+
+fn read_row(key: &Bytes, value: &[u8]) -> Result<AuditRecord, StateError> {
+    AuditRecord::decode(value).map_err(|source| StateError::corrupt(key, source))
+}

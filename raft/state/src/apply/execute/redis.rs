@@ -1,0 +1,344 @@
+//! Runs `kelp-redis` within an entry.
+//!
+//! Consecutive Redis requests of a sub-batch share an overlay, so each row is written once.
+//! Invariant: the overlay is empty whenever another command runs and when a sub-batch ends.
+
+use std::cell::OnceCell;
+
+use bytes::Bytes;
+use kelp_redis::acl::Rights;
+use kelp_redis::{
+    Class, Context, Environment, Event, HELD_BYTES_MAX, Kind, Outcome, Overlay, Reply, Request,
+    Settings, Value, WORK_MAX, Write,
+};
+use kelp_seams::mutant;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Execution;
+use super::pending::{PendingStore, SortedBatch};
+use crate::access::AuditKind;
+use crate::changes::Change;
+use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
+use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
+use crate::state::{EntryStore, Record, StateError, run_contained};
+
+/// No request starts once an entry has done this much work. With one more request, its new rows stay
+/// below the engine's batch limit of 1 GiB.
+const ENTRY_REDIS_WORK_MAX: u64 = 2 * WORK_MAX;
+
+/// From feature version 10, none starts once the entry's other budget, which counts bytes, is used
+/// up to this. With one more request, the entry then holds 96 MiB.
+const ENTRY_HELD_BYTES_MAX: usize = 32 << 20;
+
+/// The memory of a row or an event besides its bytes, on its way into the memtable.
+const ROW_MEMORY_BYTES: usize = 256;
+
+/// A longer reply is neither stored nor sent by the leader; its node takes it from its own apply.
+const REPLY_BYTES_MAX: usize = 64 << 10;
+/// The same holds for all but short replies once an entry has this many bytes of them, so that the
+/// outcome of a sub-batch fits a peer frame.
+const ENTRY_REPLY_BYTES_MAX: usize = 4 << 20;
+const SHORT_REPLY_BYTES: usize = 64;
+
+/// The command in the audit record of a script.
+const SCRIPT_FLUSH: &str = "flush or swap of databases in a script";
+
+/// Starts a digest. No RESP value starts with it.
+const DIGEST: u8 = 0;
+
+/// Whether the reply to a Redis request is only a digest; see `Raft::whole_reply`.
+pub fn is_digest(reply: &CommandReply) -> bool {
+    reply.value.first() == Some(&DIGEST)
+}
+
+/// The results of an entry that only the Redis port uses.
+#[derive(Debug, Default)]
+pub struct RedisEffects {
+    /// All events except changes of keys.
+    pub events: Vec<Event>,
+    /// The positions of the changes that leave a collection, whose `value` is `None`.
+    pub collections: Vec<(usize, Kind)>,
+    /// The replies whose outcome has only a digest, with the node that sent the request.
+    pub large_replies: Vec<(NodeId, Revision, Bytes)>,
+    /// The work that the requests were charged.
+    pub work: u64,
+}
+
+impl RedisEffects {
+    pub(super) fn is_removal(&self, position: usize, change: &Change) -> bool {
+        change.value.is_none()
+            && self
+                .collections
+                .binary_search_by_key(&position, |(at, _)| *at)
+                .is_err()
+    }
+}
+
+/// The Redis part of an entry's execution.
+#[derive(Default)]
+pub(in crate::apply) struct RedisExecution {
+    pub(in crate::apply) settings: Settings,
+    pub(in crate::apply) effects: RedisEffects,
+    pub(in crate::apply) removals_since: Option<Revision>,
+    overlay: Overlay,
+    sorted: OnceCell<SortedBatch>,
+    reply_bytes: usize,
+}
+
+impl RedisExecution {
+    pub(in crate::apply) fn new(settings: Settings, removals_since: Option<Revision>) -> Self {
+        Self {
+            settings,
+            removals_since,
+            ..Self::default()
+        }
+    }
+
+    /// Follows a rollback of the batch, which leaves `change_count` changes.
+    pub(super) fn truncate(&mut self, change_count: usize) {
+        self.sorted.take();
+        self.effects
+            .collections
+            .retain(|(at, _)| *at < change_count);
+    }
+}
+
+impl Execution<'_> {
+    /// The value of the reply is RESP. The status is `NotFound` if the command would block, and
+    /// `ConditionFalse` if the node must check its watched keys again.
+    pub(super) fn redis(
+        &mut self,
+        node: NodeId,
+        database: u8,
+        request: &[u8],
+    ) -> Result<CommandReply, StateError> {
+        let Ok(request) = Request::decode(Bytes::copy_from_slice(request)) else {
+            return Ok(CommandReply::of(ReplyStatus::Malformed));
+        };
+        let limits_bytes = self.features >= HELD_BYTES_FEATURES;
+        if self.redis.effects.work >= ENTRY_REDIS_WORK_MAX
+            || (limits_bytes && self.work >= ENTRY_HELD_BYTES_MAX)
+        {
+            return Ok(CommandReply::of(ReplyStatus::TryAgain));
+        }
+        if !self.confirms_absence(&request)? {
+            let value = Reply::NullArray.encode(request.version).freeze();
+            return Ok(CommandReply {
+                status: ReplyStatus::ConditionFalse,
+                revision: self.revision,
+                value,
+            });
+        }
+        let user = self.access.restricted_user().cloned();
+        let rights = user.as_ref().map(|user| &*user.rights);
+        let older = rights.filter(|_| self.features < RELEASE_0_3_FEATURES);
+        let older = older.and_then(Rights::as_in_release_0_2);
+        let rights = older.as_ref().or(rights);
+        let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
+        let outcome = self.run_redis(database, |mut context| {
+            if limits_bytes {
+                context = context.with_held_bytes_max(HELD_BYTES_MAX);
+            }
+            context.execute_as(&request, rights)
+        })?;
+        let mut value = outcome.reply.encode(request.version).freeze();
+        if limits_bytes {
+            self.work += self.bytes_held_since(first_change, first_event) + value.len();
+        }
+        if outcome.has_script_flushed && self.features >= ACCESS_FEATURES {
+            self.audit(
+                AuditKind::Deletion,
+                node,
+                String::new(),
+                SCRIPT_FLUSH.to_owned(),
+            );
+        }
+        self.redis.reply_bytes += value.len();
+        let is_entry_full = self.redis.reply_bytes > ENTRY_REPLY_BYTES_MAX;
+        if value.len()
+            > if is_entry_full {
+                SHORT_REPLY_BYTES
+            } else {
+                REPLY_BYTES_MAX
+            }
+        {
+            let digest = [&[DIGEST][..], &xxh3_64(&value).to_be_bytes()].concat();
+            let whole = std::mem::replace(&mut value, digest.into());
+            self.redis.effects.work += 4 * whole.len() as u64;
+            self.redis
+                .effects
+                .large_replies
+                .push((node, self.revision, whole));
+        }
+        let status = match outcome.blocked {
+            Some(_) => ReplyStatus::NotFound,
+            None if outcome.denial.is_some() => ReplyStatus::Forbidden,
+            None if outcome.is_over_budget => ReplyStatus::TransactionTooLarge,
+            None => ReplyStatus::Ok,
+        };
+        Ok(CommandReply {
+            status,
+            revision: self.revision,
+            value,
+        })
+    }
+
+    /// What the request that has just run holds until the end of the entry, besides its reply. Its
+    /// changes share their values with its rows, but keep them when a later request replaces those.
+    fn bytes_held_since(&self, first_change: usize, first_event: usize) -> usize {
+        let changes = self.changes[first_change..].iter().map(|change| {
+            ROW_MEMORY_BYTES + change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
+        });
+        let events = self.redis.effects.events[first_event..].iter();
+        let events = events.map(|event| ROW_MEMORY_BYTES + event.message_bytes());
+        let rows = self.redis.overlay.added_bytes(ROW_MEMORY_BYTES);
+        rows.max(changes.sum()) + events.sum::<usize>()
+    }
+
+    /// Moves the overlay into the batch.
+    pub(super) fn store_overlay(&mut self) {
+        if self.redis.overlay.is_empty() {
+            return;
+        }
+        for write in self.redis.overlay.drain() {
+            match write {
+                Write::Put(key, value) => self.batch.put(key, value),
+                Write::Delete(key) => self.batch.delete(key),
+                Write::DeleteSpan(span) => self.batch.delete_range(span.start, span.end),
+            }
+        }
+    }
+
+    /// Removes the record of the engine's `key`, with the rows of a collection. Beyond the entry's
+    /// work limit the rows stay, and the leader reclaims them later.
+    pub(super) fn remove_typed(
+        &mut self,
+        key: Bytes,
+        kind: Kind,
+        record: Record,
+    ) -> Result<(), StateError> {
+        if kind != Kind::String && self.has_redis_budget() {
+            let value = Value {
+                kind,
+                revision: record.revision.get(),
+                deadline: None,
+                body: record.value,
+            };
+            self.maintain(key[1], |context| {
+                context.discard_elements(&key[2..], &value)
+            })?;
+        }
+        self.remove(key);
+        Ok(())
+    }
+
+    pub(super) fn has_redis_budget(&self) -> bool {
+        self.redis.effects.work < WORK_MAX / 8
+    }
+
+    /// Runs a step of `kelp-redis` for a command of another opcode.
+    pub(super) fn maintain(
+        &mut self,
+        database: u8,
+        step: impl FnOnce(&mut Context<'_>) -> kelp_redis::Result<()>,
+    ) -> Result<(), StateError> {
+        self.run_redis(database, |context| {
+            context.run(|context| step(context).map(|()| Reply::Null))
+        })?;
+        self.store_overlay();
+        Ok(())
+    }
+
+    /// Adds the keyspace notifications of an operation whose changes start at `first`.
+    pub(super) fn notify_keyspace(&mut self, operation: &OperationRef<'_>, first: usize) {
+        let RedisExecution {
+            settings, effects, ..
+        } = &mut self.redis;
+        for (at, change) in (first..).zip(&self.changes[first..]) {
+            let is_gone = effects.is_removal(at, change);
+            let (class, name) = match operation {
+                OperationRef::Redis { .. } | OperationRef::Sweep { .. } => return,
+                _ if is_gone => (Class::Generic, "del"),
+                OperationRef::Increment { .. } => (Class::String, "incrby"),
+                OperationRef::Append { .. } => (Class::String, "append"),
+                OperationRef::Expire {
+                    expiry: Expiry::Never,
+                    ..
+                } => (Class::Generic, "persist"),
+                OperationRef::Expire { .. } => (Class::Generic, "expire"),
+                _ => (Class::String, "set"),
+            };
+            settings.notify(
+                class,
+                name,
+                change.database,
+                &change.key,
+                &mut effects.events,
+            );
+        }
+    }
+
+    fn run_redis(
+        &mut self,
+        database: u8,
+        run: impl FnOnce(Context<'_>) -> kelp_redis::Result<Outcome>,
+    ) -> Result<Outcome, StateError> {
+        let mut environment = Environment {
+            unix_offset: self.now().unix_offset,
+            key_bytes_max: self.limits.key_bytes_max as usize,
+            value_bytes_max: self.limits.value_bytes_max as usize,
+            settings: self.redis.settings,
+            ..Environment::new(self.revision.get(), self.now().clock.get())
+        };
+        if mutant!("seed_by_batch") {
+            environment.seed ^= self.batch.len() as u64;
+        }
+        let RedisExecution {
+            settings,
+            effects,
+            overlay,
+            sorted,
+            ..
+        } = &mut self.redis;
+        if let Some(sorted) = sorted.get_mut() {
+            // Ranges are deleted only by storing the overlay, which empties it.
+            sorted.catch_up(self.batch, |key| overlay.note_stored(key));
+        }
+        let store = PendingStore {
+            engine: EntryStore::with_scans(self.view, self.scans),
+            batch: self.batch,
+            sorted,
+        };
+        let outcome = run_contained(&store, overlay, environment, database, |context| {
+            run(context.at_features(self.features))
+        });
+        let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;
+        store.engine.check()?;
+        effects.work += outcome.work;
+        for event in outcome.events.drain(..) {
+            match event {
+                Event::Changed {
+                    database,
+                    key,
+                    mut value,
+                } => {
+                    if let Some(collection) = value.take_if(|value| value.kind != Kind::String) {
+                        effects
+                            .collections
+                            .push((self.changes.len(), collection.kind));
+                    }
+                    let value = value.map(|value| value.body);
+                    self.changes.push(Change {
+                        revision: self.revision,
+                        database,
+                        key,
+                        value,
+                    });
+                }
+                Event::Configured(new) => *settings = new,
+                other => effects.events.push(other),
+            }
+        }
+        Ok(outcome)
+    }
+}

@@ -1,0 +1,329 @@
+//! Recent changes to user keys, in order, for watchers.
+//!
+//! Every replica applies the same log, so a watcher can resume on any node from the last revision
+//! it has seen. Changes are kept in memory up to a byte limit, sharing the buffers of their
+//! entries. After a restart they cover only the replayed entries. docs/adr/0011 explains why they
+//! are not stored on disk.
+//!
+//! ```text
+//! gone  | kept: trimmed < revision <= through | to come
+//!       '-- older watchers get Trimmed       '-- watchers here wait for a matching key
+//! ```
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+use kelp_redis::Kind;
+use tokio::sync::oneshot;
+
+use crate::model::Revision;
+
+/// Memory of a change besides its key and value.
+const CHANGE_OVERHEAD_BYTES: usize = 96;
+
+/// A key was written or removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The revision of the change; several keys may share one.
+    pub revision: Revision,
+    /// The database of the key.
+    pub database: u8,
+    /// The user's key.
+    pub key: Bytes,
+    /// The new value; `None` if the key was removed or holds a collection.
+    pub value: Option<Bytes>,
+}
+
+/// A change, with the type of its key if that now holds a collection.
+pub type TypedChange = (Change, Option<Kind>);
+
+/// The keys covered by a watch.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Watched {
+    /// The database.
+    pub database: u8,
+    /// A key or a prefix; an empty prefix matches all keys.
+    pub key: Bytes,
+    /// Whether `key` is a prefix.
+    pub is_prefix: bool,
+}
+
+impl Watched {
+    fn includes(&self, change: &Change) -> bool {
+        let fits = if self.is_prefix {
+            change.key.starts_with(&self.key)
+        } else {
+            change.key == self.key
+        };
+        fits && change.database == self.database
+    }
+}
+
+/// The changes after a revision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Changed {
+    /// The changes in order; a revision is never split.
+    pub changes: Vec<Change>,
+    /// The result is complete up to this revision.
+    pub through: Revision,
+}
+
+/// Some of the requested changes are no longer kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("changes are kept from revision {kept_from} on")]
+pub struct Trimmed {
+    /// The oldest revision from which a watch can resume.
+    pub kept_from: Revision,
+}
+
+/// A handle to a replica's recent changes. Clones share their state.
+#[derive(Clone)]
+pub struct Changes {
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    kept: VecDeque<TypedChange>,
+    bytes: usize,
+    bytes_max: usize,
+    /// Changes up to this revision were dropped.
+    trimmed: Revision,
+    /// Changes up to this revision were published.
+    through: Revision,
+    /// The waiters, by watched key or prefix.
+    waiting: BTreeMap<Watched, BTreeMap<u64, oneshot::Sender<()>>>,
+    /// The number of the newest waiter.
+    waiter_last: u64,
+    is_closed: bool,
+}
+
+impl Changes {
+    /// Keeps about `bytes_max` bytes of changes.
+    #[doc(hidden)]
+    pub fn new(bytes_max: usize) -> Self {
+        let state = State {
+            kept: VecDeque::new(),
+            bytes: 0,
+            bytes_max,
+            trimmed: Revision::ABSENT,
+            through: Revision::ABSENT,
+            waiting: BTreeMap::new(),
+            waiter_last: 0,
+            is_closed: false,
+        };
+        Self {
+            state: Arc::new(Mutex::new(state)),
+        }
+    }
+
+    /// Returns about `bytes_max` bytes of changes to the watched keys with revisions above `after`,
+    /// but at least one complete revision if there is one.
+    ///
+    /// # Errors
+    /// Some of the changes are no longer kept.
+    pub fn read(
+        &self,
+        watched: &Watched,
+        after: Revision,
+        bytes_max: usize,
+    ) -> Result<Changed, Trimmed> {
+        let (changes, through) = self.read_typed(watched, after, bytes_max)?;
+        let changes = changes.into_iter().map(|(change, _)| change).collect();
+        Ok(Changed { changes, through })
+    }
+
+    /// Like [`Changes::read`], with the types. The changes are complete up to the revision.
+    ///
+    /// # Errors
+    /// Some of the changes are no longer kept.
+    pub fn read_typed(
+        &self,
+        watched: &Watched,
+        after: Revision,
+        bytes_max: usize,
+    ) -> Result<(Vec<TypedChange>, Revision), Trimmed> {
+        let state = self.lock();
+        if after < state.trimmed {
+            let kept_from = state.trimmed;
+            return Err(Trimmed { kept_from });
+        }
+        let first = state
+            .kept
+            .partition_point(|(change, _)| change.revision <= after);
+        let mut changes: Vec<TypedChange> = Vec::new();
+        let mut bytes = 0;
+        for (change, kind) in state.kept.range(first..) {
+            let is_full = bytes >= bytes_max;
+            let last = changes.last().map(|(last, _)| last.revision);
+            if is_full && last != Some(change.revision) {
+                let through = last.unwrap_or(after);
+                return Ok((changes, through));
+            }
+            if watched.includes(change) {
+                bytes += bytes_of(change);
+                changes.push((change.clone(), *kind));
+            }
+        }
+        Ok((changes, state.through.max(after)))
+    }
+
+    /// Resolves at the next change to the watched keys. Resolves immediately if the replica is
+    /// already past `after` or the node is stopping.
+    pub fn wait(&self, watched: &Watched, after: Revision) -> impl Future<Output = ()> + use<> {
+        let (waker, woken) = oneshot::channel();
+        let mut state = self.lock();
+        state.waiter_last += 1;
+        let number = state.waiter_last;
+        if state.through <= after && !state.is_closed {
+            state
+                .waiting
+                .entry(watched.clone())
+                .or_default()
+                .insert(number, waker);
+        }
+        drop(state);
+        let waiter = Waiter {
+            changes: self.clone(),
+            watched: watched.clone(),
+            number,
+        };
+        async move {
+            let _waiter = waiter;
+            // Woken, or there is nothing to wait for.
+            let _ = woken.await;
+        }
+    }
+
+    /// The revision up to which all changes are published.
+    pub fn through(&self) -> Revision {
+        self.lock().through
+    }
+
+    /// Whether this node is stopping.
+    pub fn is_closed(&self) -> bool {
+        self.lock().is_closed
+    }
+
+    /// Releases all current and future waiters, for shutdown.
+    pub fn close(&self) {
+        let mut state = self.lock();
+        state.is_closed = true;
+        state.waiting.clear();
+    }
+
+    /// Publishes the changes of the next entry, whose last revision is `through`.
+    #[doc(hidden)]
+    pub fn push(&self, changes: Vec<TypedChange>, through: Revision) {
+        let mut state = self.lock();
+        state.through = through;
+        if !state.waiting.is_empty() {
+            for (change, _) in &changes {
+                state.wake(change);
+            }
+        }
+        state.bytes += changes
+            .iter()
+            .map(|(change, _)| bytes_of(change))
+            .sum::<usize>();
+        // A ring buffer touches all its capacity, so it grows by an eighth instead of doubling.
+        let kept_count = state.kept.len();
+        if state.kept.capacity() < kept_count + changes.len() {
+            state.kept.reserve_exact(changes.len() + kept_count / 8);
+        }
+        state.kept.extend(changes);
+        state.trim();
+    }
+
+    /// Drops all changes, after the state was loaded or replaced.
+    #[doc(hidden)]
+    pub fn restart(&self, through: Revision) {
+        let mut state = self.lock();
+        state.kept.clear();
+        state.bytes = 0;
+        state.trimmed = through;
+        state.through = through;
+        state.waiting.clear();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state
+            .lock()
+            .expect("nothing panics while it holds this lock")
+    }
+}
+
+/// Unregisters a waiter on drop. Most waits end by a timeout, not by a change.
+struct Waiter {
+    changes: Changes,
+    watched: Watched,
+    number: u64,
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        let mut state = self.changes.lock();
+        if let Some(waiters) = state.waiting.get_mut(&self.watched) {
+            waiters.remove(&self.number);
+            if waiters.is_empty() {
+                state.waiting.remove(&self.watched);
+            }
+        }
+    }
+}
+
+impl State {
+    /// Wakes the waiters for this key and for its prefixes.
+    fn wake(&mut self, change: &Change) {
+        let exact = Watched {
+            database: change.database,
+            key: change.key.clone(),
+            is_prefix: false,
+        };
+        self.waiting.remove(&exact);
+        // A key's prefixes sort before it; the nearest watched key bounds the next length to try.
+        let mut length = change.key.len();
+        loop {
+            let prefix = Watched {
+                key: change.key.slice(..length),
+                is_prefix: true,
+                ..exact
+            };
+            self.waiting.remove(&prefix);
+            let before = self.waiting.range(..prefix).next_back();
+            let shared = before.map(|(watched, _)| {
+                let pairs = watched.key.iter().zip(&change.key);
+                (watched.database, pairs.take_while(|(a, b)| a == b).count())
+            });
+            match shared {
+                Some((database, shared)) if database == change.database && length > 0 => {
+                    length = shared.min(length - 1);
+                }
+                _ => return,
+            }
+        }
+    }
+
+    fn trim(&mut self) {
+        while self.bytes > self.bytes_max
+            && let Some((oldest, _)) = self.kept.pop_front()
+        {
+            self.bytes -= bytes_of(&oldest);
+            self.trimmed = oldest.revision;
+        }
+        // Never keep part of a revision.
+        while let Some((next, _)) = self.kept.front()
+            && next.revision <= self.trimmed
+        {
+            self.bytes -= bytes_of(next);
+            self.kept.pop_front();
+        }
+    }
+}
+
+fn bytes_of(change: &Change) -> usize {
+    CHANGE_OVERHEAD_BYTES + change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+//! The feature version, which gates a group's formats and commands.
+//!
+//! Binaries of different versions must apply the same log identically, or their replicas diverge.
+//! So a new feature is used only once every member supports it: the group has a *feature version*,
+//! which is raised through the log. A binary refuses a group whose version it does not support.
+//!
+//! | version | adds |
+//! |---|---|
+//! | 1 | everything not listed below |
+//! | 2 | `hash_at` |
+//! | 3 | tables of the format [`SstableFormat::V2`] |
+//! | 4 | the peer message `confirm leader` |
+//! | 5 | deadlines that are dates, and machine clock records |
+//! | 6 | the peer message about durable log ends; sent to any peer that supports it |
+//! | 7 | the opcode `redis`, collections, and the peer message of the Redis port |
+//! | 8 | the opcode `access`, credentials in commands, owners of sessions, and audit records |
+//! | 9 | the changes of Redis commands that `docs/formats/redis.md` lists for it; users with channels and databases |
+//! | 9 | deferred commands, and a work budget for each transaction (`docs/formats/entry.md`) |
+//! | 10 | limits on the bytes that a Redis request and an entry hold (`docs/formats/entry.md`) |
+
+use kelp_storage::SstableFormat;
+
+use crate::model::CommandOpcode;
+
+/// The version of a group that was never raised.
+pub(crate) const FIRST: u32 = 1;
+
+/// Adds the leader confirmation request for reads. It is sent to any peer that supports it,
+/// regardless of the group's version.
+pub const CONFIRM_LEADER: u32 = 4;
+
+/// The feature versions that a binary supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KnownFeatures {
+    /// The oldest supported version.
+    pub oldest: u32,
+    /// The newest supported version.
+    pub newest: u32,
+}
+
+/// The group uses a feature version that this binary does not support.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the cluster works with feature version {used}, and this program knows {} to {}: {}",
+    known.oldest,
+    known.newest,
+    if *used > known.newest { "install a newer one" } else { "install an older one first" }
+)]
+pub struct UnknownFeatures {
+    /// The group's version.
+    pub used: u32,
+    /// The versions that this binary supports.
+    pub known: KnownFeatures,
+}
+
+impl KnownFeatures {
+    /// Checks that version `used` is supported.
+    ///
+    /// # Errors
+    /// The version is outside the supported range.
+    pub fn check(self, used: u32) -> Result<(), UnknownFeatures> {
+        if (self.oldest..=self.newest).contains(&used) {
+            Ok(())
+        } else {
+            Err(UnknownFeatures { used, known: self })
+        }
+    }
+}
+
+/// The version that adds a command. Below it, all replicas refuse the command, as old binaries do.
+pub(crate) fn needed_by(opcode: CommandOpcode) -> u32 {
+    match opcode {
+        CommandOpcode::HASH_AT => 2,
+        CommandOpcode::SWEEP_DATES
+        | CommandOpcode::SET_UNIX_OFFSET
+        | CommandOpcode::NOTE_MACHINE => DATES,
+        CommandOpcode::REDIS => REDIS_FEATURES,
+        CommandOpcode::ACCESS => ACCESS_FEATURES,
+        _ => FIRST,
+    }
+}
+
+/// Adds deadlines that are dates and follow wall clock changes. Below this version, dates are
+/// compared with the replicated clock.
+pub const DATES: u32 = 5;
+
+/// The feature version that adds the commands of `kelp-redis` to the log.
+pub const REDIS_FEATURES: u32 = 7;
+
+/// The feature version that adds users, trust decisions and audit records.
+pub const ACCESS_FEATURES: u32 = 8;
+
+/// The first feature version of release 0.3.0.
+pub const RELEASE_0_3_FEATURES: u32 = kelp_redis::RELEASE_0_3_FEATURES;
+
+/// The feature version that limits the memory of Redis requests in apply.
+pub const HELD_BYTES_FEATURES: u32 = 10;
+
+/// The table format that all members of a group at this feature version can read.
+pub fn sstable_format(features: u32) -> SstableFormat {
+    if features < 3 {
+        SstableFormat::V1
+    } else {
+        SstableFormat::V2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn too_old_and_too_new_versions_are_refused_with_advice() {
+        let known = KnownFeatures {
+            oldest: 2,
+            newest: 3,
+        };
+        assert_eq!([2, 3].map(|used| known.check(used)), [Ok(()), Ok(())]);
+        let newer = known.check(4).unwrap_err().to_string();
+        assert!(
+            newer.ends_with("knows 2 to 3: install a newer one"),
+            "{newer}"
+        );
+        let older = known.check(1).unwrap_err().to_string();
+        assert!(older.ends_with("install an older one first"), "{older}");
+    }
+}

@@ -1,0 +1,25 @@
+//! The fuzzing entry point for private decoders, which must not panic.
+
+use crate::access::{ACCESS, AccessCommand, AccessTable, AuditRecord};
+use crate::state::{decode_directory, decode_machine, decode_revision_base};
+
+/// Decodes the records of the state that only this crate reads.
+pub fn state_records(bytes: &[u8]) {
+    let _ = decode_directory(bytes);
+    let _ = decode_revision_base(bytes);
+    let _ = decode_machine(bytes);
+    let _ = AuditRecord::decode(bytes);
+    for kind in 0..4 {
+        let _ = AccessTable::default().read_row(&[ACCESS, kind], bytes);
+    }
+    if let Ok(command) = AccessCommand::decode(bytes) {
+        assert_eq!(
+            AccessCommand::decode(&command.encode()).as_ref(),
+            Ok(&command)
+        );
+        let mut table = AccessTable::default();
+        if table.check(&command.change, 0).is_ok() {
+            table.change(command.change, 0);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Kelp's replicated state machine: what a log entry holds, what it does, and how its result is read.
+//!
+//! ```text
+//!  Operation --> SubBatch --> Entry --> (log) --> EntryApplier --> `state` keyspace --> StateView
+//!                                                      '--> EntryOutcome, Changes
+//! ```
+//!
+//! The crate knows nothing of consensus. `kelp-raft` orders the entries, calls
+//! [`EntryApplier::apply`] for each, and re-exports the public items of this crate.
+//!
+//! Invariants:
+//! - The result of an entry depends only on the state and the entry, so all replicas agree.
+//! - What an entry writes, answers and charges is part of the log format (`docs/formats/entry.md`).
+//!   A change needs a new feature version.
+
+pub mod access;
+mod apply;
+mod changes;
+mod features;
+mod fuzzing;
+mod model;
+mod payload;
+mod state;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
+
+pub use apply::reference;
+pub use apply::{AppliedEntry, AppliedSubBatch, ApplyError, EntryApplier, HashRange, is_digest};
+pub use changes::{Change, Changed, Changes, Trimmed, TypedChange, Watched};
+pub use features::{
+    ACCESS_FEATURES, HELD_BYTES_FEATURES, KnownFeatures, REDIS_FEATURES, RELEASE_0_3_FEATURES,
+    UnknownFeatures, sstable_format,
+};
+pub use model::{
+    AppendError, Batch, BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX,
+    COMMAND_HEAD_BYTES_MAX, ChainHash, ClusterId, Command, CommandHead, CommandIdentity,
+    CommandOpcode, CommandRef, CommandReply, Commands, Condition, ConditionRef, DatabaseId,
+    Deadline, DecodeError, ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, ENTRY_COMMANDS_MAX, Entry,
+    EntryBuilder, EntryFull, EntryOutcome, Expiry, GroupId, KEY_BYTES_MAX, LogIndex, MachineClock,
+    Member, NodeId, Operation, OperationError, OperationRef, ParseClusterIdError, ReplicatedTime,
+    ReplyStatus, Revision, SWEEP_KEYS_MAX, SessionId, StampMillis, SubBatch, SubBatchBuilder,
+    SubBatchId, SubBatchOutcome, TRANSACTION_RANGE_KEYS_MAX, Term, Transaction, TransactionBuilder,
+    TransactionRef, VALUE_BYTES_MAX, decode_replies, deferred_from, encode_replies,
+};
+pub use state::{
+    AppliedRecord, CachedRecord, ChainRecord, HashPass, Limits, MembershipRecord, MetaKey,
+    NodeProgress, Page, PageLimits, Record, RedisView, Scan, ScanRange, ScanStep, ScanSteps,
+    SessionRecord, StateError, StateKey, StateReader, StateView,
+};
+
+/// What only `kelp-raft` needs; not a stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::access::{AuditCounts, AuditKind, trust_range, users_range};
+    pub use crate::apply::RedisEffects;
+    pub use crate::features::{CONFIRM_LEADER, DATES};
+    pub use crate::fuzzing::state_records;
+    pub use crate::payload::{
+        BLANK, CodecError, MEMBERSHIP_V1, MEMBERSHIP_V2, MembershipPayload, STRING_BYTES_MAX,
+        is_entry, is_membership,
+    };
+    pub use crate::state::{cluster_ranges, encode_newest_node, encode_revision_base};
+}

@@ -1,0 +1,79 @@
+//! The replicated state: a group's `state` keyspace, its keys and records, and reads.
+//!
+//! The layout is specified in `docs/formats/state.md`. Only [`apply`](crate::apply) writes it, so
+//! this module has only codecs and reads. Readers get a [`StateView`]: a point-in-time view in
+//! which data, replicated clock and applied position are consistent.
+//!
+//! The keyspace is not in the write-ahead log; the Raft log is. Each flushed state is therefore the
+//! exact result of a prefix of the log.
+
+mod key;
+mod meta;
+mod progress;
+mod record;
+mod redis;
+mod scan;
+mod session;
+mod transaction;
+mod view;
+
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+use kelp_storage::StorageError;
+
+use crate::model::DecodeError;
+
+pub use key::{MetaKey, StateKey, cluster_ranges};
+pub(crate) use key::{expiry_start, put_expiry_key, put_record_key};
+pub use meta::{
+    AppliedRecord, ChainRecord, HashPass, Limits, MembershipRecord, encode_newest_node,
+    encode_revision_base,
+};
+pub(crate) use meta::{
+    decode_directory, decode_machine, decode_revision_base, encode_directory, encode_features,
+    encode_machine,
+};
+pub use progress::NodeProgress;
+pub use record::Record;
+pub(crate) use record::{RECORD_HEAD_BYTES, put_record_head};
+#[cfg(test)]
+pub(crate) use redis::ENGINE_SCAN_COUNT;
+pub use redis::RedisView;
+pub(crate) use redis::{EntryStore, load_settings, run_contained};
+pub use scan::{Page, PageLimits, Scan, ScanRange, ScanStep, ScanSteps};
+pub use session::SessionRecord;
+pub(crate) use transaction::reply_of;
+pub use view::{CachedRecord, StateReader, StateView};
+
+/// A read of the state that cannot be answered. Except for `WrongType`, the node must stop: its
+/// copy is broken.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StateError {
+    /// The engine failed.
+    #[error("the engine failed to read the state")]
+    Storage(#[from] StorageError),
+    /// A plain value was asked for, and the key holds a Redis collection.
+    #[error("the key holds a {}", .0.name())]
+    WrongType(kelp_redis::Kind),
+    /// A key or value is malformed.
+    #[error("the state is corrupt at key {key:?}")]
+    Corrupt {
+        /// The engine's key.
+        key: Bytes,
+        /// The decoding error.
+        source: DecodeError,
+    },
+}
+
+impl StateError {
+    #[doc(hidden)]
+    pub fn corrupt(key: &[u8], source: DecodeError) -> Self {
+        Self::Corrupt {
+            key: Bytes::copy_from_slice(key),
+            source,
+        }
+    }
+}

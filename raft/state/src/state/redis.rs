@@ -1,0 +1,292 @@
+//! The state as a store of `kelp-redis`, and Redis requests on a read view.
+
+use std::borrow::Borrow;
+use std::cell::Cell;
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use kelp_redis::acl::Rights;
+use kelp_redis::{
+    Context, Direction, Environment, Error, Outcome, Overlay, Request, Rows, ScanCache, Settings,
+    Span, Store,
+};
+use kelp_storage::{Cached, ReadView, StorageError};
+
+use super::{StateError, StateView};
+use crate::features::{REDIS_FEATURES, RELEASE_0_3_FEATURES};
+use crate::model::DecodeError;
+
+/// The work budget of a read on a connection's task: about a thousand lookups.
+const CACHED_WORK_MAX: u64 = 512 << 10;
+
+/// The work budget of a request that only warms the caches: a few thousand lookups.
+const READ_AHEAD_WORK_MAX: u64 = 2 << 20;
+
+/// A read view on which Redis requests run. Later ones see the writes of earlier ones, which are
+/// never stored.
+pub struct RedisView<'a> {
+    state: &'a StateView,
+    store: EngineStore<'a>,
+    overlay: Overlay,
+    environment: Environment,
+    rights: Option<&'a Rights>,
+}
+
+impl StateView {
+    /// Prepares Redis requests, which may read the disk. `seed` decides their random choices.
+    pub fn redis(&self, seed: u64) -> Result<RedisView<'_>, StateError> {
+        let time = self.time()?;
+        let environment = Environment {
+            seed,
+            asked_at: time.clock.max(self.asked_at).get(),
+            unix_offset: time.unix_offset,
+            is_replicated: false,
+            ..Environment::new(u64::MAX, time.clock.get())
+        };
+        Ok(RedisView {
+            state: self,
+            store: EngineStore::new(self.engine()),
+            overlay: Overlay::default(),
+            environment,
+            rights: None,
+        })
+    }
+
+    /// Runs a request if it is small and needs only point reads from memory.
+    pub fn redis_cached(&self, seed: u64, database: u8, request: &Request) -> Option<Outcome> {
+        self.redis_cached_as(seed, database, request, None)
+    }
+
+    /// Like `redis_cached`, with the rights of a user.
+    pub fn redis_cached_as(
+        &self,
+        seed: u64,
+        database: u8,
+        request: &Request,
+        rights: Option<&Rights>,
+    ) -> Option<Outcome> {
+        let mut view = self.knows_clock().then(|| self.redis(seed))?.ok()?;
+        view.store.is_cached_only = true;
+        view.environment.work_max = CACHED_WORK_MAX;
+        let outcome = run_contained(
+            &view.store,
+            &mut view.overlay,
+            view.environment,
+            database,
+            |context| context.execute_as(request, rights),
+        );
+        outcome.ok().filter(|outcome| !outcome.is_over_budget)
+    }
+}
+
+impl<'a> RedisView<'a> {
+    /// Runs requests with the rights of a user.
+    #[must_use]
+    pub fn with_rights(mut self, rights: &'a Rights) -> Self {
+        self.rights = Some(rights);
+        self
+    }
+
+    /// Lowers the work budget of each request, which also bounds its memory.
+    #[must_use]
+    pub fn with_work_max(mut self, work_max: u64) -> Self {
+        self.environment.work_max = self.environment.work_max.min(work_max);
+        self
+    }
+
+    /// Runs requests as apply would. The caller must propose each one that needs the log.
+    #[must_use]
+    pub fn for_trials(mut self, settings: Settings) -> Self {
+        self.environment.settings = settings;
+        self.environment.is_replicated = true;
+        self
+    }
+
+    /// Like `for_trials`, with a small budget and with `has_missed_cache`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_read_ahead(mut self) -> Self {
+        self.environment.work_max = READ_AHEAD_WORK_MAX;
+        self.store.has_missed.set(Some(false));
+        self.for_trials(Settings::default())
+    }
+
+    /// Whether a point read needed the disk.
+    #[doc(hidden)]
+    pub fn has_missed_cache(&self) -> bool {
+        self.store.has_missed.get() == Some(true)
+    }
+
+    /// Runs a request as at the state's feature version, so that its cursors are valid on all members.
+    pub fn execute(&mut self, database: u8, request: &Request) -> Result<Outcome, StateError> {
+        let features = match self.state.features()? {
+            // A new cluster is about to be raised, and its writes wait for that.
+            ..REDIS_FEATURES => RELEASE_0_3_FEATURES,
+            features => features,
+        };
+        let outcome = run_contained(
+            &self.store,
+            &mut self.overlay,
+            self.environment,
+            database,
+            |context| {
+                context
+                    .at_features(features)
+                    .execute_as(request, self.rights)
+            },
+        );
+        outcome.map_err(|error| self.store.cause_of(&error))
+    }
+
+    /// The record of a key; `None` if it is absent or cannot be read within a request's budget.
+    pub fn lookup(
+        &mut self,
+        database: u8,
+        key: &[u8],
+    ) -> Result<Option<kelp_redis::Value>, StateError> {
+        match Context::new(&self.store, &mut self.overlay, self.environment, database).lookup(key) {
+            Err(Error::OverBudget) => Ok(None),
+            found => found.map_err(|error| self.store.cause_of(&error)),
+        }
+    }
+
+    /// Reads rows, without the writes of earlier requests.
+    pub fn read<T>(
+        &self,
+        read: impl FnOnce(&dyn Store) -> kelp_redis::Result<T>,
+    ) -> Result<T, StateError> {
+        read(&self.store).map_err(|error| self.store.cause_of(&error))
+    }
+}
+
+/// Runs a request, and turns a panic or a malformed row into a rollback and an error reply.
+///
+/// A bug in a command would otherwise stop all replicas at the same entry, and again at each restart.
+/// If only this replica is damaged, its chain hash now differs and it is quarantined.
+pub(crate) fn run_contained(
+    store: &dyn Store,
+    overlay: &mut Overlay,
+    environment: Environment,
+    database: u8,
+    run: impl FnOnce(Context<'_>) -> kelp_redis::Result<Outcome>,
+) -> kelp_redis::Result<Outcome> {
+    let cause = match catch_unwind(AssertUnwindSafe(|| {
+        run(Context::new(store, overlay, environment, database))
+    })) {
+        Ok(Err(Error::Corrupt(part))) => part,
+        Ok(result) => return result,
+        Err(_) => "panic",
+    };
+    // Filters such as `kelp_raft=debug` cover the state machine too.
+    tracing::error!(target: "kelp_raft::state::redis",
+        cause,
+        "a Redis command failed internally and was rolled back"
+    );
+    overlay.roll_back();
+    let error = Error::of("ERR internal error; nothing was changed, see the node's log");
+    Context::new(store, overlay, environment, database).run(|_| Err(error))
+}
+
+pub(crate) fn load_settings(view: &ReadView) -> Result<Settings, StateError> {
+    let store = EngineStore::new(view);
+    Settings::load(&store).map_err(|error| store.cause_of(&error))
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The scans of this thread that have reached the engine.
+    pub(crate) static ENGINE_SCAN_COUNT: Cell<usize> = const { Cell::new(0) };
+}
+
+/// A read view of the engine, which keeps the cause of a failed read and caches scans.
+pub(crate) struct EngineStore<'a, S = ScanCache> {
+    view: &'a ReadView,
+    /// Whether whatever may block is an error.
+    is_cached_only: bool,
+    /// Whether a point read needed the disk; `None` if that is not tracked.
+    has_missed: Cell<Option<bool>>,
+    failure: Cell<Option<StorageError>>,
+    scans: S,
+}
+
+/// An [`EngineStore`] whose cache outlives it.
+pub(crate) type EntryStore<'a> = EngineStore<'a, &'a ScanCache>;
+
+impl<'a> EngineStore<'a> {
+    pub(crate) fn new(view: &'a ReadView) -> Self {
+        Self::with_scans(view, ScanCache::default())
+    }
+}
+
+impl<'a, S> EngineStore<'a, S> {
+    /// `scans` must be used only for this view.
+    pub(crate) fn with_scans(view: &'a ReadView, scans: S) -> Self {
+        Self {
+            view,
+            is_cached_only: false,
+            has_missed: Cell::new(None),
+            failure: Cell::new(None),
+            scans,
+        }
+    }
+
+    pub(crate) fn cause_of(&self, error: &Error) -> StateError {
+        let part = if let Error::Corrupt(part) = error {
+            part
+        } else {
+            "Redis row"
+        };
+        self.failure.take().map_or_else(
+            || StateError::corrupt(&[], DecodeError::malformed(part)),
+            StateError::from,
+        )
+    }
+
+    /// Fails if any read has failed. A command that ignored the error would make this replica diverge.
+    pub(crate) fn check(&self) -> Result<(), StorageError> {
+        self.failure.take().map_or(Ok(()), Err)
+    }
+
+    fn scan_engine(&self, span: Span, direction: Direction) -> Rows<'_> {
+        #[cfg(test)]
+        ENGINE_SCAN_COUNT.set(ENGINE_SCAN_COUNT.get() + 1);
+        let direction = match direction {
+            Direction::Forward => kelp_storage::Direction::Forward,
+            Direction::Reverse => kelp_storage::Direction::Reverse,
+        };
+        let rows = self.view.range(
+            (Bound::Included(span.start), Bound::Excluded(span.end)),
+            direction,
+        );
+        Box::new(rows.map(|row| row.map_err(|error| self.fail(error))))
+    }
+
+    fn fail(&self, error: StorageError) -> Error {
+        self.failure.set(Some(error));
+        Error::Store
+    }
+}
+
+impl<S: Borrow<ScanCache>> Store for EngineStore<'_, S> {
+    fn get(&self, key: &[u8]) -> kelp_redis::Result<Option<Bytes>> {
+        if self.is_cached_only || self.has_missed.get() == Some(false) {
+            match self.view.get_cached(key) {
+                Cached::Hit(value) => return Ok(value),
+                Cached::NeedsDisk if self.is_cached_only => return Err(Error::Store),
+                Cached::NeedsDisk => self.has_missed.set(Some(true)),
+            }
+        }
+        self.view.get(key).map_err(|error| self.fail(error))
+    }
+
+    fn scan(&self, span: Span, direction: Direction) -> Rows<'_> {
+        if self.is_cached_only {
+            return Box::new(std::iter::once(Err(Error::Store)));
+        }
+        let scans: &ScanCache = self.scans.borrow();
+        scans.scan(span, direction, move |span| {
+            self.scan_engine(span, direction)
+        })
+    }
+}

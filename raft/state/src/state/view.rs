@@ -1,0 +1,377 @@
+//! Point-in-time reads of the state.
+
+use std::ops::Bound;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_redis::Kind;
+use kelp_storage::{
+    Cached, Database, DatabaseId, Direction, Keyspace, LogPosition, ReadView, StorageError,
+};
+
+use super::StateError;
+use super::key::{MetaKey, StateKey, expiry_start, record_key_in};
+use super::meta::{
+    AppliedRecord, ChainRecord, HashPass, Limits, MembershipRecord, decode_directory,
+    decode_features, decode_machine, decode_newest_node, decode_revision_base,
+};
+use super::progress::NodeProgress;
+use super::record::Record;
+use super::scan::{Page, PageLimits, Scan, ScanRange};
+use crate::apply::last_revision;
+use crate::features;
+use crate::model::{
+    ChainHash, Deadline, DecodeError, GroupId, LogIndex, MachineClock, NodeId, ReplicatedTime,
+    Revision, StampMillis,
+};
+
+/// A lookup of a key up to this length does not allocate.
+const SHORT_KEY_BYTES: usize = 64;
+
+/// Opens views of the newest state; clones share the keyspace.
+#[derive(Clone)]
+pub struct StateReader {
+    keyspace: Keyspace,
+}
+
+impl StateReader {
+    /// Opens the state of `group` in `database`, which is behind the log until a replica of the
+    /// group has started.
+    pub fn open(database: &Database, group: GroupId) -> Result<Self, StorageError> {
+        let keyspace = database.unlogged_keyspace(&format!("state.{group}"))?;
+        Ok(Self::new(keyspace))
+    }
+
+    /// Reads the `state` keyspace of a group.
+    pub fn new(keyspace: Keyspace) -> Self {
+        Self { keyspace }
+    }
+
+    #[inline]
+    #[doc(hidden)]
+    pub fn keyspace(&self) -> &Keyspace {
+        &self.keyspace
+    }
+
+    /// The newest state.
+    #[inline]
+    pub fn view(&self) -> StateView {
+        StateView::new(self.keyspace.view())
+    }
+
+    /// The last applied entry, `None` before the first.
+    pub fn applied(&self) -> Result<Option<LogIndex>, StateError> {
+        self.view().applied()
+    }
+}
+
+/// The result of a memory-only lookup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CachedRecord {
+    /// The record, or `None` if the key is absent.
+    Hit(Option<Record>),
+    /// Not cached: use [`StateView::get`], which may read the disk.
+    NeedsDisk,
+}
+
+/// The state at one point: between two entries, or right after a sub-batch within one.
+///
+/// Reads may touch the disk. Clones are cheap and read the same state for as long as they live.
+#[derive(Clone)]
+pub struct StateView {
+    view: ReadView,
+    /// The position and clock, read on first use.
+    applied: OnceLock<Option<AppliedRecord>>,
+    /// The replicated time of the read request, if known.
+    pub(super) asked_at: StampMillis,
+    /// The last revision before this view, if it ends within an entry.
+    ends_at: Option<Revision>,
+}
+
+impl StateView {
+    /// Reads a view of a `state` keyspace that ends with an entry.
+    #[inline]
+    pub fn new(view: ReadView) -> Self {
+        Self {
+            view,
+            applied: OnceLock::new(),
+            asked_at: StampMillis::default(),
+            ends_at: None,
+        }
+    }
+
+    /// Reads a view that ends within an entry, with the change of this revision.
+    pub(crate) fn within_entry(view: ReadView, ends_at: Revision) -> Self {
+        Self {
+            ends_at: Some(ends_at),
+            ..Self::new(view)
+        }
+    }
+
+    /// Sets the replicated time of the read request.
+    #[must_use]
+    #[inline]
+    pub fn asked_at(self, time: StampMillis) -> Self {
+        Self {
+            asked_at: time,
+            ..self
+        }
+    }
+
+    /// The record's remaining TTL; `None` without a deadline, zero if it has expired.
+    ///
+    /// Counts from the time of the read request, since the stored clock advances only with writes.
+    pub fn time_left(&self, record: &Record) -> Result<Option<Duration>, StateError> {
+        let Some(deadline) = record.expire_at else {
+            return Ok(None);
+        };
+        let mut now = self.time()?;
+        now.clock = now.clock.max(self.asked_at);
+        Ok(Some(now.until(deadline)))
+    }
+
+    /// Reads `key`; `None` if it is absent or has expired by the replicated clock.
+    /// A collection is [`StateError::WrongType`].
+    pub fn get(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
+        self.stored(database, key)?
+            .map_or(Ok(None), |(kind, record)| self.plain(kind, record))
+    }
+
+    /// Reads the revision and the deadline of a key of any type. The value is left empty.
+    pub fn head(&self, database: u8, key: &[u8]) -> Result<Option<Record>, StateError> {
+        let Some((_, mut record)) = self.stored(database, key)? else {
+            return Ok(None);
+        };
+        record.value = Bytes::new();
+        Ok(self.is_live(&record)?.then_some(record))
+    }
+
+    /// The record of `key`, even if it has expired.
+    fn stored(&self, database: u8, key: &[u8]) -> Result<Option<(Kind, Record)>, StateError> {
+        let mut buffer = [0; SHORT_KEY_BYTES];
+        let key = record_key_in(&mut buffer, database, key);
+        let Some(value) = self.view.get(&key)? else {
+            return Ok(None);
+        };
+        Record::decode_typed(value)
+            .map(Some)
+            .map_err(|source| StateError::corrupt(&key, source))
+    }
+
+    /// As [`StateView::get`], but from memory alone.
+    pub fn get_cached(&self, database: u8, key: &[u8]) -> Result<CachedRecord, StateError> {
+        let mut buffer = [0; SHORT_KEY_BYTES];
+        let key = record_key_in(&mut buffer, database, key);
+        let Cached::Hit(value) = self.view.get_cached(&key) else {
+            return Ok(CachedRecord::NeedsDisk);
+        };
+        let Some(value) = value else {
+            return Ok(CachedRecord::Hit(None));
+        };
+        let (kind, record) =
+            Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
+        if record.expire_at.is_some() && !self.knows_clock() {
+            return Ok(CachedRecord::NeedsDisk);
+        }
+        self.plain(kind, record).map(CachedRecord::Hit)
+    }
+
+    fn plain(&self, kind: Kind, record: Record) -> Result<Option<Record>, StateError> {
+        match kind {
+            _ if !self.is_live(&record)? => Ok(None),
+            Kind::String => Ok(Some(record)),
+            kind => Err(StateError::WrongType(kind)),
+        }
+    }
+
+    /// Whether all of this view's data is in memory.
+    pub fn is_in_memory(&self) -> bool {
+        self.view.is_cached_only()
+    }
+
+    /// The records of `range` in its order, without those whose deadline has passed.
+    pub fn scan(&self, range: ScanRange) -> Scan {
+        Scan::new(self.clone(), range)
+    }
+
+    /// The first records of `range`, as many as `limits` allow but at least one if there is one.
+    pub fn page(&self, range: ScanRange, limits: PageLimits) -> Result<Page, StateError> {
+        Page::collect(self.scan(range), limits)
+    }
+
+    /// The number of keys of any type in `range`, counted up to `count_max`.
+    pub fn count(&self, range: ScanRange, count_max: usize) -> Result<usize, StateError> {
+        let mut count = 0;
+        for record in self.scan(range).with_collections().take(count_max) {
+            record?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// The last applied entry, `None` before the first. In the middle of an entry it is that entry.
+    pub fn applied(&self) -> Result<Option<LogIndex>, StateError> {
+        Ok(self.applied_record()?.map(|record| record.position.index))
+    }
+
+    /// The log position of the last applied entry.
+    pub fn applied_position(&self) -> Result<Option<LogPosition>, StateError> {
+        Ok(self.applied_record()?.map(|record| record.position))
+    }
+
+    /// The last applied entry and the replicated clock.
+    pub fn applied_record(&self) -> Result<Option<AppliedRecord>, StateError> {
+        if let Some(applied) = self.applied.get() {
+            return Ok(*applied);
+        }
+        let applied = self.meta(MetaKey::Applied, |value| AppliedRecord::decode(value))?;
+        Ok(*self.applied.get_or_init(|| applied))
+    }
+
+    /// The replicated clock; 0 before the first entry.
+    pub fn clock(&self) -> Result<StampMillis, StateError> {
+        Ok(self.time()?.clock)
+    }
+
+    /// The replicated clock and the Unix offset.
+    pub fn time(&self) -> Result<ReplicatedTime, StateError> {
+        let applied = self.applied_record()?;
+        Ok(applied.map_or(ReplicatedTime::default(), |record| record.time))
+    }
+
+    /// The machine clock that `node` last recorded, if any.
+    pub fn machine_of(&self, node: NodeId) -> Result<Option<MachineClock>, StateError> {
+        let key = StateKey::MachineClock { node }.encode();
+        let value = self.view.get(&key)?;
+        value
+            .map(|value| decode_machine(&value))
+            .transpose()
+            .map_err(|source| StateError::corrupt(&key, source))
+    }
+
+    /// The first indexed deadline at or after `from`, on the same scale. It may be stale.
+    pub fn first_deadline(&self, from: Deadline) -> Result<Option<Deadline>, StateError> {
+        let end = expiry_start(from.with_millis(u64::MAX));
+        let bounds = (Bound::Included(expiry_start(from)), Bound::Excluded(end));
+        let Some(found) = self.view.range(bounds, Direction::Forward).next() else {
+            return Ok(None);
+        };
+        let (key, _) = found?;
+        match StateKey::decode(&key) {
+            Ok(StateKey::Expiry { at, .. }) => Ok(Some(at)),
+            Ok(_) => Err(StateError::corrupt(
+                &key,
+                DecodeError::malformed("expiry key"),
+            )),
+            Err(source) => Err(StateError::corrupt(&key, source)),
+        }
+    }
+
+    /// The revision from which to watch: no record in the view exceeds it; all later changes do.
+    pub fn revision(&self) -> Result<Revision, StateError> {
+        if let Some(ends_at) = self.ends_at {
+            return Ok(ends_at);
+        }
+        let Some(applied) = self.applied()? else {
+            return Ok(Revision::ABSENT);
+        };
+        let base = self.meta(MetaKey::RevisionBase, |value| decode_revision_base(value))?;
+        Ok(last_revision(base.unwrap_or_default(), applied))
+    }
+
+    /// The chain hash after the last whole entry, [`ChainHash::START`] before the first.
+    pub fn chain_hash(&self) -> Result<ChainHash, StateError> {
+        Ok(self
+            .chain_record()?
+            .map_or(ChainHash::START, |record| record.hash))
+    }
+
+    /// The chain hash and the entry after which it holds.
+    pub fn chain_record(&self) -> Result<Option<ChainRecord>, StateError> {
+        self.meta(MetaKey::Chain, |value| ChainRecord::decode(value))
+    }
+
+    /// The group's feature version.
+    pub fn features(&self) -> Result<u32, StateError> {
+        let version = self.meta(MetaKey::FeatureVersion, |value| decode_features(value))?;
+        Ok(version.unwrap_or(features::FIRST))
+    }
+
+    /// The range that was hashed last; `None` before the first.
+    pub fn hash_pass(&self) -> Result<Option<HashPass>, StateError> {
+        self.meta(MetaKey::HashPass, HashPass::decode)
+    }
+
+    /// The last applied membership.
+    pub fn membership(&self) -> Result<Option<MembershipRecord>, StateError> {
+        self.meta(MetaKey::Membership, MembershipRecord::decode)
+    }
+
+    /// The highest node id ever assigned; 0 before the first membership.
+    pub fn newest_node(&self) -> Result<NodeId, StateError> {
+        let newest = self.meta(MetaKey::NewestNode, |value| decode_newest_node(value))?;
+        Ok(newest.unwrap_or(NodeId::new(0)))
+    }
+
+    /// The limits of keys and values.
+    pub fn limits(&self) -> Result<Limits, StateError> {
+        Ok(self
+            .meta(MetaKey::Limits, |value| Limits::decode(value))?
+            .unwrap_or_default())
+    }
+
+    /// The data directory that `node` announced first; `None` before it did.
+    pub fn directory_of(&self, node: NodeId) -> Result<Option<DatabaseId>, StateError> {
+        let key = StateKey::NodeDirectory { node }.encode();
+        let value = self.view.get(&key)?;
+        value
+            .map(|value| decode_directory(&value))
+            .transpose()
+            .map_err(|source| StateError::corrupt(&key, source))
+    }
+
+    /// How far the sub-batches of `node` are executed; `None` before its first.
+    #[doc(hidden)]
+    pub fn progress_of(&self, node: NodeId) -> Result<Option<NodeProgress>, StateError> {
+        let key = StateKey::NodeProgress { node }.encode();
+        let value = self.view.get(&key)?;
+        value
+            .map(|value| NodeProgress::decode(&value))
+            .transpose()
+            .map_err(|source| StateError::corrupt(&key, source))
+    }
+
+    /// Whether the replicated clock can be read from memory.
+    pub(super) fn knows_clock(&self) -> bool {
+        self.applied.get().is_some()
+            || matches!(
+                self.view.get_cached(&MetaKey::Applied.encode()),
+                Cached::Hit(_)
+            )
+    }
+
+    #[inline]
+    #[doc(hidden)]
+    pub fn engine(&self) -> &ReadView {
+        &self.view
+    }
+
+    /// Reads a metadata record.
+    pub(crate) fn meta<T>(
+        &self,
+        key: MetaKey,
+        decode: impl FnOnce(&Bytes) -> Result<T, DecodeError>,
+    ) -> Result<Option<T>, StateError> {
+        let key = key.encode();
+        let value = self.view.get(&key)?;
+        value
+            .map(|value| decode(&value).map_err(|source| StateError::corrupt(&key, source)))
+            .transpose()
+    }
+
+    /// Whether `record` still exists by the replicated clock.
+    pub(super) fn is_live(&self, record: &Record) -> Result<bool, StateError> {
+        Ok(record.expire_at.is_none() || !record.is_dead_at(self.time()?))
+    }
+}

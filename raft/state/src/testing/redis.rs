@@ -1,0 +1,129 @@
+//! Entries with Redis requests, and a state whose flushes and disk a test controls.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kelp_redis::Request;
+use kelp_seams::{ManualClock, SeededRng, SteppedExecutor};
+use kelp_storage::{Boot, Database, DatabaseOptions, FaultFs, Keyspace, MemFs, Seams};
+use kelp_wire::{RespLimits, RespParser, RespStep, RespVersion};
+
+use crate::features::REDIS_FEATURES;
+use crate::model::{
+    BatchNumber, Entry, NodeId, Operation, StampMillis, SubBatchBuilder, SubBatchId,
+};
+
+/// A line for each data command, on the keys of [`fixture`].
+pub const EXAMPLES: &str = include_str!("../../../redis/testdata/examples.txt");
+
+/// The same for the commands and options of feature version 9.
+pub const NEW_EXAMPLES: &str = include_str!("../../../redis/testdata/examples_0_3.txt");
+
+/// Splits a command line with the quoting of redis-cli.
+pub fn split(line: &str) -> Vec<Bytes> {
+    let (mut parser, line) = (RespParser::new(RespLimits::NODE), format!("{line}\n"));
+    let Ok(RespStep::Command { arguments, .. }) = parser.parse(line.as_bytes()) else {
+        panic!("malformed line {line}");
+    };
+    arguments.from(0).map(Bytes::copy_from_slice).collect()
+}
+
+pub fn redis(line: &str) -> Operation {
+    Operation::Redis {
+        request: Request::command(split(line), RespVersion::V2).encode(),
+    }
+}
+
+/// Enables Redis requests and creates keys of all types, with at least `count` elements each.
+pub fn fixture(count: usize) -> Vec<Operation> {
+    let mut operations = vec![Operation::RaiseFeatures {
+        version: REDIS_FEATURES,
+    }];
+    for line in include_str!("../../../redis/testdata/fixture.txt").lines() {
+        let numbers = 0..if line.contains('#') { count } else { 1 };
+        operations.extend(numbers.map(|number| redis(&line.replace('#', &number.to_string()))));
+    }
+    operations
+}
+
+/// The entry at `index` of a log in which each entry has one sub-batch.
+pub fn entry_of(index: u64, stamp: u64, operations: &[Operation]) -> Bytes {
+    let mut builder = SubBatchBuilder::new();
+    for operation in operations {
+        builder
+            .append(&operation.command(0))
+            .expect("the sub-batch has capacity");
+    }
+    let batch = BatchNumber::new(index + 1);
+    let id = SubBatchId {
+        node: NodeId::new(1),
+        boot: Boot::new(1),
+        batch,
+    };
+    Entry {
+        stamp: StampMillis::new(stamp),
+        sub_batches: vec![builder.take(id, batch)],
+    }
+    .encode()
+}
+
+/// A `state` keyspace whose caches can hold all data of a test.
+pub struct FlushedState {
+    pub keyspace: Keyspace,
+    pub executor: Arc<SteppedExecutor>,
+    pub disk: Arc<FaultFs>,
+    files: MemFs,
+    _database: Database,
+}
+
+impl Default for FlushedState {
+    fn default() -> Self {
+        Self::open(MemFs::new())
+    }
+}
+
+impl FlushedState {
+    pub fn flush(&self) {
+        self.keyspace.flush();
+        self.executor.run_until_idle();
+    }
+
+    /// The same data with empty caches.
+    #[must_use]
+    pub fn reopened(self) -> Self {
+        self.flush();
+        Self::open(self.files.kill_clone())
+    }
+
+    fn open(files: MemFs) -> Self {
+        let (clock, disk) = (
+            Arc::new(ManualClock::new()),
+            Arc::new(FaultFs::over(files.clone())),
+        );
+        let executor = Arc::new(SteppedExecutor::new(clock.clone()));
+        let seams = Seams {
+            vfs: disk.clone(),
+            clock,
+            rng: Arc::new(SeededRng::new(1)),
+            executor: executor.clone(),
+        };
+        let options = DatabaseOptions {
+            block_cache_bytes: 16 << 20,
+            ..DatabaseOptions::for_tests()
+        };
+        let database =
+            Database::open(Path::new("/data"), options, seams).expect("the disk is intact");
+        let keyspace = database
+            .unlogged_keyspace("state")
+            .expect("the disk is intact");
+        executor.run_until_idle();
+        Self {
+            keyspace,
+            executor,
+            disk,
+            files,
+            _database: database,
+        }
+    }
+}
