@@ -11,8 +11,10 @@
 //! state is not used again; a restart rebuilds it from the log.
 
 mod chunk;
+pub(crate) mod integrity;
 mod job;
 mod large_replies;
+pub(crate) mod observer;
 mod published;
 mod read_ahead;
 mod slow_entries;
@@ -32,8 +34,8 @@ use kelp_state::{
 use kelp_storage::{Keyspace, StagedVersion, StorageError};
 use tokio::sync::{oneshot, watch};
 
-use crate::integrity::Integrity;
-use crate::observer::{ApplyObserver, ChangeListener};
+use crate::applier::integrity::Integrity;
+use crate::applier::observer::{ApplyObserver, ChangeListener};
 
 pub(crate) use chunk::Chunk;
 use job::ApplierJob;

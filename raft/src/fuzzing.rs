@@ -3,9 +3,10 @@
 
 use bytes::Bytes;
 
-use crate::codec::CodecError;
-use crate::message::{self, PeerReply, PeerRequest, RaftKind};
-use crate::{payload, vote_record};
+use crate::base::codec::CodecError;
+use crate::base::payload;
+use crate::log::vote_record;
+use crate::rpc::message::{self, PeerReply, PeerRequest, RaftKind};
 
 pub use kelp_state::internal::state_records;
 

@@ -28,52 +28,25 @@
 //! - A node whose next entry was discarded installs the flushed state atomically (`snapshot`).
 
 mod applier;
-mod backlog;
-mod bus;
-mod clocks;
-mod codec;
-mod confirmation;
-mod conflict;
-mod error;
-mod failover;
+mod base;
 #[doc(hidden)]
 pub mod fuzzing;
-mod inspect;
-mod integrity;
-mod links;
-mod log_store;
-mod membership;
-mod message;
+mod log;
 mod network;
-mod observer;
-mod options;
-mod payload;
-mod raft;
-mod read_index;
-mod recovery;
-mod restore;
-mod retention;
-mod server;
+mod reads;
+mod replica;
+mod rpc;
 mod snapshot;
-mod sole_voter;
-mod state_machine;
-mod survivor;
-mod sync_mode;
-mod type_config;
-mod vote_record;
 
 #[cfg(test)]
 mod testing;
 
+pub use applier::integrity::RangeHash;
+pub use applier::observer::{ApplyObserver, ChangeListener, OwnSubBatch};
 #[doc(hidden)]
 pub use applier::write_volume::WriteVolume;
-pub use bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
-pub use error::{ProposeError, RaftError, ReadError, StartError};
-pub use inspect::{
-    EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
-    InspectedVote, InspectedWork, Inspection,
-};
-pub use integrity::RangeHash;
+pub use base::error::{ProposeError, RaftError, ReadError, StartError};
+pub use base::timing::Timing;
 pub use kelp_state::{
     ACCESS_FEATURES, AppendError, AppliedEntry, AppliedRecord, AppliedSubBatch, ApplyError, Batch,
     BatchBuilder, BatchNumber, BatchRef, Boot, COMMAND_BYTES_MAX, COMMAND_HEAD_BYTES_MAX,
@@ -91,19 +64,22 @@ pub use kelp_state::{
     TypedChange, UnknownFeatures, VALUE_BYTES_MAX, Watched, access, decode_replies, deferred_from,
     encode_replies, is_digest, reference, sstable_format,
 };
-pub use membership::{MemberChange, MemberChanged, MemberError};
-pub use message::{EnvelopeError, NODE_KIND_FIRST, PEER_MESSAGE_VERSION, PeerReply, PeerRequest};
-pub use observer::{ApplyObserver, ChangeListener, OwnSubBatch};
-pub use options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts, Timing};
-pub use raft::{
-    FormerLeader, PinError, PinnedState, Proposal, Raft, RaftStatus, Role, SnapshotStatus,
+pub use log::sync_mode::{SyncMode, SyncModeError};
+pub use replica::inspection::{
+    EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
+    InspectedVote, InspectedWork, Inspection,
+};
+pub use replica::member_change::{MemberChange, MemberChanged, MemberError};
+pub use replica::options::{APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, RaftOptions, RaftParts};
+pub use replica::restore::{NewCluster, RestoreError, restore, restore_without_users};
+pub use replica::survivor::{RecoverError, Survivor, recover, survivor};
+pub use replica::{
+    DiskEnd, FormerLeader, PinError, PinnedState, Proposal, Raft, RaftStatus, Role, SnapshotStatus,
     StopReason, owner_of,
 };
-pub use read_index::ReadPoint;
-pub use restore::{NewCluster, RestoreError, restore, restore_without_users};
-pub use retention::LogRetention;
+pub use rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
+pub use rpc::message::{
+    EnvelopeError, NODE_KIND_FIRST, PEER_MESSAGE_VERSION, PeerReply, PeerRequest, ReadPoint,
+};
+pub use snapshot::retention::LogRetention;
 pub use snapshot::{SNAPSHOT_BYTES_PER_SECOND, SnapshotTransfer};
-pub use survivor::{RecoverError, Survivor, recover, survivor};
-
-pub use raft::DiskEnd;
-pub use sync_mode::{SyncMode, SyncModeError};

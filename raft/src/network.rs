@@ -5,7 +5,9 @@
 //! heartbeat. Snapshots have their own, rate-limited connection. Appends are pipelined: the bus
 //! preserves call order, so several can be in flight.
 
+pub(crate) mod failover;
 mod pipeline;
+pub(crate) mod server;
 mod window;
 
 use std::future::Future;
@@ -25,15 +27,15 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
-use crate::bus::PeerClass;
-use crate::codec::CodecError;
-use crate::conflict::TermBoundaries;
-use crate::links::Links;
-use crate::log_store::LogStore;
-use crate::message::{self, RaftKind};
+use crate::base::codec::CodecError;
+use crate::base::type_config::{MemberNode, TypeConfig, Vote, empty_append, node_of};
+use crate::log::conflict::TermBoundaries;
+use crate::log::sole_voter::SoleVoter;
+use crate::log::store::LogStore;
+use crate::rpc::bus::PeerClass;
+use crate::rpc::links::Links;
+use crate::rpc::message::{self, RaftKind};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
-use crate::sole_voter::SoleVoter;
-use crate::type_config::{MemberNode, TypeConfig, Vote, empty_append, node_of};
 
 use pipeline::Pipeline;
 use window::Window;

@@ -14,11 +14,14 @@
 //! - `shipping` tracks the running transfers and how much of the log they will need.
 //! - `sender` and `receiver` are the two ends of a transfer (`docs/formats/peer.md`).
 
+mod followers;
 mod image;
 mod progress;
 mod receiver;
+pub(crate) mod retention;
 mod sender;
 mod shipping;
+pub(crate) mod state_machine;
 
 pub(crate) use image::{Image, Snapshot, bytes_of, pinned, read_meta};
 pub(crate) use receiver::{Receiver, ReceiverParts};

@@ -121,7 +121,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "backup_without_asking",
-        place: "raft/src/raft/backup.rs",
+        place: "raft/src/replica/backup.rs",
         bug: "A node gives what it has as a backup, without asking whether something was \
               acknowledged that it lacks.",
         shows_under: &[],
@@ -166,7 +166,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "follower_serves_stale",
-        place: "raft/src/read_index.rs",
+        place: "raft/src/reads/read_index.rs",
         bug: "A follower answers reads from its own state without asking the leader for a \
               position.",
         shows_under: &[
@@ -219,7 +219,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "keep_office",
-        place: "raft/src/raft.rs",
+        place: "raft/src/replica.rs",
         bug: "A leader that is to hand over says that it has, and goes on.",
         shows_under: &[],
         finder: "the scenario `transfer-then-read`",
@@ -248,7 +248,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "leader_restore",
-        place: "raft/src/options.rs",
+        place: "raft/src/replica/options.rs",
         bug: "A leader that starts again goes on leading its term without an election. \
               After a power cut it may lack entries that its followers have, and writes others in \
               their places.",
@@ -262,7 +262,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "leave_joint",
-        place: "raft/src/raft/members/upkeep.rs",
+        place: "raft/src/replica/members/upkeep.rs",
         bug: "A change of the voters whose leader was lost between its two halves is left as it \
               is: majorities of both the old and the new voters are needed from then on.",
         shows_under: &[FaultKind::Members],
@@ -324,7 +324,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "read_alone_after_growth",
-        place: "raft/src/sole_voter.rs",
+        place: "raft/src/log/sole_voter.rs",
         bug: "A node that was the only voter keeps reading without a round after others have \
               joined. It misses what another leader commits.",
         shows_under: &[],
@@ -332,7 +332,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "read_before_apply",
-        place: "raft/src/raft.rs",
+        place: "raft/src/replica.rs",
         bug: "A read finds out which entry it must see and does not wait until that is \
               applied.",
         shows_under: &[
@@ -345,7 +345,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "read_by_append_replies",
-        place: "raft/src/read_index.rs",
+        place: "raft/src/reads/read_index.rs",
         bug: "A leader is confirmed by openraft's clock, which takes the reply to an older append \
               for that to a newer one that ends at the same entry. A late reply of a follower that \
               has changed sides since lets a leader read that was replaced.",
@@ -361,7 +361,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "read_without_read_index",
-        place: "raft/src/read_index.rs",
+        place: "raft/src/reads/read_index.rs",
         bug: "A leader answers reads from its own state without asking a majority whether \
               it still leads. Cut off and replaced, it goes on serving what others have \
               overwritten.",
@@ -375,7 +375,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "recover_without_log",
-        place: "raft/src/survivor.rs",
+        place: "raft/src/replica/survivor.rs",
         bug: "The survivor of a lost majority goes on with what is flushed, and forgets the \
               log behind it.",
         shows_under: &[],
@@ -412,7 +412,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "restore_over_revisions",
-        place: "raft/src/restore.rs",
+        place: "raft/src/replica/restore.rs",
         bug: "A restored cluster goes on with the revisions of the backup. What a client remembers of \
               the old cluster then stands for other changes.",
         shows_under: &[],
@@ -529,7 +529,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "stale_without_proof",
-        place: "raft/src/raft.rs",
+        place: "raft/src/replica.rs",
         bug: "A read that may be a little stale is served whatever the age of what the node knows. Cut \
               off for long, it tells what was true long ago.",
         shows_under: &[
@@ -543,7 +543,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "stamp_by_own_clock",
-        place: "raft/src/clocks.rs",
+        place: "raft/src/reads/clocks.rs",
         bug: "A leader stamps entries with what most wall clocks show. When those are set, keys die that had \
               time left, or live for hours.",
         shows_under: &[FaultKind::Clock],
@@ -551,7 +551,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "stream_to_the_slowest",
-        place: "raft/src/retention/followers.rs",
+        place: "raft/src/snapshot/followers.rs",
         bug: "A leader goes on sending entries to a follower that is slower than the load. What is \
               still to be sent is not discarded, so its log grows until the disk is full.",
         shows_under: &[],
@@ -614,7 +614,7 @@ pub const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "wait_for_applier",
-        place: "raft/src/options.rs",
+        place: "raft/src/replica/options.rs",
         bug: "The core of Raft waits while the queue to its state machine is full, and ticks fill the \
               queue back. Once both are full neither goes on.",
         shows_under: &[FaultKind::FullDisk, FaultKind::Stall, FaultKind::SlowDisk],

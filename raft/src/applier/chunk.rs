@@ -2,7 +2,7 @@
 
 use openraft::storage::ApplyResponder;
 
-use crate::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, TypeConfig};
+use crate::base::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, TypeConfig};
 
 /// Entries to apply together, with their responders.
 #[derive(Default)]

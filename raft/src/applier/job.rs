@@ -16,11 +16,11 @@ use openraft::storage::ApplyResponder;
 use tokio::sync::watch;
 
 use super::{ApplyMode, Chunk, Mailbox, Progress, SlowEntries, Task, Ticket, Unflushed, Work};
-use crate::error::chain;
-use crate::integrity::Integrity;
-use crate::observer::{ApplyObserver, OwnSubBatch};
-use crate::payload;
-use crate::type_config::{LogPayload, TypeConfig, position_of};
+use crate::applier::integrity::Integrity;
+use crate::applier::observer::{ApplyObserver, OwnSubBatch};
+use crate::base::error::chain;
+use crate::base::payload;
+use crate::base::type_config::{LogPayload, TypeConfig, position_of};
 
 /// Key and value bytes after which a step ends in the middle of a chunk, so that a write stall can
 /// hold back the rest. That is the smallest memtable of a node with enough memory.

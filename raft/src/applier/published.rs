@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kelp_state::EntryApplier;
 use kelp_state::access::AccessTable;
+
 use tokio::sync::watch;
 
 /// Channels that change only with their value, because every connection waits on the table.

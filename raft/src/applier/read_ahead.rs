@@ -15,7 +15,7 @@ use kelp_state::{CommandOpcode, Commands, Entry, LogIndex, OperationRef, StateEr
 use kelp_storage::Keyspace;
 
 use super::Unflushed;
-use crate::error::chain;
+use crate::base::error::chain;
 
 /// Waiting entries; beyond this the oldest is dropped. More than are in flight during one sync.
 const QUEUE_COUNT_MAX: usize = 16;

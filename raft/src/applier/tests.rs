@@ -17,9 +17,9 @@ use kelp_storage::{
 };
 
 use super::*;
-use crate::observer::ApplyObserver;
+use crate::applier::observer::ApplyObserver;
+use crate::base::type_config::{EntryBytes, LogPayload, RaftEntry, log_id_of};
 use crate::testing::Recorder;
-use crate::type_config::{EntryBytes, LogPayload, RaftEntry, log_id_of};
 
 #[test]
 fn chunk_that_comes_after_the_stop_fails_at_once() {

@@ -27,10 +27,10 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendRe
 use tokio::time::Instant;
 
 use super::{Client, Window};
-use crate::bus::{BusError, PeerClass};
-use crate::links::CallError;
-use crate::message::{self, RaftKind};
-use crate::type_config::{LogId, TypeConfig};
+use crate::base::type_config::{LogId, TypeConfig};
+use crate::rpc::bus::{BusError, PeerClass};
+use crate::rpc::links::CallError;
+use crate::rpc::message::{self, RaftKind};
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::log_store::READ_BYTES_MAX;
+use crate::log::store::READ_BYTES_MAX;
 
 /// Most requests in flight to one peer; matches openraft's receive queue.
 const REQUESTS_MAX: usize = 64;

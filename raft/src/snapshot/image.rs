@@ -8,9 +8,9 @@ use kelp_storage::{Keyspace, PinnedVersion, StagedVersion};
 use openraft::SnapshotMeta;
 use openraft::type_config::alias::SnapshotOf;
 
-use crate::message::Meta;
-use crate::payload;
-use crate::type_config::{StoredMembership, TypeConfig, log_id_of};
+use crate::base::payload;
+use crate::base::type_config::{StoredMembership, TypeConfig, log_id_of};
+use crate::rpc::message::Meta;
 
 /// The files of a snapshot.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Tracks the position of a transfer through its files, without I/O.
 
-use crate::message::Position;
+use crate::rpc::message::Position;
 
 /// Invariant: `at` is before the end of a non-empty file, or at offset 0 after the last file.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -27,10 +27,10 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::progress::Progress;
 use super::shipping::{GRACE_PERIOD, SnapshotCounters};
 use super::{Image, Shipping, Snapshot, read_meta};
-use crate::error::chain;
-use crate::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId};
-use crate::state_machine::OpenRaft;
-use crate::type_config::{Vote, empty_append};
+use crate::base::error::chain;
+use crate::base::type_config::{Vote, empty_append};
+use crate::rpc::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, TransferId};
+use crate::snapshot::state_machine::OpenRaft;
 
 /// How long a finish request waits before it replies `Working`. Well below the sender's timeout.
 const WORKING_AFTER: Duration = Duration::from_secs(1);

@@ -18,13 +18,13 @@ use openraft::{OptionalSend, RPCTypes, StorageError};
 
 use super::shipping::{Shipment, SnapshotCounters};
 use super::{Image, Shipping, Snapshot};
-use crate::bus::PeerClass;
-use crate::links::Links;
-use crate::message::{
+use crate::base::type_config::{TypeConfig, Vote};
+use crate::rpc::bus::PeerClass;
+use crate::rpc::links::Links;
+use crate::rpc::message::{
     self, BEGIN_BYTES_MAX, CHUNK_BYTES_MAX, Position, RaftKind, SnapshotBegin, SnapshotChunk,
     SnapshotReply, TransferId,
 };
-use crate::type_config::{TypeConfig, Vote};
 
 /// The receiver's processing time per message. A disk that needs longer for a megabyte is stuck.
 const STEP: Duration = Duration::from_secs(10);

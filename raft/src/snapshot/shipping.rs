@@ -18,8 +18,8 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::{Image, Snapshot, image};
-use crate::message::Meta;
-use crate::retention::Followers;
+use crate::rpc::message::Meta;
+use crate::snapshot::followers::Followers;
 
 /// How long both sides keep a transfer's state after it ends. Allows for many reconnections, or for
 /// the follower to start on the entries after the snapshot.

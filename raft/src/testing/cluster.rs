@@ -19,13 +19,14 @@ use tokio::time::Instant;
 
 use super::stepping::{stepping, wait_unless};
 use super::{LocalNetwork, VirtualClock, eventually, within_timeout};
-use crate::observer::{ApplyObserver, OwnSubBatch};
-use crate::options::{
-    APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, FixedOptions, RaftOptions, RaftParts, Timing,
+use crate::applier::observer::{ApplyObserver, OwnSubBatch};
+use crate::base::timing::Timing;
+use crate::replica::options::{
+    APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, FixedOptions, RaftOptions, RaftParts,
 };
-use crate::raft::{Raft, RaftStatus, Role};
-use crate::retention::LogRetention;
+use crate::replica::{Raft, RaftStatus, Role};
 use crate::snapshot::SNAPSHOT_BYTES_PER_SECOND;
+use crate::snapshot::retention::LogRetention;
 
 /// How long the tasks of a dead process may take to end, in virtual time.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);

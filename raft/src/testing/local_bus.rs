@@ -16,7 +16,7 @@ use kelp_state::NodeId;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
+use crate::rpc::bus::{BusError, HandleError, PeerBus, PeerClass, PeerHandler, SendPermit};
 
 /// What happens to a message.
 #[derive(Debug, Clone, Copy)]

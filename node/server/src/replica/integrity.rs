@@ -10,7 +10,7 @@
 //! pass:    the leader has the log ask all replicas to hash one range of the state after the other
 //! ```
 //!
-//! The hashes are defined in `kelp_raft` (`raft/src/integrity.rs`).
+//! The hashes are defined in `kelp_raft` (`raft/src/applier/integrity.rs`).
 
 mod compare;
 mod message;

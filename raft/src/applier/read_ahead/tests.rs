@@ -2,6 +2,7 @@
 
 use kelp_state::testing::redis::{FlushedState, entry_of, fixture, redis};
 use kelp_state::{EntryApplier, Operation};
+
 use kelp_storage::{EntryTerm, IndexedBatch, LogPosition};
 
 use super::*;

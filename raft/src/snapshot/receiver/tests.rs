@@ -1,7 +1,7 @@
 use openraft::SnapshotMeta;
 
 use super::*;
-use crate::type_config::{LeaderId, LogId, StoredMembership};
+use crate::base::type_config::{LeaderId, LogId, StoredMembership};
 
 fn vote(term: u64, node: u64) -> Vote {
     Vote {

@@ -3,7 +3,7 @@ use kelp_state::testing::keyspace;
 use openraft::SnapshotMeta;
 
 use super::*;
-use crate::type_config::{LeaderId, LogId, StoredMembership};
+use crate::base::type_config::{LeaderId, LogId, StoredMembership};
 
 /// Bytes per second.
 const RATE: u64 = 1 << 20;

@@ -1,0 +1,48 @@
+//! Notifications about applied entries.
+
+use kelp_state::{BatchNumber, Change, StateView, SubBatchOutcome};
+
+use kelp_storage::{Boot, LogIndex};
+
+/// One of this node's own sub-batches in an applied entry.
+pub struct OwnSubBatch<'a> {
+    /// The boot of this node that sent it.
+    pub boot: Boot,
+    /// Its number within that boot.
+    pub batch: BatchNumber,
+    /// Its outcome.
+    pub outcome: &'a SubBatchOutcome,
+    /// The state right after it.
+    pub view: StateView,
+    /// Whether this node proposed the entry: then the outcome also comes from its
+    /// [`Proposal`](crate::Proposal), right after this.
+    pub is_proposed_here: bool,
+}
+
+/// Notified of applied entries, in order, on the applier's thread.
+///
+/// A call comes after the entry is visible to readers and before the proposer of the entry gets
+/// its outcome. It must not block: apply waits for it.
+pub trait ApplyObserver: Send + Sync {
+    /// The entry at `index` was applied. `own` holds this node's sub-batches and is not empty.
+    fn applied(&self, index: LogIndex, own: &[OwnSubBatch<'_>]);
+
+    /// A snapshot up to `index` was installed.
+    ///
+    /// The skipped entries are never reported. `own_last` is this node's last sub-batch in the new
+    /// state; no view will be delivered for it or earlier ones. Propose them again for their
+    /// outcomes.
+    fn installed(&self, index: LogIndex, own_last: Option<(Boot, BatchNumber)>);
+}
+
+/// Receives the effects of all entries, in log order, on the applier's thread.
+///
+/// A call comes after the entry is visible to readers and before it counts as applied. It must not
+/// block.
+pub trait ChangeListener: Send + Sync {
+    /// An entry has changed these keys and raised these other events.
+    fn applied(&self, changes: &[Change], events: &[kelp_redis::Event]);
+
+    /// A snapshot was installed, so changes and events were skipped.
+    fn skipped(&self);
+}

@@ -1,0 +1,7 @@
+//! What all other folders share: errors, timing, openraft's types and their bytes.
+
+pub(crate) mod codec;
+pub(crate) mod error;
+pub(crate) mod payload;
+pub(crate) mod timing;
+pub(crate) mod type_config;

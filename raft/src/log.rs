@@ -1,0 +1,9 @@
+//! A replica's log and vote, and what must be known before either changes.
+
+pub(crate) mod backlog;
+pub(crate) mod conflict;
+pub(crate) mod sole_voter;
+pub(crate) mod store;
+pub(crate) mod submitted_vote;
+pub(crate) mod sync_mode;
+pub(crate) mod vote_record;

@@ -1,0 +1,179 @@
+//! When the log of a group with one member is synced (docs/adr/0024).
+//!
+//! With a relaxed mode, a power loss drops acknowledged entries from the end of the log. Revisions
+//! and session ids derive from log indexes, so the lost indexes must not be used for other writes:
+//!
+//! - Every [`SYNCED_EVERY`]th entry is synced in all modes, which bounds the lost indexes.
+//! - An empty marker file exists while entries may be unsynced. A start that finds it fills the log
+//!   with blank entries up to that bound (`recovery::unsynced`).
+
+use std::fmt;
+use std::io;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use kelp_state::NodeId;
+use kelp_storage::{Durable, Log, LogEntry, Seams, StorageError, Vfs};
+use tokio::sync::oneshot;
+
+use crate::base::type_config::{Membership, raft_node};
+
+/// More than a second of entries at full load, and few enough to fill in at a start.
+pub(crate) const SYNCED_EVERY: u64 = 1 << 14;
+
+/// When an acknowledged write is on the disk. The names are those of Redis's `appendfsync`. In every
+/// mode the operating system has the write, so it survives the end of the process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SyncMode {
+    /// Before it is acknowledged.
+    #[default]
+    Always,
+    /// A sync starts within a second.
+    EverySecond,
+    /// When the operating system writes it, or with the next flush.
+    No,
+}
+
+impl fmt::Display for SyncMode {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Always => "always",
+            Self::EverySecond => "everysec",
+            Self::No => "no",
+        })
+    }
+}
+
+impl FromStr for SyncMode {
+    type Err = SyncModeError;
+
+    fn from_str(text: &str) -> Result<Self, SyncModeError> {
+        let mut modes = [Self::Always, Self::EverySecond, Self::No].into_iter();
+        let found = modes.find(|mode| mode.to_string().eq_ignore_ascii_case(text));
+        found.ok_or(SyncModeError::Unknown)
+    }
+}
+
+/// Why the sync mode was not set.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SyncModeError {
+    /// The text names no mode.
+    #[error("the sync mode must be always, everysec or no")]
+    Unknown,
+    /// Replication relies on every acknowledged entry being durable.
+    #[error(
+        "only a cluster of one member, without learners, can use a sync mode other than always"
+    )]
+    NotAlone,
+    /// The disk failed.
+    #[error("cannot store the sync mode: {0}")]
+    Storage(StorageError),
+    /// The replica is stopped.
+    #[error("raft is stopped")]
+    Stopped,
+}
+
+/// Appends to the log in the current mode.
+///
+/// Invariant: the marker is durable while an acknowledged entry may be unsynced.
+pub(crate) struct LogSync {
+    log: Log,
+    seams: Seams,
+    directory: PathBuf,
+    /// Locked during an append, so that a sync after a change covers all appends of the old mode.
+    mode: Mutex<SyncMode>,
+}
+
+impl LogSync {
+    /// Starts in the mode `Always`. `directory` is that of the log's database.
+    pub(crate) fn new(log: Log, seams: Seams, directory: PathBuf) -> Self {
+        Self {
+            log,
+            seams,
+            directory,
+            mode: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn mode(&self) -> SyncMode {
+        *self.lock()
+    }
+
+    /// Appends `entries`, and runs `done` when they may be acknowledged.
+    pub(crate) fn append(&self, entries: Vec<LogEntry>, done: Durable) -> Result<(), StorageError> {
+        let mode = self.lock();
+        let is_bound = |entry: &LogEntry| entry.index.get().is_multiple_of(SYNCED_EVERY);
+        if *mode == SyncMode::Always || entries.iter().any(is_bound) {
+            return self.log.append(entries, done);
+        }
+        let in_a_second = || self.seams.clock.monotonic() + Duration::from_secs(1);
+        let sync_at = (*mode == SyncMode::EverySecond).then(in_a_second);
+        self.log.append_unsynced(entries, sync_at, done)
+    }
+
+    /// Changes the mode and syncs the log. Calls must not overlap.
+    pub(crate) async fn set(&self, mode: SyncMode) -> Result<(), StorageError> {
+        if mode != SyncMode::Always {
+            self.mark(true).await?;
+        }
+        *self.lock() = mode;
+        let (done, synced) = oneshot::channel();
+        self.log
+            .append(Vec::new(), Box::new(move |result| drop(done.send(result))))?;
+        synced.await.unwrap_or(Err(StorageError::Closed))?;
+        if mode == SyncMode::Always {
+            self.mark(false).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the marker exists. At a start: the last process may have lost acknowledged entries.
+    pub(crate) fn is_marked(&self) -> Result<bool, StorageError> {
+        self.seams
+            .vfs
+            .exists(&self.marker())
+            .map_err(|error| self.marker_error(&error))
+    }
+
+    async fn mark(&self, is_wanted: bool) -> Result<(), StorageError> {
+        let vfs: Arc<dyn Vfs> = Arc::clone(&self.seams.vfs);
+        let (marker, directory) = (self.marker(), self.directory.clone());
+        let stored = kelp_seams::blocking(&*self.seams.executor, move || {
+            match (vfs.exists(&marker)?, is_wanted) {
+                (false, true) => vfs.create(&marker)?.sync_all()?,
+                (true, false) => vfs.remove(&marker)?,
+                _ => {}
+            }
+            vfs.sync_dir(&directory)
+        });
+        let stored = stored.await.map_err(|_| StorageError::Closed)?;
+        stored.map_err(|error| self.marker_error(&error))
+    }
+
+    fn marker(&self) -> PathBuf {
+        self.directory
+            .join(format!("UNSYNCED.{}", self.log.number().get()))
+    }
+
+    fn marker_error(&self, error: &io::Error) -> StorageError {
+        io::Error::new(
+            error.kind(),
+            format!("{}: {error}", self.marker().display()),
+        )
+        .into()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, SyncMode> {
+        self.mode
+            .lock()
+            .expect("nothing panics while it holds this lock")
+    }
+}
+
+/// Whether `membership` has a voter or learner besides `own`.
+pub(crate) fn has_others(membership: &Membership, own: NodeId) -> bool {
+    membership.nodes().any(|(node, _)| *node != raft_node(own))
+}

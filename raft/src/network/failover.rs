@@ -1,0 +1,171 @@
+//! Starts a pre-vote sooner than openraft's timer does (docs/adr/0023).
+//!
+//! After each message of its leader, a follower in openraft refuses votes for `election_max`, its
+//! *lease*, and starts a pre-vote a random election timeout after that. This module starts one
+//!
+//! - at once when the leader's process has ended, after ending the lease, and
+//! - one heartbeat interval after the lease when the leader is silent.
+//!
+//! A pre-vote succeeds only if a majority has lost the leader too. No read or write relies on the
+//! lease. If these attempts fail, openraft's timer still applies.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use kelp_seams::{Clock, Monotonic};
+use kelp_state::NodeId;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::Fatal;
+use openraft::raft::TransferLeaderRequest;
+use tokio::time::sleep;
+
+use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
+use crate::log::store::LogStore;
+use crate::log::submitted_vote::SubmittedVote;
+use crate::network::server::LeaderContact;
+use crate::rpc::links::Links;
+use crate::snapshot::state_machine::OpenRaft;
+
+/// The first pre-vote may reach a voter that has not yet noticed the leader's end.
+const PRE_VOTES_MAX: u32 = 3;
+
+/// Voters start this fraction of a heartbeat interval apart: several round trips and syncs.
+const TURNS_PER_HEARTBEAT: u32 = 4;
+
+/// Watches the leader on a follower.
+pub(crate) struct Failover {
+    raft: OpenRaft,
+    links: Arc<Links>,
+    contact: Arc<LeaderContact>,
+    submitted_vote: Arc<SubmittedVote>,
+    clock: Arc<dyn Clock>,
+    /// The vote whose lease was ended last, and when.
+    ended_lease: Mutex<Option<(Vote, Monotonic)>>,
+}
+
+impl Failover {
+    /// Starts the task, which ends with the core.
+    pub(crate) fn spawn(
+        raft: &OpenRaft,
+        links: &Arc<Links>,
+        contact: &Arc<LeaderContact>,
+        store: &LogStore,
+        clock: &Arc<dyn Clock>,
+    ) -> Arc<Self> {
+        let failover = Arc::new(Self {
+            raft: raft.clone(),
+            links: Arc::clone(links),
+            contact: Arc::clone(contact),
+            submitted_vote: store.submitted_vote(),
+            clock: Arc::clone(clock),
+            ended_lease: Mutex::default(),
+        });
+        tokio::spawn(Arc::clone(&failover).run());
+        failover
+    }
+
+    /// The leader's vote, if pre-votes must be refused although its lease was ended: the leader was
+    /// heard again. openraft does not renew an ended lease within the same vote.
+    pub(crate) fn revived_leader(&self) -> Option<Vote> {
+        let (vote, ended) = (*self.lock())?;
+        let heard = self.contact.of(leader_of(&vote))?;
+        let timing = self.links.timing;
+        // Appends that were waiting for the disk are noted shortly after the end.
+        let is_revived =
+            heard > ended + timing.heartbeat && self.since(heard) < timing.election_max;
+        (is_revived && self.submitted_vote.get() == Some(vote)).then_some(vote)
+    }
+
+    async fn run(self: Arc<Self>) {
+        let mut metrics = self.raft.server_metrics();
+        let own = raft_node(self.links.node);
+        loop {
+            let (vote, voters) = {
+                let metrics = metrics.borrow_watched();
+                (
+                    metrics.vote,
+                    metrics.membership_config.voter_ids().collect::<Vec<_>>(),
+                )
+            };
+            let leader = vote.leader_id.node_id;
+            let follows = vote.committed && leader != own && voters.contains(&own);
+            // The highest id goes first, because it also wins a tie within a term.
+            let earlier = voters
+                .iter()
+                .filter(|voter| **voter > own && **voter != leader);
+            let turn = earlier
+                .map(|_| self.links.timing.heartbeat / TURNS_PER_HEARTBEAT)
+                .sum();
+            tokio::select! {
+                biased;
+                changed = metrics.changed() => if changed.is_err() { return },
+                _stopped = self.watch(vote, turn), if follows => return,
+            }
+        }
+    }
+
+    /// Campaigns whenever the leader of `vote` is lost. Returns only if the core stops.
+    async fn watch(&self, vote: Vote, turn: Duration) -> Result<(), Fatal<TypeConfig>> {
+        let (leader, heartbeat) = (leader_of(&vote), self.links.timing.heartbeat);
+        let mut lost_at = None;
+        loop {
+            // Once per loss, and not for a leader that is known only from before a restart.
+            while self.contact.of(leader) <= lost_at {
+                sleep(heartbeat / TURNS_PER_HEARTBEAT).await;
+            }
+            tokio::select! {
+                biased;
+                () = self.links.bus.process_ended(leader) => self.end_lease(vote).await?,
+                () = self.silence(leader) => {}
+            }
+            lost_at = Some(self.clock.monotonic());
+            sleep(turn).await;
+            for _ in 0..PRE_VOTES_MAX {
+                // Do not disturb a candidate that has this node's vote.
+                if self.submitted_vote.get() == Some(vote) {
+                    self.raft.trigger().elect(true).await?;
+                }
+                sleep(heartbeat).await;
+            }
+        }
+    }
+
+    /// Resolves when the other followers' leases have ended too, if the leader is silent to all.
+    async fn silence(&self, leader: NodeId) {
+        let limit = self.links.timing.election_max + self.links.timing.heartbeat;
+        while let Some(silence) = self.contact.of(leader).map(|heard| self.since(heard))
+            && silence < limit
+        {
+            sleep(limit.saturating_sub(silence)).await;
+        }
+    }
+
+    /// openraft ends the lease when its leader announces a transfer. With the leader itself as the
+    /// target, that has no other effect (`RaftMsg::HandleTransferLeader` in its core).
+    async fn end_lease(&self, vote: Vote) -> Result<(), Fatal<TypeConfig>> {
+        let now = self.clock.monotonic();
+        *self.lock() = Some((vote, now));
+        let request = TransferLeaderRequest::new(vote, vote.leader_id.node_id, None);
+        self.raft.handle_transfer_leader(request).await.map(drop)
+    }
+
+    /// Whether the process of `leader` was found to have ended in the last `within`.
+    pub(crate) fn has_ended(&self, leader: NodeId, within: Duration) -> bool {
+        self.lock()
+            .is_some_and(|(vote, ended)| leader_of(&vote) == leader && self.since(ended) <= within)
+    }
+
+    fn since(&self, time: Monotonic) -> Duration {
+        self.clock.monotonic().saturating_duration_since(time)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<(Vote, Monotonic)>> {
+        self.ended_lease
+            .lock()
+            .expect("nothing panics while it holds this lock")
+    }
+}
+
+fn leader_of(vote: &Vote) -> NodeId {
+    node_of(vote.leader_id.node_id)
+}

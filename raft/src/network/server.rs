@@ -1,0 +1,289 @@
+//! The receiving side of the peer messages of Raft.
+//!
+//! Requests are decoded in arrival order and passed to openraft on their first poll, so a leader's
+//! appends reach the core in the order they were sent. A leader's or candidate's message is refused
+//! unless it names the node whose connection it came on.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kelp_seams::{Clock, Monotonic};
+use kelp_state::{GroupId, KnownFeatures, LogIndex, NodeId};
+use openraft::raft::{AppendEntriesResponse, VoteResponse};
+
+use crate::base::type_config::{Vote, node_of};
+use crate::log::backlog::Backlog;
+use crate::log::conflict::ConflictCheck;
+use crate::log::submitted_vote::SubmittedVote;
+use crate::network::failover::Failover;
+use crate::reads::read_index::ReadIndex;
+use crate::rpc::bus::{HandleError, PeerClass, PeerHandler};
+use crate::rpc::message::{self, EnvelopeError, PeerReply, PeerRequest, RaftKind, SnapshotReply};
+use crate::snapshot::Receiver;
+use crate::snapshot::state_machine::OpenRaft;
+
+/// When this node last accepted a message of its leader, and of the one before.
+#[derive(Debug, Default)]
+pub(crate) struct LeaderContact {
+    last: Mutex<Option<(NodeId, Monotonic)>>,
+    before: Mutex<Option<(NodeId, Monotonic)>>,
+    transferred: Mutex<Option<(NodeId, Monotonic)>>,
+    /// The highest commit index in an accepted message.
+    committed: Mutex<Option<LogIndex>>,
+}
+
+impl LeaderContact {
+    fn note(&self, leader: NodeId, now: Monotonic) {
+        let earlier = lock(&self.last).replace((leader, now));
+        if let Some(earlier) = earlier.filter(|(heard, _)| *heard != leader) {
+            *lock(&self.before) = Some(earlier);
+        }
+    }
+
+    fn note_committed(&self, committed: Option<LogIndex>) {
+        let mut highest = lock(&self.committed);
+        *highest = committed.max(*highest);
+    }
+
+    /// Records that `leader` started a leadership transfer.
+    pub(crate) fn note_transfer(&self, leader: NodeId, now: Monotonic) {
+        *lock(&self.transferred) = Some((leader, now));
+    }
+
+    /// When `leader` last started a leadership transfer.
+    pub(crate) fn transferred(&self, leader: NodeId) -> Option<Monotonic> {
+        let transferred = *lock(&self.transferred);
+        transferred
+            .filter(|(from, _)| *from == leader)
+            .map(|(_, at)| at)
+    }
+
+    /// The last leader that was heard from other than `leader`, and when.
+    pub(crate) fn before(&self, leader: NodeId) -> Option<(NodeId, Monotonic)> {
+        let is_other = |heard: &(NodeId, Monotonic)| heard.0 != leader;
+        let last = *lock(&self.last);
+        last.filter(is_other)
+            .or_else(|| lock(&self.before).filter(is_other))
+    }
+
+    /// The highest commit index that a leader has sent, even if this node lacks the entry.
+    pub(crate) fn committed(&self) -> Option<LogIndex> {
+        *lock(&self.committed)
+    }
+
+    /// When `leader` was last heard from.
+    pub(crate) fn of(&self, leader: NodeId) -> Option<Monotonic> {
+        let last = *lock(&self.last);
+        last.filter(|(heard, _)| *heard == leader).map(|(_, at)| at)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex
+        .lock()
+        .expect("nothing panics while it holds this lock")
+}
+
+/// Answers the Raft messages of peers.
+pub(crate) struct Server {
+    pub(crate) group: GroupId,
+    pub(crate) raft: OpenRaft,
+    pub(crate) reads: Arc<ReadIndex>,
+    pub(crate) backlog: Backlog,
+    pub(crate) conflicts: ConflictCheck,
+    pub(crate) snapshots: Arc<Receiver>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) contact: Arc<LeaderContact>,
+    pub(crate) submitted_vote: Arc<SubmittedVote>,
+    pub(crate) failover: Arc<Failover>,
+    pub(crate) known: KnownFeatures,
+}
+
+impl PeerHandler for Server {
+    fn handle(
+        &self,
+        from: NodeId,
+        _class: PeerClass,
+        request: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, HandleError>> {
+        let (kind, answer) = match self.dispatch(from, request) {
+            Ok(started) => started,
+            Err(error) => return std::future::ready(Err(error)).boxed(),
+        };
+        let clock = Arc::clone(&self.clock);
+        async move {
+            let body = answer.await?;
+            Ok(PeerReply {
+                kind: kind as u8,
+                wall: clock.wall(),
+                body,
+            }
+            .encode())
+        }
+        .boxed()
+    }
+
+    fn features(&self) -> u32 {
+        self.known.newest
+    }
+}
+
+type Answer = BoxFuture<'static, Result<Bytes, HandleError>>;
+
+impl Server {
+    fn dispatch(&self, from: NodeId, request: Bytes) -> Result<(RaftKind, Answer), HandleError> {
+        let request =
+            PeerRequest::decode(request).map_err(|error: EnvelopeError| malformed(&error))?;
+        if request.group != self.group {
+            let message = format!("group {} is not here", request.group);
+            return Err(HandleError::Malformed(message));
+        }
+        let kind = RaftKind::from_u8(request.kind)
+            .filter(|kind| kind.features_min() <= self.known.newest)
+            .ok_or_else(|| HandleError::Malformed(format!("kind {} is unknown", request.kind)))?;
+        let answer = match kind {
+            RaftKind::Append => self.append(from, request.body)?,
+            RaftKind::Vote | RaftKind::PreVote => self.vote(from, kind, request.body)?,
+            RaftKind::Transfer => self.transfer(from, request.body)?,
+            RaftKind::ReadIndex => self.read_index(),
+            RaftKind::Confirm => self.confirm(from, request.body)?,
+            RaftKind::SnapshotBegin => self.snapshot_begin(from, request.body)?,
+            RaftKind::SnapshotChunk => self.snapshot_chunk(from, request.body)?,
+            RaftKind::SnapshotFinish => self.snapshot_finish(from, request.body)?,
+        };
+        Ok((kind, answer))
+    }
+
+    fn append(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
+        let mut request = message::decode_append(body).map_err(|error| malformed(&error))?;
+        check_sender(from, &request.vote)?;
+        self.conflicts.append(&request)?;
+        let previous = request.prev_log_id;
+        let last_before = previous.map(|previous| LogIndex::new(previous.index));
+        let is_refused = !request.entries.is_empty() && self.backlog.is_full_after(last_before);
+        if is_refused {
+            request.entries.clear();
+        }
+        let committed = request.leader_commit.map(|id| LogIndex::new(id.index));
+        let raft = self.raft.clone();
+        let contact = Arc::clone(&self.contact);
+        let clock = Arc::clone(&self.clock);
+        let answer = async move {
+            // Appends must enter the core in arrival order, so the first poll must not yield to
+            // tokio's cooperative budget. Otherwise a later append could overtake this one, and its
+            // conflict would follow this one's acknowledgement, as if the log had shrunk.
+            let reply = tokio::task::unconstrained(raft.append_entries(request)).await;
+            let reply = reply.map_err(stopped)?;
+            if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
+                contact.note_committed(committed);
+                contact.note(from, clock.monotonic());
+            }
+            let reply = match reply {
+                // The leader tries again after a pause.
+                AppendEntriesResponse::Success if is_refused => {
+                    AppendEntriesResponse::PartialSuccess(previous)
+                }
+                reply => reply,
+            };
+            Ok(message::encode_append_reply(&reply))
+        };
+        Ok(answer.boxed())
+    }
+
+    fn vote(&self, from: NodeId, kind: RaftKind, body: Bytes) -> Result<Answer, HandleError> {
+        let request = message::decode_vote(body).map_err(|error| malformed(&error))?;
+        check_sender(from, &request.vote)?;
+        let raft = self.raft.clone();
+        let revived = self.failover.revived_leader();
+        let answer = async move {
+            let reply = match (kind, revived) {
+                (RaftKind::PreVote, Some(vote)) => Ok(VoteResponse::new(vote, None, false)),
+                (RaftKind::PreVote, None) => raft.pre_vote(request).await,
+                _ => raft.vote(request).await,
+            };
+            Ok(message::encode_vote_reply(&reply.map_err(stopped)?))
+        };
+        Ok(answer.boxed())
+    }
+
+    fn transfer(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
+        let request = message::decode_transfer(body).map_err(|error| malformed(&error))?;
+        check_sender(from, request.from_leader())?;
+        self.contact.note_transfer(from, self.clock.monotonic());
+        let raft = self.raft.clone();
+        let answer = async move {
+            let reply = raft.handle_transfer_leader(request).await;
+            let reply = reply.map_err(|_| HandleError::Stopped)?;
+            Ok(message::encode_transfer_reply(&reply))
+        };
+        Ok(answer.boxed())
+    }
+
+    fn read_index(&self) -> Answer {
+        let reads = Arc::clone(&self.reads);
+        async move { Ok(message::encode_read_reply(&reads.answer_peer().await)) }.boxed()
+    }
+
+    /// Answered from memory, because the core and the disk may both be blocked.
+    fn confirm(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
+        let request = message::decode_confirm(body).map_err(|error| malformed(&error))?;
+        check_sender(from, &request.vote)?;
+        let reply = (request.round, self.submitted_vote.confirms(&request.vote));
+        let answer = std::future::ready(Ok(message::encode_confirm_reply(&reply)));
+        Ok(answer.boxed())
+    }
+
+    fn snapshot_begin(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
+        let begin = message::decode_begin(body).map_err(|error| malformed(&error))?;
+        check_sender(from, &begin.vote)?;
+        let last = begin.meta.last_log_id;
+        // openraft panics on a snapshot that no leader can have made.
+        if !begin.vote.committed || last.is_none_or(|last| last.leader_id > begin.vote.leader_id) {
+            let message = format!("node {from} cannot lead with a snapshot at {last:?}");
+            return Err(HandleError::Malformed(message));
+        }
+        self.conflicts.snapshot(last)?;
+        let snapshots = Arc::clone(&self.snapshots);
+        let answer = async move { Ok(reply(&snapshots.begin(from, begin).await)) };
+        Ok(answer.boxed())
+    }
+
+    fn snapshot_chunk(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
+        let chunk = message::decode_chunk(body).map_err(|error| malformed(&error))?;
+        let snapshots = Arc::clone(&self.snapshots);
+        let answer = async move { Ok(reply(&snapshots.chunk(from, chunk).await)) };
+        Ok(answer.boxed())
+    }
+
+    fn snapshot_finish(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
+        let transfer = message::decode_finish(body).map_err(|error| malformed(&error))?;
+        let snapshots = Arc::clone(&self.snapshots);
+        let answer = async move { Ok(reply(&snapshots.finish(from, transfer).await)) };
+        Ok(answer.boxed())
+    }
+}
+
+fn reply(reply: &SnapshotReply) -> Bytes {
+    message::encode_snapshot_reply(reply)
+}
+
+/// A vote names the node that leads or wants to; only that node may send it.
+fn check_sender(from: NodeId, vote: &Vote) -> Result<(), HandleError> {
+    let claimed = node_of(vote.leader_id.node_id);
+    if claimed == from {
+        return Ok(());
+    }
+    Err(HandleError::Malformed(format!(
+        "node {from} speaks for node {claimed}"
+    )))
+}
+
+fn malformed(error: &dyn std::error::Error) -> HandleError {
+    HandleError::Malformed(error.to_string())
+}
+
+fn stopped<E>(_error: E) -> HandleError {
+    HandleError::Stopped
+}

@@ -1,0 +1,5 @@
+//! Linearizable reads: the position that a read waits for, and the time at which it runs.
+
+pub(crate) mod clocks;
+pub(crate) mod confirmation;
+pub(crate) mod read_index;

@@ -1,0 +1,254 @@
+//! The replicated clock, used for entry timestamps and TTLs.
+//!
+//! It starts at Unix time with the first entry and then counts elapsed time. The leader advances it
+//! by [`Clock::boottime`], which cannot be set and includes suspend. Followers count too, so a new
+//! leader neither loses nor gains time. Wall clocks matter in two places:
+//!
+//! - For deadlines that are dates, the state stores the offset of Unix time from the replicated
+//!   clock. The leader corrects it when the wall clocks of a majority have changed.
+//! - If a new leader's machine has rebooted since it last knew the time, and there was no leader
+//!   meanwhile, the same offset gives the cluster's downtime.
+//!
+//! ```text
+//! leader    entries and answers to reads show its clock
+//! follower  syncs periodically; continues from that time when it becomes leader
+//! restart   asks the leader; as leader, resumes from its stored boottime offset, or after a
+//!           reboot of the machine uses the wall clocks of a majority
+//! ```
+
+mod counted_clock;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use kelp_seams::{Boottime, Clock, WallMillis, mutant};
+use kelp_state::internal::DATES;
+use kelp_state::{MachineClock, NodeId, Operation, ReplicatedTime, StampMillis, StateReader};
+use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver;
+use tokio::sync::watch;
+
+use crate::applier::Progress;
+use crate::base::type_config::node_of;
+use crate::reads::read_index::ReadIndex;
+use crate::rpc::member_clocks::MemberClocks;
+use crate::snapshot::state_machine::OpenRaft;
+
+use counted_clock::{CountedClock, difference};
+
+/// Logged clock offsets are corrected when they are this far off: well below the TTL precision of
+/// one second, and above message latency.
+const TOLERANCE_MILLIS: u64 = 250;
+
+/// How often a follower syncs with the leader. Unsynchronized clocks drift 1 s in three hours.
+const FOLLOW_EVERY: Duration = Duration::from_secs(10);
+
+/// The sync interval while the time is unknown.
+const FOLLOW_SOON: Duration = Duration::from_millis(200);
+
+/// The timeout for the leader's reply, after which the request is retried.
+const FOLLOW_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// How long a leader that depends on wall clocks waits for a majority of them to agree.
+const AGREED_WITHIN: Duration = Duration::from_secs(2);
+
+/// The poll interval during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The replicated clock of one node.
+pub(crate) struct ReplicatedClock {
+    node: NodeId,
+    raft: OpenRaft,
+    pub(crate) clock: Arc<dyn Clock>,
+    members: Arc<MemberClocks>,
+    progress: watch::Receiver<Progress>,
+    state: StateReader,
+    counted: CountedClock,
+    /// Since when this node has been leader without knowing the time.
+    unsure_since: Mutex<Option<Boottime>>,
+}
+
+impl ReplicatedClock {
+    /// The time starts out unknown. `members` holds the observed wall clocks.
+    pub(crate) fn new(
+        node: NodeId,
+        raft: OpenRaft,
+        clock: Arc<dyn Clock>,
+        members: Arc<MemberClocks>,
+        progress: watch::Receiver<Progress>,
+        state: StateReader,
+    ) -> Self {
+        Self {
+            node,
+            raft,
+            counted: CountedClock::new(Arc::clone(&clock)),
+            clock,
+            members,
+            progress,
+            state,
+            unsure_since: Mutex::default(),
+        }
+    }
+
+    /// The current time or, while that is unknown, the time of the last applied entry.
+    pub(crate) fn now(&self) -> StampMillis {
+        self.known_now().unwrap_or_else(|| self.applied().clock)
+    }
+
+    /// The current time; `None` while the time elapsed since the last entry is unknown.
+    pub(crate) fn known_now(&self) -> Option<StampMillis> {
+        if mutant!("stamp_by_own_clock") {
+            let unix = self.members_with_own().majority(&self.voter_sets())?;
+            return Some(stamp(unix).max(self.applied().clock));
+        }
+        if !self.counted.is_known() {
+            // Check this before reading the state, so that the state is up to date.
+            if self.has_applied_own_term() {
+                self.recover_time();
+            } else {
+                *self.lock_unsure_since() = None;
+            }
+        }
+        self.counted.now(self.applied().clock)
+    }
+
+    /// Waits until the time is known. Returns false if it is unknown and this node is not leader.
+    pub(crate) async fn known(&self) -> bool {
+        let mut metrics = self.raft.metrics();
+        loop {
+            if self.known_now().is_some() {
+                return true;
+            }
+            let updates = tokio::time::timeout(POLL_INTERVAL, metrics.changed());
+            if !self.leads() || matches!(updates.await, Ok(Err(_))) {
+                return false;
+            }
+        }
+    }
+
+    /// The operations to propose so that other nodes and this node's next boot learn its offsets.
+    pub(crate) fn notes(&self, written: Option<MachineClock>) -> Vec<Operation> {
+        let Progress { time, features, .. } = *self.progress.borrow();
+        let Some(now) = self.known_now().filter(|_| features >= DATES) else {
+            return Vec::new();
+        };
+        let mut notes = Vec::new();
+        if self.leads()
+            && let Some(unix) = self.members_with_own().agreed(&self.voter_sets())
+        {
+            let millis = difference(stamp(unix), now.get());
+            if millis.abs_diff(time.unix_offset) > TOLERANCE_MILLIS {
+                notes.push(Operation::SetUnixOffset { millis });
+            }
+        }
+        if let Some(clock) = self.counted.machine_clock() {
+            let is_written = written.is_some_and(|written| {
+                let apart = written.ahead_millis.abs_diff(clock.ahead_millis);
+                written.boot == clock.boot && apart <= TOLERANCE_MILLIS
+            });
+            if !is_written {
+                notes.push(Operation::NoteMachine { clock });
+            }
+        }
+        notes
+    }
+
+    /// Recovers the time on a leader that has not learned it: from the offset that the previous
+    /// process stored, or else from the wall clocks.
+    fn recover_time(&self) {
+        let Ok(written) = self.state.view().machine_of(self.node) else {
+            // A node that cannot read its state exits soon.
+            return;
+        };
+        if written.is_some_and(|before| self.counted.resume(before)) {
+            return;
+        }
+        let now = self.clock.boottime();
+        let since = *self.lock_unsure_since().get_or_insert(now);
+        let voters = self.voter_sets();
+        let members = self.members_with_own();
+        let unix = members.agreed(&voters).or_else(|| {
+            let is_late = now.saturating_duration_since(since) >= AGREED_WITHIN;
+            members.majority(&voters).filter(|_| is_late)
+        });
+        if let Some(unix) = unix {
+            let time = self.applied();
+            let ahead = time.unix_offset.saturating_neg();
+            let clock = StampMillis::new(unix.get().saturating_add_signed(ahead));
+            self.counted.set(clock.max(time.clock));
+        }
+    }
+
+    /// The time as of the last applied entry.
+    fn applied(&self) -> ReplicatedTime {
+        self.progress.borrow().time
+    }
+
+    /// The observed wall clocks, including this node's.
+    fn members_with_own(&self) -> &MemberClocks {
+        self.members.observe(self.node, self.clock.wall());
+        &self.members
+    }
+
+    fn lock_unsure_since(&self) -> MutexGuard<'_, Option<Boottime>> {
+        self.unsure_since
+            .lock()
+            .expect("nothing panics while it holds this lock")
+    }
+
+    /// Whether this node is leader and has applied everything that earlier leaders committed. Until
+    /// then, the stored offsets may be stale.
+    fn has_applied_own_term(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let applied = metrics.last_applied.as_ref();
+        metrics.state == ServerState::Leader
+            && applied.is_some_and(|applied| applied.leader_id.term == metrics.current_term)
+    }
+
+    fn leads(&self) -> bool {
+        self.raft.metrics().borrow_watched().state == ServerState::Leader
+    }
+
+    fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
+        let metrics = self.raft.server_metrics();
+        let membership = Arc::clone(&metrics.borrow_watched().membership_config);
+        let configs = membership.get_joint_config().iter();
+        configs
+            .map(|voters| voters.iter().copied().map(node_of).collect())
+            .collect()
+    }
+
+    /// Syncs with the leader's clock; returns whether the time is known.
+    async fn follow(&self, reads: &Arc<ReadIndex>) -> bool {
+        let asked = self.clock.boottime();
+        if let Ok(point) = reads.point(FOLLOW_TIME_MAX).await
+            && !self.leads()
+        {
+            let now = self.clock.boottime();
+            let within = now.as_millis().saturating_sub(asked.as_millis());
+            self.counted.follow(point.time, within);
+        }
+        self.counted.is_known()
+    }
+}
+
+/// Keeps a follower's clock in sync with the leader's until the core stops.
+pub(crate) async fn follow_leader(
+    reads: Arc<ReadIndex>,
+    time: Arc<ReplicatedClock>,
+    mut updates: watch::Receiver<u64>,
+) {
+    loop {
+        let is_known = time.leads() || time.follow(&reads).await;
+        let pause = if is_known { FOLLOW_EVERY } else { FOLLOW_SOON };
+        if let Ok(Err(_)) = tokio::time::timeout(pause, updates.changed()).await {
+            return;
+        }
+    }
+}
+
+fn stamp(unix: WallMillis) -> StampMillis {
+    StampMillis::new(unix.get())
+}

@@ -1,0 +1,308 @@
+//! The handle to a replica: the Raft API for the rest of Kelp.
+
+mod access;
+mod backup;
+mod core_shutdown;
+mod disk_end;
+mod inspect;
+pub(crate) mod inspection;
+mod integrity;
+mod lag;
+pub(crate) mod member_change;
+mod members;
+pub(crate) mod options;
+mod propose;
+mod recovery;
+mod redis;
+pub(crate) mod restore;
+mod start;
+mod status;
+pub(crate) mod survivor;
+mod sync;
+mod transfer;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use kelp_seams::{Clock, Executor, mutant};
+use kelp_state::{
+    Changes, KnownFeatures, LogIndex, Member, NodeId, Operation, ReplicatedTime, StampMillis,
+    StateError, StateReader, StateView,
+};
+use kelp_storage::Log;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{InitializeError, RaftError as OpenraftError};
+use tokio::sync::watch;
+
+use crate::applier::{Applier, Progress, Unflushed};
+use crate::base::error::{RaftError, ReadError};
+use crate::base::type_config::{MemberNode, raft_node};
+use crate::log::sync_mode::LogSync;
+use crate::network::server::{LeaderContact, Server};
+use crate::reads::clocks::ReplicatedClock;
+use crate::reads::read_index::{ProvedPoint, ReadIndex};
+use crate::rpc::bus::PeerHandler;
+use crate::rpc::links::Links;
+use crate::rpc::message::ReadPoint;
+use crate::snapshot::Shipping;
+use crate::snapshot::state_machine::OpenRaft;
+
+pub use backup::{PinError, PinnedState};
+pub use disk_end::DiskEnd;
+pub use propose::Proposal;
+pub use start::owner_of;
+pub(crate) use start::{decode_owner, encode_owner};
+pub use status::{FormerLeader, RaftStatus, Role, SnapshotStatus, StopReason};
+
+/// A replica of one Raft group. Clones refer to the same replica.
+///
+/// Dropping the last clone does not stop the replica; [`Raft::shutdown`] does.
+#[derive(Clone)]
+pub struct Raft {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    raft: OpenRaft,
+    links: Arc<Links>,
+    log: Log,
+    sync: Arc<LogSync>,
+    shipping: Arc<Shipping>,
+    reads: Arc<ReadIndex>,
+    server: Arc<Server>,
+    contact: Arc<LeaderContact>,
+    clock: Arc<dyn Clock>,
+    executor: Arc<dyn Executor>,
+    state: StateReader,
+    applier: Applier,
+    progress: watch::Receiver<Progress>,
+    unflushed: Arc<Unflushed>,
+    changes: Changes,
+    epoch: watch::Receiver<u64>,
+    time: Arc<ReplicatedClock>,
+    /// Reads that came before their entry was applied.
+    reads_waited: AtomicU64,
+    known: KnownFeatures,
+    /// Held while the membership or the sync mode is being changed by this node.
+    changing_members: tokio::sync::Mutex<()>,
+    log_ends: members::lag::RecentLogEnds,
+}
+
+impl Raft {
+    /// Makes `members`, all of them voters, the first membership of the group.
+    ///
+    /// Call once per cluster, on one empty node that is among the members. On a node that already
+    /// has a log, it changes nothing and returns [`RaftError::AlreadyInitialized`].
+    pub async fn initialize(&self, members: BTreeMap<NodeId, Member>) -> Result<(), RaftError> {
+        let mut nodes = BTreeMap::new();
+        for (node, member) in members {
+            if !member.voter {
+                return Err(RaftError::Invalid(format!("node {node} is not a voter")));
+            }
+            members::check_texts(&member).map_err(RaftError::Invalid)?;
+            nodes.insert(raft_node(node), MemberNode::from(member));
+        }
+        match self.inner.raft.initialize(nodes).await {
+            Ok(()) => Ok(()),
+            Err(OpenraftError::APIError(InitializeError::NotAllowed(_))) => {
+                Err(RaftError::AlreadyInitialized)
+            }
+            Err(OpenraftError::APIError(error)) => Err(RaftError::Invalid(error.to_string())),
+            Err(OpenraftError::Fatal(_)) => Err(RaftError::Stopped),
+        }
+    }
+
+    /// Finds the position that a linearizable read which begins now must see.
+    ///
+    /// Reads are batched: one quorum round on the leader, or one request from a follower, serves
+    /// all reads that arrived before it started. A single voter sends no message. Call
+    /// [`Raft::wait_applied`] before reading.
+    pub async fn read_index(&self, deadline: Duration) -> Result<ReadPoint, ReadError> {
+        self.inner.reads.point(deadline).await
+    }
+
+    /// A linearizable view for all reads that arrived before this call, if this node leads as the
+    /// only voter. Otherwise, and for the first read of a term, use [`Raft::read_index`].
+    pub fn view_alone(&self) -> Option<StateView> {
+        let inner = &self.inner;
+        let applied = inner.progress.borrow().applied;
+        let is_running = inner.epoch.has_changed().is_ok();
+        if !is_running || !inner.reads.sole_voter.may_read(applied) {
+            return None;
+        }
+        Some(inner.state.view().asked_at(inner.time.known_now()?))
+    }
+
+    /// A view that is at most `max_age` stale and includes the entry at `index`, if given. `None`
+    /// if that cannot be proved locally; use [`Raft::read_index`] then.
+    ///
+    /// # Errors
+    /// The state cannot be read.
+    pub fn stale_view(
+        &self,
+        max_age: Duration,
+        index: Option<LogIndex>,
+    ) -> Result<Option<StateView>, StateError> {
+        let Some(ProvedPoint { asked, point }) = self.inner.reads.proved() else {
+            return Ok(None);
+        };
+        let age = self
+            .inner
+            .clock
+            .monotonic()
+            .saturating_duration_since(asked);
+        let is_fresh = age <= max_age || mutant!("stale_without_proof");
+        if !is_fresh {
+            return Ok(None);
+        }
+        let view = self.inner.state.view().asked_at(point.time);
+        let applied = view.applied()?;
+        let is_enough = applied >= Some(point.index) && applied >= index;
+        Ok(is_enough.then_some(view))
+    }
+
+    /// Waits until the entry at `index` is applied and visible to readers.
+    pub async fn wait_applied(&self, index: LogIndex, deadline: Duration) -> Result<(), ReadError> {
+        if mutant!("read_before_apply") {
+            return Ok(());
+        }
+        let mut progress = self.inner.progress.clone();
+        if progress.borrow().applied < Some(index) {
+            self.inner.reads_waited.fetch_add(1, Ordering::Relaxed);
+        }
+        let reached = progress.wait_for(|progress| progress.applied >= Some(index));
+        match tokio::time::timeout(deadline, reached).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) => Err(ReadError::Stopped),
+            Err(_) => Err(ReadError::Timeout),
+        }
+    }
+
+    /// The newest changes to users' keys.
+    pub fn changes(&self) -> Changes {
+        self.inner.changes.clone()
+    }
+
+    /// The replicated state, for reading.
+    pub fn state(&self) -> StateReader {
+        self.inner.state.clone()
+    }
+
+    /// The replicated clock, for stamping a new entry. Never below the stamp of an applied entry.
+    pub fn now_stamp(&self) -> StampMillis {
+        self.inner.time.now()
+    }
+
+    /// Like `now_stamp`, but `None` while the time elapsed since the last entry is unknown.
+    pub fn known_stamp(&self) -> Option<StampMillis> {
+        self.inner.time.known_now()
+    }
+
+    /// [`now_stamp`](Self::now_stamp), with the Unix offset as of the last applied entry.
+    pub fn now(&self) -> ReplicatedTime {
+        let unix_offset = self.inner.progress.borrow().time.unix_offset;
+        let clock = self.now_stamp();
+        ReplicatedTime { clock, unix_offset }
+    }
+
+    /// On the leader, waits until the time is known, which may need a committed entry; earlier
+    /// stamps would be too old. Returns immediately on other nodes.
+    pub async fn clock_known(&self) {
+        self.inner.time.known().await;
+    }
+
+    /// The clock offset updates that this node should propose; usually none.
+    ///
+    /// # Errors
+    /// The state cannot be read.
+    pub fn clock_notes(&self) -> Result<Vec<Operation>, StateError> {
+        let noted = self.inner.state.view().machine_of(self.inner.links.node)?;
+        Ok(self.inner.time.notes(noted))
+    }
+
+    /// Transfers leadership to `to`. Returns once this node knows a new leader.
+    ///
+    /// The target must have all of the leader's entries, so under write load this may need retries.
+    /// Once the transfer starts, this node refuses writes; if the target then fails, the group
+    /// waits for an election, which this node can also win.
+    pub async fn transfer_leader(&self, to: NodeId) -> Result<(), RaftError> {
+        let deadline = self.inner.links.timing.election_max.saturating_mul(2);
+        let status = self.status();
+        if status.role != Role::Leader {
+            return Err(RaftError::NotLeader {
+                leader: status.leader,
+            });
+        }
+        if to == status.node {
+            return Ok(());
+        }
+        if !status.members.get(&to).is_some_and(|member| member.voter) {
+            return Err(RaftError::Invalid(format!("node {to} is not a voter")));
+        }
+        if mutant!("keep_office") {
+            return Ok(());
+        }
+        self.wait_matched(to, deadline).await?;
+        self.start_transfer(to, deadline).await?;
+        let mut metrics = self.inner.raft.server_metrics();
+        let own = raft_node(status.node);
+        let changed = async {
+            loop {
+                let leader = metrics.borrow_watched().current_leader;
+                if leader.is_some_and(|leader| leader != own) {
+                    return Ok(());
+                }
+                metrics.changed().await.map_err(|_| RaftError::Stopped)?;
+            }
+        };
+        tokio::time::timeout(deadline, changed)
+            .await
+            .unwrap_or(Err(RaftError::Timeout(deadline)))
+    }
+
+    /// Waits until `to` has acknowledged the last log entry.
+    async fn wait_matched(&self, to: NodeId, deadline: Duration) -> Result<(), RaftError> {
+        let mut metrics = self.inner.raft.metrics();
+        let target = raft_node(to);
+        let matched = async {
+            loop {
+                {
+                    let now = metrics.borrow_watched();
+                    let replication = now.replication.as_ref();
+                    let matched = replication.and_then(|all| all.get(&target).copied().flatten());
+                    if matched.map(|id| id.index) >= now.last_log_index {
+                        return Ok(());
+                    }
+                }
+                metrics.changed().await.map_err(|_| RaftError::Stopped)?;
+            }
+        };
+        tokio::time::timeout(deadline, matched)
+            .await
+            .unwrap_or(Err(RaftError::Lagging { to }))
+    }
+
+    /// The receiver of peer requests for this replica.
+    pub fn handler(&self) -> Arc<dyn PeerHandler> {
+        Arc::clone(&self.inner.server) as Arc<dyn PeerHandler>
+    }
+
+    /// Stops the replica: no more votes, appends or applies. Proposals in flight end as unknown.
+    ///
+    /// Waits for a running apply, which blocks forever on a hung disk. Callers that must not block
+    /// need a timeout; votes and appends stop before that wait.
+    pub async fn shutdown(&self) {
+        core_shutdown::stop_core(self.inner.raft.clone()).await;
+        self.end_relaxed_sync().await;
+        let applier = self.inner.applier.clone();
+        let stopped = kelp_seams::blocking(&*self.inner.executor, move || applier.stop());
+        // If the executor has stopped, so has the job.
+        let _ = stopped.await;
+        self.inner.server.snapshots.stop().await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

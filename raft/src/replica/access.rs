@@ -1,0 +1,35 @@
+//! The access table and the audit records of a replica.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kelp_state::access::AccessTable;
+
+use tokio::sync::watch;
+
+use super::Raft;
+
+impl Raft {
+    /// The applied access table. A change is published before a read can wait for its entry, and
+    /// before its writer is answered.
+    pub fn access(&self) -> watch::Receiver<Arc<AccessTable>> {
+        self.inner.applier.published().table.subscribe()
+    }
+
+    /// The number of the next audit record. A view that is taken later has all earlier ones.
+    pub fn audit_end(&self) -> watch::Receiver<u64> {
+        self.inner.applier.published().audit_end.subscribe()
+    }
+
+    /// The applied feature version.
+    pub fn features(&self) -> u32 {
+        self.inner.progress.borrow().features
+    }
+
+    /// Waits up to `deadline` for a feature version, and returns whether it came.
+    pub async fn wait_for_features(&self, version: u32, deadline: Duration) -> bool {
+        let mut progress = self.inner.progress.clone();
+        let raised = progress.wait_for(|progress| progress.features >= version);
+        matches!(tokio::time::timeout(deadline, raised).await, Ok(Ok(_)))
+    }
+}

@@ -1,0 +1,74 @@
+//! Removes and re-adds a node that has lost its data but kept its identity and vote.
+//!
+//! It is removed first so that no quorum depends on its lost log: a majority of the others then
+//! holds all committed entries. Removal also resets the leader's replication progress for the node;
+//! a leader never accepts that a member's log became shorter.
+//!
+//! If the node was removed while it was running, its log may have counted towards that commit. Then
+//! every voter must have the removal before the log may be dropped.
+
+use std::time::Duration;
+
+use kelp_state::{Boot, LogIndex, Member, NodeId};
+
+use kelp_storage::DatabaseId;
+
+use crate::replica::member_change::{MemberChange, MemberError};
+use crate::replica::{Raft, RaftStatus};
+
+impl Raft {
+    /// Removes `node` if it is a member. Returns the updated status, the membership index, and the
+    /// node's former member record.
+    pub(super) async fn remove_for_renewal(
+        &self,
+        (mut status, found): (RaftStatus, LogIndex),
+        (node, directory, boot): (NodeId, DatabaseId, Boot),
+        deadline: Duration,
+    ) -> Result<(RaftStatus, LogIndex, Option<Member>), MemberError> {
+        let known = self.state().view().directory_of(node);
+        let known = known.map_err(|error| MemberError::Invalid(error.to_string()))?;
+        if known != Some(directory) {
+            return Err(MemberError::OtherDirectory(node));
+        }
+        if self.answering().contains(&node) {
+            return Err(MemberError::Invalid(format!(
+                "node {node} runs, or did a moment ago"
+            )));
+        }
+        let progress = self.state().view().progress_of(node);
+        let progress = progress.map_err(|error| MemberError::Invalid(error.to_string()))?;
+        if progress.is_some_and(|progress| progress.boot > boot) {
+            return Err(MemberError::OldCopy(node));
+        }
+        let Some(member) = status.members.get(&node).cloned() else {
+            // A voter that lacks the removal may still count this node and its log in a quorum.
+            let voters = status.members.iter().filter(|(_, member)| member.voter);
+            let mut others = voters.filter(|(voter, _)| **voter != status.node);
+            let matched = |voter: &NodeId| status.replication.get(voter).copied().flatten();
+            if let Some((voter, _)) = others.find(|(voter, _)| matched(voter) < Some(found)) {
+                return Err(MemberError::Unheard { node, by: *voter });
+            }
+            return Ok((status, found, None));
+        };
+        let removal = MemberChange::Remove { node, force: false };
+        let removed = self.change_from(&status, found, removal, deadline).await?;
+        let mut updates = self.status_watch();
+        let known = async {
+            while self.status().members_since < Some(removed.since) {
+                if updates.changed().await.is_err() {
+                    return Err(MemberError::Stopped);
+                }
+            }
+            Ok(())
+        };
+        let known = tokio::time::timeout(deadline, known).await;
+        known.map_err(|_| MemberError::Unfinished(deadline))??;
+        status.members.remove(&node);
+        let member = Member {
+            voter: false,
+            join_by: None,
+            ..member
+        };
+        Ok((status, removed.since, Some(member)))
+    }
+}

@@ -1,0 +1,161 @@
+//! Startup recovery: replays the committed entries that were not flushed.
+//!
+//! The state lives in memory until it is flushed, so after a restart it is behind the log. openraft
+//! would catch up by itself, but reads whole pieces of the log without a limit of bytes; this does
+//! it in bounded chunks and before openraft starts, so that a replica never shows a state older
+//! than the one it showed before.
+
+mod unsynced;
+
+use std::io;
+use std::sync::Arc;
+
+use kelp_state::{Changes, LogIndex, StateError, StateReader, UnknownFeatures};
+
+use kelp_storage::{Log, StorageError};
+
+use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
+use crate::base::error::StartError;
+use crate::base::type_config::position_of;
+use crate::log::store::{LogStore, READ_BYTES_MAX};
+use crate::log::sync_mode::SyncMode;
+use crate::replica::options::{RaftOptions, RaftParts};
+use crate::rpc::message::Meta;
+use crate::snapshot::read_meta;
+
+/// Opens the state and brings it up to what is known to be committed.
+pub(crate) async fn open_state(
+    options: &RaftOptions,
+    parts: &RaftParts,
+    log: &Log,
+    store: &LogStore,
+    unflushed: Arc<Unflushed>,
+    changes: Changes,
+) -> Result<(Applier, StateReader, Meta), StartError> {
+    let reader = StateReader::open(&parts.database, options.group)?;
+    let keyspace = reader.keyspace().clone();
+    let view = reader.view();
+    // An empty state has no feature version yet.
+    if view.applied().map_err(state_error)?.is_some() {
+        let used = view.features().map_err(state_error)?;
+        options.features.check(used)?;
+    }
+    let executor = &*parts.seams.executor;
+    let observer = Arc::clone(&parts.observer);
+    let spawned = Applier::spawn(
+        (executor, Arc::clone(&parts.seams.clock)),
+        keyspace,
+        options.node,
+        observer,
+        unflushed,
+        changes.clone(),
+        options.features,
+    );
+    let applier = spawned.map_err(state_error)?;
+    let start = async {
+        catch_up(log, store, &applier).await?;
+        let start = read_meta(&reader.view()).map_err(state_error)?;
+        discard_overtaken(log, &start)?;
+        if !store.sync().is_marked()? {
+            return Ok(start);
+        }
+        unsynced::skip_lost_indexes(log, store, &start, options.node).await?;
+        store.sync().set(SyncMode::Always).await?;
+        replay(log, store, &applier).await?;
+        // A watcher may have seen lost changes, so it must read its keys again.
+        changes.restart(changes.through());
+        read_meta(&reader.view()).map_err(state_error)
+    };
+    match start.await {
+        Ok(start) => Ok((applier, reader, start)),
+        Err(error) => {
+            applier.stop();
+            Err(error)
+        }
+    }
+}
+
+async fn catch_up(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), StartError> {
+    let needed = next_after(applier);
+    let purged = log.purged().map(|purged| purged.index);
+    if let Some(first) = purged.map(LogIndex::next).filter(|first| *first > needed) {
+        return Err(StartError::LogGap { needed, first });
+    }
+    replay(log, store, applier).await
+}
+
+/// Empties a log that ends before the state, as after a power loss between installing a snapshot
+/// and discarding the log. openraft compares log ids, which fails if the log ends with an
+/// uncommitted entry of a later term than the state.
+fn discard_overtaken(log: &Log, start: &Meta) -> Result<(), StartError> {
+    let Some(applied) = start.last_log_id.as_ref().map(position_of) else {
+        return Ok(());
+    };
+    let end = log.last().or(log.purged()).map(|end| end.index);
+    if end < Some(applied.index) {
+        tracing::info!(?end, %applied.index, "the state is beyond the end of the log");
+        log.discard_prefix(applied)?;
+    }
+    Ok(())
+}
+
+/// The first entry that the state lacks.
+fn next_after(applier: &Applier) -> LogIndex {
+    let done = applier.progress().borrow().applied;
+    done.map_or(LogIndex::new(0), LogIndex::next)
+}
+
+async fn replay(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), StartError> {
+    let Some(committed) = log.committed() else {
+        return Ok(());
+    };
+    let mut next = next_after(applier).get();
+    let end = committed.index.get() + 1;
+    if next >= end {
+        return Ok(());
+    }
+    let last = log.last().map(|last| last.index);
+    if last < Some(committed.index) {
+        return Err(StartError::Corrupt(format!(
+            "entry {} was committed, but the log ends before it",
+            committed.index
+        )));
+    }
+    tracing::info!(first = next, end, "re-applying committed entries");
+    while next < end {
+        let entries = store
+            .read(next..end, READ_BYTES_MAX)
+            .await
+            .map_err(|error| StartError::Corrupt(error.to_string()))?;
+        if entries.first().map(|entry| entry.log_id.index) != Some(next) {
+            return Err(StartError::Corrupt(format!(
+                "entry {next} is missing from the log"
+            )));
+        }
+        let mut chunk = Chunk::default();
+        for entry in entries {
+            next = entry.log_id.index + 1;
+            chunk.push(entry, 0, None);
+        }
+        let result = applier.apply(chunk, ApplyMode::Recovery).await;
+        result.map_err(apply_error)?;
+    }
+    Ok(())
+}
+
+fn apply_error(error: io::Error) -> StartError {
+    match error.downcast::<StorageError>() {
+        Ok(error) => StartError::Storage(error),
+        Err(error) => match error.downcast::<UnknownFeatures>() {
+            Ok(error) => StartError::Features(error),
+            Err(error) => StartError::Corrupt(error.to_string()),
+        },
+    }
+}
+
+fn state_error(error: StateError) -> StartError {
+    match error {
+        StateError::Storage(error) => StartError::Storage(error),
+        corrupt => StartError::Corrupt(corrupt.to_string()),
+    }
+}

@@ -1,0 +1,275 @@
+//! Restores a backup into a new cluster.
+//!
+//! The new cluster keeps all records, deadlines and users, but no members, CAs, sessions or replies.
+//! Its log starts from scratch, with the state as entry 0. Its revisions start far above those of
+//! the old cluster, which may have continued after the backup, so no revision is reused.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kelp_seams::{WallMillis, mutant};
+use kelp_state::access::{AUDIT_RECORDS_MAX, AuditRecord};
+use kelp_state::internal::{
+    AuditCounts, AuditKind, cluster_ranges, encode_newest_node, encode_revision_base, trust_range,
+    users_range,
+};
+use kelp_state::{
+    AppliedRecord, ChainHash, ChainRecord, ClusterId, GroupId, Member, MembershipRecord, MetaKey,
+    NodeId, Revision, StateError, StateReader, StateView,
+};
+use kelp_storage::{
+    BackupError, BackupFolder, Database, Direction, EntryTerm, Keyspace, LogIndex, LogPosition,
+    StagedVersion, StorageError, WriteBatch,
+};
+
+use crate::base::payload;
+use crate::base::type_config::{LogPayload, MemberNode, Membership, raft_node};
+use crate::replica::encode_owner;
+
+/// The revision gap after a restore. It covers later writes of the old cluster, at 65,536 revisions
+/// per entry. 31 restores fit below 2^53, where JavaScript starts to round.
+const REVISION_GAP: u64 = 1 << 48;
+
+/// Keys deleted per write batch.
+const BATCH_KEYS_MAX: usize = 10_000;
+
+/// The timeout for the final, small flush; a slower disk is full or broken.
+const FLUSH_TIME_MAX: Duration = Duration::from_mins(1);
+
+/// The user in the audit record of a command that works on a node's files.
+const OFFLINE_USER: &str = "(offline)";
+
+/// The first and only member of the new cluster.
+#[derive(Clone, Debug)]
+pub struct NewCluster {
+    /// The cluster id, which must differ from the old cluster's.
+    pub cluster: ClusterId,
+    /// The group.
+    pub group: GroupId,
+    /// The id of the member.
+    pub node: NodeId,
+    /// Its name and addresses.
+    pub member: Member,
+}
+
+/// Why a backup was not restored.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The backup cannot be used.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    /// The new database failed.
+    #[error("the new database failed")]
+    Storage(#[from] StorageError),
+    /// The backup does not hold a valid cluster state.
+    #[error("the backup does not hold the state of a cluster")]
+    State(#[from] StateError),
+    /// The new cluster has the same id as the backup's cluster.
+    #[error("the backup is of this very cluster, {0}")]
+    SameCluster(ClusterId),
+    /// The flush timed out.
+    #[error("the state was not flushed within {FLUSH_TIME_MAX:?}")]
+    NotFlushed,
+}
+
+/// Restores the backup in `folder` into an empty `database`. Blocks until it is durable.
+///
+/// Returns the revision after which the new cluster continues.
+///
+/// # Errors
+/// See [`RestoreError`]. The database is of no use then.
+pub fn restore(
+    database: &Database,
+    folder: &BackupFolder,
+    new: &NewCluster,
+) -> Result<Revision, RestoreError> {
+    restore_without(database, folder, new, None)
+}
+
+/// Like [`restore`], but the new cluster is open and has only the built-in users.
+///
+/// # Errors
+/// As for [`restore`].
+pub fn restore_without_users(
+    database: &Database,
+    folder: &BackupFolder,
+    new: &NewCluster,
+) -> Result<Revision, RestoreError> {
+    restore_without(database, folder, new, Some(users_range()))
+}
+
+fn restore_without(
+    database: &Database,
+    folder: &BackupFolder,
+    new: &NewCluster,
+    dropped: Option<(Bytes, Bytes)>,
+) -> Result<Revision, RestoreError> {
+    let backup = folder.read()?;
+    if backup.owner == new.cluster.get() {
+        return Err(RestoreError::SameCluster(new.cluster));
+    }
+    let reader = StateReader::open(database, new.group)?;
+    let keyspace = reader.keyspace();
+    let staged = folder.stage(&backup, database, keyspace)?;
+    install(keyspace, staged)?;
+    let old = reader.view();
+    let command = format!(
+        "restore the backup of cluster {} up to revision {}{}",
+        ClusterId::new(backup.owner),
+        backup.revision,
+        dropped.as_ref().map_or("", |_| ", without users"),
+    );
+    let of_old_cluster = cluster_ranges().into_iter().chain([trust_range()]);
+    delete_ranges(keyspace, &old, of_old_cluster.chain(dropped))?;
+    let first_member = FirstMember {
+        node: new.node,
+        member: new.member.clone(),
+        position: LogPosition {
+            index: LogIndex::new(0),
+            term: EntryTerm {
+                term: 0,
+                leader: raft_node(new.node),
+            },
+        },
+        since: database.now(),
+        command,
+    };
+    bootstrap_from_state(keyspace, &first_member, new.node, ChainHash::START)?;
+    database.bind(&encode_owner(new.node, new.cluster))?;
+    Ok(reader.view().revision()?)
+}
+
+/// The only member of a cluster that is started from an existing state.
+pub(crate) struct FirstMember {
+    pub(crate) node: NodeId,
+    pub(crate) member: Member,
+    /// The log position that the state is assigned.
+    pub(crate) position: LogPosition,
+    /// When it became the only member, and by what: both go into an audit record.
+    pub(crate) since: WallMillis,
+    pub(crate) command: String,
+}
+
+/// Durably turns the state into that of a one-node cluster, with a much higher revision base.
+pub(crate) fn bootstrap_from_state(
+    keyspace: &Keyspace,
+    first_member: &FirstMember,
+    newest_node: NodeId,
+    chain: ChainHash,
+) -> Result<(), RestoreError> {
+    let old = StateView::new(keyspace.view());
+    let applied = AppliedRecord {
+        position: first_member.position,
+        time: old.time()?,
+    };
+    let last = old.revision()?.get();
+    // The base excludes the log index's share of each revision.
+    let apart = if mutant!("restore_over_revisions") {
+        0
+    } else {
+        REVISION_GAP
+    };
+    let base = last.saturating_add(apart);
+    let chain = ChainRecord {
+        index: first_member.position.index,
+        hash: chain,
+    };
+    let membership = MembershipRecord {
+        position: first_member.position,
+        payload: only_member(first_member),
+    };
+    let mut batch = WriteBatch::new();
+    batch.put(MetaKey::Applied.to_bytes(), applied.encode());
+    batch.put(MetaKey::Chain.to_bytes(), chain.encode());
+    batch.put(MetaKey::Membership.to_bytes(), membership.encode());
+    let newest_node = encode_newest_node(newest_node);
+    batch.put(MetaKey::NewestNode.to_bytes(), newest_node);
+    let base = encode_revision_base(Revision::new(base));
+    batch.put(MetaKey::RevisionBase.to_bytes(), base);
+    add_audit_record(&old, first_member, &mut batch)?;
+    keyspace.write(batch)?;
+    flush(keyspace, &applied)
+}
+
+/// The record shares the batch of the new membership: no other replica has a state without it.
+fn add_audit_record(
+    state: &StateView,
+    first_member: &FirstMember,
+    batch: &mut WriteBatch,
+) -> Result<(), StateError> {
+    let (mut counts, kind) = (
+        AuditCounts::load(state.engine())?,
+        AuditKind::Administration,
+    );
+    let record = AuditRecord {
+        number: counts.end(),
+        time: first_member.since.get(),
+        node: first_member.node,
+        user: OFFLINE_USER.to_owned(),
+        source: String::new(),
+        command: first_member.command.clone(),
+    };
+    let position = counts.add(kind);
+    batch.put(kind.key(position), record.encode());
+    if let Some(oldest) = position.checked_sub(AUDIT_RECORDS_MAX) {
+        batch.delete(kind.key(oldest));
+    }
+    Ok(())
+}
+
+fn install(keyspace: &Keyspace, staged: StagedVersion) -> Result<(), StorageError> {
+    let (sender, installed) = mpsc::channel();
+    keyspace.install(staged, Box::new(move |result| drop(sender.send(result))));
+    installed.recv().unwrap_or(Err(StorageError::Closed))
+}
+
+fn delete_ranges(
+    keyspace: &Keyspace,
+    state: &StateView,
+    ranges: impl Iterator<Item = (Bytes, Bytes)>,
+) -> Result<(), RestoreError> {
+    for (start, end) in ranges {
+        let bounds = (Bound::Included(start), Bound::Excluded(end));
+        let mut batch = WriteBatch::new();
+        for entry in state.engine().range(bounds, Direction::Forward) {
+            let (key, _): (Bytes, Bytes) = entry?;
+            batch.delete(key);
+            if batch.len() == BATCH_KEYS_MAX {
+                keyspace.write(std::mem::take(&mut batch))?;
+            }
+        }
+        if !batch.is_empty() {
+            keyspace.write(batch)?;
+        }
+    }
+    Ok(())
+}
+
+fn only_member(first_member: &FirstMember) -> Bytes {
+    let node = raft_node(first_member.node);
+    let nodes = BTreeMap::from([(node, MemberNode::from(first_member.member.clone()))]);
+    let membership = Membership::new(vec![BTreeSet::from([node])], nodes);
+    let membership = membership.expect("the only voter is a member");
+    payload::encode(&LogPayload::Membership(membership))
+}
+
+/// Waits until the tables hold `last`, which was written last.
+fn flush(keyspace: &Keyspace, last: &AppliedRecord) -> Result<(), RestoreError> {
+    let (sender, flushed) = mpsc::channel();
+    keyspace.on_flushed(Arc::new(move || {
+        // The receiver is dropped once the state is flushed.
+        let _ = sender.send(());
+    }));
+    keyspace.flush();
+    loop {
+        if StateView::new(keyspace.pin().view()).applied_record()? == Some(*last) {
+            return Ok(());
+        }
+        let waited = flushed.recv_timeout(FLUSH_TIME_MAX);
+        waited.map_err(|_| RestoreError::NotFlushed)?;
+    }
+}

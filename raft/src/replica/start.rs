@@ -1,0 +1,274 @@
+//! Replica startup.
+//!
+//! ```text
+//! bind identity -> open log and state -> re-apply what was committed -> openraft
+//! ```
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use kelp_state::{Changes, ClusterId, NodeId};
+use kelp_storage::{Database, Keyspace, LogNumber};
+use openraft::async_runtime::WatchReceiver;
+use tokio::sync::watch;
+
+use super::members::upkeep;
+use super::{Inner, Raft};
+use crate::applier::Unflushed;
+use crate::base::codec::{CodecError, Reader};
+use crate::base::error::StartError;
+use crate::base::type_config::raft_node;
+use crate::log::backlog::Backlog;
+use crate::log::conflict::ConflictCheck;
+use crate::log::store::LogStore;
+use crate::network::Network;
+use crate::network::failover::Failover;
+use crate::network::server::{LeaderContact, Server};
+use crate::reads::clocks::{self, ReplicatedClock};
+use crate::reads::read_index::ReadIndex;
+use crate::replica::options::{FixedOptions, RaftOptions, RaftParts, raft_config};
+use crate::replica::recovery;
+use crate::rpc::links::Links;
+use crate::rpc::member_clocks::MemberClocks;
+use crate::snapshot::retention::Retention;
+use crate::snapshot::state_machine::{OpenRaft, StateMachine};
+use crate::snapshot::{Receiver, ReceiverParts, Shipping};
+
+/// Version of the owner record.
+const OWNER_VERSION: u8 = 1;
+
+impl Raft {
+    /// Starts the replica of `options.group` on this node.
+    ///
+    /// On data of an earlier run it first re-applies every entry that was known to be committed,
+    /// in bounded pieces, so the returned replica never shows an older state than it did before.
+    /// An empty replica waits until [`Raft::initialize`] or a leader gives it a membership.
+    pub async fn start(options: RaftOptions, parts: RaftParts) -> Result<Self, StartError> {
+        Self::start_with(options, parts, FixedOptions::default()).await
+    }
+
+    pub(crate) async fn start_with(
+        options: RaftOptions,
+        parts: RaftParts,
+        fixed: FixedOptions,
+    ) -> Result<Self, StartError> {
+        let config = raft_config(&options, &fixed)?;
+        bind_owner(&parts.database, &options)?;
+        let log = parts.database.log(LogNumber::new(options.group.get()))?;
+        let store = LogStore::new(log.clone(), &parts.seams, parts.database.directory());
+        let unflushed = Arc::new(Unflushed::new(options.retention.flush_bytes));
+        let changes = Changes::new(options.changes_bytes_max);
+        let conflicts = ConflictCheck::new(&log, store.submitted_vote())?;
+        let counts = Arc::clone(&unflushed);
+        let opened = recovery::open_state(&options, &parts, &log, &store, counts, changes.clone());
+        let (applier, state, start) = opened.await?;
+        let store = store.with_read_ahead(applier.read_ahead());
+        let progress = applier.progress();
+        let keyspace = state.keyspace().clone();
+        let executor = Arc::clone(&parts.seams.executor);
+        let clock = Arc::clone(&parts.seams.clock);
+        let shipping = shipping(&options, &parts);
+        let members = Arc::new(MemberClocks::new(Arc::clone(&clock)));
+        let links = links(&options, &parts, &members);
+        let machine = StateMachine::new(
+            applier.clone(),
+            start,
+            keyspace.clone(),
+            Arc::clone(&shipping),
+            Arc::clone(&unflushed),
+        );
+        let raft = open_raft(&options, config, &links, &shipping, &store, machine).await?;
+
+        let time = Arc::new(ReplicatedClock::new(
+            options.node,
+            raft.clone(),
+            Arc::clone(&clock),
+            members,
+            progress.clone(),
+            state.clone(),
+        ));
+        let reads = Arc::new(ReadIndex::new(
+            raft.clone(),
+            Arc::clone(&links),
+            Arc::clone(&time),
+            &store,
+        ));
+        let contact = Arc::new(LeaderContact::default());
+        let snapshots = receiver(&options, &parts, &raft, &keyspace, &shipping);
+        let server = Arc::new(Server {
+            group: options.group,
+            raft: raft.clone(),
+            reads: Arc::clone(&reads),
+            backlog: Backlog {
+                log: log.clone(),
+                progress: progress.clone(),
+                unapplied_max: fixed.unapplied_max,
+            },
+            conflicts,
+            snapshots: Arc::new(snapshots),
+            clock: Arc::clone(&clock),
+            contact: Arc::clone(&contact),
+            submitted_vote: store.submitted_vote(),
+            failover: Failover::spawn(&raft, &links, &contact, &store, &clock),
+            known: options.features,
+        });
+        let epoch = watch_status(&raft);
+        let retention = Retention {
+            raft: raft.clone(),
+            log: log.clone(),
+            keyspace,
+            shipping: Arc::clone(&shipping),
+            unflushed: Arc::clone(&unflushed),
+            limits: options.retention,
+            progress: progress.clone(),
+            epoch: epoch.clone(),
+        };
+        tokio::spawn(retention.run());
+        let inner = Arc::new(Inner {
+            raft,
+            links,
+            log,
+            sync: store.sync(),
+            shipping,
+            reads,
+            server,
+            contact,
+            clock,
+            executor,
+            state,
+            applier,
+            progress,
+            unflushed,
+            changes,
+            epoch,
+            time: Arc::clone(&time),
+            known: options.features,
+            reads_waited: AtomicU64::new(0),
+            changing_members: tokio::sync::Mutex::new(()),
+            log_ends: super::members::lag::RecentLogEnds::default(),
+        });
+        let raft = Self { inner };
+        tokio::spawn(upkeep::run(raft.clone()));
+        let reads = Arc::clone(&raft.inner.reads);
+        tokio::spawn(clocks::follow_leader(reads, time, raft.status_watch()));
+        Ok(raft)
+    }
+}
+
+/// The sending end of snapshots.
+fn shipping(options: &RaftOptions, parts: &RaftParts) -> Arc<Shipping> {
+    let (executor, clock) = (&parts.seams.executor, &parts.seams.clock);
+    let bytes_per_second = options.snapshot_bytes_per_second;
+    let shipping = Shipping::new(Arc::clone(executor), Arc::clone(clock), bytes_per_second);
+    Arc::new(shipping)
+}
+
+fn links(options: &RaftOptions, parts: &RaftParts, members: &Arc<MemberClocks>) -> Arc<Links> {
+    Arc::new(Links {
+        node: options.node,
+        group: options.group,
+        timing: options.timing,
+        bus: Arc::clone(&parts.bus),
+        clocks: Arc::clone(members),
+    })
+}
+
+/// The receiving end of snapshots.
+fn receiver(
+    options: &RaftOptions,
+    parts: &RaftParts,
+    raft: &OpenRaft,
+    keyspace: &Keyspace,
+    shipping: &Arc<Shipping>,
+) -> Receiver {
+    Receiver::new(ReceiverParts {
+        raft: raft.clone(),
+        database: parts.database.clone(),
+        keyspace: keyspace.clone(),
+        executor: Arc::clone(&parts.seams.executor),
+        clock: Arc::clone(&parts.seams.clock),
+        rng: Arc::clone(&parts.seams.rng),
+        shipping: Arc::clone(shipping),
+        known: options.features,
+    })
+}
+
+/// Starts openraft on the log and the state machine.
+async fn open_raft(
+    options: &RaftOptions,
+    config: Arc<openraft::Config>,
+    links: &Arc<Links>,
+    shipping: &Arc<Shipping>,
+    store: &LogStore,
+    machine: StateMachine,
+) -> Result<OpenRaft, StartError> {
+    let network = Network::new(Arc::clone(links), Arc::clone(shipping), store);
+    OpenRaft::new(
+        raft_node(options.node),
+        config,
+        network,
+        store.clone(),
+        machine,
+    )
+    .await
+    .map_err(|error| StartError::Raft(error.to_string()))
+}
+
+/// Binds the data directory to this node, or fails if it belongs to another.
+fn bind_owner(database: &Database, options: &RaftOptions) -> Result<(), StartError> {
+    if let Some(owner) = database.owner() {
+        let (node, cluster) = owner_of(owner)?;
+        if (node, cluster) != (options.node, options.cluster) {
+            return Err(StartError::ForeignData { node, cluster });
+        }
+        return Ok(());
+    }
+    database.bind(&encode_owner(options.node, options.cluster))?;
+    Ok(())
+}
+
+pub(crate) fn encode_owner(node: NodeId, cluster: ClusterId) -> Bytes {
+    let mut out = BytesMut::with_capacity(1 + 2 + 16);
+    out.put_u8(OWNER_VERSION);
+    out.put_u16(node.get());
+    out.put_slice(&cluster.get());
+    out.freeze()
+}
+
+/// Decodes the node and cluster that a directory is bound to.
+///
+/// # Errors
+/// The record is not one of this version.
+pub fn owner_of(owner: Bytes) -> Result<(NodeId, ClusterId), StartError> {
+    decode_owner(owner).map_err(|error| StartError::Corrupt(format!("owner record: {error}")))
+}
+
+pub(crate) fn decode_owner(owner: Bytes) -> Result<(NodeId, ClusterId), CodecError> {
+    let mut reader = Reader::new(owner);
+    let version = reader.u8("owner version")?;
+    if version != OWNER_VERSION {
+        return Err(CodecError::Undefined {
+            field: "owner version",
+            value: u64::from(version),
+        });
+    }
+    let node = NodeId::new(reader.u16("owner node")?);
+    let mut cluster = [0; 16];
+    cluster.copy_from_slice(&reader.bytes(16, "owner cluster")?);
+    reader.finish()?;
+    Ok((node, ClusterId::new(cluster)))
+}
+
+/// Counts changes of role, leader, term and membership until the core ends.
+fn watch_status(raft: &OpenRaft) -> watch::Receiver<u64> {
+    let (sender, receiver) = watch::channel(0);
+    let mut metrics = raft.server_metrics();
+    tokio::spawn(async move {
+        while metrics.changed().await.is_ok() {
+            sender.send_modify(|epoch| *epoch += 1);
+        }
+        sender.send_modify(|epoch| *epoch += 1);
+    });
+    receiver
+}

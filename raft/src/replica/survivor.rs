@@ -1,0 +1,219 @@
+//! Recovers a cluster from one node after the permanent loss of a majority.
+//!
+//! Writes that only the lost nodes had are unknown, so this is outside Raft: an operator runs it on
+//! a stopped node, asserting that the others will not return. The survivor's entire log is treated
+//! as committed and applied. That state starts a one-node cluster, whose log continues in a new
+//! term and whose revisions are far above any that the lost nodes may have issued.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc;
+
+use kelp_seams::mutant;
+use kelp_state::{
+    ClusterId, EntryApplier, GroupId, LogIndex, Member, NodeId, StateError, StateReader,
+};
+use kelp_storage::{
+    Database, EntryTerm, IndexedBatch, Keyspace, Log, LogNumber, LogPosition, StorageError,
+};
+
+use crate::base::codec::CodecError;
+use crate::base::error::chain;
+use crate::base::payload;
+use crate::base::type_config::{LeaderId, Membership, Vote, node_of, raft_node};
+use crate::log::store::READ_BYTES_MAX;
+use crate::log::vote_record;
+use crate::replica::decode_owner;
+use crate::replica::restore::{FirstMember, RestoreError, bootstrap_from_state};
+
+/// The cluster information in a stopped node's data.
+#[derive(Clone, Debug)]
+pub struct Survivor {
+    /// The node that owns the data.
+    pub node: NodeId,
+    /// Its cluster.
+    pub cluster: ClusterId,
+    /// Its last log entry. The survivor with the highest term, then index, is the most up to date.
+    pub last: LogPosition,
+    /// The last entry that it knows to be committed. Later ones may be writes that had failed.
+    pub committed: Option<LogIndex>,
+    /// All members that it knows of.
+    pub members: BTreeMap<NodeId, Member>,
+}
+
+/// Why a cluster cannot be recovered from this node.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RecoverError {
+    /// The directory never belonged to a member.
+    #[error("this is not the data of a member of a cluster")]
+    NoMember,
+    /// The node is the only voter, so no recovery is needed.
+    #[error("node {0} is the only voter: it needs no one else")]
+    Alone(NodeId),
+    /// The engine failed.
+    #[error("the database failed")]
+    Storage(#[from] StorageError),
+    /// The state cannot be read.
+    #[error("the state cannot be read")]
+    State(#[from] StateError),
+    /// The state was not written.
+    #[error(transparent)]
+    Write(#[from] RestoreError),
+    /// Something in the log cannot be read.
+    #[error("the log cannot be understood: {0}")]
+    Log(String),
+}
+
+impl From<CodecError> for RecoverError {
+    fn from(error: CodecError) -> Self {
+        Self::Log(error.to_string())
+    }
+}
+
+/// Reads a stopped node's cluster information, without changing anything.
+///
+/// # Errors
+/// See [`RecoverError`].
+pub fn survivor(database: &Database, group: GroupId) -> Result<Survivor, RecoverError> {
+    let owner = database.owner().ok_or(RecoverError::NoMember)?;
+    let (node, cluster) = decode_owner(owner)?;
+    let log = database.log(LogNumber::new(group.get()))?;
+    // An installed snapshot may be ahead of the log.
+    let applied = StateReader::open(database, group)?
+        .view()
+        .applied_position()?;
+    let last = log.last().or(log.purged()).max(applied);
+    let last = last.ok_or(RecoverError::NoMember)?;
+    let membership = newest_membership(database, group, &log)?.ok_or(RecoverError::NoMember)?;
+    let voters: BTreeSet<u64> = membership.voter_ids().collect();
+    if voters.len() == 1 && voters.contains(&raft_node(node)) {
+        return Err(RecoverError::Alone(node));
+    }
+    let members = membership.nodes().map(|(id, member)| {
+        let member = member.member(voters.contains(id));
+        (node_of(*id), member)
+    });
+    Ok(Survivor {
+        node,
+        cluster,
+        last,
+        committed: log.committed().map(|committed| committed.index),
+        members: members.collect(),
+    })
+}
+
+/// Makes the node of `survivor` the only member of its cluster, durable when this returns. Blocks.
+///
+/// # Errors
+/// See [`RecoverError`]. It may be tried again.
+pub fn recover(
+    database: &Database,
+    group: GroupId,
+    survivor: &Survivor,
+) -> Result<(), RecoverError> {
+    let own = survivor.members.get(&survivor.node);
+    let member = own.ok_or(RecoverError::NoMember)?.clone();
+    let log = database.log(LogNumber::new(group.get()))?;
+    let state = StateReader::open(database, group)?;
+    let keyspace = state.keyspace();
+    let applier = apply_all(&log, keyspace)?;
+
+    let node = raft_node(survivor.node);
+    let voted = log.vote().map(vote_record::decode).transpose()?;
+    let voted = voted.map_or(0, |vote| vote.leader_id.term);
+    let term = voted.max(survivor.last.term.term) + 1;
+    // Write the vote first: it must never be older than the log.
+    save_vote(&log, term, node)?;
+    let first_member = FirstMember {
+        node: survivor.node,
+        member,
+        position: LogPosition {
+            index: survivor.last.index.next(),
+            term: EntryTerm { term, leader: node },
+        },
+        since: database.now(),
+        command: format!(
+            "recover --unsafe after entry {} of term {}, as the last of {} members",
+            survivor.last.index,
+            survivor.last.term.term,
+            survivor.members.len()
+        ),
+    };
+    let newest = state.view().newest_node()?;
+    Ok(bootstrap_from_state(
+        keyspace,
+        &first_member,
+        newest,
+        applier.chain_hash(),
+    )?)
+}
+
+/// Applies all unapplied log entries.
+fn apply_all(log: &Log, keyspace: &Keyspace) -> Result<EntryApplier, RecoverError> {
+    let mut applier = EntryApplier::load(&keyspace.view())?;
+    let end = log
+        .last()
+        .map_or(LogIndex::new(0), |last| last.index.next());
+    let next = |applier: &EntryApplier| {
+        let last = applier.applied();
+        last.map_or(LogIndex::new(0), |last| last.index.next())
+    };
+    while next(&applier) < end && !mutant!("recover_without_log") {
+        let entries = log.read(next(&applier)..end, READ_BYTES_MAX)?;
+        if entries.is_empty() {
+            let missing = next(&applier);
+            return Err(RecoverError::Log(format!("entry {missing} is missing")));
+        }
+        for entry in entries {
+            let mut batch = IndexedBatch::new();
+            let view = keyspace.view();
+            let done = applier.apply(entry.position(), &entry.payload, &view, &mut batch);
+            done.map_err(|error| RecoverError::Log(chain(&error)))?;
+            keyspace.write(batch.into_batch())?;
+        }
+    }
+    Ok(applier)
+}
+
+/// Votes for `node` in `term`, durable when this returns.
+fn save_vote(log: &Log, term: u64, node: u64) -> Result<(), RecoverError> {
+    let vote = Vote {
+        leader_id: LeaderId {
+            term,
+            node_id: node,
+        },
+        committed: false,
+    };
+    let (sender, durable) = mpsc::channel();
+    let on_durable = Box::new(move |result| drop(sender.send(result)));
+    log.put_vote(&vote_record::encode(&vote), on_durable)?;
+    Ok(durable.recv().unwrap_or(Err(StorageError::Closed))?)
+}
+
+/// The last membership in the log, else that of the state.
+fn newest_membership(
+    database: &Database,
+    group: GroupId,
+    log: &Log,
+) -> Result<Option<Membership>, RecoverError> {
+    let state = StateReader::open(database, group)?.view();
+    let record = state.membership()?;
+    let known = record.map(|record| payload::decode_membership(record.payload));
+    let mut newest = known.transpose()?;
+    let Some(end) = log.last().map(|last| last.index.next()) else {
+        return Ok(newest);
+    };
+    let mut next = state.applied()?.map_or(LogIndex::new(0), LogIndex::next);
+    while next < end {
+        let entries = log.read(next..end, READ_BYTES_MAX)?;
+        let Some(last) = entries.last() else {
+            return Err(RecoverError::Log(format!("entry {next} is missing")));
+        };
+        next = last.index.next();
+        let found = entries.into_iter().map(|entry| entry.payload);
+        if let Some(payload) = found.filter(|entry| payload::is_membership(entry)).last() {
+            newest = Some(payload::decode_membership(payload)?);
+        }
+    }
+    Ok(newest)
+}

@@ -1,0 +1,189 @@
+//! Leader confirmation for reads.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering as AtomicOrdering};
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use kelp_state::testing::KNOWN_FEATURES;
+use tokio::time::Instant;
+
+use super::*;
+use crate::rpc::bus::PeerClass;
+use crate::rpc::message::RaftKind;
+use crate::testing::{Cluster, ClusterOptions, Part, Verdict, entry, put};
+
+const DEADLINE: Duration = Duration::from_secs(1);
+
+/// A binary that predates leader confirmation.
+const OLDER: KnownFeatures = KnownFeatures {
+    oldest: 1,
+    newest: 3,
+};
+
+fn followers(cluster: &Cluster, leader: NodeId) -> Vec<NodeId> {
+    let live = cluster.live().into_iter();
+    live.filter(|node| *node != leader).collect()
+}
+
+/// A linearizable read of "key" on `node`; `None` if it fails.
+async fn read(cluster: &Cluster, node: NodeId) -> Option<Bytes> {
+    let raft = cluster.raft(node);
+    let point = raft.read_index(DEADLINE).await.ok()?;
+    raft.wait_applied(point.index, DEADLINE).await.ok()?;
+    cluster.read(node, "key")
+}
+
+/// Counts confirmation requests from now on.
+fn count_confirm_requests(cluster: &Cluster) -> Arc<AtomicUsize> {
+    let questions = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&questions);
+    cluster.network.filter(move |message| {
+        // Replies carry the same kind, and come from the node that was asked.
+        let is_request = message.bytes.len() == 6 + 19;
+        if is_request && message.bytes[1] == RaftKind::Confirm as u8 {
+            counted.fetch_add(1, AtomicOrdering::Relaxed);
+        }
+        Verdict::Pass
+    });
+    questions
+}
+
+/// A follower's replies to two appends take 1.7 s, by which time it follows a new leader. No other
+/// message reaches the old leader.
+#[tokio::test(start_paused = true)]
+async fn replies_to_appends_from_before_a_read_do_not_confirm_it() {
+    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
+    cluster.put("key", "old").await;
+    cluster.settle().await;
+    let former = cluster.leader().await;
+    let witness = followers(&cluster, former)[0];
+    let is_cut_off = Arc::new(AtomicBool::new(false));
+    let cut = Arc::clone(&is_cut_off);
+    let mut late = 0;
+    cluster.network.filter(move |message| {
+        let is_append = message.class == PeerClass::Append;
+        let is_elsewhere = message.from != former && message.to != former;
+        let is_cut_off = cut.load(AtomicOrdering::Relaxed);
+        if is_elsewhere || (message.from == former && is_append && !is_cut_off) {
+            Verdict::Pass
+        } else if message.from == witness && is_append && late < 2 {
+            late += 1;
+            Verdict::Delay(Duration::from_millis(1_650 + 50 * late))
+        } else {
+            Verdict::Lose
+        }
+    });
+    // Large ones, since a leader waits longer for the replies to them.
+    let large = "v".repeat(1 << 20);
+    let raft = cluster.raft(former).clone();
+    let sent = Instant::now();
+    let mut proposals = Vec::new();
+    for key in ["first", "second"] {
+        let sub_batch = cluster.sub_batch(&[put(key, &large)]);
+        proposals.push(raft.propose(entry(&raft, &sub_batch)).await.unwrap());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    is_cut_off.store(true, AtomicOrdering::Relaxed);
+    cluster.leader_other_than(Some(former)).await;
+    cluster.put("key", "new").await;
+    assert!(
+        sent.elapsed() < Duration::from_millis(1_650),
+        "the replies came too early"
+    );
+    while sent.elapsed() < Duration::from_millis(2_500) {
+        if let Some(found) = read(&cluster, former).await {
+            assert_eq!(found, "new", "after {:?}", sent.elapsed());
+        }
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    cluster.network.heal();
+    cluster.settle().await;
+    assert_eq!(read(&cluster, former).await.unwrap(), "new");
+}
+
+/// Both followers' disks repeatedly stall for half a second while entries arrive.
+#[tokio::test(start_paused = true)]
+async fn reads_continue_while_follower_disks_stall() {
+    const READ_TIME_MAX: Duration = Duration::from_millis(20);
+    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
+    cluster.put("key", "value").await;
+    cluster.settle().await;
+    let leader = cluster.leader().await;
+    let raft = cluster.raft(leader).clone();
+    for stall in 0..4 {
+        for paused in [true, false] {
+            for follower in followers(&cluster, leader) {
+                cluster.pause(follower, Part::Disk, paused);
+            }
+            for number in 0..20 {
+                let sub_batch = cluster.sub_batch(&[put("other", &number.to_string())]);
+                let _outcome = raft.propose(entry(&raft, &sub_batch)).await.unwrap();
+                let asked = Instant::now();
+                let found = read(&cluster, leader).await;
+                let took = asked.elapsed();
+                assert!(
+                    found.is_some() && took <= READ_TIME_MAX,
+                    "read {number} of stall {stall}, disks paused {paused}: {found:?} after {took:?}"
+                );
+                tokio::time::sleep(Duration::from_millis(25)).await;
+            }
+        }
+    }
+    assert_eq!(cluster.leader().await, leader);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_on_the_leader_share_one_request_per_voter() {
+    let cluster = Cluster::start(ClusterOptions::new(3)).await;
+    let raft = cluster.raft(cluster.leader().await);
+    let questions = count_confirm_requests(&cluster);
+    let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;
+    assert!(reads.iter().all(Result::is_ok));
+    let count = questions.load(AtomicOrdering::Relaxed);
+    // The first read may have begun a round of its own.
+    assert!([2, 4].contains(&count), "{count} questions");
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_commit_an_entry_until_a_majority_supports_confirmation() {
+    let mut cluster = Cluster::start(ClusterOptions {
+        features: OLDER,
+        ..ClusterOptions::new(3)
+    })
+    .await;
+    cluster.put("key", "value").await;
+    for upgraded in 0..=3_u16 {
+        if upgraded > 0 {
+            cluster.install(NodeId::new(upgraded), KNOWN_FEATURES).await;
+            cluster.settle().await;
+        }
+        let leader = cluster.leader().await;
+        let questions = count_confirm_requests(&cluster);
+        let before = cluster.raft(leader).status().last_log.unwrap().get();
+        let raft = cluster.raft(leader);
+        let reads = join_all((0..100).map(|_| raft.read_index(DEADLINE))).await;
+        assert!(reads.iter().all(Result::is_ok), "{upgraded}: {reads:?}");
+        for node in cluster.live() {
+            assert_eq!(
+                read(&cluster, node).await.unwrap(),
+                "value",
+                "on node {node}"
+            );
+        }
+        let entries = cluster.raft(leader).status().last_log.unwrap().get() - before;
+        let asked = questions.load(AtomicOrdering::Relaxed);
+        // The leader itself need not be asked.
+        let knowing = (1..=upgraded).filter(|node| *node != leader.get()).count();
+        if knowing == 0 {
+            assert!(
+                (1..=5).contains(&entries) && asked == 0,
+                "{entries} entries, {asked} questions"
+            );
+        } else {
+            assert!(
+                entries == 0 && asked > 0,
+                "{entries} entries, {asked} questions"
+            );
+        }
+    }
+}

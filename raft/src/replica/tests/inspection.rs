@@ -1,0 +1,116 @@
+//! Replica inspection.
+
+use kelp_storage::DatabaseOptions;
+
+use super::*;
+use crate::base::payload;
+use crate::replica::inspection::{EntrySource, InspectedPayload};
+use crate::snapshot::retention::LogRetention;
+use crate::testing::{Cluster, ClusterOptions, Part, eventually};
+
+#[tokio::test(start_paused = true)]
+async fn marks_agree_with_the_status_and_stay_in_order() {
+    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
+    for number in 0..20 {
+        cluster.put(&format!("key-{number}"), "value").await;
+        for node in cluster.live() {
+            let now = cluster.raft(node).inspect();
+            let index = |position: Option<kelp_storage::LogPosition>| position.map(|at| at.index);
+            let committed = index(now.committed.max(now.core_committed));
+            assert!(now.applied <= now.written && now.written <= committed);
+            assert!(index(now.committed) <= index(now.last));
+            assert!(index(now.durable) <= index(now.last));
+        }
+    }
+    cluster.assert_agreement().await;
+    for node in cluster.live() {
+        let (status, now) = (cluster.raft(node).status(), cluster.raft(node).inspect());
+        assert!(now.reported);
+        assert_eq!((now.node, now.role), (node, status.role));
+        assert_eq!((now.term, now.leader), (status.term, status.leader));
+        assert_eq!(now.applied, status.applied);
+        assert_eq!(now.last.map(|last| last.index), status.last_log);
+        assert_eq!(now.vote, now.durable_vote);
+        let view = cluster.raft(node).state().view();
+        assert_eq!(now.chain, view.chain_hash().unwrap());
+        assert_eq!(now.stamp, view.clock().unwrap());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_is_durable_only_when_the_disk_has_it() {
+    let mut cluster = Cluster::start(ClusterOptions::new(1)).await;
+    cluster.put("first", "value").await;
+    let node = cluster.leader().await;
+    let before = cluster.raft(node).inspect();
+    assert_eq!(before.durable, before.last);
+    cluster.pause(node, Part::Disk, true);
+    let sub_batch = cluster.sub_batch(&[crate::testing::put("second", "value")]);
+    let raft = cluster.raft(node).clone();
+    let entry = crate::testing::entry(&raft, &sub_batch);
+    let proposal = raft.propose(entry).await.unwrap();
+    let appended = || (raft.inspect().last > before.last).then_some(());
+    eventually("an entry is appended", appended).await;
+    assert_eq!(raft.inspect().durable, before.durable);
+    cluster.pause(node, Part::Disk, false);
+    proposal.await.unwrap();
+    let after = raft.inspect();
+    assert_eq!(after.durable, after.last);
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_are_shown_as_they_are_in_the_log() {
+    let mut cluster = Cluster::start(ClusterOptions::new(3)).await;
+    let outcome = cluster.put("key", "value").await;
+    let leader = cluster.leader().await;
+    let raft = cluster.raft(leader);
+    let entries = raft.inspect_entries(LogIndex::new(0), 100, EntrySource::Memory);
+    let entries = entries.unwrap().unwrap();
+    let InspectedPayload::Membership(membership) = &entries[0].payload else {
+        panic!("{:?}", entries[0]);
+    };
+    assert_eq!(*membership, raft.inspect_membership());
+    assert_eq!(membership.voters.len(), 1);
+    assert_eq!(membership.voters[0], membership.members);
+    let proposed = &entries[usize::try_from(outcome.index.get()).unwrap()];
+    let InspectedPayload::Normal(bytes) = &proposed.payload else {
+        panic!("{proposed:?}");
+    };
+    assert!(payload::is_entry(bytes));
+    let position = raft.inspect_position(outcome.index);
+    assert_eq!(position, Some(proposed.position));
+    let end = raft.inspect().last.unwrap().index.next();
+    let none = raft.inspect_entries(end, 1, EntrySource::Disk);
+    assert_eq!(none.unwrap().unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_was_flushed_is_known_before_the_log_is_discarded() {
+    let options = ClusterOptions {
+        retention: LogRetention {
+            kept_bytes: 1 << 10,
+            flush_bytes: 2 << 10,
+            ..LogRetention::default()
+        },
+        database: DatabaseOptions::for_tests(),
+        ..ClusterOptions::new(1)
+    };
+    let mut cluster = Cluster::start(options).await;
+    let node = cluster.leader().await;
+    for number in 0..200 {
+        cluster.put(&format!("key-{number}"), "some value").await;
+        let now = cluster.raft(node).inspect();
+        assert!(now.purged.map(|purged| purged.index) <= now.flushed);
+        assert!(now.snapshot.map(|snapshot| snapshot.index) <= now.flushed);
+        assert!(now.flushed <= now.written);
+        cluster.raft(node).inspect_engine().unwrap();
+    }
+    let raft = cluster.raft(node).clone();
+    eventually("the log is purged", || raft.inspect().purged).await;
+    let flushed = raft.inspect().flushed;
+    drop(raft);
+    cluster.crash(node);
+    cluster.restart(node).await;
+    let now = cluster.raft(node).inspect();
+    assert!(now.flushed >= flushed && now.written >= now.flushed);
+}
