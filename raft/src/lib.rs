@@ -6,25 +6,27 @@
 //! reads never go through the log.
 //!
 //! ```text
-//!  propose --> openraft core --> log_store --> kelp-storage Log (WAL, fsync)
+//!  propose --> openraft core --> log::store --> kelp-storage Log (WAL, fsync)
 //!                 |   ^
-//!       network --+   +-- server        links, bus: bytes to and from peers
+//!       network --+   +-- server        rpc: bytes to and from peers
 //!                 v
-//!           state_machine --> applier job --> apply --> `state` keyspace
+//!           state_machine --> applier job --> kelp-state --> `state` keyspace
 //!                                  |
 //!                     observer, then the proposer's outcome
 //! ```
 //!
 //! Invariants:
 //! - openraft's types stay inside this crate; the public API uses Kelp's own types.
-//! - Disk and wire formats are defined by `payload`, `message` and `model`, never by openraft
+//! - Disk and wire formats are defined by `kelp-state` and `rpc::message`, never by openraft
 //!   (`docs/formats/entry.md`, `docs/formats/peer.md`).
 //! - A vote is durable before it is granted, an entry before it is acknowledged; both go through
-//!   one ordered WAL (`log_store`). Only a group of one member may relax this for entries (`sync_mode`).
-//! - A restarted leader never resumes its term (`options`): it may have lost entries that it sent.
-//! - Reads depend neither on a lease nor on a disk (`read_index`, `confirmation`).
-//! - The log is discarded only as far as the state is flushed (`retention`). Committed but
-//!   unflushed entries are replayed at startup (`recovery`).
+//!   one ordered WAL (`log::store`). Only a group of one member may relax this for entries
+//!   (`log::sync_mode`).
+//! - A restarted leader never resumes its term (`replica::options`): it may have lost entries
+//!   that it sent.
+//! - Reads depend neither on a lease nor on a disk (`reads`).
+//! - The log is discarded only as far as the state is flushed (`snapshot::retention`). Committed but
+//!   unflushed entries are replayed at startup (`replica::recovery`).
 //! - A node whose next entry was discarded installs the flushed state atomically (`snapshot`).
 
 mod applier;

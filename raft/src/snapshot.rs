@@ -13,6 +13,8 @@
 //! - `image` is openraft's snapshot data: a pinned (outgoing) or staged (incoming) state.
 //! - `shipping` tracks the running transfers and how much of the log they will need.
 //! - `sender` and `receiver` are the two ends of a transfer (`docs/formats/peer.md`).
+//! - `retention` discards the log behind the snapshot, unless `followers` or transfers need it.
+//! - `state_machine` is where openraft builds and installs snapshots, and applies entries.
 
 mod followers;
 mod image;

@@ -1,4 +1,4 @@
-//! Inspection of a replica; `crate::replica::inspection` explains the values.
+//! Inspection of a replica; `inspection` explains the values.
 
 use std::sync::atomic::Ordering;
 
