@@ -11,7 +11,7 @@ mod stepping;
 mod virtual_time;
 
 pub(crate) use cluster::{
-    Cluster, ClusterOptions, Part, Rafts, Recorder, attempt, entry, member, put, sub_batch,
+    Cluster, ClusterOptions, Part, Recorder, attempt, entry, member, put, sub_batch,
 };
 pub(crate) use local_bus::{LocalNetwork, Verdict};
 pub(crate) use stepping::stepping;

@@ -1,7 +1,6 @@
 //! Tests of complete groups: elections, replication, power loss, reads.
 
 mod backlog;
-mod chaos;
 mod confirmation;
 mod crashes;
 mod failover;

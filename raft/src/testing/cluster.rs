@@ -71,9 +71,6 @@ struct Pump {
     paused: bool,
 }
 
-/// The replicas that run at the moment.
-pub(crate) type Rafts = Arc<Mutex<BTreeMap<NodeId, Raft>>>;
-
 type Pumps = Arc<Mutex<BTreeMap<(NodeId, Part), Pump>>>;
 
 /// A running node.
@@ -91,8 +88,6 @@ pub(crate) struct Node {
 pub(crate) struct Cluster {
     pub(crate) network: LocalNetwork,
     nodes: BTreeMap<NodeId, Node>,
-    /// The replicas that run, for clients that are tasks of their own.
-    rafts: Rafts,
     /// The disks of nodes that are down.
     disks: BTreeMap<NodeId, MemFs>,
     options: ClusterOptions,
@@ -133,7 +128,6 @@ impl Cluster {
         let mut cluster = Self {
             network: LocalNetwork::default(),
             nodes: BTreeMap::new(),
-            rafts: Rafts::default(),
             disks,
             start: Instant::now(),
             skews: BTreeMap::new(),
@@ -183,10 +177,6 @@ impl Cluster {
 
     pub(crate) fn down(&self) -> Vec<NodeId> {
         self.disks.keys().copied().collect()
-    }
-
-    pub(crate) fn rafts(&self) -> Rafts {
-        Arc::clone(&self.rafts)
     }
 
     pub(crate) fn statuses(&self) -> Vec<RaftStatus> {
@@ -263,7 +253,6 @@ impl Cluster {
             .await
             .unwrap();
         self.network.attach(node, raft.handler());
-        self.rafts.lock().unwrap().insert(node, raft.clone());
         self.nodes.insert(
             node,
             Node {
@@ -294,7 +283,6 @@ impl Cluster {
         } = self.nodes.remove(&node).unwrap();
         self.disks.insert(node, disk.crash_clone(&self.rng));
         self.network.detach(node);
-        self.rafts.lock().unwrap().remove(&node);
         let mut pumps = self.pumps.lock().unwrap();
         let work = pumps.remove(&(node, Part::Work)).unwrap().executor;
         pumps.remove(&(node, Part::Disk));
