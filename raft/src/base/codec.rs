@@ -46,10 +46,15 @@ impl Reader {
         match self.u8(field)? {
             0 => Ok(false),
             1 => Ok(true),
-            other => Err(CodecError::Undefined {
-                field,
-                value: u64::from(other),
-            }),
+            other => Err(CodecError::undefined(field, other)),
+        }
+    }
+
+    /// A version byte that must be `expected`.
+    pub(crate) fn version(&mut self, expected: u8, field: &'static str) -> Result<(), CodecError> {
+        match self.u8(field)? {
+            version if version == expected => Ok(()),
+            other => Err(CodecError::undefined(field, other)),
         }
     }
 

@@ -37,10 +37,7 @@ pub(crate) fn decode(bytes: Bytes) -> Result<LogPayload, CodecError> {
 pub(crate) fn decode_membership(bytes: Bytes) -> Result<Membership, CodecError> {
     match decode(bytes)? {
         LogPayload::Membership(membership) => Ok(membership),
-        _ => Err(CodecError::Undefined {
-            field: "payload kind",
-            value: 0,
-        }),
+        _ => Err(CodecError::undefined("payload kind", 0_u8)),
     }
 }
 

@@ -19,13 +19,7 @@ pub(crate) fn encode(vote: &Vote) -> Bytes {
 /// Decodes what [`encode`] wrote.
 pub(crate) fn decode(bytes: Bytes) -> Result<Vote, CodecError> {
     let mut reader = Reader::new(bytes);
-    let version = reader.u8("vote record version")?;
-    if version != VOTE_RECORD_VERSION {
-        return Err(CodecError::Undefined {
-            field: "vote record version",
-            value: u64::from(version),
-        });
-    }
+    reader.version(VOTE_RECORD_VERSION, "vote record version")?;
     let vote = message::read_vote(&mut reader)?;
     reader.finish()?;
     Ok(vote)

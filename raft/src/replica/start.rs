@@ -246,13 +246,7 @@ pub fn owner_of(owner: Bytes) -> Result<(NodeId, ClusterId), StartError> {
 
 pub(crate) fn decode_owner(owner: Bytes) -> Result<(NodeId, ClusterId), CodecError> {
     let mut reader = Reader::new(owner);
-    let version = reader.u8("owner version")?;
-    if version != OWNER_VERSION {
-        return Err(CodecError::Undefined {
-            field: "owner version",
-            value: u64::from(version),
-        });
-    }
+    reader.version(OWNER_VERSION, "owner version")?;
     let node = NodeId::new(reader.u16("owner node")?);
     let mut cluster = [0; 16];
     cluster.copy_from_slice(&reader.bytes(16, "owner cluster")?);

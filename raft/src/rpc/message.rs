@@ -117,7 +117,7 @@ impl PeerRequest {
     /// Decodes an envelope; the body shares `input`.
     pub fn decode(input: Bytes) -> Result<Self, EnvelopeError> {
         let mut reader = Reader::new(input);
-        check_version(reader.u8("version")?)?;
+        reader.version(PEER_MESSAGE_VERSION, "version")?;
         let kind = reader.u8("kind")?;
         let group = GroupId::new(reader.u32("group")?);
         Ok(Self {
@@ -153,7 +153,7 @@ impl PeerReply {
     /// Decodes an envelope; the body shares `input`.
     pub fn decode(input: Bytes) -> Result<Self, EnvelopeError> {
         let mut reader = Reader::new(input);
-        check_version(reader.u8("version")?)?;
+        reader.version(PEER_MESSAGE_VERSION, "version")?;
         let kind = reader.u8("kind")?;
         let wall = WallMillis::new(reader.u64("wall clock")?);
         Ok(Self {
@@ -162,16 +162,6 @@ impl PeerReply {
             body: reader.rest(),
         })
     }
-}
-
-fn check_version(version: u8) -> Result<(), CodecError> {
-    if version == PEER_MESSAGE_VERSION {
-        return Ok(());
-    }
-    Err(CodecError::Undefined {
-        field: "version",
-        value: u64::from(version),
-    })
 }
 
 /// Starts a request whose body of about `body_bytes` the caller appends.

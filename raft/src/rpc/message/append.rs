@@ -73,10 +73,7 @@ pub(crate) fn decode_append(body: Bytes) -> Result<AppendEntriesRequest<TypeConf
         let leader = read_leader(&mut reader)?;
         let index = reader.u64("log index")?;
         if index != expected {
-            return Err(CodecError::Undefined {
-                field: "log index",
-                value: index,
-            });
+            return Err(CodecError::undefined("log index", index));
         }
         expected = index
             .checked_add(1)
@@ -130,13 +127,7 @@ pub(crate) fn decode_append_reply(
         PARTIAL => AppendEntriesResponse::PartialSuccess(read_optional_log_id(&mut reader)?),
         CONFLICT => AppendEntriesResponse::Conflict,
         HIGHER_VOTE => AppendEntriesResponse::HigherVote(read_vote(&mut reader)?),
-        other => {
-            let value = u64::from(other);
-            return Err(CodecError::Undefined {
-                field: "append outcome",
-                value,
-            });
-        }
+        other => return Err(CodecError::undefined("append outcome", other)),
     };
     reader.finish()?;
     Ok(reply)

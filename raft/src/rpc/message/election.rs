@@ -129,13 +129,7 @@ pub(crate) fn decode_transfer_reply(
             expected: read_optional_log_id(&mut reader)?,
             actual: read_optional_log_id(&mut reader)?,
         }),
-        other => {
-            let value = u64::from(other);
-            return Err(CodecError::Undefined {
-                field: "transfer outcome",
-                value,
-            });
-        }
+        other => return Err(CodecError::undefined("transfer outcome", other)),
     };
     reader.finish()?;
     Ok(reply)

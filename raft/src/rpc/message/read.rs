@@ -74,12 +74,7 @@ pub(crate) fn decode_read_reply(body: Bytes) -> Result<ReadIndexReply, CodecErro
             ReadIndexReply::NotLeader(leader)
         }
         NO_QUORUM => ReadIndexReply::NoQuorum,
-        other => {
-            return Err(CodecError::Undefined {
-                field: "read outcome",
-                value: u64::from(other),
-            });
-        }
+        other => return Err(CodecError::undefined("read outcome", other)),
     };
     reader.finish()?;
     Ok(reply)

@@ -225,12 +225,7 @@ pub(crate) fn decode_snapshot_reply(body: Bytes) -> Result<SnapshotReply, CodecE
             let text = std::str::from_utf8(&bytes).map_err(|_| CodecError::NotText("reason"))?;
             SnapshotReply::Failed(text.to_owned())
         }
-        other => {
-            return Err(CodecError::Undefined {
-                field: "snapshot outcome",
-                value: u64::from(other),
-            });
-        }
+        other => return Err(CodecError::undefined("snapshot outcome", other)),
     };
     reader.finish()?;
     Ok(reply)

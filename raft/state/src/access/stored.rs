@@ -110,7 +110,7 @@ pub(super) fn put_authority(authority: &Authority, out: &mut BytesMut) {
 pub(super) fn read_authority(reader: &mut SliceReader<'_>) -> Result<Authority, DecodeError> {
     Ok(Authority {
         is_trusted: read_flag(reader)?,
-        certificate: Bytes::copy_from_slice(read_short(reader)?),
+        certificate: Bytes::copy_from_slice(reader.short()?),
     })
 }
 
@@ -122,7 +122,7 @@ pub(super) fn put_revocation(revocation: &Revocation, out: &mut BytesMut) {
 pub(super) fn read_revocation(reader: &mut SliceReader<'_>) -> Result<Revocation, DecodeError> {
     Ok(Revocation {
         not_after: reader.u64()?,
-        serial: Bytes::copy_from_slice(read_short(reader)?),
+        serial: Bytes::copy_from_slice(reader.short()?),
     })
 }
 
@@ -135,13 +135,8 @@ pub(super) fn put_short(bytes: &[u8], out: &mut BytesMut) {
     out.put_slice(bytes);
 }
 
-pub(super) fn read_short<'a>(reader: &mut SliceReader<'a>) -> Result<&'a [u8], DecodeError> {
-    let length = reader.u16()?;
-    reader.take(length.into())
-}
-
 pub(super) fn read_text(reader: &mut SliceReader<'_>) -> Result<String, DecodeError> {
-    String::from_utf8(read_short(reader)?.to_vec()).map_err(|_| reader.malformed())
+    String::from_utf8(reader.short()?.to_vec()).map_err(|_| reader.malformed())
 }
 
 pub(super) fn read_flag(reader: &mut SliceReader<'_>) -> Result<bool, DecodeError> {

@@ -8,7 +8,7 @@ use kelp_redis::acl::{
     CHANNEL_RULES_MAX, COMMAND_RULES_MAX, KEY_RULES_MAX, KeyAccess, KeyRule, Rights,
 };
 
-use super::stored::{put_list, put_short, read_flag, read_list, read_short, read_text};
+use super::stored::{put_list, put_short, read_flag, read_list, read_text};
 use crate::model::{DecodeError, SliceReader};
 
 /// The most passwords of a user. Replacing one without downtime needs two.
@@ -174,7 +174,7 @@ impl User {
             Ok(KeyRule {
                 access: KeyAccess::from_number(reader.u8()?).ok_or(reader.malformed())?,
                 is_prefix: read_flag(reader)?,
-                key: Bytes::copy_from_slice(read_short(reader)?),
+                key: Bytes::copy_from_slice(reader.short()?),
             })
         })?;
         let mut rights = Rights::from_rules(&name, command_rules, key_rules);

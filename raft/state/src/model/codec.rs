@@ -86,6 +86,22 @@ impl<'a> SliceReader<'a> {
         Ok(u128::from_be_bytes(self.array()?))
     }
 
+    /// Reads the version of the format, which must be 1 to `newest`.
+    pub(crate) fn version(&mut self, newest: u8) -> Result<u8, DecodeError> {
+        let (what, version) = (self.what, self.u8()?);
+        if (1..=newest).contains(&version) {
+            Ok(version)
+        } else {
+            Err(DecodeError::Version { what, version })
+        }
+    }
+
+    /// Reads bytes after their `u16` length.
+    pub(crate) fn short(&mut self) -> Result<&'a [u8], DecodeError> {
+        let length = self.u16()?;
+        self.take(length.into())
+    }
+
     /// Reads a `u32` length or count as `usize`.
     pub(crate) fn length(&mut self) -> Result<usize, DecodeError> {
         usize::try_from(self.u32()?).map_err(|_| self.malformed())

@@ -55,13 +55,7 @@ impl Entry {
     /// Decodes all of `bytes`. Sub-batches share its memory; commands are not parsed.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = SliceReader::new(bytes, "entry");
-        let version = reader.u8()?;
-        if version != ENTRY_VERSION {
-            return Err(DecodeError::Version {
-                what: "entry",
-                version,
-            });
-        }
+        reader.version(ENTRY_VERSION)?;
         let stamp = StampMillis::new(reader.u64()?);
         let count = reader.length()?;
         if bytes.len() > ENTRY_BYTES_MAX || count > reader.remaining() / SUB_BATCH_HEAD_BYTES {

@@ -18,7 +18,7 @@ use super::ids::SessionId;
 use super::machine_clock::MachineClock;
 use super::transaction::{Transaction, TransactionRef};
 
-pub(super) use codec::{put_key, read_key};
+pub(super) use codec::put_key;
 
 /// Why a well-formed command cannot be decoded. Every replica replies with the same refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

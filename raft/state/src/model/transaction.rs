@@ -11,7 +11,7 @@ use super::codec::{SliceReader, length_u32};
 use super::command::CommandOpcode;
 use super::condition::{self, ConditionRef};
 use super::limits::{TRANSACTION_ANSWER_BYTES_MAX, TRANSACTION_OPERATIONS_MAX};
-use super::operation::{OperationError, OperationRef, put_key, read_key};
+use super::operation::{OperationError, OperationRef, put_key};
 use super::parts::{Parts, PartsBuilder};
 use super::reply::CommandReply;
 use super::sub_batch::AppendError;
@@ -112,7 +112,7 @@ impl<'a> TransactionRef<'a> {
         let mut reader = SliceReader::new(self.bytes, "comparison");
         let count = reader.u16().unwrap_or(0);
         (0..count).map_while(move |_| {
-            let key = read_key(&mut reader).ok()?;
+            let key = reader.short().ok()?;
             Some((key, condition::read(&mut reader).ok()?))
         })
     }
@@ -128,7 +128,7 @@ impl<'a> TransactionRef<'a> {
         let mut reader = SliceReader::new(bytes, "transaction");
         let count = reader.u16()?;
         for _ in 0..count {
-            read_key(&mut reader)?;
+            reader.short()?;
             condition::read(&mut reader)?;
         }
         let then = Parts::read(&mut reader, is_allowed)?;

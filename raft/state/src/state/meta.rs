@@ -23,13 +23,16 @@ fn start(bytes: usize) -> BytesMut {
     out
 }
 
-fn check_version(reader: &mut SliceReader<'_>, what: &'static str) -> Result<(), DecodeError> {
-    let version = reader.u8()?;
-    if version == VERSION {
-        Ok(())
-    } else {
-        Err(DecodeError::Version { what, version })
-    }
+/// Reads a record of the first version, whose fields `read` must use up.
+fn decode<'a, T>(
+    bytes: &'a [u8],
+    what: &'static str,
+    read: impl FnOnce(&mut SliceReader<'a>) -> Result<T, DecodeError>,
+) -> Result<T, DecodeError> {
+    let mut reader = SliceReader::new(bytes, what);
+    reader.version(VERSION)?;
+    let record = read(&mut reader)?;
+    reader.finish().map(|()| record)
 }
 
 fn put_position(position: LogPosition, out: &mut BytesMut) {
@@ -77,13 +80,7 @@ impl AppliedRecord {
     /// Reads a record.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = SliceReader::new(bytes, "applied record");
-        let version = reader.u8()?;
-        if !matches!(version, VERSION | VERSION_WITH_OFFSET) {
-            return Err(DecodeError::Version {
-                what: "applied record",
-                version,
-            });
-        }
+        let version = reader.version(VERSION_WITH_OFFSET)?;
         let position = read_position(&mut reader)?;
         let clock = StampMillis::new(reader.u64()?);
         let unix_offset = match version {
@@ -122,12 +119,12 @@ impl ChainRecord {
 
     /// Reads a record.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = SliceReader::new(bytes, "chain record");
-        check_version(&mut reader, "chain record")?;
-        let index = LogIndex::new(reader.u64()?);
-        let hash = ChainHash::new(reader.u128()?);
-        reader.finish()?;
-        Ok(Self { index, hash })
+        decode(bytes, "chain record", |reader| {
+            Ok(Self {
+                index: LogIndex::new(reader.u64()?),
+                hash: ChainHash::new(reader.u128()?),
+            })
+        })
     }
 }
 
@@ -152,7 +149,7 @@ impl MembershipRecord {
     /// Reads a record; the payload shares the memory of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = SliceReader::new(bytes, "membership record");
-        check_version(&mut reader, "membership record")?;
+        reader.version(VERSION)?;
         let position = read_position(&mut reader)?;
         let payload = reader.take_rest();
         if payload.is_empty() {
@@ -196,14 +193,12 @@ impl Limits {
 
     /// Reads a record.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = SliceReader::new(bytes, "limits record");
-        check_version(&mut reader, "limits record")?;
-        let limits = Self {
-            key_bytes_max: reader.u32()?,
-            value_bytes_max: reader.u32()?,
-        };
-        reader.finish()?;
-        Ok(limits)
+        decode(bytes, "limits record", |reader| {
+            Ok(Self {
+                key_bytes_max: reader.u32()?,
+                value_bytes_max: reader.u32()?,
+            })
+        })
     }
 }
 
@@ -228,7 +223,7 @@ impl HashPass {
     /// Reads a record; the key shares the memory of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = SliceReader::new(bytes, "hash pass");
-        check_version(&mut reader, "hash pass")?;
+        reader.version(VERSION)?;
         Ok(Self {
             clock: StampMillis::new(reader.u64()?),
             from: bytes.slice_ref(reader.take_rest()),
@@ -245,11 +240,7 @@ pub fn encode_newest_node(node: NodeId) -> Bytes {
 
 /// Reads what [`encode_newest_node`] wrote.
 pub(crate) fn decode_newest_node(bytes: &[u8]) -> Result<NodeId, DecodeError> {
-    let mut reader = SliceReader::new(bytes, "newest node");
-    check_version(&mut reader, "newest node")?;
-    let node = NodeId::new(reader.u16()?);
-    reader.finish()?;
-    Ok(node)
+    decode(bytes, "newest node", SliceReader::u16).map(NodeId::new)
 }
 
 /// The record of the feature version.
@@ -261,11 +252,7 @@ pub(crate) fn encode_features(version: u32) -> Bytes {
 
 /// Reads what [`encode_features`] wrote.
 pub(crate) fn decode_features(bytes: &[u8]) -> Result<u32, DecodeError> {
-    let mut reader = SliceReader::new(bytes, "feature version");
-    check_version(&mut reader, "feature version")?;
-    let version = u32::from_be_bytes(reader.array()?);
-    reader.finish()?;
-    Ok(version)
+    decode(bytes, "feature version", SliceReader::u32)
 }
 
 /// The record of the data directory that a node announced first.
@@ -277,11 +264,7 @@ pub(crate) fn encode_directory(directory: DatabaseId) -> Bytes {
 
 /// Reads what [`encode_directory`] wrote.
 pub(crate) fn decode_directory(bytes: &[u8]) -> Result<DatabaseId, DecodeError> {
-    let mut reader = SliceReader::new(bytes, "node directory");
-    check_version(&mut reader, "node directory")?;
-    let directory = DatabaseId::from_bytes(reader.array()?);
-    reader.finish()?;
-    Ok(directory)
+    decode(bytes, "node directory", SliceReader::array).map(DatabaseId::from_bytes)
 }
 
 /// Encodes a node's machine clock record.
@@ -293,11 +276,7 @@ pub(crate) fn encode_machine(clock: MachineClock) -> Bytes {
 
 /// Reads what [`encode_machine`] wrote.
 pub(crate) fn decode_machine(bytes: &[u8]) -> Result<MachineClock, DecodeError> {
-    let mut reader = SliceReader::new(bytes, "machine clock");
-    check_version(&mut reader, "machine clock")?;
-    let clock = MachineClock::read(&mut reader)?;
-    reader.finish()?;
-    Ok(clock)
+    decode(bytes, "machine clock", MachineClock::read)
 }
 
 /// Encodes the base that is added to every revision. Restore and recovery write it.
@@ -309,9 +288,5 @@ pub fn encode_revision_base(base: Revision) -> Bytes {
 
 /// Reads what [`encode_revision_base`] wrote.
 pub(crate) fn decode_revision_base(bytes: &[u8]) -> Result<Revision, DecodeError> {
-    let mut reader = SliceReader::new(bytes, "revision base");
-    check_version(&mut reader, "revision base")?;
-    let base = Revision::new(reader.u64()?);
-    reader.finish()?;
-    Ok(base)
+    decode(bytes, "revision base", SliceReader::u64).map(Revision::new)
 }

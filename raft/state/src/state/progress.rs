@@ -36,10 +36,7 @@ impl NodeProgress {
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let what = "node progress";
         let mut reader = SliceReader::new(bytes, what);
-        let version = reader.u8()?;
-        if version != VERSION {
-            return Err(DecodeError::Version { what, version });
-        }
+        reader.version(VERSION)?;
         let boot = Boot::new(reader.u64()?);
         let last = BatchNumber::new(reader.u64()?);
         let floor = BatchNumber::new(reader.u64()?);

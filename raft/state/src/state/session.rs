@@ -65,10 +65,7 @@ impl SessionRecord {
     pub(crate) fn decode_owned(bytes: &[u8]) -> Result<(Self, UserId), DecodeError> {
         let what = "session";
         let mut reader = SliceReader::new(bytes, what);
-        let version = reader.u8()?;
-        if !matches!(version, VERSION | VERSION_OWNED) {
-            return Err(DecodeError::Version { what, version });
-        }
+        let version = reader.version(VERSION_OWNED)?;
         let record = Self {
             floor: reader.u64()?,
             highest: reader.u64()?,

@@ -243,11 +243,7 @@ impl StateView {
     /// The machine clock that `node` last recorded, if any.
     pub fn machine_of(&self, node: NodeId) -> Result<Option<MachineClock>, StateError> {
         let key = StateKey::MachineClock { node }.encode();
-        let value = self.view.get(&key)?;
-        value
-            .map(|value| decode_machine(&value))
-            .transpose()
-            .map_err(|source| StateError::corrupt(&key, source))
+        self.read(&key, |value| decode_machine(value))
     }
 
     /// The first indexed deadline at or after `from`, on the same scale. It may be stale.
@@ -324,22 +320,14 @@ impl StateView {
     /// The data directory that `node` announced first; `None` before it did.
     pub fn directory_of(&self, node: NodeId) -> Result<Option<DatabaseId>, StateError> {
         let key = StateKey::NodeDirectory { node }.encode();
-        let value = self.view.get(&key)?;
-        value
-            .map(|value| decode_directory(&value))
-            .transpose()
-            .map_err(|source| StateError::corrupt(&key, source))
+        self.read(&key, |value| decode_directory(value))
     }
 
     /// How far the sub-batches of `node` are executed; `None` before its first.
     #[doc(hidden)]
     pub fn progress_of(&self, node: NodeId) -> Result<Option<NodeProgress>, StateError> {
         let key = StateKey::NodeProgress { node }.encode();
-        let value = self.view.get(&key)?;
-        value
-            .map(|value| NodeProgress::decode(&value))
-            .transpose()
-            .map_err(|source| StateError::corrupt(&key, source))
+        self.read(&key, |value| NodeProgress::decode(value))
     }
 
     /// Whether the replicated clock can be read from memory.
@@ -363,10 +351,18 @@ impl StateView {
         key: MetaKey,
         decode: impl FnOnce(&Bytes) -> Result<T, DecodeError>,
     ) -> Result<Option<T>, StateError> {
-        let key = key.encode();
-        let value = self.view.get(&key)?;
+        self.read(&key.encode(), decode)
+    }
+
+    /// Reads and decodes the value of the engine's `key`.
+    fn read<T>(
+        &self,
+        key: &[u8],
+        decode: impl FnOnce(&Bytes) -> Result<T, DecodeError>,
+    ) -> Result<Option<T>, StateError> {
+        let value = self.view.get(key)?;
         value
-            .map(|value| decode(&value).map_err(|source| StateError::corrupt(&key, source)))
+            .map(|value| decode(&value).map_err(|source| StateError::corrupt(key, source)))
             .transpose()
     }
 

@@ -209,26 +209,18 @@ impl<'a> OperationRef<'a> {
             CommandOpcode::SWEEP_DATES => read_sweep(Deadline::Date(0), body)?,
             CommandOpcode::HASH_AT => read_hash_at(body)?,
             CommandOpcode::RAISE_FEATURES => Self::RaiseFeatures {
-                version: <[u8; 4]>::try_from(body)
-                    .map(u32::from_be_bytes)
-                    .map_err(|_| OperationError::Body)?,
+                version: u32::from_be_bytes(exactly(body)?),
             },
             CommandOpcode::OPEN_SESSION if body.is_empty() => Self::OpenSession,
             CommandOpcode::OPEN_SESSION => return Err(OperationError::Body),
             CommandOpcode::CLOSE_SESSION => Self::CloseSession {
-                session: <[u8; 8]>::try_from(body)
-                    .map(|session| SessionId::new(u64::from_be_bytes(session)))
-                    .map_err(|_| OperationError::Body)?,
+                session: SessionId::new(u64::from_be_bytes(exactly(body)?)),
             },
             CommandOpcode::ANNOUNCE => Self::Announce {
-                directory: <[u8; 16]>::try_from(body)
-                    .map(DatabaseId::from_bytes)
-                    .map_err(|_| OperationError::Body)?,
+                directory: DatabaseId::from_bytes(exactly(body)?),
             },
             CommandOpcode::SET_UNIX_OFFSET => Self::SetUnixOffset {
-                millis: <[u8; 8]>::try_from(body)
-                    .map(i64::from_be_bytes)
-                    .map_err(|_| OperationError::Body)?,
+                millis: i64::from_be_bytes(exactly(body)?),
             },
             CommandOpcode::NOTE_MACHINE => read_machine(body)?,
             _ => return Err(OperationError::Opcode(opcode)),
@@ -253,18 +245,16 @@ pub(in crate::model) fn put_key(key: &[u8], out: &mut BytesMut) {
     out.put_slice(key);
 }
 
-pub(in crate::model) fn read_key<'a>(
-    reader: &mut SliceReader<'a>,
-) -> Result<&'a [u8], DecodeError> {
-    let key_bytes = reader.u16()?;
-    reader.take(usize::from(key_bytes))
+/// The body of an operation of `N` bytes.
+fn exactly<const N: usize>(body: &[u8]) -> Result<[u8; N], OperationError> {
+    body.try_into().map_err(|_| OperationError::Body)
 }
 
 fn read_put(flags: u8, body: &[u8]) -> Result<OperationRef<'_>, OperationError> {
     let (expiry, body) = Expiry::split(flags, body)?;
     let mut reader = SliceReader::new(body, "put");
     Ok(OperationRef::Put {
-        key: read_key(&mut reader)?,
+        key: reader.short()?,
         value: reader.take_rest(),
         expiry,
     })
@@ -273,7 +263,7 @@ fn read_put(flags: u8, body: &[u8]) -> Result<OperationRef<'_>, OperationError> 
 fn read_append(body: &[u8]) -> Result<OperationRef<'_>, OperationError> {
     let mut reader = SliceReader::new(body, "append");
     Ok(OperationRef::Append {
-        key: read_key(&mut reader)?,
+        key: reader.short()?,
         value: reader.take_rest(),
     })
 }
@@ -283,7 +273,7 @@ fn read_compare_and_swap(flags: u8, body: &[u8]) -> Result<OperationRef<'_>, Ope
     let mut reader = SliceReader::new(body, "cas");
     let condition = condition::read(&mut reader)?;
     let (key, value) = match reader.u8()? {
-        ACTION_PUT => (read_key(&mut reader)?, Some(reader.take_rest())),
+        ACTION_PUT => (reader.short()?, Some(reader.take_rest())),
         // A delete cannot have an expiry.
         ACTION_DELETE if flags != 0 => return Err(OperationError::Flags { flags }),
         ACTION_DELETE => (reader.take_rest(), None),
@@ -336,7 +326,7 @@ fn read_delete_range(body: &[u8]) -> Result<OperationRef<'_>, OperationError> {
     let mut reader = SliceReader::new(body, "delete range");
     Ok(OperationRef::DeleteRange {
         count_max: reader.u32()?,
-        first: read_key(&mut reader)?,
+        first: reader.short()?,
         end: reader.take_rest(),
     })
 }
