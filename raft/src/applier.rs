@@ -24,7 +24,7 @@ pub(crate) mod write_volume;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use kelp_seams::{Clock, Executor, JobHandle};
 use kelp_state::{
@@ -36,6 +36,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::applier::integrity::Integrity;
 use crate::applier::observer::{ApplyObserver, ChangeListener};
+use crate::base::lock::Lock;
 
 pub(crate) use chunk::Chunk;
 use job::ApplierJob;
@@ -93,7 +94,7 @@ struct Inbox {
 /// The inbox with the job that it belongs to.
 #[derive(Default)]
 struct Mailbox {
-    inbox: Mutex<Inbox>,
+    inbox: Lock<Inbox>,
     /// Whether a callback for the end of the write stall is registered.
     waits_for_stall_end: AtomicBool,
     job: OnceLock<JobHandle>,
@@ -103,12 +104,6 @@ struct Mailbox {
 }
 
 impl Mailbox {
-    fn lock(&self) -> MutexGuard<'_, Inbox> {
-        self.inbox
-            .lock()
-            .expect("nothing panics while it holds this lock")
-    }
-
     fn listener(&self) -> Option<Arc<dyn ChangeListener>> {
         self.listener.get()?.upgrade()
     }
@@ -267,7 +262,7 @@ impl Applier {
 
     /// Queues work. After `stop`, drops it together with its ticket.
     fn submit(&self, work: Work) {
-        let mut inbox = self.mailbox.lock();
+        let mut inbox = self.mailbox.inbox.lock();
         if inbox.closed {
             return;
         }
@@ -290,7 +285,7 @@ impl Applier {
     }
 
     pub(crate) fn write_volume(&self) -> write_volume::WriteVolume {
-        self.mailbox.lock().write_volume
+        self.mailbox.inbox.lock().write_volume
     }
 
     pub(crate) fn slow_entry_count(&self) -> u64 {
@@ -302,15 +297,15 @@ impl Applier {
     }
 
     pub(crate) fn drop_unclaimed_replies(&self) {
-        self.mailbox.lock().large_replies.drop_unclaimed();
+        self.mailbox.inbox.lock().large_replies.drop_unclaimed();
     }
 
     pub(crate) fn limit_unclaimed_replies(&self, bytes_max: usize) {
-        self.mailbox.lock().large_replies.bytes_max = Some(bytes_max);
+        self.mailbox.inbox.lock().large_replies.bytes_max = Some(bytes_max);
     }
 
     pub(crate) fn take_large_reply(&self, revision: Revision) -> Option<bytes::Bytes> {
-        self.mailbox.lock().large_replies.take(revision)
+        self.mailbox.inbox.lock().large_replies.take(revision)
     }
 
     pub(crate) fn read_ahead(&self) -> ReadAhead {
@@ -334,7 +329,7 @@ impl Applier {
         self.integrity.stop();
         self.read_ahead.stop();
         let waiting = {
-            let mut inbox = self.mailbox.lock();
+            let mut inbox = self.mailbox.inbox.lock();
             inbox.closed = true;
             std::mem::take(&mut inbox.waiting)
         };

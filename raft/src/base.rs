@@ -2,6 +2,7 @@
 
 pub(crate) mod codec;
 pub(crate) mod error;
+pub(crate) mod lock;
 pub(crate) mod payload;
 pub(crate) mod timing;
 pub(crate) mod type_config;

@@ -78,7 +78,7 @@ struct Done {
 
 impl Job for ApplierJob {
     fn step_without_blocking(&mut self) -> Option<Step> {
-        let is_quick = match &self.mailbox.lock().waiting.front()?.task {
+        let is_quick = match &self.mailbox.inbox.lock().waiting.front()?.task {
             Task::Apply(chunk, ApplyMode::Running) => {
                 self.installing.is_none() && self.is_quick(chunk)
             }
@@ -89,7 +89,7 @@ impl Job for ApplierJob {
 
     fn step(&mut self) -> Step {
         if let Some(ticket) = self.installing.take() {
-            let Some(result) = self.mailbox.lock().installed.take() else {
+            let Some(result) = self.mailbox.inbox.lock().installed.take() else {
                 self.installing = Some(ticket);
                 return Step::then(Next::Idle);
             };
@@ -102,7 +102,7 @@ impl Job for ApplierJob {
             return Step::then(Next::Idle);
         }
         let (work, mut more) = {
-            let mut inbox = self.mailbox.lock();
+            let mut inbox = self.mailbox.inbox.lock();
             let work = inbox.waiting.pop_front();
             (work, !inbox.waiting.is_empty())
         };
@@ -115,6 +115,7 @@ impl Job for ApplierJob {
                 Ok(done) => {
                     let task = Task::Apply(chunk, apply_mode);
                     self.mailbox
+                        .inbox
                         .lock()
                         .waiting
                         .push_front(Work { task, ticket });
@@ -148,7 +149,7 @@ impl ApplierJob {
 
     /// Whether work must wait for a write stall to end. If so, registers a callback.
     fn is_write_stalled(&self) -> bool {
-        let has_work = !self.mailbox.lock().waiting.is_empty();
+        let has_work = !self.mailbox.inbox.lock().waiting.is_empty();
         if !has_work || self.keyspace.has_room() {
             return false;
         }
@@ -171,7 +172,7 @@ impl ApplierJob {
         self.installing = Some(ticket);
         let mailbox = Arc::clone(&self.mailbox);
         let done = move |result| {
-            mailbox.lock().installed = Some(result);
+            mailbox.inbox.lock().installed = Some(result);
             mailbox.notify();
         };
         self.keyspace.install(staged, Box::new(done));
@@ -288,7 +289,7 @@ impl ApplierJob {
         done: &mut Vec<Done>,
     ) -> Result<(), TaskError> {
         self.known.check(self.entries.features())?;
-        let mut volume = self.mailbox.lock().write_volume;
+        let mut volume = self.mailbox.inbox.lock().write_volume;
         volume.add(&batch, self.entries.redis_settings().maxmemory != 0);
         volume.revision = self.entries.last_revision().get();
         let batch = batch.into_batch();
@@ -298,7 +299,7 @@ impl ApplierJob {
         self.mailbox.access.publish_table(&self.entries);
         let written = self.keyspace.write(batch)?;
         self.mailbox.access.publish_audit_end(&self.entries);
-        self.mailbox.lock().write_volume = volume;
+        self.mailbox.inbox.lock().write_volume = volume;
         for (entry, ..) in &applied {
             if let Some(range) = &entry.hash_range {
                 let index = entry.outcome.index;
@@ -311,7 +312,11 @@ impl ApplierJob {
         for (applied, mut effects, responder) in applied {
             for (node, revision, reply) in effects.large_replies.drain(..) {
                 if node == self.node && apply_mode == ApplyMode::Running {
-                    self.mailbox.lock().large_replies.keep(revision, reply);
+                    self.mailbox
+                        .inbox
+                        .lock()
+                        .large_replies
+                        .keep(revision, reply);
                 }
             }
             let mut own = Vec::new();

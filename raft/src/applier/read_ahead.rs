@@ -5,8 +5,8 @@
 //! result depends on it. While nothing needs the disk, only a sample of the entries is inspected.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use kelp_redis::Request;
@@ -16,6 +16,7 @@ use kelp_storage::Keyspace;
 
 use super::Unflushed;
 use crate::base::error::chain;
+use crate::base::lock::Lock;
 
 /// Waiting entries; beyond this the oldest is dropped. More than are in flight during one sync.
 const QUEUE_COUNT_MAX: usize = 16;
@@ -38,7 +39,7 @@ pub(crate) struct ReadAhead {
 struct Shared {
     keyspace: Keyspace,
     unflushed: Arc<Unflushed>,
-    queue: Mutex<VecDeque<(LogIndex, Entry)>>,
+    queue: Lock<VecDeque<(LogIndex, Entry)>>,
     /// The entries that were appended since a lookup of the job last needed the disk.
     warm_count: AtomicU64,
 }
@@ -52,7 +53,7 @@ impl ReadAhead {
         let shared = Arc::new(Shared {
             keyspace,
             unflushed,
-            queue: Mutex::default(),
+            queue: Lock::default(),
             warm_count: AtomicU64::new(0),
         });
         let job = executor.spawn_idle("read-ahead", Box::new(ReadAheadJob(Arc::clone(&shared))));
@@ -69,7 +70,7 @@ impl ReadAhead {
             && let Ok(entry) = Entry::decode(payload)
             && requests(&entry).next().is_some()
         {
-            let mut queue = self.shared.queue();
+            let mut queue = self.shared.queue.lock();
             if queue.len() == QUEUE_COUNT_MAX {
                 queue.pop_front();
             }
@@ -86,12 +87,6 @@ impl ReadAhead {
 }
 
 impl Shared {
-    fn queue(&self) -> MutexGuard<'_, VecDeque<(LogIndex, Entry)>> {
-        self.queue
-            .lock()
-            .expect("nothing panics while it holds this lock")
-    }
-
     fn warm(&self, index: LogIndex, entry: &Entry) -> Result<(), StateError> {
         let is_applied = || self.unflushed.written_through() >= Some(index);
         if is_applied() {
@@ -119,7 +114,7 @@ struct ReadAheadJob(Arc<Shared>);
 
 impl Job for ReadAheadJob {
     fn step(&mut self) -> Step {
-        let Some((index, entry)) = self.0.queue().pop_front() else {
+        let Some((index, entry)) = self.0.queue.lock().pop_front() else {
             return Step::then(Next::Idle);
         };
         if let Err(error) = self.0.warm(index, &entry) {

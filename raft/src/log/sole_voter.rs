@@ -9,15 +9,15 @@
 //!   earlier terms. A learner acknowledges a forwarded write when it has applied it, possibly before
 //!   this node has. So once the log was replicated to any node, all appended entries must be applied.
 
-use std::sync::{Mutex, MutexGuard};
-
 use kelp_seams::mutant;
 use kelp_state::LogIndex;
+
+use crate::base::lock::Lock;
 
 /// The permission to read without a round.
 #[derive(Debug, Default)]
 pub(crate) struct SoleVoter {
-    state: Mutex<State>,
+    state: Lock<State>,
 }
 
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub(crate) struct Revocations(u64);
 impl SoleVoter {
     /// Whether a state that includes `applied` may serve a read that has already arrived.
     pub(crate) fn may_read(&self, applied: Option<LogIndex>) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         state.granted_at.is_some()
             && applied >= state.granted_at
             && (!state.has_replicated || applied >= state.appended)
@@ -44,12 +44,12 @@ impl SoleVoter {
 
     /// To be read before the core's state that justifies a grant.
     pub(crate) fn revocations(&self) -> Revocations {
-        self.lock().revocations
+        self.state.lock().revocations
     }
 
     /// Grants the permission, unless it was revoked after `seen`.
     pub(crate) fn grant(&self, seen: Revocations, position: LogIndex) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.revocations == seen {
             state.granted_at.get_or_insert(position);
         }
@@ -58,7 +58,7 @@ impl SoleVoter {
     /// Call before a vote or a membership entry enters the log.
     pub(crate) fn revoke(&self) {
         if !mutant!("read_alone_after_growth") {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.revocations.0 += 1;
             state.granted_at = None;
         }
@@ -66,18 +66,12 @@ impl SoleVoter {
 
     /// Call before entries up to `last` enter the log.
     pub(crate) fn note_append(&self, last: LogIndex) {
-        self.lock().appended = Some(last);
+        self.state.lock().appended = Some(last);
     }
 
     /// Call before anything is sent to another node.
     pub(crate) fn note_replication(&self) {
-        self.lock().has_replicated = true;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state
-            .lock()
-            .expect("nothing panics while it holds this lock")
+        self.state.lock().has_replicated = true;
     }
 }
 

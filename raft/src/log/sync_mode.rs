@@ -11,13 +11,14 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_state::NodeId;
 use kelp_storage::{Durable, Log, LogEntry, Seams, StorageError, Vfs};
 use tokio::sync::oneshot;
 
+use crate::base::lock::Lock;
 use crate::base::type_config::{Membership, raft_node};
 
 /// More than a second of entries at full load, and few enough to fill in at a start.
@@ -84,7 +85,7 @@ pub(crate) struct LogSync {
     seams: Seams,
     directory: PathBuf,
     /// Locked during an append, so that a sync after a change covers all appends of the old mode.
-    mode: Mutex<SyncMode>,
+    mode: Lock<SyncMode>,
 }
 
 impl LogSync {
@@ -94,17 +95,17 @@ impl LogSync {
             log,
             seams,
             directory,
-            mode: Mutex::default(),
+            mode: Lock::default(),
         }
     }
 
     pub(crate) fn mode(&self) -> SyncMode {
-        *self.lock()
+        *self.mode.lock()
     }
 
     /// Appends `entries`, and runs `done` when they may be acknowledged.
     pub(crate) fn append(&self, entries: Vec<LogEntry>, done: Durable) -> Result<(), StorageError> {
-        let mode = self.lock();
+        let mode = self.mode.lock();
         let is_bound = |entry: &LogEntry| entry.index.get().is_multiple_of(SYNCED_EVERY);
         if *mode == SyncMode::Always || entries.iter().any(is_bound) {
             return self.log.append(entries, done);
@@ -119,7 +120,7 @@ impl LogSync {
         if mode != SyncMode::Always {
             self.mark(true).await?;
         }
-        *self.lock() = mode;
+        *self.mode.lock() = mode;
         let (done, synced) = oneshot::channel();
         self.log
             .append(Vec::new(), Box::new(move |result| drop(done.send(result))))?;
@@ -164,12 +165,6 @@ impl LogSync {
             format!("{}: {error}", self.marker().display()),
         )
         .into()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, SyncMode> {
-        self.mode
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 }
 

@@ -9,7 +9,7 @@
 //! A pre-vote succeeds only if a majority has lost the leader too. No read or write relies on the
 //! lease. If these attempts fail, openraft's timer still applies.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic};
@@ -19,6 +19,7 @@ use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
 use tokio::time::sleep;
 
+use crate::base::lock::Lock;
 use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
@@ -40,7 +41,7 @@ pub(crate) struct Failover {
     submitted_vote: Arc<SubmittedVote>,
     clock: Arc<dyn Clock>,
     /// The vote whose lease was ended last, and when.
-    ended_lease: Mutex<Option<(Vote, Monotonic)>>,
+    ended_lease: Lock<Option<(Vote, Monotonic)>>,
 }
 
 impl Failover {
@@ -58,7 +59,7 @@ impl Failover {
             contact: Arc::clone(contact),
             submitted_vote: store.submitted_vote(),
             clock: Arc::clone(clock),
-            ended_lease: Mutex::default(),
+            ended_lease: Lock::default(),
         });
         tokio::spawn(Arc::clone(&failover).run());
         failover
@@ -67,7 +68,7 @@ impl Failover {
     /// The leader's vote, if pre-votes must be refused although its lease was ended: the leader was
     /// heard again. openraft does not renew an ended lease within the same vote.
     pub(crate) fn revived_leader(&self) -> Option<Vote> {
-        let (vote, ended) = (*self.lock())?;
+        let (vote, ended) = (*self.ended_lease.lock())?;
         let heard = self.contact.of(leader_of(&vote))?;
         let timing = self.links.timing;
         // Appends that were waiting for the disk are noted shortly after the end.
@@ -144,25 +145,20 @@ impl Failover {
     /// target, that has no other effect (`RaftMsg::HandleTransferLeader` in its core).
     async fn end_lease(&self, vote: Vote) -> Result<(), Fatal<TypeConfig>> {
         let now = self.clock.monotonic();
-        *self.lock() = Some((vote, now));
+        *self.ended_lease.lock() = Some((vote, now));
         let request = TransferLeaderRequest::new(vote, vote.leader_id.node_id, None);
         self.raft.handle_transfer_leader(request).await.map(drop)
     }
 
     /// Whether the process of `leader` was found to have ended in the last `within`.
     pub(crate) fn has_ended(&self, leader: NodeId, within: Duration) -> bool {
-        self.lock()
+        self.ended_lease
+            .lock()
             .is_some_and(|(vote, ended)| leader_of(&vote) == leader && self.since(ended) <= within)
     }
 
     fn since(&self, time: Monotonic) -> Duration {
         self.clock.monotonic().saturating_duration_since(time)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<(Vote, Monotonic)>> {
-        self.ended_lease
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 }
 

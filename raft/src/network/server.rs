@@ -4,7 +4,7 @@
 //! appends reach the core in the order they were sent. A leader's or candidate's message is refused
 //! unless it names the node whose connection it came on.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -13,6 +13,7 @@ use kelp_seams::{Clock, Monotonic};
 use kelp_state::{GroupId, KnownFeatures, LogIndex, NodeId};
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
+use crate::base::lock::Lock;
 use crate::base::type_config::{Vote, node_of};
 use crate::log::backlog::Backlog;
 use crate::log::conflict::ConflictCheck;
@@ -27,34 +28,34 @@ use crate::snapshot::state_machine::OpenRaft;
 /// When this node last accepted a message of its leader, and of the one before.
 #[derive(Debug, Default)]
 pub(crate) struct LeaderContact {
-    last: Mutex<Option<(NodeId, Monotonic)>>,
-    before: Mutex<Option<(NodeId, Monotonic)>>,
-    transferred: Mutex<Option<(NodeId, Monotonic)>>,
+    last: Lock<Option<(NodeId, Monotonic)>>,
+    before: Lock<Option<(NodeId, Monotonic)>>,
+    transferred: Lock<Option<(NodeId, Monotonic)>>,
     /// The highest commit index in an accepted message.
-    committed: Mutex<Option<LogIndex>>,
+    committed: Lock<Option<LogIndex>>,
 }
 
 impl LeaderContact {
     fn note(&self, leader: NodeId, now: Monotonic) {
-        let earlier = lock(&self.last).replace((leader, now));
+        let earlier = self.last.lock().replace((leader, now));
         if let Some(earlier) = earlier.filter(|(heard, _)| *heard != leader) {
-            *lock(&self.before) = Some(earlier);
+            *self.before.lock() = Some(earlier);
         }
     }
 
     fn note_committed(&self, committed: Option<LogIndex>) {
-        let mut highest = lock(&self.committed);
+        let mut highest = self.committed.lock();
         *highest = committed.max(*highest);
     }
 
     /// Records that `leader` started a leadership transfer.
     pub(crate) fn note_transfer(&self, leader: NodeId, now: Monotonic) {
-        *lock(&self.transferred) = Some((leader, now));
+        *self.transferred.lock() = Some((leader, now));
     }
 
     /// When `leader` last started a leadership transfer.
     pub(crate) fn transferred(&self, leader: NodeId) -> Option<Monotonic> {
-        let transferred = *lock(&self.transferred);
+        let transferred = *self.transferred.lock();
         transferred
             .filter(|(from, _)| *from == leader)
             .map(|(_, at)| at)
@@ -63,27 +64,21 @@ impl LeaderContact {
     /// The last leader that was heard from other than `leader`, and when.
     pub(crate) fn before(&self, leader: NodeId) -> Option<(NodeId, Monotonic)> {
         let is_other = |heard: &(NodeId, Monotonic)| heard.0 != leader;
-        let last = *lock(&self.last);
+        let last = *self.last.lock();
         last.filter(is_other)
-            .or_else(|| lock(&self.before).filter(is_other))
+            .or_else(|| self.before.lock().filter(is_other))
     }
 
     /// The highest commit index that a leader has sent, even if this node lacks the entry.
     pub(crate) fn committed(&self) -> Option<LogIndex> {
-        *lock(&self.committed)
+        *self.committed.lock()
     }
 
     /// When `leader` was last heard from.
     pub(crate) fn of(&self, leader: NodeId) -> Option<Monotonic> {
-        let last = *lock(&self.last);
+        let last = *self.last.lock();
         last.filter(|(heard, _)| *heard == leader).map(|(_, at)| at)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex
-        .lock()
-        .expect("nothing panics while it holds this lock")
 }
 
 /// Answers the Raft messages of peers.
@@ -245,28 +240,31 @@ impl Server {
             return Err(HandleError::Malformed(message));
         }
         self.conflicts.snapshot(last)?;
-        let snapshots = Arc::clone(&self.snapshots);
-        let answer = async move { Ok(reply(&snapshots.begin(from, begin).await)) };
-        Ok(answer.boxed())
+        let step = Arc::clone(&self.snapshots).begin(from, begin);
+        Ok(snapshot_step(step))
     }
 
     fn snapshot_chunk(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let chunk = message::decode_chunk(body).map_err(|error| malformed(&error))?;
-        let snapshots = Arc::clone(&self.snapshots);
-        let answer = async move { Ok(reply(&snapshots.chunk(from, chunk).await)) };
-        Ok(answer.boxed())
+        let step = Arc::clone(&self.snapshots).chunk(from, chunk);
+        Ok(snapshot_step(step))
     }
 
     fn snapshot_finish(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let transfer = message::decode_finish(body).map_err(|error| malformed(&error))?;
-        let snapshots = Arc::clone(&self.snapshots);
-        let answer = async move { Ok(reply(&snapshots.finish(from, transfer).await)) };
-        Ok(answer.boxed())
+        let step = Arc::clone(&self.snapshots).finish(from, transfer);
+        Ok(snapshot_step(step))
     }
 }
 
-fn reply(reply: &SnapshotReply) -> Bytes {
-    message::encode_snapshot_reply(reply)
+/// Runs a step of the receiver to completion, even if its connection breaks.
+fn snapshot_step(step: impl Future<Output = SnapshotReply> + Send + 'static) -> Answer {
+    let answer = async move {
+        let stopped = |_| SnapshotReply::Failed("the receiver stops".to_owned());
+        let reply = tokio::spawn(step).await.unwrap_or_else(stopped);
+        Ok(message::encode_snapshot_reply(&reply))
+    };
+    answer.boxed()
 }
 
 /// A vote names the node that leads or wants to; only that node may send it.

@@ -19,7 +19,7 @@
 mod counted_clock;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kelp_seams::{Boottime, Clock, WallMillis, mutant};
@@ -30,7 +30,8 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
 use crate::applier::Progress;
-use crate::base::type_config::node_of;
+use crate::base::lock::Lock;
+use crate::base::type_config::voter_sets;
 use crate::reads::read_index::ReadIndex;
 use crate::rpc::member_clocks::MemberClocks;
 use crate::snapshot::state_machine::OpenRaft;
@@ -66,7 +67,7 @@ pub(crate) struct ReplicatedClock {
     state: StateReader,
     counted: CountedClock,
     /// Since when this node has been leader without knowing the time.
-    unsure_since: Mutex<Option<Boottime>>,
+    unsure_since: Lock<Option<Boottime>>,
 }
 
 impl ReplicatedClock {
@@ -87,7 +88,7 @@ impl ReplicatedClock {
             members,
             progress,
             state,
-            unsure_since: Mutex::default(),
+            unsure_since: Lock::default(),
         }
     }
 
@@ -107,7 +108,7 @@ impl ReplicatedClock {
             if self.has_applied_own_term() {
                 self.recover_time();
             } else {
-                *self.lock_unsure_since() = None;
+                *self.unsure_since.lock() = None;
             }
         }
         self.counted.now(self.applied().clock)
@@ -165,7 +166,7 @@ impl ReplicatedClock {
             return;
         }
         let now = self.clock.boottime();
-        let since = *self.lock_unsure_since().get_or_insert(now);
+        let since = *self.unsure_since.lock().get_or_insert(now);
         let voters = self.voter_sets();
         let members = self.members_with_own();
         let unix = members.agreed(&voters).or_else(|| {
@@ -191,12 +192,6 @@ impl ReplicatedClock {
         &self.members
     }
 
-    fn lock_unsure_since(&self) -> MutexGuard<'_, Option<Boottime>> {
-        self.unsure_since
-            .lock()
-            .expect("nothing panics while it holds this lock")
-    }
-
     /// Whether this node is leader and has applied everything that earlier leaders committed. Until
     /// then, the stored offsets may be stale.
     fn has_applied_own_term(&self) -> bool {
@@ -214,10 +209,7 @@ impl ReplicatedClock {
     fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
         let metrics = self.raft.server_metrics();
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);
-        let configs = membership.get_joint_config().iter();
-        configs
-            .map(|voters| voters.iter().copied().map(node_of).collect())
-            .collect()
+        voter_sets(membership.membership())
     }
 
     /// Syncs with the leader's clock; returns whether the time is known.

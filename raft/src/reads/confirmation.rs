@@ -19,10 +19,9 @@
 use std::collections::BTreeSet;
 
 use kelp_state::NodeId;
-
 use openraft::{RaftState, ServerState};
 
-use crate::base::type_config::{LogId, TypeConfig, Vote, node_of};
+use crate::base::type_config::{LogId, TypeConfig, Vote, voter_sets};
 
 /// A consistent copy of a leader's core state.
 #[derive(Debug)]
@@ -47,13 +46,11 @@ impl LeaderState {
         let committed = state.cluster_committed().filter(is_own);
         let position = committed.or_else(|| state.log_ids.last().filter(is_own))?;
         let membership = state.membership_state.effective().membership();
-        let configs = membership.get_joint_config().iter();
+
         Some(Self {
             vote,
             position: *position,
-            voters: configs
-                .map(|voters| voters.iter().copied().map(node_of).collect())
-                .collect(),
+            voters: voter_sets(membership),
         })
     }
 }

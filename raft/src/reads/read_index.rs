@@ -20,8 +20,8 @@
 //! The last round's result is cached. Stale reads use it if that round began recently enough.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -36,6 +36,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::base::error::ReadError;
+use crate::base::lock::Lock;
 use crate::base::type_config::{EntryBytes, LogId, Vote, node_of};
 use crate::log::sole_voter::SoleVoter;
 use crate::log::store::LogStore;
@@ -68,24 +69,21 @@ pub(crate) struct ReadIndex {
     /// Numbers the confirmation rounds.
     round: AtomicU64,
     /// When the last round began in which a majority confirmed this node.
-    confirmed: Mutex<Option<Monotonic>>,
+    confirmed: Lock<Option<Monotonic>>,
     /// Rounds that ask a majority; used by reads of this node and of its followers.
-    local: Rounds,
+    local: Lock<Rounds>,
     /// Rounds that ask the leader.
-    remote: Rounds,
+    remote: Lock<Rounds>,
     /// The newest position that was proved here, and when its round began.
-    proved: Mutex<Option<ProvedPoint>>,
+    proved: Lock<Option<ProvedPoint>>,
     /// Whether a round panicked.
     broken: watch::Sender<bool>,
 }
 
+/// The reads that wait for the next round of one side.
 #[derive(Default)]
 struct Rounds {
-    state: Mutex<RoundsState>,
-}
-
-#[derive(Default)]
-struct RoundsState {
+    /// Whether a task runs rounds. It takes all waiters before each, and ends when there are none.
     running: bool,
     waiting: Vec<oneshot::Sender<RoundResult>>,
 }
@@ -110,10 +108,10 @@ impl ReadIndex {
             submitted_vote: store.submitted_vote(),
             sole_voter: store.sole_voter(),
             round: AtomicU64::new(0),
-            confirmed: Mutex::default(),
-            local: Rounds::default(),
-            remote: Rounds::default(),
-            proved: Mutex::default(),
+            confirmed: Lock::default(),
+            local: Lock::default(),
+            remote: Lock::default(),
+            proved: Lock::default(),
             broken: watch::Sender::new(false),
         }
     }
@@ -134,36 +132,24 @@ impl ReadIndex {
 
     /// The newest position that a round of this node has proved.
     pub(crate) fn proved(&self) -> Option<ProvedPoint> {
-        *self.lock_proved()
+        *self.proved.lock()
     }
 
     /// When the last round began in which a majority confirmed that this node leads.
     pub(crate) fn confirmed(&self) -> Option<Monotonic> {
-        *self.lock_confirmed()
-    }
-
-    fn lock_confirmed(&self) -> MutexGuard<'_, Option<Monotonic>> {
-        self.confirmed
-            .lock()
-            .expect("nothing panics while it holds this lock")
+        *self.confirmed.lock()
     }
 
     fn note_confirmed(&self, asked: Monotonic) {
-        let mut confirmed = self.lock_confirmed();
+        let mut confirmed = self.confirmed.lock();
         *confirmed = (*confirmed).max(Some(asked));
     }
 
     fn prove(&self, new: ProvedPoint) {
-        let mut proved = self.lock_proved();
+        let mut proved = self.proved.lock();
         if proved.is_none_or(|known| known.asked < new.asked) {
             *proved = Some(new);
         }
-    }
-
-    fn lock_proved(&self) -> MutexGuard<'_, Option<ProvedPoint>> {
-        self.proved
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 
     /// Answers a follower's read index request.
@@ -223,7 +209,7 @@ impl ReadIndex {
         }
     }
 
-    fn rounds(&self, side: Side) -> &Rounds {
+    fn rounds(&self, side: Side) -> &Lock<Rounds> {
         match side {
             Side::Local => &self.local,
             Side::Remote => &self.remote,
@@ -452,13 +438,5 @@ impl Drop for RoundGuard<'_> {
             drop(state);
             self.reads.broken.send_replace(true);
         }
-    }
-}
-
-impl Rounds {
-    fn lock(&self) -> MutexGuard<'_, RoundsState> {
-        self.state
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 }

@@ -9,7 +9,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Raft;
 use crate::base::payload;
-use crate::base::type_config::{LogPayload, Membership, Vote, node_of, position_of, term_of};
+use crate::base::type_config::{
+    LogPayload, Membership, Vote, node_of, position_of, term_of, voter_sets,
+};
 use crate::log::vote_record;
 use crate::replica::inspection::{
     EntrySource, InspectError, InspectedEntry, InspectedMembership, InspectedPayload,
@@ -124,13 +126,10 @@ fn inspected_vote(vote: Vote) -> InspectedVote {
 }
 
 fn inspected_membership(index: Option<LogIndex>, membership: &Membership) -> InspectedMembership {
-    let voters = membership.get_joint_config().iter();
     let members = membership.nodes().map(|(node, _)| node_of(*node));
     InspectedMembership {
         index,
-        voters: voters
-            .map(|set| set.iter().copied().map(node_of).collect())
-            .collect(),
+        voters: voter_sets(membership),
         members: members.collect(),
     }
 }

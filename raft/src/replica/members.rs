@@ -52,12 +52,7 @@ impl Raft {
         let turn = self.inner.changing_members.try_lock();
         let _turn = turn.map_err(|_| MemberError::Busy)?;
         self.catch_up(deadline).await?;
-        let status = self.status();
-        if status.role != Role::Leader {
-            return Err(MemberError::NotLeader {
-                leader: status.leader,
-            });
-        }
+        let status = self.status_as_leader()?;
         let found = status.members_since.ok_or(MemberError::NoQuorum)?;
         if let Some(expected) = expected.filter(|expected| *expected != found) {
             return Err(MemberError::Changed { expected, found });
@@ -173,12 +168,7 @@ impl Raft {
 
     /// Confirms leadership and waits for apply, so that the state has every node id ever assigned.
     async fn catch_up(&self, deadline: Duration) -> Result<(), MemberError> {
-        let status = self.status();
-        if status.role != Role::Leader {
-            return Err(MemberError::NotLeader {
-                leader: status.leader,
-            });
-        }
+        self.status_as_leader()?;
         let point = self.read_index(deadline).await;
         let applied = match point {
             Ok(point) => self.wait_applied(point.index, deadline).await,
@@ -189,6 +179,16 @@ impl Raft {
             ReadError::Stopped => MemberError::Stopped,
             _ => MemberError::NoQuorum,
         })
+    }
+
+    /// The status, if this node leads.
+    fn status_as_leader(&self) -> Result<RaftStatus, MemberError> {
+        let status = self.status();
+        let leader = status.leader;
+        match status.role {
+            Role::Leader => Ok(status),
+            _ => Err(MemberError::NotLeader { leader }),
+        }
     }
 
     /// Validates a change. Returns the affected node and the openraft change.

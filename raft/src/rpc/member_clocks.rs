@@ -1,10 +1,12 @@
 //! The wall clocks of the members, as their replies show them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use kelp_seams::{Boottime, Clock, WallMillis};
 use kelp_state::NodeId;
+
+use crate::base::lock::Lock;
 
 /// Wall clocks agree if they differ by at most this many milliseconds.
 const SKEW_MILLIS_MAX: u64 = 1_000;
@@ -12,7 +14,7 @@ const SKEW_MILLIS_MAX: u64 = 1_000;
 /// The last observed wall clock of each member.
 pub(crate) struct MemberClocks {
     clock: Arc<dyn Clock>,
-    observed: Mutex<BTreeMap<NodeId, Observation>>,
+    observed: Lock<BTreeMap<NodeId, Observation>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -26,14 +28,16 @@ impl MemberClocks {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
-            observed: Mutex::default(),
+            observed: Lock::default(),
         }
     }
 
     /// Records the wall clock that `member` reported.
     pub(crate) fn observe(&self, member: NodeId, wall: WallMillis) {
         let at = self.clock.boottime();
-        self.lock().insert(member, Observation { wall, at });
+        self.observed
+            .lock()
+            .insert(member, Observation { wall, at });
     }
 
     /// Unix time, correct if a majority of each of `configs` is correct. Needs a majority that
@@ -70,7 +74,7 @@ impl MemberClocks {
         choose: impl Fn(&[WallMillis], usize) -> Option<WallMillis>,
     ) -> Option<WallMillis> {
         let now = self.clock.boottime();
-        let observed = self.lock();
+        let observed = self.observed.lock();
         let voters = configs.iter().filter(|voters| !voters.is_empty());
         let per_config = voters.map(|voters| {
             let of = |voter| observed.get(voter).map(|observed| observed.at_time(now));
@@ -79,12 +83,6 @@ impl MemberClocks {
             choose(&clocks, voters.len())
         });
         per_config.min().flatten()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Observation>> {
-        self.observed
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 }
 

@@ -6,12 +6,14 @@
 //! openraft then purges, finds the entry missing and sends a snapshot.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
 use kelp_seams::{Clock, Monotonic, mutant};
 use kelp_state::{LogIndex, NodeId};
+
+use crate::base::lock::Lock;
 
 /// The log is not kept for a follower that is silent this long. Exceeds typical cloud disk stalls.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -19,7 +21,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The followers that this replica sends entries to while it leads.
 pub(crate) struct Followers {
     clock: Arc<dyn Clock>,
-    state: Mutex<State>,
+    state: Lock<State>,
 }
 
 struct State {
@@ -41,7 +43,7 @@ impl Followers {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
-            state: Mutex::new(State {
+            state: Lock::new(State {
                 positions: BTreeMap::new(),
                 streams: BTreeMap::new(),
                 stays_from: LogIndex::new(0),
@@ -53,18 +55,18 @@ impl Followers {
     pub(crate) fn acknowledged(&self, follower: NodeId, next: LogIndex) {
         let heard = self.clock.monotonic();
         let position = Position { next, heard };
-        self.lock().positions.insert(follower, position);
+        self.state.lock().positions.insert(follower, position);
     }
 
     /// Notes that the connection to `follower` is gone.
     pub(crate) fn disconnected(&self, follower: NodeId) {
-        self.lock().positions.remove(&follower);
+        self.state.lock().positions.remove(&follower);
     }
 
     /// The followers that answer, each with the first entry that it lacks.
     pub(crate) fn answering(&self) -> Vec<(NodeId, LogIndex)> {
         let now = self.clock.monotonic();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let answers =
             |position: &Position| now.saturating_duration_since(position.heard) < SILENCE_MAX;
         state.positions.retain(|_, position| answers(position));
@@ -77,7 +79,7 @@ impl Followers {
     /// Ends the streams to followers that lack an entry before `from`.
     pub(crate) fn keep_from(&self, from: LogIndex) {
         let streams = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             if from <= state.stays_from {
                 return;
             }
@@ -89,7 +91,7 @@ impl Followers {
 
     /// Whether the stream to `follower` may continue at `next`. If so, registers `waker`.
     pub(crate) fn may_stream(&self, follower: NodeId, next: LogIndex, waker: &Waker) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if next < state.stays_from && !mutant!("stream_to_the_slowest") {
             return false;
         }
@@ -98,12 +100,6 @@ impl Followers {
             state.streams.insert(follower, waker.clone());
         }
         true
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 }
 

@@ -50,7 +50,7 @@ pub(crate) struct ReceiverParts {
     pub(crate) known: KnownFeatures,
 }
 
-/// Receives snapshots from the leader.
+/// Receives snapshots from the leader. Its steps are not cancel-safe: run each as a task.
 pub(crate) struct Receiver {
     parts: ReceiverParts,
     incoming: Mutex<Option<Incoming>>,
@@ -118,36 +118,6 @@ impl Receiver {
             .expect("the sender lives as long as this receiver")
     }
 
-    /// Starts or resumes a transfer.
-    pub(crate) async fn begin(
-        self: &Arc<Self>,
-        from: NodeId,
-        begin: SnapshotBegin,
-    ) -> SnapshotReply {
-        let this = Arc::clone(self);
-        run_to_completion(async move { this.begin_here(from, begin).await }).await
-    }
-
-    /// Writes one chunk.
-    pub(crate) async fn chunk(
-        self: &Arc<Self>,
-        from: NodeId,
-        chunk: SnapshotChunk,
-    ) -> SnapshotReply {
-        let this = Arc::clone(self);
-        run_to_completion(async move { this.chunk_here(from, chunk).await }).await
-    }
-
-    /// Installs the received files, or reports the progress.
-    pub(crate) async fn finish(
-        self: &Arc<Self>,
-        from: NodeId,
-        transfer: TransferId,
-    ) -> SnapshotReply {
-        let this = Arc::clone(self);
-        run_to_completion(async move { this.finish_here(from, transfer).await }).await
-    }
-
     /// Drops what was received; for a replica that stops.
     pub(crate) async fn stop(&self) {
         let running = self.incoming.lock().await.take();
@@ -156,7 +126,12 @@ impl Receiver {
         }
     }
 
-    async fn begin_here(self: Arc<Self>, from: NodeId, begin: SnapshotBegin) -> SnapshotReply {
+    /// Starts or resumes a transfer.
+    pub(crate) async fn begin(
+        self: Arc<Self>,
+        from: NodeId,
+        begin: SnapshotBegin,
+    ) -> SnapshotReply {
         match self.vote_if_not_needed(&begin).await {
             Ok(None) => {}
             Ok(Some(vote)) => return SnapshotReply::Vote(vote),
@@ -246,7 +221,12 @@ impl Receiver {
         staged.map_err(lost)?.map_err(|error| chain(&error))
     }
 
-    async fn chunk_here(self: Arc<Self>, from: NodeId, chunk: SnapshotChunk) -> SnapshotReply {
+    /// Writes one chunk.
+    pub(crate) async fn chunk(
+        self: Arc<Self>,
+        from: NodeId,
+        chunk: SnapshotChunk,
+    ) -> SnapshotReply {
         let mut incoming = self.incoming.lock().await;
         let Some(running) = find(&mut incoming, from, chunk.transfer) else {
             return SnapshotReply::Unknown;
@@ -280,7 +260,12 @@ impl Receiver {
         running.place()
     }
 
-    async fn finish_here(self: Arc<Self>, from: NodeId, transfer: TransferId) -> SnapshotReply {
+    /// Installs the received files, or reports the progress.
+    pub(crate) async fn finish(
+        self: Arc<Self>,
+        from: NodeId,
+        transfer: TransferId,
+    ) -> SnapshotReply {
         let mut outcome = {
             let mut incoming = self.incoming.lock().await;
             let Some(running) = find(&mut incoming, from, transfer) else {
@@ -443,15 +428,6 @@ async fn drop_when_idle(receiver: Weak<Receiver>) {
         receiver.remove(incoming.take()).await;
         return;
     }
-}
-
-/// Runs a step to completion, even if the caller is cancelled.
-async fn run_to_completion(
-    step: impl Future<Output = SnapshotReply> + Send + 'static,
-) -> SnapshotReply {
-    tokio::spawn(step)
-        .await
-        .unwrap_or_else(|_| SnapshotReply::Failed("the receiver stops".to_owned()))
 }
 
 fn lost(error: WorkLost) -> String {

@@ -8,7 +8,7 @@
 //! lag shrinks, because a second snapshot would take just as long.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use kelp_seams::{Clock, Executor, Monotonic};
@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::{Image, Snapshot, image};
+use crate::base::lock::Lock;
 use crate::rpc::message::Meta;
 use crate::snapshot::followers::Followers;
 
@@ -83,7 +84,7 @@ pub(crate) struct Shipping {
     /// The followers that are caught up from the log.
     pub(crate) followers: Followers,
     bytes_per_second: u64,
-    state: Mutex<State>,
+    state: Lock<State>,
     /// Notified when a transfer ends, so that more of the log can be purged.
     pub(crate) ended: Notify,
 }
@@ -137,7 +138,7 @@ impl Shipping {
             followers: Followers::new(Arc::clone(&clock)),
             clock,
             counters: SnapshotCounters::default(),
-            state: Mutex::default(),
+            state: Lock::default(),
             ended: Notify::new(),
         }
     }
@@ -150,7 +151,7 @@ impl Shipping {
         pinned: &PinnedVersion,
     ) -> Shipment {
         let bytes = image::bytes_of(pinned);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let number = state.next;
         state.next += 1;
         state.transfers.push(Transfer {
@@ -200,7 +201,7 @@ impl Shipping {
     }
 
     pub(crate) fn running(&self) -> Vec<SnapshotTransfer> {
-        let state = self.lock();
+        let state = self.state.lock();
         let running = state.transfers.iter().filter(|held| held.ended.is_none());
         running.map(|held| held.progress).collect()
     }
@@ -224,7 +225,7 @@ impl Shipping {
 
     /// Records a purge. A snapshot whose next entry is purged is no longer worth resuming.
     pub(crate) fn discarded(&self, through: LogIndex) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.discarded = state.discarded.max(Some(through));
         let is_useless = |(meta, _): &(Meta, PinnedVersion)| next_of(meta) <= through;
         if state.sent_last.as_ref().is_some_and(is_useless) {
@@ -237,7 +238,7 @@ impl Shipping {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let cost = Duration::from_micros(bytes.saturating_mul(1_000_000) / self.bytes_per_second);
         let turn = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let now = Instant::now();
             let turn = state.free_at.map_or(now, |free| free.max(now));
             state.free_at = Some(turn + cost);
@@ -249,7 +250,7 @@ impl Shipping {
     /// Locks the state and drops expired transfers.
     fn current(&self) -> MutexGuard<'_, State> {
         let now = self.clock.monotonic();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state
             .transfers
             .retain(|transfer| !transfer.is_forgotten(now));
@@ -258,12 +259,6 @@ impl Shipping {
             state.sent_last = None;
         }
         state
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 }
 
@@ -281,7 +276,7 @@ impl Shipment {
     }
 
     fn change(&self, change: impl FnOnce(&mut Transfer)) {
-        let mut state = self.shipping.lock();
+        let mut state = self.shipping.state.lock();
         let mut transfers = state.transfers.iter_mut();
         if let Some(own) = transfers.find(|transfer| transfer.number == self.number) {
             change(own);

@@ -77,21 +77,21 @@ fn only_redis_requests_on_tables_are_queued_and_applied_ones_are_dropped() {
     let payload = entry_of(2, 1, &[redis("lpop l")]);
     let ahead = spawn(&FlushedState::default());
     ahead.appended(NEXT, &payload);
-    assert_eq!(ahead.shared.queue().len(), 0);
+    assert_eq!(ahead.shared.queue.lock().len(), 0);
 
     let (state, ahead) = cold();
     ahead.appended(
         NEXT,
         &entry_of(2, 1, &[Operation::Delete { key: "l".into() }]),
     );
-    assert_eq!(ahead.shared.queue().len(), 0);
+    assert_eq!(ahead.shared.queue.lock().len(), 0);
     for _ in 0..2 * QUEUE_COUNT_MAX {
         ahead.appended(NEXT, &payload);
     }
-    assert_eq!(ahead.shared.queue().len(), QUEUE_COUNT_MAX);
+    assert_eq!(ahead.shared.queue.lock().len(), QUEUE_COUNT_MAX);
     ahead.shared.unflushed.written(Some(NEXT));
     assert_eq!(run(&state), 0);
-    assert_eq!(ahead.shared.queue().len(), 0);
+    assert_eq!(ahead.shared.queue.lock().len(), 0);
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn cached_workload_is_only_sampled_until_a_read_needs_the_disk() {
         let payload = entry_of(2, 1, &[redis(line)]);
         let counts = (0..count).map(|_| {
             ahead.appended(NEXT, &payload);
-            let count = ahead.shared.queue().len();
+            let count = ahead.shared.queue.lock().len();
             run(&state);
             count
         });

@@ -5,10 +5,10 @@
 //! receiver has committed for another. The sender therefore announces these ids before a snapshot.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard};
 
 use kelp_storage::{Log, LogIndex, LogPosition};
 
+use crate::base::lock::Lock;
 use crate::base::type_config::{LogId, log_id_of};
 
 /// Two for each of the last eight leader changes. Each costs a small message per snapshot.
@@ -17,7 +17,7 @@ const IDS_MAX: usize = 16;
 /// The ids on both sides of each leader change that this process has discarded. All are committed.
 #[derive(Debug, Default)]
 pub(crate) struct TermBoundaries {
-    ids: Mutex<VecDeque<LogId>>,
+    ids: Lock<VecDeque<LogId>>,
 }
 
 impl TermBoundaries {
@@ -29,7 +29,7 @@ impl TermBoundaries {
         let Some((mut from, end)) = log.purged().or(log.first()).zip(end) else {
             return;
         };
-        let mut ids = self.lock();
+        let mut ids = self.ids.lock();
         while let Some([before, after]) = first_change(log, from, end) {
             ids.extend([before, after].map(log_id_of));
             let excess = ids.len().saturating_sub(IDS_MAX);
@@ -40,13 +40,7 @@ impl TermBoundaries {
 
     /// The ids, oldest first.
     pub(crate) fn ids(&self) -> Vec<LogId> {
-        self.lock().iter().copied().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<LogId>> {
-        self.ids
-            .lock()
-            .expect("nothing panics while it holds this lock")
+        self.ids.lock().iter().copied().collect()
     }
 }
 

@@ -1,9 +1,11 @@
 //! The local estimate of the replicated clock, advanced by the machine's boottime.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use kelp_seams::Clock;
 use kelp_state::{MachineClock, StampMillis};
+
+use crate::base::lock::Lock;
 
 /// Older replies, as seen after a suspend, are ignored: TTLs must be accurate to a second.
 const ANSWER_MILLIS_MAX: u64 = 1_000;
@@ -16,7 +18,7 @@ const ANSWER_MILLIS_MAX: u64 = 1_000;
 pub(crate) struct CountedClock {
     clock: Arc<dyn Clock>,
     /// Replicated clock minus boottime, in milliseconds; `None` while unknown.
-    ahead: Mutex<Option<i64>>,
+    ahead: Lock<Option<i64>>,
 }
 
 impl CountedClock {
@@ -24,7 +26,7 @@ impl CountedClock {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
-            ahead: Mutex::default(),
+            ahead: Lock::default(),
         }
     }
 
@@ -33,7 +35,7 @@ impl CountedClock {
     pub(crate) fn resume(&self, before: MachineClock) -> bool {
         let is_same = self.clock.machine_boot() == Some(before.boot);
         if is_same {
-            self.lock().get_or_insert(before.ahead_millis);
+            self.ahead.lock().get_or_insert(before.ahead_millis);
         }
         is_same
     }
@@ -41,7 +43,7 @@ impl CountedClock {
     /// The current time, at least `applied`; `None` while unknown.
     pub(crate) fn now(&self, applied: StampMillis) -> Option<StampMillis> {
         let passed = self.passed();
-        let mut ahead = self.lock();
+        let mut ahead = self.ahead.lock();
         let now = after(passed, (*ahead)?).max(applied);
         *ahead = Some(difference(now, passed));
         Some(now)
@@ -49,11 +51,11 @@ impl CountedClock {
 
     /// Whether [`now`](Self::now) returns a time.
     pub(crate) fn is_known(&self) -> bool {
-        self.lock().is_some()
+        self.ahead.lock().is_some()
     }
 
     pub(crate) fn set(&self, now: StampMillis) {
-        *self.lock() = Some(difference(now, self.passed()));
+        *self.ahead.lock() = Some(difference(now, self.passed()));
     }
 
     /// Syncs to a leader time `shown`, read within the last `within_millis`. The clock moves only
@@ -64,7 +66,7 @@ impl CountedClock {
         }
         let passed = self.passed();
         let latest = StampMillis::new(shown.get().saturating_add(within_millis));
-        let mut ahead = self.lock();
+        let mut ahead = self.ahead.lock();
         let now = ahead.map_or(shown, |ahead| after(passed, ahead));
         *ahead = Some(difference(now.clamp(shown, latest), passed));
     }
@@ -73,18 +75,12 @@ impl CountedClock {
     pub(crate) fn machine_clock(&self) -> Option<MachineClock> {
         Some(MachineClock {
             boot: self.clock.machine_boot()?,
-            ahead_millis: (*self.lock())?,
+            ahead_millis: (*self.ahead.lock())?,
         })
     }
 
     fn passed(&self) -> u64 {
         self.clock.boottime().as_millis()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<i64>> {
-        self.ahead
-            .lock()
-            .expect("nothing panics while it holds this lock")
     }
 }
 
