@@ -183,6 +183,18 @@ fn end_of(through: Option<LogIndex>) -> u64 {
     through.map_or(0, |through| through.next().get())
 }
 
+/// What the applier needs from the replica.
+pub(crate) struct ApplierParts {
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) keyspace: Keyspace,
+    pub(crate) node: NodeId,
+    pub(crate) observer: Arc<dyn ApplyObserver>,
+    pub(crate) unflushed: Arc<Unflushed>,
+    pub(crate) changes: Changes,
+    /// The feature versions that this binary supports.
+    pub(crate) known: KnownFeatures,
+}
+
 /// Hands work to the applier job. Clones refer to the same job.
 #[derive(Clone)]
 pub(crate) struct Applier {
@@ -195,15 +207,16 @@ pub(crate) struct Applier {
 
 impl Applier {
     /// Spawns the job, which resumes after the last entry applied to `keyspace`.
-    pub(crate) fn spawn(
-        (executor, clock): (&dyn Executor, Arc<dyn Clock>),
-        keyspace: Keyspace,
-        node: NodeId,
-        observer: Arc<dyn ApplyObserver>,
-        unflushed: Arc<Unflushed>,
-        changes: Changes,
-        known: KnownFeatures,
-    ) -> Result<Self, StateError> {
+    pub(crate) fn spawn(executor: &dyn Executor, parts: ApplierParts) -> Result<Self, StateError> {
+        let ApplierParts {
+            clock,
+            keyspace,
+            node,
+            observer,
+            unflushed,
+            changes,
+            known,
+        } = parts;
         let entries = EntryApplier::load(&keyspace.view())?;
         changes.restart(entries.last_revision());
         let start = job::progress_of(&entries);

@@ -7,12 +7,12 @@
 
 mod cluster;
 mod local_bus;
+mod recorder;
 mod stepping;
 mod virtual_time;
 
-pub(crate) use cluster::{
-    Cluster, ClusterOptions, Part, Recorder, attempt, entry, member, put, sub_batch,
-};
+pub(crate) use cluster::{Cluster, ClusterOptions, Part, attempt, entry, member, put, sub_batch};
 pub(crate) use local_bus::{LocalNetwork, Verdict};
+pub(crate) use recorder::{Recorder, applier_parts};
 pub(crate) use stepping::stepping;
 pub(crate) use virtual_time::{VirtualClock, eventually, within_timeout};

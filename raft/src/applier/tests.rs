@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use kelp_seams::{Clock, ManualClock, SeededRng, SteppedExecutor};
-use kelp_state::testing::{KNOWN_FEATURES, keyspace};
+use kelp_state::testing::keyspace;
 use kelp_state::{
-    BatchNumber, Changes, Entry, LogIndex, Operation, StampMillis, StateView, SubBatchBuilder,
-    SubBatchId, VALUE_BYTES_MAX,
+    BatchNumber, Entry, LogIndex, Operation, StampMillis, StateView, SubBatchBuilder, SubBatchId,
+    VALUE_BYTES_MAX,
 };
 use kelp_storage::{
     Boot, Database, DatabaseOptions, EntryTerm, Fault, FaultFs, FaultOperation, FaultRule,
@@ -17,25 +17,15 @@ use kelp_storage::{
 };
 
 use super::*;
-use crate::applier::observer::ApplyObserver;
 use crate::base::type_config::{EntryBytes, LogPayload, RaftEntry, log_id_of};
-use crate::testing::Recorder;
+use crate::testing::{Recorder, applier_parts};
 
 #[test]
 fn chunk_that_comes_after_the_stop_fails_at_once() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::new());
     let executor = SteppedExecutor::new(Arc::clone(&clock));
-    let observer = Arc::new(Recorder::default());
     let unflushed = Arc::new(Unflushed::new(1));
-    let spawned = Applier::spawn(
-        (&executor, clock),
-        keyspace(),
-        NodeId::new(1),
-        observer,
-        unflushed,
-        Changes::new(1 << 20),
-        KNOWN_FEATURES,
-    );
+    let spawned = Applier::spawn(&executor, applier_parts(clock, keyspace(), unflushed));
     let applier = spawned.unwrap();
     let before = applier.apply(Chunk::default(), ApplyMode::Running);
     let mut before = Box::pin(before);
@@ -79,17 +69,10 @@ impl Full {
         let options = DatabaseOptions::for_tests();
         let database = Database::open(Path::new("/data"), options, seams).unwrap();
         let keyspace = database.unlogged_keyspace("state").unwrap();
-        let observer = Arc::new(Recorder::default());
         let unflushed = Arc::new(Unflushed::new(u64::MAX));
-        let node = NodeId::new(1);
         let applier = Applier::spawn(
-            (&*executor, clock.clone()),
-            keyspace.clone(),
-            node,
-            observer,
-            unflushed,
-            Changes::new(1 << 20),
-            KNOWN_FEATURES,
+            &*executor,
+            applier_parts(clock.clone(), keyspace.clone(), unflushed),
         );
         while keyspace.has_room() {
             let mut batch = WriteBatch::new();
@@ -169,20 +152,13 @@ fn entry_of(index: u64, operations: &[Operation]) -> RaftEntry {
 fn chunk_with_large_writes_is_split_at_entry_boundaries() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::new());
     let executor = SteppedExecutor::new(Arc::clone(&clock));
-    let observer = Arc::new(Recorder::default());
     let (keyspace, unflushed) = (keyspace(), Arc::new(Unflushed::new(u64::MAX)));
-    let notified = Arc::clone(&observer) as Arc<dyn ApplyObserver>;
-    let node = NodeId::new(1);
-    let applier = Applier::spawn(
-        (&executor, clock),
-        keyspace.clone(),
-        node,
-        notified,
-        unflushed,
-        Changes::new(1 << 20),
-        KNOWN_FEATURES,
-    )
-    .unwrap();
+    let observer = Arc::new(Recorder::default());
+    let parts = ApplierParts {
+        observer: observer.clone(),
+        ..applier_parts(clock, keyspace.clone(), unflushed)
+    };
+    let applier = Applier::spawn(&executor, parts).unwrap();
     let key = Bytes::from_static(b"k");
     let large = Bytes::from(vec![1; VALUE_BYTES_MAX - 100]);
     let (append, byte) = (

@@ -225,7 +225,10 @@ impl Server {
     fn confirm(&self, from: NodeId, body: Bytes) -> Result<Answer, HandleError> {
         let request = message::decode_confirm(body).map_err(|error| malformed(&error))?;
         check_sender(from, &request.vote)?;
-        let reply = (request.round, self.submitted_vote.confirms(&request.vote));
+        let reply = message::ConfirmReply {
+            round: request.round,
+            confirms: self.submitted_vote.confirms(&request.vote),
+        };
         let answer = std::future::ready(Ok(message::encode_confirm_reply(&reply)));
         Ok(answer.boxed())
     }

@@ -305,7 +305,7 @@ impl ReadIndex {
                 Err(CallError::Bus(BusError::Outdated)) => Some(Answer::Outdated),
                 Err(_) => None,
                 Ok(body) => match message::decode_confirm_reply(body) {
-                    Ok((answered, confirms)) => (answered == round).then(|| Answer::of(confirms)),
+                    Ok(reply) => (reply.round == round).then(|| Answer::of(reply.confirms)),
                     Err(error) => {
                         tracing::warn!(peer = %voter, %error, "malformed confirmation reply");
                         None

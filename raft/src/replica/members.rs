@@ -52,7 +52,7 @@ impl Raft {
         let turn = self.inner.changing_members.try_lock();
         let _turn = turn.map_err(|_| MemberError::Busy)?;
         self.catch_up(deadline).await?;
-        let status = self.status_as_leader()?;
+        let mut status = self.status_as_leader()?;
         let found = status.members_since.ok_or(MemberError::NoQuorum)?;
         if let Some(expected) = expected.filter(|expected| *expected != found) {
             return Err(MemberError::Changed { expected, found });
@@ -81,8 +81,13 @@ impl Raft {
         else {
             return self.change_from(&status, found, change, deadline).await;
         };
-        let left = self.remove_for_renewal((status, found), (node, directory, boot), deadline);
-        let (status, found, known) = left.await?;
+        let renewal = renewal::Renewal {
+            node,
+            directory,
+            boot,
+        };
+        let removed = self.remove_for_renewal(&mut status, found, renewal, deadline);
+        let (found, known) = removed.await?;
         let back = MemberChange::Renew {
             node,
             directory,

@@ -11,10 +11,9 @@ use std::io;
 use std::sync::Arc;
 
 use kelp_state::{Changes, LogIndex, StateError, StateReader, UnknownFeatures};
-
 use kelp_storage::{Log, StorageError};
 
-use crate::applier::{Applier, ApplyMode, Chunk, Unflushed};
+use crate::applier::{Applier, ApplierParts, ApplyMode, Chunk, Unflushed};
 use crate::base::error::StartError;
 use crate::base::type_config::position_of;
 use crate::log::store::{LogStore, READ_BYTES_MAX};
@@ -40,18 +39,16 @@ pub(crate) async fn open_state(
         let used = view.features().map_err(state_error)?;
         options.features.check(used)?;
     }
-    let executor = &*parts.seams.executor;
-    let observer = Arc::clone(&parts.observer);
-    let spawned = Applier::spawn(
-        (executor, Arc::clone(&parts.seams.clock)),
+    let applier_parts = ApplierParts {
+        clock: Arc::clone(&parts.seams.clock),
         keyspace,
-        options.node,
-        observer,
+        node: options.node,
+        observer: Arc::clone(&parts.observer),
         unflushed,
-        changes.clone(),
-        options.features,
-    );
-    let applier = spawned.map_err(state_error)?;
+        changes: changes.clone(),
+        known: options.features,
+    };
+    let applier = Applier::spawn(&*parts.seams.executor, applier_parts).map_err(state_error)?;
     let start = async {
         catch_up(log, store, &applier).await?;
         let start = read_meta(&reader.view()).map_err(state_error)?;

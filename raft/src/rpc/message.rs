@@ -24,8 +24,8 @@ pub(crate) use election::{
 };
 pub use read::ReadPoint;
 pub(crate) use read::{
-    ConfirmRequest, ReadIndexReply, decode_confirm, decode_confirm_reply, decode_read_reply,
-    encode_confirm, encode_confirm_reply, encode_read_reply,
+    ConfirmReply, ConfirmRequest, ReadIndexReply, decode_confirm, decode_confirm_reply,
+    decode_read_reply, encode_confirm, encode_confirm_reply, encode_read_reply,
 };
 pub(crate) use snapshot::{
     BEGIN_BYTES_MAX, CHUNK_BYTES_MAX, Meta, Position, SnapshotBegin, SnapshotChunk, SnapshotReply,

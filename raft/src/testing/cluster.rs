@@ -18,8 +18,8 @@ use kelp_storage::{Database, DatabaseOptions, Direction, FaultFs, MemFs, Seams};
 use tokio::time::Instant;
 
 use super::stepping::{stepping, wait_unless};
-use super::{LocalNetwork, VirtualClock, eventually, within_timeout};
-use crate::applier::observer::{ApplyObserver, OwnSubBatch};
+use super::{LocalNetwork, Recorder, VirtualClock, eventually, within_timeout};
+use crate::applier::observer::ApplyObserver;
 use crate::base::timing::Timing;
 use crate::replica::options::{
     APPEND_ENTRIES_MAX, CHANGES_BYTES_MAX, FixedOptions, RaftOptions, RaftParts,
@@ -481,32 +481,5 @@ async fn pump(pumps: Pumps) {
         };
         let steps: usize = ready.iter().map(|executor| executor.run_until_idle()).sum();
         wait_unless(steps > 0).await;
-    }
-}
-
-/// An observed sub-batch: entry, batch, outcome, and the applied index of its view.
-type Seen = (LogIndex, BatchNumber, SubBatchOutcome, Option<LogIndex>);
-
-/// Records the applier's notifications.
-#[derive(Default)]
-pub(crate) struct Recorder {
-    pub(crate) seen: Mutex<Vec<Seen>>,
-    /// The indexes of installed snapshots.
-    pub(crate) installed: Mutex<Vec<LogIndex>>,
-    installs: Arc<AtomicU64>,
-}
-
-impl ApplyObserver for Recorder {
-    fn applied(&self, index: LogIndex, own: &[OwnSubBatch<'_>]) {
-        let mut seen = self.seen.lock().unwrap();
-        for own in own {
-            let applied = own.view.applied().unwrap();
-            seen.push((index, own.batch, own.outcome.clone(), applied));
-        }
-    }
-
-    fn installed(&self, index: LogIndex, _own_last: Option<(Boot, BatchNumber)>) {
-        self.installed.lock().unwrap().push(index);
-        self.installs.fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -16,15 +16,28 @@ use kelp_storage::DatabaseId;
 use crate::replica::member_change::{MemberChange, MemberError};
 use crate::replica::{Raft, RaftStatus};
 
+/// The node that asks to rejoin, and the proof that it is the former member.
+pub(super) struct Renewal {
+    pub(super) node: NodeId,
+    pub(super) directory: DatabaseId,
+    pub(super) boot: Boot,
+}
+
 impl Raft {
-    /// Removes `node` if it is a member. Returns the updated status, the membership index, and the
-    /// node's former member record.
+    /// Removes the node from the membership at index `found`, and from `status`, if it is a member.
+    /// Returns the index of the membership without it, and its former member record.
     pub(super) async fn remove_for_renewal(
         &self,
-        (mut status, found): (RaftStatus, LogIndex),
-        (node, directory, boot): (NodeId, DatabaseId, Boot),
+        status: &mut RaftStatus,
+        found: LogIndex,
+        renewal: Renewal,
         deadline: Duration,
-    ) -> Result<(RaftStatus, LogIndex, Option<Member>), MemberError> {
+    ) -> Result<(LogIndex, Option<Member>), MemberError> {
+        let Renewal {
+            node,
+            directory,
+            boot,
+        } = renewal;
         let known = self.state().view().directory_of(node);
         let known = known.map_err(|error| MemberError::Invalid(error.to_string()))?;
         if known != Some(directory) {
@@ -48,10 +61,10 @@ impl Raft {
             if let Some((voter, _)) = others.find(|(voter, _)| matched(voter) < Some(found)) {
                 return Err(MemberError::Unheard { node, by: *voter });
             }
-            return Ok((status, found, None));
+            return Ok((found, None));
         };
         let removal = MemberChange::Remove { node, force: false };
-        let removed = self.change_from(&status, found, removal, deadline).await?;
+        let removed = self.change_from(status, found, removal, deadline).await?;
         let mut updates = self.status_watch();
         let known = async {
             while self.status().members_since < Some(removed.since) {
@@ -69,6 +82,6 @@ impl Raft {
             join_by: None,
             ..member
         };
-        Ok((status, removed.since, Some(member)))
+        Ok((removed.since, Some(member)))
     }
 }

@@ -109,19 +109,28 @@ pub(crate) fn decode_confirm(body: Bytes) -> Result<ConfirmRequest, CodecError> 
     Ok(request)
 }
 
-/// The round that is answered, and whether the replier confirms the leader.
-pub(crate) type ConfirmReply = (u64, bool);
+/// The answer to a [`ConfirmRequest`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ConfirmReply {
+    /// The round of the request.
+    pub(crate) round: u64,
+    /// Whether the voter knows of no later leader or candidate.
+    pub(crate) confirms: bool,
+}
 
-pub(crate) fn encode_confirm_reply((round, confirms): &ConfirmReply) -> Bytes {
+pub(crate) fn encode_confirm_reply(reply: &ConfirmReply) -> Bytes {
     let mut out = BytesMut::with_capacity(8 + 1);
-    out.put_u64(*round);
-    out.put_u8(u8::from(*confirms));
+    out.put_u64(reply.round);
+    out.put_u8(u8::from(reply.confirms));
     out.freeze()
 }
 
 pub(crate) fn decode_confirm_reply(body: Bytes) -> Result<ConfirmReply, CodecError> {
     let mut reader = Reader::new(body);
-    let reply = (reader.u64("round")?, reader.flag("leader confirmed")?);
+    let reply = ConfirmReply {
+        round: reader.u64("round")?,
+        confirms: reader.flag("leader confirmed")?,
+    };
     reader.finish()?;
     Ok(reply)
 }

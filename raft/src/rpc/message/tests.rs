@@ -99,7 +99,11 @@ fn messages_keep_their_bytes() {
     };
     golden::check("peer_read_reply.bin", &reply.encode());
     golden::check("peer_confirm.bin", &encode_confirm(GROUP, &confirm()));
-    golden::check("peer_confirm_reply.bin", &encode_confirm_reply(&(9, true)));
+    let reply = ConfirmReply {
+        round: 9,
+        confirms: true,
+    };
+    golden::check("peer_confirm_reply.bin", &encode_confirm_reply(&reply));
 }
 
 fn confirm() -> ConfirmRequest {
@@ -113,7 +117,8 @@ fn confirm() -> ConfirmRequest {
 fn a_confirm_request_survives_the_wire() {
     let encoded = encode_confirm(GROUP, &confirm());
     assert_eq!(decode_confirm(body(encoded)).unwrap(), confirm());
-    for reply in [(0, false), (u64::MAX, true)] {
+    for (round, confirms) in [(0, false), (u64::MAX, true)] {
+        let reply = ConfirmReply { round, confirms };
         let decoded = decode_confirm_reply(encode_confirm_reply(&reply));
         assert_eq!(decoded.unwrap(), reply);
     }

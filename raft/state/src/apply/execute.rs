@@ -81,15 +81,12 @@ impl Execution<'_> {
         let first = self.next_revision.get();
         for (position, command) in (0_u64..).zip(Commands::new(&sub_batch.commands).take(count)) {
             // Positions have 16 bits of their own: the sum cannot overflow, see `first_revision`.
-            let revision = Revision::new(first + position);
-            self.revision = revision;
+            self.revision = Revision::new(first + position);
             let command = command.map_err(|_| ReplyStatus::Malformed);
             let reply = match command.and_then(|command| self.authenticate(&command)) {
                 Ok(command) => match command.head.identity {
-                    Some(identity) => {
-                        self.run_once(sub_batch.id.node, &command, identity, revision)?
-                    }
-                    None => self.run_command(sub_batch.id.node, &command, revision)?,
+                    Some(identity) => self.run_once(sub_batch.id.node, &command, identity)?,
+                    None => self.run_command(sub_batch.id.node, &command)?,
                 },
                 Err(status) => CommandReply::of(status),
             };
@@ -137,7 +134,6 @@ impl Execution<'_> {
         &mut self,
         node: NodeId,
         command: &CommandRef<'_>,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         if needed_by(command.head.opcode) > self.features {
             return Ok(CommandReply::of(ReplyStatus::UnknownOpcode));
@@ -158,7 +154,7 @@ impl Execution<'_> {
             self.store_overlay();
         }
         let (first_change, first_event) = (self.changes.len(), self.redis.effects.events.len());
-        let reply = self.execute(node, command.head.database, operation, revision)?;
+        let reply = self.execute(node, command.head.database, operation)?;
         self.record_removals(first_change, first_event);
         if self.redis.settings != Settings::default() {
             self.notify_keyspace(&operation, first_change);
@@ -172,52 +168,47 @@ impl Execution<'_> {
         node: NodeId,
         database: u8,
         operation: OperationRef<'_>,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let reply = match operation {
-            OperationRef::Put { key, value, expiry } => {
-                self.put(database, (key, value), expiry, revision)
-            }
-            OperationRef::Delete { key } => self.delete(database, key, revision),
+            OperationRef::Put { key, value, expiry } => self.put(database, key, value, expiry),
+            OperationRef::Delete { key } => self.delete(database, key),
             OperationRef::CompareAndSwap {
                 key,
                 condition,
                 value,
                 expiry,
-            } => self.compare_and_swap(database, key, condition, (value, expiry), revision),
-            OperationRef::Batch(batch) => self.batch(database, batch, revision),
+            } => self.compare_and_swap(database, key, condition, value, expiry),
+            OperationRef::Batch(batch) => self.batch(database, batch),
             OperationRef::Increment { key, delta, expiry } => {
-                self.increment(database, key, (delta, expiry), revision)
+                self.increment(database, key, delta, expiry)
             }
-            OperationRef::Expire { key, expiry } => self.expire(database, key, expiry, revision),
-            OperationRef::Sweep { from, count_max } => self.sweep(from, count_max, revision),
-            OperationRef::Append { key, value } => self.append(database, key, value, revision),
+            OperationRef::Expire { key, expiry } => self.expire(database, key, expiry),
+            OperationRef::Sweep { from, count_max } => self.sweep(from, count_max),
+            OperationRef::Append { key, value } => self.append(database, key, value),
             OperationRef::DeleteRange {
                 count_max,
                 first,
                 end,
-            } => self.delete_range(database, count_max, (first, end), revision),
+            } => self.delete_range(database, count_max, first, end),
             OperationRef::Redis { request } => self.redis(node, database, request),
             OperationRef::Access { command } => Ok(self.change_access(node, command)),
             OperationRef::Get { key } => self.get(database, key),
-            OperationRef::Transaction(transaction) => {
-                self.transaction(node, database, transaction, revision)
-            }
-            OperationRef::HashAt { bytes_max, from } => Ok(self.hash_at(bytes_max, from, revision)),
-            OperationRef::RaiseFeatures { version } => Ok(self.raise_features(version, revision)),
-            OperationRef::OpenSession => Ok(self.open_session(revision)),
+            OperationRef::Transaction(transaction) => self.transaction(node, database, transaction),
+            OperationRef::HashAt { bytes_max, from } => Ok(self.hash_at(bytes_max, from)),
+            OperationRef::RaiseFeatures { version } => Ok(self.raise_features(version)),
+            OperationRef::OpenSession => Ok(self.open_session()),
             OperationRef::CloseSession { session }
                 if self.owns(session) && self.close_session(session) =>
             {
-                Ok(CommandReply::done(revision))
+                Ok(CommandReply::done(self.revision))
             }
             OperationRef::CloseSession { .. } => Ok(CommandReply::of(ReplyStatus::NotFound)),
-            OperationRef::Announce { directory } => self.announce(node, directory, revision),
-            OperationRef::SetUnixOffset { millis } => Ok(self.set_unix_offset(millis, revision)),
+            OperationRef::Announce { directory } => self.announce(node, directory),
+            OperationRef::SetUnixOffset { millis } => Ok(self.set_unix_offset(millis)),
             OperationRef::NoteMachine { clock } => {
                 let key = StateKey::MachineClock { node }.encode();
                 self.batch.put(key, encode_machine(clock));
-                Ok(CommandReply::done(revision))
+                Ok(CommandReply::done(self.revision))
             }
         };
         match reply {
@@ -232,9 +223,9 @@ impl Execution<'_> {
     fn put(
         &mut self,
         database: u8,
-        (key, value): (&[u8], &[u8]),
+        key: &[u8],
+        value: &[u8],
         expiry: Expiry,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let engine_key = self.record_key(database, key);
         let kept = match expiry {
@@ -244,19 +235,14 @@ impl Execution<'_> {
             _ => None,
         };
         let expire_at = self.deadline(expiry, kept);
-        put_record_head(revision, expire_at, &mut self.arena);
+        put_record_head(self.revision, expire_at, &mut self.arena);
         self.arena.extend_from_slice(value);
         let record = self.cut();
         self.write(engine_key, record, expire_at, kept);
-        Ok(CommandReply::done(revision))
+        Ok(CommandReply::done(self.revision))
     }
 
-    fn delete(
-        &mut self,
-        database: u8,
-        key: &[u8],
-        revision: Revision,
-    ) -> Result<CommandReply, StateError> {
+    fn delete(&mut self, database: u8, key: &[u8]) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
         let Some(value) = self.read(&key)? else {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
@@ -268,11 +254,11 @@ impl Execution<'_> {
         if dead {
             return Ok(CommandReply::of(ReplyStatus::NotFound));
         }
-        Ok(CommandReply::done(revision))
+        Ok(CommandReply::done(self.revision))
     }
 
     /// Requests a background hash of the range, and stores its start for the next leader.
-    fn hash_at(&mut self, bytes_max: u32, from: &[u8], revision: Revision) -> CommandReply {
+    fn hash_at(&mut self, bytes_max: u32, from: &[u8]) -> CommandReply {
         let from = Bytes::copy_from_slice(from);
         let pass = HashPass {
             clock: self.now().clock,
@@ -280,16 +266,16 @@ impl Execution<'_> {
         };
         self.batch.put(MetaKey::HashPass.to_bytes(), pass.encode());
         self.hash_range = Some(HashRange { bytes_max, from });
-        CommandReply::done(revision)
+        CommandReply::done(self.revision)
     }
 
-    fn raise_features(&mut self, version: u32, revision: Revision) -> CommandReply {
+    fn raise_features(&mut self, version: u32) -> CommandReply {
         if version > self.features {
             self.features = version;
             let record = encode_features(version);
             self.batch.put(MetaKey::FeatureVersion.to_bytes(), record);
         }
-        CommandReply::done(revision)
+        CommandReply::done(self.revision)
     }
 
     /// Binds a node permanently to the first data directory it announces. Any other directory lacks
@@ -298,7 +284,6 @@ impl Execution<'_> {
         &mut self,
         node: NodeId,
         directory: DatabaseId,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let key = StateKey::NodeDirectory { node }.encode();
         if let Some(value) = self.read(&key)? {
@@ -310,7 +295,7 @@ impl Execution<'_> {
         } else {
             self.batch.put(key, encode_directory(directory));
         }
-        Ok(CommandReply::done(revision))
+        Ok(CommandReply::done(self.revision))
     }
 
     /// Reads the engine's `key`, including pending writes.

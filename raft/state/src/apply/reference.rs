@@ -194,7 +194,7 @@ impl ReferenceModel {
             if is_forbidden {
                 return CommandReply::of(ReplyStatus::Forbidden);
             }
-            let reply = model.run((node, id), &command, revision);
+            let reply = model.run(node, id, &command, revision);
             if lacks_budget(&reply) {
                 return reply;
             }
@@ -236,7 +236,8 @@ impl ReferenceModel {
 
     fn run(
         &mut self,
-        (node, user): (NodeId, UserId),
+        node: NodeId,
+        user: UserId,
         command: &CommandRef<'_>,
         revision: Revision,
     ) -> CommandReply {
@@ -281,7 +282,7 @@ impl ReferenceModel {
                 count_max,
                 first,
                 end,
-            } => self.delete_range(database, count_max, (first, end), revision),
+            } => self.delete_range(database, count_max, first, end, revision),
             OperationRef::Sweep { from, count_max } => self.sweep(from, count_max, revision),
             OperationRef::RaiseFeatures { version } => {
                 self.has_dates |= version >= 5;

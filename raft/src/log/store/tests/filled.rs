@@ -9,8 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt, stream};
-use kelp_state::testing::KNOWN_FEATURES;
-use kelp_state::{Changes, GroupId, NodeId, StateReader};
+use kelp_state::{GroupId, StateReader};
 use kelp_storage::{Keyspace, PinnedVersion, StagedVersion};
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -21,7 +20,7 @@ use crate::base::type_config::{LogId, LogPayload, RaftEntry, StoredMembership, T
 use crate::rpc::message::Meta;
 use crate::snapshot::state_machine::{Builder, StateMachine};
 use crate::snapshot::{self, Image, Shipping, Snapshot};
-use crate::testing::Recorder;
+use crate::testing::applier_parts;
 
 /// Bytes that are copied at once.
 const COPIED_BYTES: usize = 1 << 16;
@@ -37,20 +36,14 @@ impl SuiteAdapter {
     pub(super) fn new(engine: &Arc<Engine>) -> Self {
         let state = StateReader::open(&engine.database, GroupId::new(0)).unwrap();
         let keyspace = state.keyspace().clone();
-        let observer = Arc::new(Recorder::default());
-        let node = NodeId::new(1);
         let unflushed = Arc::new(Unflushed::new(u64::MAX));
         let executor = engine.executor();
-        let spawned = Applier::spawn(
-            (&*executor, Arc::clone(&engine.clock)),
+        let parts = applier_parts(
+            Arc::clone(&engine.clock),
             keyspace.clone(),
-            node,
-            observer,
             Arc::clone(&unflushed),
-            Changes::new(1 << 20),
-            KNOWN_FEATURES,
         );
-        let applier = spawned.unwrap();
+        let applier = Applier::spawn(&*executor, parts).unwrap();
         let start = snapshot::read_meta(&state.view()).unwrap();
         let shipping = Arc::new(Shipping::new(executor, Arc::clone(&engine.clock), u64::MAX));
         Self {

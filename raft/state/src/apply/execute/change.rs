@@ -13,8 +13,8 @@ impl Execution<'_> {
         database: u8,
         key: &[u8],
         condition: ConditionRef<'_>,
-        (value, expiry): (Option<&[u8]>, Expiry),
-        revision: Revision,
+        value: Option<&[u8]>,
+        expiry: Expiry,
     ) -> Result<CommandReply, StateError> {
         let engine_key = self.record_key(database, key);
         let found = match condition {
@@ -31,9 +31,9 @@ impl Execution<'_> {
             });
         }
         let Some(value) = value else {
-            return self.delete(database, key, revision);
+            return self.delete(database, key);
         };
-        self.put(database, (key, value), expiry, revision)
+        self.put(database, key, value, expiry)
     }
 
     /// Adds to a decimal integer and answers with the sum. The deadline of a key that exists stays.
@@ -41,8 +41,8 @@ impl Execution<'_> {
         &mut self,
         database: u8,
         key: &[u8],
-        (delta, expiry): (i64, Expiry),
-        revision: Revision,
+        delta: i64,
+        expiry: Expiry,
     ) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
         let found = self.read_plain(&key)?;
@@ -60,14 +60,14 @@ impl Execution<'_> {
             Some(_) => kept,
             None => self.deadline(expiry, None),
         };
-        put_record_head(revision, expire_at, &mut self.arena);
+        put_record_head(self.revision, expire_at, &mut self.arena);
         write!(self.arena, "{sum}").expect("a buffer takes all writes");
         let record = self.cut();
         let value = record.slice(RECORD_HEAD_BYTES..);
         self.write(key, record, expire_at, kept);
         Ok(CommandReply {
             value,
-            ..CommandReply::done(revision)
+            ..CommandReply::done(self.revision)
         })
     }
 
@@ -77,7 +77,6 @@ impl Execution<'_> {
         database: u8,
         key: &[u8],
         value: &[u8],
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let engine_key = self.record_key(database, key);
         let found = self.read_plain(&engine_key)?;
@@ -91,7 +90,7 @@ impl Execution<'_> {
         if !self.may_work(before.len()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
-        put_record_head(revision, expire_at, &mut self.arena);
+        put_record_head(self.revision, expire_at, &mut self.arena);
         self.arena.extend_from_slice(before);
         self.arena.extend_from_slice(value);
         let record = self.cut();
@@ -99,7 +98,7 @@ impl Execution<'_> {
         write!(self.arena, "{bytes}").expect("a buffer takes all writes");
         Ok(CommandReply {
             value: self.cut(),
-            ..CommandReply::done(revision)
+            ..CommandReply::done(self.revision)
         })
     }
 }

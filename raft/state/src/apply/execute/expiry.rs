@@ -15,7 +15,7 @@ use super::Execution;
 use super::live_keys::LiveKeys;
 use crate::features::DATES;
 use crate::model::{
-    CommandReply, DELETE_RANGE_BYTES_MAX, Deadline, DecodeError, Expiry, ReplyStatus, Revision,
+    CommandReply, DELETE_RANGE_BYTES_MAX, Deadline, DecodeError, Expiry, ReplyStatus,
     SWEEP_KEYS_MAX,
 };
 use crate::state::{
@@ -33,11 +33,11 @@ impl Execution<'_> {
     }
 
     /// Sets the offset that is added to the replicated clock for comparison with dates.
-    pub(super) fn set_unix_offset(&mut self, millis: i64, revision: Revision) -> CommandReply {
+    pub(super) fn set_unix_offset(&mut self, millis: i64) -> CommandReply {
         self.applied.time.unix_offset = millis;
         let record = self.applied.encode();
         self.batch.put(MetaKey::Applied.to_bytes(), record);
-        CommandReply::done(revision)
+        CommandReply::done(self.revision)
     }
 
     /// Writes the record of the engine's `key`, and indexes its deadline unless it equals
@@ -70,7 +70,6 @@ impl Execution<'_> {
         database: u8,
         key: &[u8],
         expiry: Expiry,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let key = self.record_key(database, key);
         let Some((kind, found)) = self.read_live(&key)? else {
@@ -85,14 +84,14 @@ impl Execution<'_> {
         }
         if expire_at.is_some_and(|at| self.now().has_reached(at)) {
             self.remove_typed(key, kind, found)?;
-            return Ok(CommandReply::done(revision));
+            return Ok(CommandReply::done(self.revision));
         }
-        put_record_head(revision, expire_at, &mut self.arena);
+        put_record_head(self.revision, expire_at, &mut self.arena);
         self.arena[0] = kind as u8;
         self.arena.extend_from_slice(&found.value);
         let record = self.cut();
         self.write(key, record, expire_at, found.expire_at);
-        Ok(CommandReply::done(revision))
+        Ok(CommandReply::done(self.revision))
     }
 
     /// Removes expired keys with deadlines at or after `from`, on the same time scale. Replies with
@@ -101,7 +100,6 @@ impl Execution<'_> {
         &mut self,
         from: Deadline,
         count_max: u32,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         // Scanning the batch counts as work too.
         if !self.may_work(self.batch_work()) {
@@ -136,7 +134,7 @@ impl Execution<'_> {
         self.arena.put_u64(left_from.millis());
         Ok(CommandReply {
             value: self.cut(),
-            ..CommandReply::done(revision)
+            ..CommandReply::done(self.revision)
         })
     }
 

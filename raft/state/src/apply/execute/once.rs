@@ -16,7 +16,7 @@ use kelp_seams::mutant;
 use super::Execution;
 use crate::access::UserId;
 use crate::model::{
-    CommandIdentity, CommandRef, CommandReply, DecodeError, NodeId, ReplyStatus, Revision,
+    CommandIdentity, CommandRef, CommandReply, DecodeError, NodeId, ReplyStatus,
     SESSION_LONG_BYTES_MAX, SESSION_REPLY_BYTES_MAX, SESSION_WINDOW, SessionId, decode_replies,
     encode_replies,
 };
@@ -35,7 +35,6 @@ impl Execution<'_> {
         node: NodeId,
         command: &CommandRef<'_>,
         identity: CommandIdentity,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let CommandIdentity {
             session, sequence, ..
@@ -59,7 +58,7 @@ impl Execution<'_> {
         {
             return Ok(reply);
         }
-        let reply = self.run_command(node, command, revision)?;
+        let reply = self.run_command(node, command)?;
         // `TryAgain` is not stored: the client retries the command.
         if reply.status != ReplyStatus::TryAgain {
             record.highest = record.highest.max(sequence);
@@ -70,18 +69,18 @@ impl Execution<'_> {
     }
 
     /// Opens a session with `revision` as its id. At the limit, evicts the least recently used.
-    pub(super) fn open_session(&mut self, revision: Revision) -> CommandReply {
+    pub(super) fn open_session(&mut self) -> CommandReply {
         if !self.may_work(0) {
             return CommandReply::of(ReplyStatus::TryAgain);
         }
         while let Some(surplus) = self.sessions.surplus() {
             self.close_session(surplus);
         }
-        let session = SessionId::new(revision.get());
+        let session = SessionId::new(self.revision.get());
         self.sessions
             .put(session, SessionRecord::new(self.applied.position.index));
         self.sessions.set_owner(session, self.user_id());
-        CommandReply::done(revision)
+        CommandReply::done(self.revision)
     }
 
     /// Whether the session is of the current user. Any other could read its kept replies.

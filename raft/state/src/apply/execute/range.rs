@@ -7,7 +7,7 @@ use super::Execution;
 use super::live_keys::LiveKeys;
 use crate::model::{
     BatchRef, CommandReply, DELETE_RANGE_BYTES_MAX, DELETE_RANGE_KEYS_MAX, OperationRef,
-    ReplyStatus, Revision,
+    ReplyStatus,
 };
 use crate::state::{EntryStore, Record, StateError};
 
@@ -18,16 +18,15 @@ impl Execution<'_> {
         &mut self,
         database: u8,
         batch: BatchRef<'_>,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let mut statuses = BytesMut::with_capacity(batch.count());
         let mut all_done = true;
         for part in batch.parts() {
             let status = match part {
                 OperationRef::Put { key, value, expiry } => {
-                    self.put(database, (key, value), expiry, revision)?.status
+                    self.put(database, key, value, expiry)?.status
                 }
-                OperationRef::Delete { key } => self.delete(database, key, revision)?.status,
+                OperationRef::Delete { key } => self.delete(database, key)?.status,
                 _ => ReplyStatus::Malformed,
             };
             all_done &= status == ReplyStatus::Ok;
@@ -38,7 +37,7 @@ impl Execution<'_> {
         }
         Ok(CommandReply {
             value: statuses.freeze(),
-            ..CommandReply::done(revision)
+            ..CommandReply::done(self.revision)
         })
     }
 
@@ -47,8 +46,8 @@ impl Execution<'_> {
         &mut self,
         database: u8,
         count_max: u32,
-        (first, end): (&[u8], &[u8]),
-        revision: Revision,
+        first: &[u8],
+        end: &[u8],
     ) -> Result<CommandReply, StateError> {
         // Scanning the batch counts as work too.
         if !self.may_work(self.batch_work()) {
@@ -90,7 +89,7 @@ impl Execution<'_> {
             .put_slice(next.as_deref().and_then(|key| key.get(2..)).unwrap_or(&[]));
         Ok(CommandReply {
             value: self.cut(),
-            ..CommandReply::done(revision)
+            ..CommandReply::done(self.revision)
         })
     }
 }

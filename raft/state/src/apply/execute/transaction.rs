@@ -3,8 +3,8 @@
 use super::Execution;
 use crate::features::RELEASE_0_3_FEATURES;
 use crate::model::{
-    CommandReply, ConditionRef, NodeId, OperationRef, ReplyStatus, Revision,
-    TRANSACTION_RANGE_KEYS_MAX, TransactionAnswer, TransactionRef,
+    CommandReply, ConditionRef, NodeId, OperationRef, ReplyStatus, TRANSACTION_RANGE_KEYS_MAX,
+    TransactionAnswer, TransactionRef,
 };
 use crate::state::{StateError, reply_of};
 
@@ -26,16 +26,15 @@ impl Execution<'_> {
         node: NodeId,
         database: u8,
         transaction: TransactionRef<'_>,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         if self.features < RELEASE_0_3_FEATURES {
-            return self.run_branch(node, database, transaction, revision);
+            return self.run_branch(node, database, transaction);
         }
         if !self.may_work(0) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         let work_before = std::mem::take(&mut self.work);
-        let reply = self.run_branch(node, database, transaction, revision);
+        let reply = self.run_branch(node, database, transaction);
         self.work += work_before;
         reply.map(|reply| match reply.status {
             ReplyStatus::TryAgain => CommandReply::of(ReplyStatus::TransactionTooLarge),
@@ -50,7 +49,6 @@ impl Execution<'_> {
         node: NodeId,
         database: u8,
         transaction: TransactionRef<'_>,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let mut holds = true;
         for (key, condition) in transaction.comparisons() {
@@ -73,7 +71,7 @@ impl Execution<'_> {
         let start = (self.batch.len(), self.changes.len());
         let mut answer = TransactionAnswer::new(holds);
         for operation in transaction.operations(holds) {
-            let reply = self.step(node, database, operation, revision)?;
+            let reply = self.step(node, database, operation)?;
             let status = match reply.status {
                 ReplyStatus::Ok | ReplyStatus::NotFound => match answer.push(&reply) {
                     Ok(()) => continue,
@@ -93,7 +91,7 @@ impl Execution<'_> {
         }
         Ok(CommandReply {
             value: answer.finish(),
-            ..CommandReply::done(revision)
+            ..CommandReply::done(self.revision)
         })
     }
 
@@ -103,7 +101,6 @@ impl Execution<'_> {
         node: NodeId,
         database: u8,
         operation: OperationRef<'_>,
-        revision: Revision,
     ) -> Result<CommandReply, StateError> {
         let OperationRef::DeleteRange {
             count_max,
@@ -111,10 +108,10 @@ impl Execution<'_> {
             end,
         } = operation
         else {
-            return self.execute(node, database, operation, revision);
+            return self.execute(node, database, operation);
         };
         let count_max = count_max.min(TRANSACTION_RANGE_KEYS_MAX);
-        let reply = self.delete_range(database, count_max, (first, end), revision)?;
+        let reply = self.delete_range(database, count_max, first, end)?;
         let is_done = reply.value.len() <= size_of::<u32>();
         Ok(match reply.status {
             ReplyStatus::Ok if !is_done => CommandReply::of(ReplyStatus::TransactionTooLarge),

@@ -139,7 +139,7 @@ impl ReferenceModel {
         for operation in transaction.operations(holds) {
             let reply = match operation {
                 OperationRef::DeleteRange { first, end, .. } => {
-                    let reply = self.delete_range(database, 1_000, (first, end), revision);
+                    let reply = self.delete_range(database, 1_000, first, end, revision);
                     if reply.value.len() > 4 {
                         (self.records, self.deadlines) = before.expect("it has a range");
                         self.changes.clear();
@@ -326,7 +326,8 @@ impl ReferenceModel {
         &mut self,
         database: u8,
         count_max: u32,
-        (first, end): (&[u8], &[u8]),
+        first: &[u8],
+        end: &[u8],
         revision: Revision,
     ) -> CommandReply {
         let keys: Vec<_> = self
