@@ -6,6 +6,7 @@
 //! preserves call order, so several can be in flight.
 
 pub(crate) mod failover;
+pub(crate) mod leader_contact;
 mod pipeline;
 pub(crate) mod server;
 mod window;

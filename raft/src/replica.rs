@@ -11,6 +11,7 @@ mod lag;
 pub(crate) mod member_change;
 mod members;
 pub(crate) mod options;
+mod owner;
 mod propose;
 mod recovery;
 mod redis;
@@ -40,7 +41,8 @@ use crate::applier::{Applier, Progress, Unflushed};
 use crate::base::error::{RaftError, ReadError};
 use crate::base::type_config::{MemberNode, raft_node};
 use crate::log::sync_mode::LogSync;
-use crate::network::server::{LeaderContact, Server};
+use crate::network::leader_contact::LeaderContact;
+use crate::network::server::Server;
 use crate::reads::clocks::ReplicatedClock;
 use crate::reads::read_index::{ProvedPoint, ReadIndex};
 use crate::rpc::bus::PeerHandler;
@@ -51,9 +53,9 @@ use crate::snapshot::state_machine::OpenRaft;
 
 pub use backup::{PinError, PinnedState};
 pub use disk_end::DiskEnd;
+pub use owner::owner_of;
+pub(crate) use owner::{decode_owner, encode_owner};
 pub use propose::Proposal;
-pub use start::owner_of;
-pub(crate) use start::{decode_owner, encode_owner};
 pub use status::{FormerLeader, RaftStatus, Role, SnapshotStatus, StopReason};
 
 /// A replica of one Raft group. Clones refer to the same replica.

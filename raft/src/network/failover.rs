@@ -23,7 +23,7 @@ use crate::base::lock::Lock;
 use crate::base::type_config::{TypeConfig, Vote, node_of, raft_node};
 use crate::log::store::LogStore;
 use crate::log::submitted_vote::SubmittedVote;
-use crate::network::server::LeaderContact;
+use crate::network::leader_contact::LeaderContact;
 use crate::rpc::links::Links;
 use crate::snapshot::state_machine::OpenRaft;
 

@@ -7,16 +7,15 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use bytes::{BufMut, Bytes, BytesMut};
-use kelp_state::{Changes, ClusterId, NodeId};
-use kelp_storage::{Database, Keyspace, LogNumber};
+use kelp_state::Changes;
+use kelp_storage::{Keyspace, LogNumber};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
 use super::members::upkeep;
+use super::owner::bind_owner;
 use super::{Inner, Raft};
 use crate::applier::Unflushed;
-use crate::base::codec::{CodecError, Reader};
 use crate::base::error::StartError;
 use crate::base::type_config::raft_node;
 use crate::log::backlog::Backlog;
@@ -24,7 +23,8 @@ use crate::log::conflict::ConflictCheck;
 use crate::log::store::LogStore;
 use crate::network::Network;
 use crate::network::failover::Failover;
-use crate::network::server::{LeaderContact, Server};
+use crate::network::leader_contact::LeaderContact;
+use crate::network::server::Server;
 use crate::reads::clocks::{self, ReplicatedClock};
 use crate::reads::read_index::ReadIndex;
 use crate::replica::options::{FixedOptions, RaftOptions, RaftParts, raft_config};
@@ -34,9 +34,6 @@ use crate::rpc::member_clocks::MemberClocks;
 use crate::snapshot::retention::Retention;
 use crate::snapshot::state_machine::{OpenRaft, StateMachine};
 use crate::snapshot::{Receiver, ReceiverParts, Shipping};
-
-/// Version of the owner record.
-const OWNER_VERSION: u8 = 1;
 
 impl Raft {
     /// Starts the replica of `options.group` on this node.
@@ -213,45 +210,6 @@ async fn open_raft(
     )
     .await
     .map_err(|error| StartError::Raft(error.to_string()))
-}
-
-/// Binds the data directory to this node, or fails if it belongs to another.
-fn bind_owner(database: &Database, options: &RaftOptions) -> Result<(), StartError> {
-    if let Some(owner) = database.owner() {
-        let (node, cluster) = owner_of(owner)?;
-        if (node, cluster) != (options.node, options.cluster) {
-            return Err(StartError::ForeignData { node, cluster });
-        }
-        return Ok(());
-    }
-    database.bind(&encode_owner(options.node, options.cluster))?;
-    Ok(())
-}
-
-pub(crate) fn encode_owner(node: NodeId, cluster: ClusterId) -> Bytes {
-    let mut out = BytesMut::with_capacity(1 + 2 + 16);
-    out.put_u8(OWNER_VERSION);
-    out.put_u16(node.get());
-    out.put_slice(&cluster.get());
-    out.freeze()
-}
-
-/// Decodes the node and cluster that a directory is bound to.
-///
-/// # Errors
-/// The record is not one of this version.
-pub fn owner_of(owner: Bytes) -> Result<(NodeId, ClusterId), StartError> {
-    decode_owner(owner).map_err(|error| StartError::Corrupt(format!("owner record: {error}")))
-}
-
-pub(crate) fn decode_owner(owner: Bytes) -> Result<(NodeId, ClusterId), CodecError> {
-    let mut reader = Reader::new(owner);
-    reader.version(OWNER_VERSION, "owner version")?;
-    let node = NodeId::new(reader.u16("owner node")?);
-    let mut cluster = [0; 16];
-    cluster.copy_from_slice(&reader.bytes(16, "owner cluster")?);
-    reader.finish()?;
-    Ok((node, ClusterId::new(cluster)))
 }
 
 /// Counts changes of role, leader, term and membership until the core ends.

@@ -5,6 +5,7 @@ use std::ops::Bound;
 use kelp_storage::{EntryTerm, Keyspace};
 
 use super::*;
+use crate::changes::Change;
 use crate::state::{StateReader, StateView};
 use crate::testing::keyspace;
 
