@@ -44,7 +44,7 @@ use crate::log::sync_mode::LogSync;
 use crate::network::leader_contact::LeaderContact;
 use crate::network::server::Server;
 use crate::reads::clocks::ReplicatedClock;
-use crate::reads::read_index::{ProvedPoint, ReadIndex};
+use crate::reads::read_index::{ConfirmedPoint, ReadIndex};
 use crate::rpc::bus::PeerHandler;
 use crate::rpc::links::Links;
 use crate::rpc::message::ReadPoint;
@@ -82,7 +82,7 @@ struct Inner {
     progress: watch::Receiver<Progress>,
     unflushed: Arc<Unflushed>,
     changes: Changes,
-    epoch: watch::Receiver<u64>,
+    status_changes: watch::Receiver<u64>,
     time: Arc<ReplicatedClock>,
     /// Reads that came before their entry was applied.
     reads_waited: AtomicU64,
@@ -130,7 +130,7 @@ impl Raft {
     pub fn view_alone(&self) -> Option<StateView> {
         let inner = &self.inner;
         let applied = inner.progress.borrow().applied;
-        let is_running = inner.epoch.has_changed().is_ok();
+        let is_running = inner.status_changes.has_changed().is_ok();
         if !is_running || !inner.reads.sole_voter.may_read(applied) {
             return None;
         }
@@ -147,7 +147,7 @@ impl Raft {
         max_age: Duration,
         index: Option<LogIndex>,
     ) -> Result<Option<StateView>, StateError> {
-        let Some(ProvedPoint { asked, point }) = self.inner.reads.proved() else {
+        let Some(ConfirmedPoint { asked, point }) = self.inner.reads.proved() else {
             return Ok(None);
         };
         let age = self
@@ -221,7 +221,7 @@ impl Raft {
     /// The state cannot be read.
     pub fn clock_notes(&self) -> Result<Vec<Operation>, StateError> {
         let noted = self.inner.state.view().machine_of(self.inner.links.node)?;
-        Ok(self.inner.time.notes(noted))
+        Ok(self.inner.time.offset_updates(noted))
     }
 
     /// Transfers leadership to `to`. Returns once this node knows a new leader.

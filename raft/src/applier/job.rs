@@ -192,7 +192,7 @@ impl ApplierJob {
         self.mailbox.access.publish_table(&self.entries);
         self.mailbox.access.publish_audit_end(&self.entries);
         let now = progress_of(&self.entries);
-        self.unflushed.left(0);
+        self.unflushed.set_bytes(0);
         self.unflushed.written(now.applied);
         self.unflushed.flushed(now.applied);
         let own_last = self.entries.progress_of(self.node);

@@ -39,8 +39,8 @@ impl Unflushed {
     }
 
     /// Records how many bytes are still unflushed after a flush.
-    pub(crate) fn left(&self, left: u64) {
-        self.bytes.store(left, Ordering::Relaxed);
+    pub(crate) fn set_bytes(&self, bytes: u64) {
+        self.bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Records that the engine holds everything up to `through`.

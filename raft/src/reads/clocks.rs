@@ -43,16 +43,16 @@ use counted_clock::{CountedClock, difference};
 const TOLERANCE_MILLIS: u64 = 250;
 
 /// How often a follower syncs with the leader. Unsynchronized clocks drift 1 s in three hours.
-const FOLLOW_EVERY: Duration = Duration::from_secs(10);
+const SYNC_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The sync interval while the time is unknown.
-const FOLLOW_SOON: Duration = Duration::from_millis(200);
+const SYNC_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The timeout for the leader's reply, after which the request is retried.
-const FOLLOW_TIME_MAX: Duration = Duration::from_secs(1);
+const SYNC_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// How long a leader that depends on wall clocks waits for a majority of them to agree.
-const AGREED_WITHIN: Duration = Duration::from_secs(2);
+const AGREEMENT_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The poll interval during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -67,7 +67,7 @@ pub(crate) struct ReplicatedClock {
     state: StateReader,
     counted: CountedClock,
     /// Since when this node has been leader without knowing the time.
-    unsure_since: Lock<Option<Boottime>>,
+    unknown_since: Lock<Option<Boottime>>,
 }
 
 impl ReplicatedClock {
@@ -88,7 +88,7 @@ impl ReplicatedClock {
             members,
             progress,
             state,
-            unsure_since: Lock::default(),
+            unknown_since: Lock::default(),
         }
     }
 
@@ -108,7 +108,7 @@ impl ReplicatedClock {
             if self.has_applied_own_term() {
                 self.recover_time();
             } else {
-                *self.unsure_since.lock() = None;
+                *self.unknown_since.lock() = None;
             }
         }
         self.counted.now(self.applied().clock)
@@ -129,30 +129,30 @@ impl ReplicatedClock {
     }
 
     /// The operations to propose so that other nodes and this node's next boot learn its offsets.
-    pub(crate) fn notes(&self, written: Option<MachineClock>) -> Vec<Operation> {
+    pub(crate) fn offset_updates(&self, written: Option<MachineClock>) -> Vec<Operation> {
         let Progress { time, features, .. } = *self.progress.borrow();
         let Some(now) = self.known_now().filter(|_| features >= DATES) else {
             return Vec::new();
         };
-        let mut notes = Vec::new();
+        let mut updates = Vec::new();
         if self.leads()
             && let Some(unix) = self.members_with_own().agreed(&self.voter_sets())
         {
             let millis = difference(stamp(unix), now.get());
             if millis.abs_diff(time.unix_offset) > TOLERANCE_MILLIS {
-                notes.push(Operation::SetUnixOffset { millis });
+                updates.push(Operation::SetUnixOffset { millis });
             }
         }
         if let Some(clock) = self.counted.machine_clock() {
             let is_written = written.is_some_and(|written| {
-                let apart = written.ahead_millis.abs_diff(clock.ahead_millis);
-                written.boot == clock.boot && apart <= TOLERANCE_MILLIS
+                let drift = written.ahead_millis.abs_diff(clock.ahead_millis);
+                written.boot == clock.boot && drift <= TOLERANCE_MILLIS
             });
             if !is_written {
-                notes.push(Operation::NoteMachine { clock });
+                updates.push(Operation::NoteMachine { clock });
             }
         }
-        notes
+        updates
     }
 
     /// Recovers the time on a leader that has not learned it: from the offset that the previous
@@ -166,11 +166,11 @@ impl ReplicatedClock {
             return;
         }
         let now = self.clock.boottime();
-        let since = *self.unsure_since.lock().get_or_insert(now);
+        let since = *self.unknown_since.lock().get_or_insert(now);
         let voters = self.voter_sets();
         let members = self.members_with_own();
         let unix = members.agreed(&voters).or_else(|| {
-            let is_late = now.saturating_duration_since(since) >= AGREED_WITHIN;
+            let is_late = now.saturating_duration_since(since) >= AGREEMENT_TIME_MAX;
             members.majority(&voters).filter(|_| is_late)
         });
         if let Some(unix) = unix {
@@ -215,7 +215,7 @@ impl ReplicatedClock {
     /// Syncs with the leader's clock; returns whether the time is known.
     async fn follow(&self, reads: &Arc<ReadIndex>) -> bool {
         let asked = self.clock.boottime();
-        if let Ok(point) = reads.point(FOLLOW_TIME_MAX).await
+        if let Ok(point) = reads.point(SYNC_TIME_MAX).await
             && !self.leads()
         {
             let now = self.clock.boottime();
@@ -234,7 +234,11 @@ pub(crate) async fn follow_leader(
 ) {
     loop {
         let is_known = time.leads() || time.follow(&reads).await;
-        let pause = if is_known { FOLLOW_EVERY } else { FOLLOW_SOON };
+        let pause = if is_known {
+            SYNC_INTERVAL
+        } else {
+            SYNC_RETRY_INTERVAL
+        };
         if let Ok(Err(_)) = tokio::time::timeout(pause, updates.changed()).await {
             return;
         }

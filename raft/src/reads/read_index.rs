@@ -50,7 +50,7 @@ use crate::snapshot::state_machine::OpenRaft;
 
 /// A position that included everything committed when its round began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ProvedPoint {
+pub(crate) struct ConfirmedPoint {
     /// When the round began, on this node's monotonic clock.
     pub(crate) asked: Monotonic,
     pub(crate) point: ReadPoint,
@@ -75,9 +75,9 @@ pub(crate) struct ReadIndex {
     /// Rounds that ask the leader.
     remote: Lock<Rounds>,
     /// The newest position that was proved here, and when its round began.
-    proved: Lock<Option<ProvedPoint>>,
+    proved: Lock<Option<ConfirmedPoint>>,
     /// Whether a round panicked.
-    broken: watch::Sender<bool>,
+    panicked: watch::Sender<bool>,
 }
 
 /// The reads that wait for the next round of one side.
@@ -112,7 +112,7 @@ impl ReadIndex {
             local: Lock::default(),
             remote: Lock::default(),
             proved: Lock::default(),
-            broken: watch::Sender::new(false),
+            panicked: watch::Sender::new(false),
         }
     }
 
@@ -131,7 +131,7 @@ impl ReadIndex {
     }
 
     /// The newest position that a round of this node has proved.
-    pub(crate) fn proved(&self) -> Option<ProvedPoint> {
+    pub(crate) fn proved(&self) -> Option<ConfirmedPoint> {
         *self.proved.lock()
     }
 
@@ -145,7 +145,7 @@ impl ReadIndex {
         *confirmed = (*confirmed).max(Some(asked));
     }
 
-    fn prove(&self, new: ProvedPoint) {
+    fn prove(&self, new: ConfirmedPoint) {
         let mut proved = self.proved.lock();
         if proved.is_none_or(|known| known.asked < new.asked) {
             *proved = Some(new);
@@ -162,10 +162,10 @@ impl ReadIndex {
     }
 
     /// Resolves when a round has panicked; the replica must then stop.
-    pub(crate) async fn broken(&self) {
-        let mut broken = self.broken.subscribe();
+    pub(crate) async fn panicked(&self) {
+        let mut panicked = self.panicked.subscribe();
         // The sender lives as long as `self`.
-        drop(broken.wait_for(|broken| *broken).await);
+        drop(panicked.wait_for(|panicked| *panicked).await);
     }
 
     /// Waits for the next round of `side`, and starts it unless one runs.
@@ -200,7 +200,7 @@ impl ReadIndex {
                 Side::Remote => self.ask_leader().await,
             };
             if let Ok(point) = result {
-                self.prove(ProvedPoint { asked, point });
+                self.prove(ConfirmedPoint { asked, point });
             }
             for waiter in waiting {
                 // A waiter whose deadline passed is gone.
@@ -221,7 +221,7 @@ impl ReadIndex {
             return self.applied_point();
         }
         if mutant!("read_by_append_replies") {
-            return self.ask_raft_clock().await;
+            return self.ask_by_append_replies().await;
         }
         let asked = self.time.clock.monotonic();
         let revocations = self.sole_voter.revocations();
@@ -345,7 +345,7 @@ impl ReadIndex {
     }
 
     /// Only for a planted bug: openraft's own check, which counts replies to earlier appends.
-    async fn ask_raft_clock(&self) -> RoundResult {
+    async fn ask_by_append_replies(&self) -> RoundResult {
         let option = LinearizerOption::new(Some(Duration::ZERO), true)
             .with_wait_timeout(self.links.timing.election_max);
         let asked = self.time.clock.monotonic();
@@ -436,7 +436,7 @@ impl Drop for RoundGuard<'_> {
             state.running = false;
             state.waiting.clear();
             drop(state);
-            self.reads.broken.send_replace(true);
+            self.reads.panicked.send_replace(true);
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::replica::inspection::{
 };
 
 /// Most bytes of entries returned per call.
-const SHOWN_BYTES_MAX: usize = 64 << 20;
+const INSPECTED_BYTES_MAX: usize = 64 << 20;
 
 impl Raft {
     /// The replica as it is now. Cheap, and from memory alone.
@@ -98,11 +98,11 @@ impl Raft {
     ) -> Result<Option<Vec<InspectedEntry>>, InspectError> {
         let end = LogIndex::new(from.get().saturating_add(count));
         let log = &self.inner.log;
-        let cached = log.read_cached(from..end, SHOWN_BYTES_MAX);
+        let cached = log.read_cached(from..end, INSPECTED_BYTES_MAX);
         let entries = match (cached, source) {
             (Some(entries), _) => entries,
             (None, EntrySource::Memory) => return Ok(None),
-            (None, EntrySource::Disk) => log.read(from..end, SHOWN_BYTES_MAX)?,
+            (None, EntrySource::Disk) => log.read(from..end, INSPECTED_BYTES_MAX)?,
         };
         let shown: Result<_, _> = entries.into_iter().map(inspected_entry).collect();
         shown.map(Some)

@@ -1,4 +1,4 @@
-//! The log positions from which a node tells how far it, or another member, is behind.
+//! The log positions from which a node computes how far it, or another member, is behind.
 
 use std::sync::atomic::Ordering;
 

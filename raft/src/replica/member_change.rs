@@ -125,7 +125,7 @@ pub enum MemberError {
         found: LogIndex,
     },
     /// Another change is in progress.
-    #[error("another change of the members is under way")]
+    #[error("another change of the members is in progress")]
     Busy,
     /// The remaining voters would have no quorum.
     #[error(

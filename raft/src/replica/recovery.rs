@@ -52,7 +52,7 @@ pub(crate) async fn open_state(
     let start = async {
         catch_up(log, store, &applier).await?;
         let start = read_meta(&reader.view()).map_err(state_error)?;
-        discard_overtaken(log, &start)?;
+        discard_log_behind_state(log, &start)?;
         if !store.sync().is_marked()? {
             return Ok(start);
         }
@@ -84,7 +84,7 @@ async fn catch_up(log: &Log, store: &LogStore, applier: &Applier) -> Result<(), 
 /// Empties a log that ends before the state, as after a power loss between installing a snapshot
 /// and discarding the log. openraft compares log ids, which fails if the log ends with an
 /// uncommitted entry of a later term than the state.
-fn discard_overtaken(log: &Log, start: &Meta) -> Result<(), StartError> {
+fn discard_log_behind_state(log: &Log, start: &Meta) -> Result<(), StartError> {
     let Some(applied) = start.last_log_id.as_ref().map(position_of) else {
         return Ok(());
     };

@@ -168,12 +168,12 @@ pub(crate) fn bootstrap_from_state(
     };
     let last = old.revision()?.get();
     // The base excludes the log index's share of each revision.
-    let apart = if mutant!("restore_over_revisions") {
+    let gap = if mutant!("restore_over_revisions") {
         0
     } else {
         REVISION_GAP
     };
-    let base = last.saturating_add(apart);
+    let base = last.saturating_add(gap);
     let chain = ChainRecord {
         index: first_member.position.index,
         hash: chain,

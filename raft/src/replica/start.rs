@@ -110,7 +110,7 @@ impl Raft {
             failover: Failover::spawn(&raft, &links, &contact, &store, &clock),
             known: options.features,
         });
-        let epoch = watch_status(&raft);
+        let status_changes = watch_status(&raft);
         let retention = Retention {
             raft: raft.clone(),
             log: log.clone(),
@@ -119,7 +119,7 @@ impl Raft {
             unflushed: Arc::clone(&unflushed),
             limits: options.retention,
             progress: progress.clone(),
-            epoch: epoch.clone(),
+            status_changes: status_changes.clone(),
         };
         tokio::spawn(retention.run());
         let inner = Arc::new(Inner {
@@ -138,7 +138,7 @@ impl Raft {
             progress,
             unflushed,
             changes,
-            epoch,
+            status_changes,
             time: Arc::clone(&time),
             known: options.features,
             reads_waited: AtomicU64::new(0),
@@ -218,9 +218,9 @@ fn watch_status(raft: &OpenRaft) -> watch::Receiver<u64> {
     let mut metrics = raft.server_metrics();
     tokio::spawn(async move {
         while metrics.changed().await.is_ok() {
-            sender.send_modify(|epoch| *epoch += 1);
+            sender.send_modify(|count| *count += 1);
         }
-        sender.send_modify(|epoch| *epoch += 1);
+        sender.send_modify(|count| *count += 1);
     });
     receiver
 }

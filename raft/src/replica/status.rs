@@ -212,8 +212,8 @@ impl Raft {
 
     /// The role according to the core's last report.
     pub(super) fn role(&self, metrics: &RaftMetrics<TypeConfig>) -> Role {
-        // A core that panicked leaves stale metrics, but its epoch channel closes.
-        let ended = self.inner.epoch.has_changed().is_err();
+        // A core that panicked leaves stale metrics, but its `status_changes` channel closes.
+        let ended = self.inner.status_changes.has_changed().is_err();
         match (&metrics.running_state, metrics.state) {
             _ if ended => Role::Stopped,
             (Err(_), _) | (_, ServerState::Shutdown) => Role::Stopped,
@@ -241,7 +241,7 @@ impl Raft {
 
     /// A counter that grows when role, leader, term or membership changed, or the replica stopped.
     pub fn status_watch(&self) -> watch::Receiver<u64> {
-        self.inner.epoch.clone()
+        self.inner.status_changes.clone()
     }
 
     /// Resolves when the replica has stopped, whatever the reason.
@@ -250,7 +250,7 @@ impl Raft {
     pub async fn stopped(&self) -> StopReason {
         tokio::select! {
             reason = self.core_stopped() => reason,
-            () = self.inner.reads.broken() => StopReason::Panicked,
+            () = self.inner.reads.panicked() => StopReason::Panicked,
             conflict = self.inner.server.conflicts.found() => {
                 StopReason::CommittedElsewhere(conflict.to_string())
             }
@@ -259,8 +259,8 @@ impl Raft {
     }
 
     async fn core_stopped(&self) -> StopReason {
-        // Wait on the epoch, which closes with the core: the metrics change with every entry.
-        let mut epoch = self.inner.epoch.clone();
+        // Wait on `status_changes`, which closes with the core: the metrics change with every entry.
+        let mut status_changes = self.inner.status_changes.clone();
         loop {
             let running = self
                 .inner
@@ -272,7 +272,7 @@ impl Raft {
             if let Err(fatal) = running {
                 return stop_reason(&fatal);
             }
-            if epoch.changed().await.is_err() {
+            if status_changes.changed().await.is_err() {
                 // The core has stopped. A panic does not show in the metrics, so query the core.
                 let asked = self.inner.raft.with_raft_state(|_| ()).await;
                 return asked

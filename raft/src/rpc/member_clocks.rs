@@ -44,14 +44,17 @@ impl MemberClocks {
     /// agrees, or all clocks. `None` otherwise, and without voters.
     pub(crate) fn agreed(&self, configs: &[BTreeSet<NodeId>]) -> Option<WallMillis> {
         self.of_each(configs, |observed, voter_count| {
-            let most = voter_count / 2 + 1;
+            let majority_count = voter_count / 2 + 1;
             if observed.len() == voter_count {
-                return observed.get(voter_count - most).copied();
+                return observed.get(voter_count - majority_count).copied();
             }
             let agree = |clocks: &&[WallMillis]| {
-                clocks[most - 1].get() - clocks[0].get() <= SKEW_MILLIS_MAX
+                clocks[majority_count - 1].get() - clocks[0].get() <= SKEW_MILLIS_MAX
             };
-            observed.windows(most).find(agree).map(|clocks| clocks[0])
+            observed
+                .windows(majority_count)
+                .find(agree)
+                .map(|clocks| clocks[0])
         })
     }
 
@@ -59,10 +62,10 @@ impl MemberClocks {
     /// voters or with too few observations.
     pub(crate) fn majority(&self, configs: &[BTreeSet<NodeId>]) -> Option<WallMillis> {
         self.of_each(configs, |observed, voter_count| {
-            let most = voter_count / 2 + 1;
+            let majority_count = voter_count / 2 + 1;
             observed
                 .len()
-                .checked_sub(most)
+                .checked_sub(majority_count)
                 .map(|place| observed[place])
         })
     }

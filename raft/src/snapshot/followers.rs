@@ -29,7 +29,7 @@ struct State {
     /// Streams that wait for a reply.
     streams: BTreeMap<NodeId, Waker>,
     /// The first entry that streams may still send.
-    stays_from: LogIndex,
+    kept_from: LogIndex,
 }
 
 #[derive(Clone, Copy)]
@@ -46,7 +46,7 @@ impl Followers {
             state: Lock::new(State {
                 positions: BTreeMap::new(),
                 streams: BTreeMap::new(),
-                stays_from: LogIndex::new(0),
+                kept_from: LogIndex::new(0),
             }),
         }
     }
@@ -80,10 +80,10 @@ impl Followers {
     pub(crate) fn keep_from(&self, from: LogIndex) {
         let streams = {
             let mut state = self.state.lock();
-            if from <= state.stays_from {
+            if from <= state.kept_from {
                 return;
             }
-            state.stays_from = from;
+            state.kept_from = from;
             std::mem::take(&mut state.streams)
         };
         streams.into_values().for_each(Waker::wake);
@@ -92,7 +92,7 @@ impl Followers {
     /// Whether the stream to `follower` may continue at `next`. If so, registers `waker`.
     pub(crate) fn may_stream(&self, follower: NodeId, next: LogIndex, waker: &Waker) -> bool {
         let mut state = self.state.lock();
-        if next < state.stays_from && !mutant!("stream_to_the_slowest") {
+        if next < state.kept_from && !mutant!("stream_to_the_slowest") {
             return false;
         }
         let known = state.streams.get(&follower);

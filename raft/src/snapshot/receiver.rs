@@ -33,10 +33,10 @@ use crate::rpc::message::{Meta, SnapshotBegin, SnapshotChunk, SnapshotReply, Tra
 use crate::snapshot::state_machine::OpenRaft;
 
 /// How long a finish request waits before it replies `Working`. Well below the sender's timeout.
-const WORKING_AFTER: Duration = Duration::from_secs(1);
+const FINISH_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The minimum interval between checks of an idle transfer.
-const STEP: Duration = Duration::from_secs(1);
+const IDLE_CHECK_MIN: Duration = Duration::from_secs(1);
 
 /// What the receiver needs from the replica.
 pub(crate) struct ReceiverParts {
@@ -189,7 +189,7 @@ impl Receiver {
         running.id = TransferId(self.parts.rng.next_u64());
         running.identity.vote = vote;
         running.heard = self.parts.clock.monotonic();
-        running.place()
+        running.position_reply()
     }
 
     /// Returns the vote to reply with if the sender is stale or the snapshot is already covered
@@ -233,10 +233,10 @@ impl Receiver {
         };
         running.heard = self.parts.clock.monotonic();
         let Stage::Receiving(files) = &running.stage else {
-            return running.place();
+            return running.position_reply();
         };
         if !running.progress.accepts(chunk.at, chunk.bytes.len()) {
-            return running.place();
+            return running.position_reply();
         }
         let (files, count) = (Arc::clone(files), chunk.bytes.len());
         let write = move || {
@@ -257,7 +257,7 @@ impl Receiver {
         running.progress.advance(count);
         let received = &self.parts.shipping.counters.received_bytes;
         SnapshotCounters::add(received, u64::try_from(count).expect("a chunk is bounded"));
-        running.place()
+        running.position_reply()
     }
 
     /// Installs the received files, or reports the progress.
@@ -274,7 +274,9 @@ impl Receiver {
             running.heard = self.parts.clock.monotonic();
             match &running.stage {
                 Stage::Finishing(outcome) => outcome.clone(),
-                Stage::Receiving(_) if !running.progress.is_done() => return running.place(),
+                Stage::Receiving(_) if !running.progress.is_done() => {
+                    return running.position_reply();
+                }
                 Stage::Receiving(files) => {
                     let staging = lock(files).take();
                     let staging = staging.expect("it is taken only here, once");
@@ -288,7 +290,7 @@ impl Receiver {
             }
         };
         let settled = outcome.wait_for(Option::is_some);
-        match tokio::time::timeout(WORKING_AFTER, settled).await {
+        match tokio::time::timeout(FINISH_WAIT_MAX, settled).await {
             Ok(Ok(reply)) => reply.clone().unwrap_or(SnapshotReply::Unknown),
             Ok(Err(_)) => SnapshotReply::Unknown,
             Err(_) => SnapshotReply::Working,
@@ -390,7 +392,7 @@ fn is_older(vote: &Vote, other: &Vote) -> bool {
 }
 
 impl Incoming {
-    fn place(&self) -> SnapshotReply {
+    fn position_reply(&self) -> SnapshotReply {
         SnapshotReply::Position(self.id, self.progress.at())
     }
 }
@@ -421,7 +423,7 @@ async fn drop_when_idle(receiver: Weak<Receiver>) {
         let now = receiver.parts.clock.monotonic();
         let silent = now.saturating_duration_since(running.heard);
         if silent < GRACE_PERIOD || matches!(running.stage, Stage::Finishing(_)) {
-            wait = GRACE_PERIOD.saturating_sub(silent).max(STEP);
+            wait = GRACE_PERIOD.saturating_sub(silent).max(IDLE_CHECK_MIN);
             continue;
         }
         tracing::warn!(leader = %running.identity.from, "idle snapshot transfer dropped");

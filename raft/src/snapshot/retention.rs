@@ -103,7 +103,7 @@ pub(crate) struct Retention {
     pub(crate) limits: LogRetention,
     pub(crate) progress: watch::Receiver<Progress>,
     /// Closes when the core stops.
-    pub(crate) epoch: watch::Receiver<u64>,
+    pub(crate) status_changes: watch::Receiver<u64>,
 }
 
 /// The poll interval. A finished transfer's hold on the log expires even without writes.
@@ -113,7 +113,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The timeout for openraft to register an existing snapshot.
-const NOTED_WITHIN: Duration = Duration::from_secs(10);
+const REGISTER_TIME_MAX: Duration = Duration::from_secs(10);
 
 impl Retention {
     /// Runs until the core ends.
@@ -124,16 +124,16 @@ impl Retention {
             .on_flushed(Arc::new(move || notify.notify_one()));
         let mut asked = None;
         loop {
-            if let Err(error) = self.follow(&mut asked).await {
+            if let Err(error) = self.purge(&mut asked).await {
                 tracing::warn!(%error, "the log is not purged");
             }
-            let is_put_off = asked > self.log.purged().map(|purged| purged.index);
-            let pause = if is_put_off {
+            let is_postponed = asked > self.log.purged().map(|purged| purged.index);
+            let pause = if is_postponed {
                 RETRY_INTERVAL
             } else {
                 POLL_INTERVAL
             };
-            let stopped = async { while self.epoch.changed().await.is_ok() {} };
+            let stopped = async { while self.status_changes.changed().await.is_ok() {} };
             tokio::select! {
                 () = stopped => return,
                 () = flushed.notified() => {}
@@ -145,7 +145,7 @@ impl Retention {
 
     /// Reports the flushed position to openraft and purges unneeded entries. `asked` is the highest
     /// purge index requested so far.
-    async fn follow(
+    async fn purge(
         &self,
         asked: &mut Option<LogIndex>,
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -164,7 +164,7 @@ impl Retention {
         let applied = self.progress.borrow().applied;
         let applied_end = applied.map_or(index, LogIndex::next);
         let left = self.log.bytes_in(index.next()..applied_end);
-        self.unflushed.left(left);
+        self.unflushed.set_bytes(left);
         self.unflushed.flushed(Some(index));
         let mut noted = self.raft.metrics();
         if noted.borrow_watched().snapshot < Some(flushed) {
@@ -175,7 +175,7 @@ impl Retention {
                 }
                 Ok::<_, Box<dyn std::error::Error + Send + Sync>>(())
             };
-            tokio::time::timeout(NOTED_WITHIN, reached).await??;
+            tokio::time::timeout(REGISTER_TIME_MAX, reached).await??;
         }
         // openraft does not purge entries that it is still streaming. A follower that still lacks
         // entries from the previous purge request is too slow and gets a snapshot.
@@ -196,7 +196,7 @@ impl Retention {
         let mut lacked_from = None;
         for (follower, next) in self.shipping.followers.answering() {
             let lag_bytes = self.log.bytes_in(next..end);
-            self.shipping.follows(follower, next, lag_bytes);
+            self.shipping.note_lag(follower, next, lag_bytes);
             lacked_from = Some(lacked_from.map_or(next, |from: LogIndex| from.min(next)));
         }
         let shipped = self.shipping.largest_bytes();
@@ -205,7 +205,7 @@ impl Retention {
             purged: self.log.purged().map(|purged| purged.index),
             flushed: Some(flushed),
             kept_from: self.log.newest_from(limits.kept_bytes),
-            held_from: self.shipping.holds_from(),
+            held_from: self.shipping.first_held_index(),
             holdable_from: self
                 .log
                 .newest_from(limits.held_bytes_max.saturating_add(held)),

@@ -27,7 +27,7 @@ use crate::rpc::message::{
 };
 
 /// The receiver's processing time per message. A disk that needs longer for a megabyte is stuck.
-const STEP: Duration = Duration::from_secs(10);
+const RECEIVER_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The pause between finish requests. It is short because the receiver also waits before replying.
 const FINISH_PAUSE: Duration = Duration::from_millis(50);
@@ -165,7 +165,7 @@ impl Sender<'_> {
             let message = format!("file {file} of the snapshot ends before its length");
             return Err(local_error(&io::Error::other(message)));
         }
-        self.shipping.paced(count).await;
+        self.shipping.wait_for_rate_limit(count).await;
         let chunk = SnapshotChunk {
             transfer,
             at,
@@ -198,7 +198,7 @@ impl Sender<'_> {
     }
 
     async fn call(&self, kind: RaftKind, request: bytes::Bytes) -> Result<SnapshotReply, Failure> {
-        let deadline = self.links.append_deadline(request.len()) + STEP;
+        let deadline = self.links.append_deadline(request.len()) + RECEIVER_TIME_MAX;
         let class = PeerClass::Snapshot;
         let call = self.links.call(self.target, class, kind, request, deadline);
         let body = call.await.map_err(|error| {

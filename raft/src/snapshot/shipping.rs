@@ -94,7 +94,7 @@ struct State {
     next: u64,
     transfers: Vec<Transfer>,
     /// The newest transfer's snapshot, unless the entry after it was purged.
-    sent_last: Option<(Meta, PinnedVersion)>,
+    resumable: Option<(Meta, PinnedVersion)>,
     /// The last entry reported as purged.
     discarded: Option<LogIndex>,
     /// When the next chunk may be sent.
@@ -109,20 +109,20 @@ struct Transfer {
     /// When it ended, and whether the receiver then had the snapshot.
     ended: Option<(Monotonic, bool)>,
     /// The time and size in bytes of the receiver's smallest lag since it installed the snapshot.
-    closest: Option<(Monotonic, u64)>,
+    smallest_lag: Option<(Monotonic, u64)>,
 }
 
 impl Transfer {
     /// Whether the grace period is over, so that the log is held only while the lag shrinks.
-    fn is_over(&self, now: Monotonic) -> bool {
+    fn is_past_grace(&self, now: Monotonic) -> bool {
         let ended = self.ended;
         ended.is_some_and(|(at, _)| now.saturating_duration_since(at) >= GRACE_PERIOD)
     }
 
     /// Whether it holds nothing of the log any more.
-    fn is_forgotten(&self, now: Monotonic) -> bool {
-        let closer = |(at, _)| now.saturating_duration_since(at) < GRACE_PERIOD;
-        self.is_over(now) && !self.closest.is_some_and(closer)
+    fn is_expired(&self, now: Monotonic) -> bool {
+        let is_recent = |(at, _)| now.saturating_duration_since(at) < GRACE_PERIOD;
+        self.is_past_grace(now) && !self.smallest_lag.is_some_and(is_recent)
     }
 }
 
@@ -163,11 +163,11 @@ impl Shipping {
                 bytes,
             },
             ended: None,
-            closest: None,
+            smallest_lag: None,
         });
         // The log may have been purged during the begin request.
         if Some(next_of(meta)) > state.discarded {
-            state.sent_last = Some((meta.clone(), pinned.clone()));
+            state.resumable = Some((meta.clone(), pinned.clone()));
         }
         drop(state);
         Shipment {
@@ -178,22 +178,25 @@ impl Shipping {
     }
 
     /// The first entry that some receiver still needs of the log.
-    pub(crate) fn holds_from(&self) -> Option<LogIndex> {
+    pub(crate) fn first_held_index(&self) -> Option<LogIndex> {
         let state = self.current();
         state.transfers.iter().map(|held| held.needs_from).min()
     }
 
     /// Records that `to` has the log before `next` and lags by `lag_bytes`.
-    pub(crate) fn follows(&self, to: NodeId, next: LogIndex, lag_bytes: u64) {
+    pub(crate) fn note_lag(&self, to: NodeId, next: LogIndex, lag_bytes: u64) {
         let now = self.clock.monotonic();
         let mut state = self.current();
         let finished = |transfer: &&mut Transfer| {
             transfer.progress.to == to && matches!(transfer.ended, Some((_, true)))
         };
         for transfer in state.transfers.iter_mut().filter(finished) {
-            if transfer.closest.is_none_or(|(_, least)| lag_bytes < least) {
-                transfer.closest = Some((now, lag_bytes));
-                if transfer.is_over(now) {
+            if transfer
+                .smallest_lag
+                .is_none_or(|(_, least)| lag_bytes < least)
+            {
+                transfer.smallest_lag = Some((now, lag_bytes));
+                if transfer.is_past_grace(now) {
                     transfer.needs_from = transfer.needs_from.max(next);
                 }
             }
@@ -214,9 +217,9 @@ impl Shipping {
     }
 
     /// The snapshot to resume, if one is being sent or was recently interrupted.
-    pub(crate) fn preferred(&self) -> Option<Snapshot> {
+    pub(crate) fn resumable_snapshot(&self) -> Option<Snapshot> {
         let state = self.current();
-        let (meta, pinned) = state.sent_last.as_ref()?;
+        let (meta, pinned) = state.resumable.as_ref()?;
         Some(Snapshot {
             meta: meta.clone(),
             snapshot: Image::Pinned(pinned.clone()),
@@ -228,13 +231,13 @@ impl Shipping {
         let mut state = self.state.lock();
         state.discarded = state.discarded.max(Some(through));
         let is_useless = |(meta, _): &(Meta, PinnedVersion)| next_of(meta) <= through;
-        if state.sent_last.as_ref().is_some_and(is_useless) {
-            state.sent_last = None;
+        if state.resumable.as_ref().is_some_and(is_useless) {
+            state.resumable = None;
         }
     }
 
     /// Waits until the rate limit allows `bytes` more.
-    pub(crate) async fn paced(&self, bytes: usize) {
+    pub(crate) async fn wait_for_rate_limit(&self, bytes: usize) {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let cost = Duration::from_micros(bytes.saturating_mul(1_000_000) / self.bytes_per_second);
         let turn = {
@@ -251,12 +254,10 @@ impl Shipping {
     fn current(&self) -> MutexGuard<'_, State> {
         let now = self.clock.monotonic();
         let mut state = self.state.lock();
-        state
-            .transfers
-            .retain(|transfer| !transfer.is_forgotten(now));
+        state.transfers.retain(|transfer| !transfer.is_expired(now));
         let unfinished = |transfer: &Transfer| !matches!(transfer.ended, Some((_, true)));
         if !state.transfers.iter().any(unfinished) {
-            state.sent_last = None;
+            state.resumable = None;
         }
         state
     }

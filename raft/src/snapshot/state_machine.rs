@@ -120,7 +120,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        if let Some(snapshot) = self.builder.shipping.preferred() {
+        if let Some(snapshot) = self.builder.shipping.resumable_snapshot() {
             return Ok(Some(snapshot));
         }
         self.builder.pinned().await

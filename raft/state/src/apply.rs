@@ -345,7 +345,7 @@ impl EntryApplier {
         let progress = self.nodes.get(&id.node).copied();
         let outcome = match deduplicate::admit(progress.as_ref(), id) {
             Admission::Execute => {
-                let replies = if self.deferrals.holds_back(sub_batch) {
+                let replies = if self.deferrals.must_defer(sub_batch) {
                     execution.defer(sub_batch)
                 } else {
                     execution.run(sub_batch)?

@@ -59,5 +59,5 @@ pub use operation::{Operation, OperationError, OperationRef};
 pub use outcome::{EntryOutcome, SubBatchOutcome};
 pub use reply::{CommandReply, ReplyStatus, decode_replies, deferred_from, encode_replies};
 pub use sub_batch::{AppendError, SubBatch, SubBatchBuilder, SubBatchId};
-pub(crate) use transaction::TransactionAnswer;
+pub(crate) use transaction::TransactionReply;
 pub use transaction::{Transaction, TransactionBuilder, TransactionRef};

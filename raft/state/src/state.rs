@@ -41,7 +41,7 @@ pub(crate) use record::{RECORD_HEAD_BYTES, put_record_head};
 #[cfg(test)]
 pub(crate) use redis::ENGINE_SCAN_COUNT;
 pub use redis::RedisView;
-pub(crate) use redis::{EntryStore, load_settings, run_contained};
+pub(crate) use redis::{EntryStore, load_settings, run_or_roll_back};
 pub use scan::{Page, PageLimits, Scan, ScanRange, ScanStep, ScanSteps};
 pub use session::SessionRecord;
 pub(crate) use transaction::reply_of;

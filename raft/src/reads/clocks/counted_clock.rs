@@ -42,10 +42,10 @@ impl CountedClock {
 
     /// The current time, at least `applied`; `None` while unknown.
     pub(crate) fn now(&self, applied: StampMillis) -> Option<StampMillis> {
-        let passed = self.passed();
+        let boottime_millis = self.boottime_millis();
         let mut ahead = self.ahead.lock();
-        let now = after(passed, (*ahead)?).max(applied);
-        *ahead = Some(difference(now, passed));
+        let now = after(boottime_millis, (*ahead)?).max(applied);
+        *ahead = Some(difference(now, boottime_millis));
         Some(now)
     }
 
@@ -55,20 +55,20 @@ impl CountedClock {
     }
 
     pub(crate) fn set(&self, now: StampMillis) {
-        *self.ahead.lock() = Some(difference(now, self.passed()));
+        *self.ahead.lock() = Some(difference(now, self.boottime_millis()));
     }
 
-    /// Syncs to a leader time `shown`, read within the last `within_millis`. The clock moves only
+    /// Syncs to a leader time `leader_time`, read within the last `within_millis`. The clock moves only
     /// if it is outside that interval, so slow replies do not shift it. Old replies are ignored.
-    pub(crate) fn follow(&self, shown: StampMillis, within_millis: u64) {
+    pub(crate) fn follow(&self, leader_time: StampMillis, within_millis: u64) {
         if within_millis > ANSWER_MILLIS_MAX {
             return;
         }
-        let passed = self.passed();
-        let latest = StampMillis::new(shown.get().saturating_add(within_millis));
+        let boottime_millis = self.boottime_millis();
+        let latest = StampMillis::new(leader_time.get().saturating_add(within_millis));
         let mut ahead = self.ahead.lock();
-        let now = ahead.map_or(shown, |ahead| after(passed, ahead));
-        *ahead = Some(difference(now.clamp(shown, latest), passed));
+        let now = ahead.map_or(leader_time, |ahead| after(boottime_millis, ahead));
+        *ahead = Some(difference(now.clamp(leader_time, latest), boottime_millis));
     }
 
     /// The offset to store for the next process on this machine.
@@ -79,13 +79,13 @@ impl CountedClock {
         })
     }
 
-    fn passed(&self) -> u64 {
+    fn boottime_millis(&self) -> u64 {
         self.clock.boottime().as_millis()
     }
 }
 
-fn after(passed: u64, ahead: i64) -> StampMillis {
-    StampMillis::new(passed.saturating_add_signed(ahead))
+fn after(boottime_millis: u64, ahead: i64) -> StampMillis {
+    StampMillis::new(boottime_millis.saturating_add_signed(ahead))
 }
 
 /// `now - other`, saturating.

@@ -109,8 +109,8 @@ async fn leadership_is_transferred_to_the_target() {
     cluster.put("key", "value").await;
     let leader = cluster.leader().await;
     let target = other(&cluster, leader);
-    let mut epoch = cluster.raft(target).status_watch();
-    epoch.mark_unchanged();
+    let mut status_changes = cluster.raft(target).status_watch();
+    status_changes.mark_unchanged();
     assert_eq!(
         cluster.raft(target).transfer_leader(leader).await,
         Err(RaftError::NotLeader {
@@ -119,7 +119,7 @@ async fn leadership_is_transferred_to_the_target() {
     );
     cluster.raft(leader).transfer_leader(target).await.unwrap();
     assert_eq!(cluster.leader_other_than(Some(leader)).await, target);
-    assert!(epoch.has_changed().unwrap());
+    assert!(status_changes.has_changed().unwrap());
     cluster.put("key", "other").await;
     cluster.assert_agreement().await;
 }

@@ -258,7 +258,7 @@ async fn heartbeats_and_entries_continue_during_a_snapshot_transfer() {
     assert_eq!(
         installed.await.term,
         term,
-        "the transfer cost the leader its office"
+        "the transfer cost the leader its leadership"
     );
     cluster.network.heal();
     assert_present(&cluster, &keys).await;
@@ -277,11 +277,11 @@ async fn an_install_ends_the_preference_for_a_snapshot_that_the_node_was_sending
         kelp_state::testing::keyspace().pin(),
     );
     drop(shipping.start(follower(&cluster, victim), &meta, &pinned));
-    assert!(shipping.preferred().is_some());
+    assert!(shipping.resumable_snapshot().is_some());
     cluster.network.heal();
     assert_present(&cluster, &keys).await;
     assert_eq!(cluster.raft(victim).status().snapshots.installed, 1);
-    assert!(shipping.preferred().is_none());
+    assert!(shipping.resumable_snapshot().is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -364,8 +364,8 @@ async fn a_core_panic_is_reported() {
     let planted = raft.inner.raft.with_raft_state(|_| panic!("planted")).await;
     assert!(planted.is_err());
     assert_eq!(raft.stopped().await, StopReason::Panicked);
-    let mut epoch = raft.status_watch();
-    while epoch.changed().await.is_ok() {}
+    let mut status_changes = raft.status_watch();
+    while status_changes.changed().await.is_ok() {}
     assert_eq!(raft.status().role, Role::Stopped);
 }
 

@@ -28,8 +28,8 @@ fn meta(index: u64) -> Meta {
     }
 }
 
-fn preferred(shipping: &Shipping) -> Option<u64> {
-    let meta = shipping.preferred()?.meta;
+fn resumable_snapshot(shipping: &Shipping) -> Option<u64> {
+    let meta = shipping.resumable_snapshot()?.meta;
     meta.last_log_id.map(|last| last.index)
 }
 
@@ -37,7 +37,7 @@ fn preferred(shipping: &Shipping) -> Option<u64> {
 fn a_transfer_holds_the_log_while_it_runs_and_a_while_after() {
     let (shipping, clock) = shipping();
     let pinned = keyspace().pin();
-    assert_eq!(shipping.holds_from(), None);
+    assert_eq!(shipping.first_held_index(), None);
     let older = shipping.start(NodeId::new(2), &meta(10), &pinned);
     let newer = shipping.start(NodeId::new(3), &meta(20), &pinned);
     newer.reached(7);
@@ -47,16 +47,16 @@ fn a_transfer_holds_the_log_while_it_runs_and_a_while_after() {
         .map(|run| (run.to.get(), run.sent_bytes))
         .collect();
     assert_eq!(running, [(2, 0), (3, 7)]);
-    assert_eq!(shipping.holds_from(), Some(LogIndex::new(11)));
+    assert_eq!(shipping.first_held_index(), Some(LogIndex::new(11)));
     older.finish();
     clock.advance(GRACE_PERIOD / 2);
-    assert_eq!(shipping.holds_from(), Some(LogIndex::new(11)));
+    assert_eq!(shipping.first_held_index(), Some(LogIndex::new(11)));
     clock.advance(GRACE_PERIOD / 2);
-    assert_eq!(shipping.holds_from(), Some(LogIndex::new(21)));
+    assert_eq!(shipping.first_held_index(), Some(LogIndex::new(21)));
     drop(newer);
     assert_eq!(shipping.running(), []);
     clock.advance(GRACE_PERIOD);
-    assert_eq!(shipping.holds_from(), None);
+    assert_eq!(shipping.first_held_index(), None);
     assert_eq!(shipping.counters.sent.load(Ordering::Relaxed), 1);
 }
 
@@ -68,8 +68,8 @@ fn the_log_is_held_for_a_receiver_for_as_long_as_it_comes_closer() {
     shipping.start(node, &meta(10), &pinned).finish();
     let lag_after = |next: u64, lag_bytes| {
         clock.advance(GRACE_PERIOD / 2);
-        shipping.follows(node, LogIndex::new(next), lag_bytes);
-        shipping.holds_from().map(LogIndex::get)
+        shipping.note_lag(node, LogIndex::new(next), lag_bytes);
+        shipping.first_held_index().map(LogIndex::get)
     };
     assert_eq!(lag_after(20, 900), Some(11));
     assert_eq!(lag_after(30, 800), Some(30));
@@ -92,15 +92,15 @@ fn an_interrupted_transfer_resumes_within_the_grace_period() {
     let (shipping, clock) = shipping();
     let pinned = keyspace().pin();
     let broken = shipping.start(NodeId::new(2), &meta(10), &pinned);
-    assert_eq!(preferred(&shipping), Some(10));
+    assert_eq!(resumable_snapshot(&shipping), Some(10));
     drop(broken);
     clock.advance(GRACE_PERIOD / 2);
-    assert_eq!(preferred(&shipping), Some(10));
+    assert_eq!(resumable_snapshot(&shipping), Some(10));
     clock.advance(GRACE_PERIOD / 2);
-    assert_eq!(preferred(&shipping), None);
+    assert_eq!(resumable_snapshot(&shipping), None);
     shipping.start(NodeId::new(2), &meta(30), &pinned).finish();
     assert_eq!(
-        preferred(&shipping),
+        resumable_snapshot(&shipping),
         None,
         "a receiver that has it needs no other"
     );
@@ -112,13 +112,17 @@ fn a_snapshot_whose_next_entry_is_purged_is_not_resumed() {
     let pinned = keyspace().pin();
     let _running = shipping.start(NodeId::new(2), &meta(10), &pinned);
     shipping.discarded(LogIndex::new(10));
-    assert_eq!(preferred(&shipping), Some(10));
+    assert_eq!(resumable_snapshot(&shipping), Some(10));
     shipping.discarded(LogIndex::new(11));
-    assert_eq!(preferred(&shipping), None);
+    assert_eq!(resumable_snapshot(&shipping), None);
     let _late = shipping.start(NodeId::new(2), &meta(10), &pinned);
-    assert_eq!(preferred(&shipping), None, "it was asked for before");
+    assert_eq!(
+        resumable_snapshot(&shipping),
+        None,
+        "it was asked for before"
+    );
     let _next = shipping.start(NodeId::new(2), &meta(20), &pinned);
-    assert_eq!(preferred(&shipping), Some(20));
+    assert_eq!(resumable_snapshot(&shipping), Some(20));
 }
 
 #[tokio::test(start_paused = true)]
@@ -127,7 +131,7 @@ async fn bytes_leave_at_the_rate_that_is_allowed() {
     let start = Instant::now();
     let second = usize::try_from(RATE).unwrap();
     for _ in 0..8 {
-        shipping.paced(second / 4).await;
+        shipping.wait_for_rate_limit(second / 4).await;
     }
     // The last piece left a quarter of a second ago.
     assert_eq!(start.elapsed().as_millis(), 1_750);

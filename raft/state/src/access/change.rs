@@ -59,7 +59,7 @@ impl AccessChange {
     }
 
     /// Whether it leaves the table as it is.
-    pub(crate) fn is_only_record(&self) -> bool {
+    pub(crate) fn is_audit_only(&self) -> bool {
         matches!(self, Self::Nothing | Self::NoteDeletion)
     }
 }
@@ -71,7 +71,7 @@ pub enum ChangeError {
     /// A built-in user would be removed.
     #[error("The '{0}' user cannot be removed")]
     BuiltIn(String),
-    /// The administrator could lock everybody out.
+    /// The administrator could lock all users out.
     #[error(
         "The 'admin' user stays on, with all rights and the certificate 'admin'; only passwords and \
          other certificates can be changed"
@@ -149,7 +149,7 @@ impl AccessCommand {
                 _ => return Err(reader.malformed()),
             },
         };
-        if command.expected.is_none() && !command.change.is_only_record() {
+        if command.expected.is_none() && !command.change.is_audit_only() {
             return Err(reader.malformed());
         }
         reader.finish().map(|()| command)
@@ -235,13 +235,13 @@ impl AccessTable {
     fn check_user(&self, user: &User) -> Result<(), ChangeError> {
         let id = self.user(user.name()).map(|known| known.id);
         let has_admin_certificate = user.certificates.iter().any(|name| name == "admin");
-        let is_whole_admin = || {
+        let is_full_admin = || {
             user.is_on && !user.needs_no_password && has_admin_certificate && user.rights.are_all()
         };
         let has_credential =
             user.needs_no_password || !user.passwords.is_empty() || !user.certificates.is_empty();
         match id {
-            Some(UserId::ADMIN) if !is_whole_admin() => return Err(ChangeError::Admin),
+            Some(UserId::ADMIN) if !is_full_admin() => return Err(ChangeError::Admin),
             Some(UserId::LEGACY) if has_credential => return Err(ChangeError::Legacy),
             Some(_) => {}
             None if self.user_last.0 == u32::MAX => check_count(USERS_MAX, USERS_MAX, "users")?,

@@ -42,7 +42,7 @@ impl Deferrals {
 
     /// Whether all of `next`, the next sub-batch of its node, must be deferred. The first one of a
     /// boot never is.
-    pub(super) fn holds_back(&self, next: &SubBatch) -> bool {
+    pub(super) fn must_defer(&self, next: &SubBatch) -> bool {
         self.0.contains(&next.id.node) && next.floor.get().max(1) < next.id.batch.get()
     }
 

@@ -127,7 +127,7 @@ impl Execution<'_> {
 
     pub(super) fn encode(&mut self, outcome: &SubBatchOutcome) -> Bytes {
         outcome.encode_into(&mut self.arena);
-        self.cut()
+        self.split_arena()
     }
 
     fn run_command(
@@ -237,7 +237,7 @@ impl Execution<'_> {
         let expire_at = self.deadline(expiry, kept);
         put_record_head(self.revision, expire_at, &mut self.arena);
         self.arena.extend_from_slice(value);
-        let record = self.cut();
+        let record = self.split_arena();
         self.write(engine_key, record, expire_at, kept);
         Ok(CommandReply::done(self.revision))
     }
@@ -401,21 +401,21 @@ impl Execution<'_> {
                     .effects
                     .collections
                     .push((self.changes.len(), kind));
-                self.note(&key, None);
+                self.record_change(&key, None);
             }
-            _ => self.note(&key, Some(record.slice(RECORD_HEAD_BYTES..))),
+            _ => self.record_change(&key, Some(record.slice(RECORD_HEAD_BYTES..))),
         }
         self.batch.put(key, record);
     }
 
     /// Removes the record of the engine's `key`.
     fn remove(&mut self, key: Bytes) {
-        self.note(&key, None);
+        self.record_change(&key, None);
         self.batch.delete(key);
     }
 
     /// Records a change for watchers. The user key follows the kind and database bytes.
-    fn note(&mut self, key: &Bytes, value: Option<Bytes>) {
+    fn record_change(&mut self, key: &Bytes, value: Option<Bytes>) {
         self.changes.push(Change {
             revision: self.revision,
             database: key[1],
@@ -427,20 +427,20 @@ impl Execution<'_> {
     /// The engine's key of a user's key.
     fn record_key(&mut self, database: u8, key: &[u8]) -> Bytes {
         put_record_key(database, key, &mut self.arena);
-        self.cut()
+        self.split_arena()
     }
 
     /// Charges `work` to the entry. Returns false if the work limit was already reached.
-    fn may_work(&mut self, work: usize) -> bool {
-        let may = self.work < ENTRY_WORK_MAX;
-        if may {
+    fn try_charge(&mut self, work: usize) -> bool {
+        let has_budget = self.work < ENTRY_WORK_MAX;
+        if has_budget {
             self.work += work;
         }
-        may
+        has_budget
     }
 
-    /// Splits off the bytes added to the arena since the last cut.
-    fn cut(&mut self) -> Bytes {
+    /// Splits off the bytes added to the arena since the last call.
+    fn split_arena(&mut self) -> Bytes {
         self.arena.split().freeze()
     }
 }

@@ -23,7 +23,7 @@ impl EntryApplier {
     pub fn is_quick(&self, payload: &Bytes, state: &StateView) -> bool {
         Entry::decode(payload).is_ok_and(|entry| {
             let state = (entry.command_count() <= LOOKUPS_MAX).then_some(state);
-            let may_try = entry.command_count() <= TRIALS_MAX;
+            let may_run_redis = entry.command_count() <= TRIALS_MAX;
             entry.sub_batches.iter().all(|sub_batch| {
                 let admission =
                     deduplicate::admit(self.nodes.get(&sub_batch.id.node), sub_batch.id);
@@ -31,7 +31,7 @@ impl EntryApplier {
                 admission != deduplicate::Admission::Stored
                     && commands.all(|command| {
                         command.is_ok_and(|command| {
-                            (may_try || command.head.opcode != CommandOpcode::REDIS)
+                            (may_run_redis || command.head.opcode != CommandOpcode::REDIS)
                                 && self.is_quick_command(&command, state)
                         })
                     })

@@ -338,7 +338,7 @@ impl ReferenceModel {
         if self.access.check(&command.change, now).is_err() {
             return CommandReply::of(ReplyStatus::OutOfRange);
         }
-        if !command.change.is_only_record() {
+        if !command.change.is_audit_only() {
             self.access.change(command.change, now);
         }
         CommandReply::done(revision)

@@ -43,10 +43,10 @@ impl Sessions {
             sessions.set_owner(session, owner);
             sessions.records.insert(session, record);
             sessions.by_use.insert((record.used, session));
-            let Some(behind) = session.get().checked_add(1) else {
+            let Some(after) = session.get().checked_add(1) else {
                 return Ok(sessions);
             };
-            next = SessionId::new(behind);
+            next = SessionId::new(after);
         }
     }
 
@@ -86,7 +86,7 @@ impl Sessions {
     }
 
     /// The session to evict before opening another, if the limit is reached.
-    pub(super) fn surplus(&self) -> Option<SessionId> {
+    pub(super) fn next_eviction(&self) -> Option<SessionId> {
         let (_, oldest) = self.by_use.first()?;
         (self.records.len() >= SESSIONS_MAX).then_some(*oldest)
     }

@@ -130,12 +130,12 @@ impl<'a> SliceReader<'a> {
     }
 }
 
-/// `part`, which was read from `whole`, as a slice that shares its memory.
-pub(crate) fn shared(whole: &Bytes, part: &[u8]) -> Bytes {
+/// `part`, which was read from `source`, as a slice that shares its memory.
+pub(crate) fn shared(source: &Bytes, part: &[u8]) -> Bytes {
     if part.is_empty() {
         Bytes::new()
     } else {
-        whole.slice_ref(part)
+        source.slice_ref(part)
     }
 }
 

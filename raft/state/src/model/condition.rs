@@ -37,11 +37,11 @@ impl Condition {
     }
 }
 
-/// Converts to an owned condition that shares the memory of `whole`.
-pub(super) fn share(condition: ConditionRef<'_>, whole: &Bytes) -> Condition {
+/// Converts to an owned condition that shares the memory of `source`.
+pub(super) fn share(condition: ConditionRef<'_>, source: &Bytes) -> Condition {
     match condition {
         ConditionRef::Revision(revision) => Condition::Revision(revision),
-        ConditionRef::Value(value) => Condition::Value(shared(whole, value)),
+        ConditionRef::Value(value) => Condition::Value(shared(source, value)),
         ConditionRef::Exists => Condition::Exists,
         ConditionRef::Absent => Condition::Absent,
     }

@@ -37,7 +37,7 @@ pub const TRANSACTION_RANGE_KEYS_MAX: u32 = 1_000;
 pub const SWEEP_KEYS_MAX: u32 = 1_000;
 
 /// Largest reply of a transaction: the longest value plus the result headers.
-pub(crate) const TRANSACTION_ANSWER_BYTES_MAX: usize = VALUE_BYTES_MAX + (32 << 10);
+pub(crate) const TRANSACTION_REPLY_BYTES_MAX: usize = VALUE_BYTES_MAX + (32 << 10);
 
 /// Limits an entry's work beyond its own size: bytes copied by appends, keys visited by range
 /// deletes. Without it a small entry could cause unbounded writes on every replica. It allows

@@ -70,10 +70,10 @@ impl SubBatchOutcome {
         Ok(outcome)
     }
 
-    fn read(reader: &mut SliceReader<'_>, whole: &Bytes) -> Result<Self, DecodeError> {
+    fn read(reader: &mut SliceReader<'_>, source: &Bytes) -> Result<Self, DecodeError> {
         Ok(match reader.u8()? {
-            KIND_EXECUTED => Self::Executed(read_replies(reader, whole)?),
-            KIND_EXECUTED_EARLIER => Self::ExecutedEarlier(read_replies(reader, whole)?),
+            KIND_EXECUTED => Self::Executed(read_replies(reader, source)?),
+            KIND_EXECUTED_EARLIER => Self::ExecutedEarlier(read_replies(reader, source)?),
             KIND_EXECUTED_FORGOTTEN => Self::ExecutedForgotten,
             KIND_GAP => Self::Gap {
                 expected: BatchNumber::new(reader.u64()?),

@@ -181,10 +181,10 @@ pub fn decode_replies(bytes: &Bytes) -> Result<Vec<CommandReply>, DecodeError> {
     Ok(replies)
 }
 
-/// Reads a list of replies from `reader`, which reads `whole`.
+/// Reads a list of replies from `reader`, which reads `source`.
 pub(crate) fn read_replies(
     reader: &mut SliceReader<'_>,
-    whole: &Bytes,
+    source: &Bytes,
 ) -> Result<Vec<CommandReply>, DecodeError> {
     let version = reader.u8()?;
     if version != REPLIES_VERSION {
@@ -215,7 +215,7 @@ pub(crate) fn read_replies(
             Bytes::new()
         } else {
             let value_bytes = reader.length()?;
-            shared(whole, reader.take(value_bytes)?)
+            shared(source, reader.take(value_bytes)?)
         };
         replies.push(CommandReply {
             status,

@@ -79,7 +79,7 @@ impl SubBatch {
         Ok(sub_batch)
     }
 
-    pub(crate) fn read(reader: &mut SliceReader<'_>, whole: &Bytes) -> Result<Self, DecodeError> {
+    pub(crate) fn read(reader: &mut SliceReader<'_>, source: &Bytes) -> Result<Self, DecodeError> {
         let node = NodeId::new(reader.u16()?);
         let boot = Boot::new(reader.u64()?);
         let batch = BatchNumber::new(reader.u64()?);
@@ -99,7 +99,7 @@ impl SubBatch {
             id,
             floor,
             command_count,
-            commands: shared(whole, commands),
+            commands: shared(source, commands),
         })
     }
 

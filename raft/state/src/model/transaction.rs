@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::codec::{SliceReader, length_u32};
 use super::command::CommandOpcode;
 use super::condition::{self, ConditionRef};
-use super::limits::{TRANSACTION_ANSWER_BYTES_MAX, TRANSACTION_OPERATIONS_MAX};
+use super::limits::{TRANSACTION_OPERATIONS_MAX, TRANSACTION_REPLY_BYTES_MAX};
 use super::operation::{OperationError, OperationRef, put_key};
 use super::parts::{Parts, PartsBuilder};
 use super::reply::CommandReply;
@@ -158,22 +158,22 @@ fn is_allowed(opcode: CommandOpcode) -> bool {
 }
 
 /// Builds the reply to a transaction.
-pub(crate) struct TransactionAnswer {
+pub(crate) struct TransactionReply {
     bytes: BytesMut,
 }
 
 /// The reply would exceed its size limit.
-pub(crate) struct AnswerFull;
+pub(crate) struct ReplyFull;
 
-impl TransactionAnswer {
+impl TransactionReply {
     pub(crate) fn new(holds: bool) -> Self {
         let bytes = BytesMut::from(&[u8::from(holds)][..]);
         Self { bytes }
     }
 
-    pub(crate) fn push(&mut self, reply: &CommandReply) -> Result<(), AnswerFull> {
-        if self.bytes.len() + reply.value.len() > TRANSACTION_ANSWER_BYTES_MAX {
-            return Err(AnswerFull);
+    pub(crate) fn push(&mut self, reply: &CommandReply) -> Result<(), ReplyFull> {
+        if self.bytes.len() + reply.value.len() > TRANSACTION_REPLY_BYTES_MAX {
+            return Err(ReplyFull);
         }
         self.bytes.put_u8(reply.status.get());
         self.bytes.put_u64(reply.revision.get());

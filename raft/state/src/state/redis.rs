@@ -69,7 +69,7 @@ impl StateView {
         let mut view = self.knows_clock().then(|| self.redis(seed))?.ok()?;
         view.store.is_cached_only = true;
         view.environment.work_max = CACHED_WORK_MAX;
-        let outcome = run_contained(
+        let outcome = run_or_roll_back(
             &view.store,
             &mut view.overlay,
             view.environment,
@@ -125,7 +125,7 @@ impl<'a> RedisView<'a> {
             ..REDIS_FEATURES => RELEASE_0_3_FEATURES,
             features => features,
         };
-        let outcome = run_contained(
+        let outcome = run_or_roll_back(
             &self.store,
             &mut self.overlay,
             self.environment,
@@ -164,7 +164,7 @@ impl<'a> RedisView<'a> {
 ///
 /// A bug in a command would otherwise stop all replicas at the same entry, and again at each restart.
 /// If only this replica is damaged, its chain hash now differs and it is quarantined.
-pub(crate) fn run_contained(
+pub(crate) fn run_or_roll_back(
     store: &dyn Store,
     overlay: &mut Overlay,
     environment: Environment,

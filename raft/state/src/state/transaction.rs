@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{Record, StateError, StateView};
 use crate::model::{
-    CommandReply, ConditionRef, OperationRef, ReplyStatus, TransactionAnswer, TransactionRef,
+    CommandReply, ConditionRef, OperationRef, ReplyStatus, TransactionRef, TransactionReply,
 };
 
 impl StateView {
@@ -27,7 +27,7 @@ impl StateView {
                 break;
             }
         }
-        let mut answer = TransactionAnswer::new(holds);
+        let mut answer = TransactionReply::new(holds);
         for operation in transaction.operations(holds) {
             let OperationRef::Get { key } = operation else {
                 continue;

@@ -62,8 +62,8 @@ async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeI
         Receiver::Away => left_behind(&mut cluster).await,
         Receiver::FormerLeader => overtaken(&mut cluster).await,
     };
-    let moments = Arc::new(Mutex::new(Vec::new()));
-    let taken = Arc::clone(&moments);
+    let crash_points = Arc::new(Mutex::new(Vec::new()));
+    let taken = Arc::clone(&crash_points);
     let rng = SeededRng::new(seed);
     let nodes = cluster.members().into_keys();
     let others: Disks = nodes
@@ -102,8 +102,8 @@ async fn disks_at_each_sync(seed: u64, receiver: Receiver) -> (Vec<Disks>, NodeI
     cluster.settle().await;
     cluster.disk(victim).on_sync(Arc::new(|_, _| ()));
     take(&cluster.disk(victim));
-    let moments = std::mem::take(&mut *moments.lock().unwrap());
-    (moments, victim, keys)
+    let crash_points = std::mem::take(&mut *crash_points.lock().unwrap());
+    (crash_points, victim, keys)
 }
 
 /// The last applied entry of the flushed state on `disk`.
@@ -123,15 +123,18 @@ fn flushed_on(disk: &MemFs) -> Option<LogIndex> {
 
 async fn check(receiver: Receiver) {
     for seed in 0..3 {
-        let (moments, victim, keys) = disks_at_each_sync(seed, receiver).await;
-        let states: BTreeSet<_> = moments
+        let (crash_points, victim, keys) = disks_at_each_sync(seed, receiver).await;
+        let states: BTreeSet<_> = crash_points
             .iter()
             .map(|disks| flushed_on(&disks[&victim]))
             .collect();
-        assert!(states.len() > 1, "no moment after the install: {states:?}");
-        let last = moments.len() - 1;
-        for (moment, disks) in moments.into_iter().enumerate() {
-            if moment % STRIDE != usize::try_from(seed).unwrap() % STRIDE && moment != last {
+        assert!(
+            states.len() > 1,
+            "no crash point after the install: {states:?}"
+        );
+        let last = crash_points.len() - 1;
+        for (point, disks) in crash_points.into_iter().enumerate() {
+            if point % STRIDE != usize::try_from(seed).unwrap() % STRIDE && point != last {
                 continue;
             }
             let mut cluster = Cluster::resume(minimal_retention(3), disks).await;

@@ -34,7 +34,7 @@ impl AccessExecution {
         self.caller.as_ref()?.1.as_ref()
     }
 
-    /// The user whose rights must be checked; `None` while everybody has all rights.
+    /// The user whose rights must be checked; `None` while every user has all rights.
     pub(super) fn restricted_user(&self) -> Option<&Arc<User>> {
         self.user()
             .filter(|_| self.table.revision() > 0 && !mutant!("apply_without_rights"))
@@ -87,7 +87,7 @@ impl Execution<'_> {
             _ => AuditKind::Administration,
         };
         self.audit(kind, node, command.source, command.description);
-        if !command.change.is_only_record() {
+        if !command.change.is_audit_only() {
             self.access.caller = None;
             for (key, value) in Arc::make_mut(&mut self.access.table).change(command.change, now) {
                 match value {

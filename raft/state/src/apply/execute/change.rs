@@ -62,7 +62,7 @@ impl Execution<'_> {
         };
         put_record_head(self.revision, expire_at, &mut self.arena);
         write!(self.arena, "{sum}").expect("a buffer takes all writes");
-        let record = self.cut();
+        let record = self.split_arena();
         let value = record.slice(RECORD_HEAD_BYTES..);
         self.write(key, record, expire_at, kept);
         Ok(CommandReply {
@@ -87,17 +87,17 @@ impl Execution<'_> {
         if let Some(status) = self.check_record(key, bytes) {
             return Ok(CommandReply::of(status));
         }
-        if !self.may_work(before.len()) {
+        if !self.try_charge(before.len()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         put_record_head(self.revision, expire_at, &mut self.arena);
         self.arena.extend_from_slice(before);
         self.arena.extend_from_slice(value);
-        let record = self.cut();
+        let record = self.split_arena();
         self.store(engine_key, record);
         write!(self.arena, "{bytes}").expect("a buffer takes all writes");
         Ok(CommandReply {
-            value: self.cut(),
+            value: self.split_arena(),
             ..CommandReply::done(self.revision)
         })
     }

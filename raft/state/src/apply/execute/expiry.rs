@@ -57,7 +57,7 @@ impl Execution<'_> {
             if indexed != expire_at {
                 // Skip the kind byte; the database and the user key follow.
                 put_expiry_key(at, &key[1..], &mut self.arena);
-                let entry = self.cut();
+                let entry = self.split_arena();
                 self.batch.put(entry, Bytes::new());
             }
         }
@@ -79,7 +79,7 @@ impl Execution<'_> {
         if expire_at == found.expire_at {
             return Ok(CommandReply::done(found.revision));
         }
-        if !self.may_work(found.value.len()) {
+        if !self.try_charge(found.value.len()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         if expire_at.is_some_and(|at| self.now().has_reached(at)) {
@@ -89,7 +89,7 @@ impl Execution<'_> {
         put_record_head(self.revision, expire_at, &mut self.arena);
         self.arena[0] = kind as u8;
         self.arena.extend_from_slice(&found.value);
-        let record = self.cut();
+        let record = self.split_arena();
         self.write(key, record, expire_at, found.expire_at);
         Ok(CommandReply::done(self.revision))
     }
@@ -102,16 +102,16 @@ impl Execution<'_> {
         count_max: u32,
     ) -> Result<CommandReply, StateError> {
         // Scanning the batch counts as work too.
-        if !self.may_work(self.batch_work()) {
+        if !self.try_charge(self.batch_work()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         let now = self.now().on_scale_of(from).millis();
-        let behind = from.with_millis(now.saturating_add(1));
+        let after_now = from.with_millis(now.saturating_add(1));
         let engine = EntryStore::with_scans(self.view, self.scans);
-        let span = expiry_start(from)..expiry_start(behind);
+        let span = expiry_start(from)..expiry_start(after_now);
         let mut entries = LiveKeys::new(self.batch, &engine, span);
         let (mut removed, mut seen, mut bytes) = (0_u32, 0, 0);
-        let mut left_from = behind;
+        let mut resume_at = after_now;
         while let Some((entry, _)) = entries.next()? {
             let corrupt = |source| StateError::corrupt(&entry, source);
             let StateKey::Expiry { at, database, key } =
@@ -121,8 +121,8 @@ impl Execution<'_> {
             };
             let is_full = seen >= count_max.min(SWEEP_KEYS_MAX) || bytes >= DELETE_RANGE_BYTES_MAX;
             let is_full = is_full || (seen > 0 && !self.has_redis_budget());
-            if is_full || !self.may_work(entry.len()) {
-                left_from = at;
+            if is_full || !self.try_charge(entry.len()) {
+                resume_at = at;
                 break;
             }
             seen += 1;
@@ -131,9 +131,9 @@ impl Execution<'_> {
             self.batch.delete(entry);
         }
         self.arena.put_u32(removed);
-        self.arena.put_u64(left_from.millis());
+        self.arena.put_u64(resume_at.millis());
         Ok(CommandReply {
-            value: self.cut(),
+            value: self.split_arena(),
             ..CommandReply::done(self.revision)
         })
     }
@@ -159,7 +159,9 @@ impl Execution<'_> {
                     .notify(Class::Expired, "expired", database, user_key, events);
                 return Ok(true);
             }
-            Some((Kind::Hash, _)) => self.maintain(database, |context| context.sweep(user_key))?,
+            Some((Kind::Hash, _)) => {
+                self.run_redis_step(database, |context| context.sweep(user_key))?;
+            }
             _ => {}
         }
         Ok(false)

@@ -70,11 +70,11 @@ impl Execution<'_> {
 
     /// Opens a session with `revision` as its id. At the limit, evicts the least recently used.
     pub(super) fn open_session(&mut self) -> CommandReply {
-        if !self.may_work(0) {
+        if !self.try_charge(0) {
             return CommandReply::of(ReplyStatus::TryAgain);
         }
-        while let Some(surplus) = self.sessions.surplus() {
-            self.close_session(surplus);
+        while let Some(evicted) = self.sessions.next_eviction() {
+            self.close_session(evicted);
         }
         let session = SessionId::new(self.revision.get());
         self.sessions

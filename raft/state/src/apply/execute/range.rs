@@ -50,7 +50,7 @@ impl Execution<'_> {
         end: &[u8],
     ) -> Result<CommandReply, StateError> {
         // Scanning the batch counts as work too.
-        if !self.may_work(self.batch_work()) {
+        if !self.try_charge(self.batch_work()) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         let count_max = usize::try_from(count_max).map_or(DELETE_RANGE_KEYS_MAX, |count_max| {
@@ -69,11 +69,11 @@ impl Execution<'_> {
             let (kind, record) =
                 Record::decode_typed(value).map_err(|source| StateError::corrupt(&key, source))?;
             // Expired keys count as absent; the sweep removes them.
-            if record.is_dead_at(self.now()) && self.may_work(key.len()) {
+            if record.is_dead_at(self.now()) && self.try_charge(key.len()) {
                 continue;
             }
             let full = usize::try_from(count).map_or(true, |count| count >= count_max);
-            if full || bytes >= DELETE_RANGE_BYTES_MAX || !self.may_work(key.len()) {
+            if full || bytes >= DELETE_RANGE_BYTES_MAX || !self.try_charge(key.len()) {
                 // The key is copied into the reply.
                 self.work += key.len();
                 next = Some(key);
@@ -88,7 +88,7 @@ impl Execution<'_> {
         self.arena
             .put_slice(next.as_deref().and_then(|key| key.get(2..)).unwrap_or(&[]));
         Ok(CommandReply {
-            value: self.cut(),
+            value: self.split_arena(),
             ..CommandReply::done(self.revision)
         })
     }

@@ -20,7 +20,7 @@ use crate::access::AuditKind;
 use crate::changes::Change;
 use crate::features::{ACCESS_FEATURES, HELD_BYTES_FEATURES, RELEASE_0_3_FEATURES};
 use crate::model::{CommandReply, Expiry, NodeId, OperationRef, ReplyStatus, Revision};
-use crate::state::{EntryStore, Record, StateError, run_contained};
+use crate::state::{EntryStore, Record, StateError, run_or_roll_back};
 
 /// No request starts once an entry has done this much work. With one more request, its new rows stay
 /// below the engine's batch limit of 1 GiB.
@@ -224,7 +224,7 @@ impl Execution<'_> {
                 deadline: None,
                 body: record.value,
             };
-            self.maintain(key[1], |context| {
+            self.run_redis_step(key[1], |context| {
                 context.discard_elements(&key[2..], &value)
             })?;
         }
@@ -237,7 +237,7 @@ impl Execution<'_> {
     }
 
     /// Runs a step of `kelp-redis` for a command of another opcode.
-    pub(super) fn maintain(
+    pub(super) fn run_redis_step(
         &mut self,
         database: u8,
         step: impl FnOnce(&mut Context<'_>) -> kelp_redis::Result<()>,
@@ -309,7 +309,7 @@ impl Execution<'_> {
             batch: self.batch,
             sorted,
         };
-        let outcome = run_contained(&store, overlay, environment, database, |context| {
+        let outcome = run_or_roll_back(&store, overlay, environment, database, |context| {
             run(context.at_features(self.features))
         });
         let mut outcome = outcome.map_err(|error| store.engine.cause_of(&error))?;

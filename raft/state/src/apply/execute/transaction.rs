@@ -4,7 +4,7 @@ use super::Execution;
 use crate::features::RELEASE_0_3_FEATURES;
 use crate::model::{
     CommandReply, ConditionRef, NodeId, OperationRef, ReplyStatus, TRANSACTION_RANGE_KEYS_MAX,
-    TransactionAnswer, TransactionRef,
+    TransactionRef, TransactionReply,
 };
 use crate::state::{StateError, reply_of};
 
@@ -13,7 +13,7 @@ impl Execution<'_> {
         let key = self.record_key(database, key);
         let found = self.read_plain(&key)?;
         let bytes = found.as_ref().map_or(0, |record| record.value.len());
-        if !self.may_work(bytes) {
+        if !self.try_charge(bytes) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         Ok(reply_of(found))
@@ -30,7 +30,7 @@ impl Execution<'_> {
         if self.features < RELEASE_0_3_FEATURES {
             return self.run_branch(node, database, transaction);
         }
-        if !self.may_work(0) {
+        if !self.try_charge(0) {
             return Ok(CommandReply::of(ReplyStatus::TryAgain));
         }
         let work_before = std::mem::take(&mut self.work);
@@ -69,9 +69,9 @@ impl Execution<'_> {
             }
         }
         let start = (self.batch.len(), self.changes.len());
-        let mut answer = TransactionAnswer::new(holds);
+        let mut answer = TransactionReply::new(holds);
         for operation in transaction.operations(holds) {
-            let reply = self.step(node, database, operation)?;
+            let reply = self.run_step(node, database, operation)?;
             let status = match reply.status {
                 ReplyStatus::Ok | ReplyStatus::NotFound => match answer.push(&reply) {
                     Ok(()) => continue,
@@ -96,7 +96,7 @@ impl Execution<'_> {
     }
 
     /// Executes one operation. A range delete must remove its entire range.
-    fn step(
+    fn run_step(
         &mut self,
         node: NodeId,
         database: u8,

@@ -130,11 +130,7 @@ fn the_least_recently_used_session_is_evicted() {
     run(&mut replica, 6, &more);
     assert_eq!(run(&mut replica, 7, &[touch(2)])[0].status, ReplyStatus::Ok);
     let replies = run(&mut replica, 8, &[identified(&append(b"x"), oldest, 1, 1)]);
-    assert_eq!(
-        replies[0].status,
-        ReplyStatus::Ok,
-        "there is just room for all"
-    );
+    assert_eq!(replies[0].status, ReplyStatus::Ok, "all of them just fit");
     let one_more = Operation::OpenSession.command(0);
     run(&mut replica, 9, &[one_more]);
     assert_eq!(kept(&replica), SESSIONS_MAX + 2);
