@@ -214,6 +214,7 @@ impl Applier {
             return;
         }
         inbox.waiting.push_back(work);
+        // Unlocked first: the step may run on this thread, and locks the inbox itself.
         drop(inbox);
         if let Some(job) = self.mailbox.job.get() {
             job.step_inline();
@@ -270,6 +271,7 @@ impl Applier {
 
     /// Stops the job; queued and later chunks fail. Blocks on the running step, and so on the disk.
     pub(crate) fn stop(&self) {
+        // The job stops first, because a running step may queue the rest of its chunk again.
         if let Some(job) = self.mailbox.job.get() {
             job.stop();
         }

@@ -129,6 +129,7 @@ impl Raft {
     /// only voter. Otherwise, and for the first read of a term, use [`Raft::read_index`].
     pub fn view_alone(&self) -> Option<StateView> {
         let inner = &self.inner;
+        // The progress is read before the view is taken, so the view includes at least that much.
         let applied = inner.progress.borrow().applied;
         let is_running = inner.status_changes.has_changed().is_ok();
         if !is_running || !inner.reads.sole_voter.may_read(applied) {
@@ -246,6 +247,7 @@ impl Raft {
         if mutant!("keep_office") {
             return Ok(());
         }
+        // The transfer stops writes, so it starts only when the target can win at once.
         self.wait_matched(to, deadline).await?;
         self.start_transfer(to, deadline).await?;
         let mut metrics = self.inner.raft.server_metrics();
@@ -296,6 +298,8 @@ impl Raft {
     /// Waits for a running apply, which blocks forever on a hung disk. Callers that must not block
     /// need a timeout; votes and appends stop before that wait.
     pub async fn shutdown(&self) {
+        // The core stops first: it must append nothing after the last sync, and it would take a
+        // stopped applier for a storage failure.
         core_shutdown::stop_core(self.inner.raft.clone()).await;
         self.end_relaxed_sync().await;
         let applier = self.inner.applier.clone();

@@ -88,6 +88,7 @@ impl Job for ApplierJob {
     }
 
     fn step(&mut self) -> Step {
+        // Later chunks belong on top of the snapshot, so nothing runs until it is installed.
         if let Some(ticket) = self.installing.take() {
             let Some(result) = self.mailbox.inbox.lock().installed.take() else {
                 self.installing = Some(ticket);
@@ -113,6 +114,7 @@ impl Job for ApplierJob {
             Task::Apply(mut chunk, apply_mode) => match self.apply(&mut chunk, apply_mode) {
                 Ok(done) if chunk.entries.is_empty() => self.completion(done, Some(ticket)),
                 Ok(done) => {
+                    // The rest of the chunk keeps its place: entries are applied in log order.
                     let task = Task::Apply(chunk, apply_mode);
                     self.mailbox
                         .inbox
@@ -202,6 +204,7 @@ impl ApplierJob {
         let (changes, through) = (self.changes.clone(), self.entries.last_revision());
         let (integrity, listener) = (self.integrity.clone(), self.mailbox.listener());
         Box::new(move || {
+            // As after a chunk: a waiter that the progress wakes must find no older hashes or changes.
             integrity.restarted(now.applied, now.chain);
             changes.restart(through);
             if let Some(listener) = listener {
@@ -263,6 +266,7 @@ impl ApplierJob {
             if has_redis {
                 let (batch, applied) = (std::mem::take(&mut batch), std::mem::take(&mut applied));
                 self.write(batch, applied, apply_mode, &mut done)?;
+                // The next entry reads the new batch and this view, which must hold the old batch.
                 before = self.keyspace.view();
             }
         }
@@ -288,6 +292,7 @@ impl ApplierJob {
         apply_mode: ApplyMode,
         done: &mut Vec<Done>,
     ) -> Result<(), TaskError> {
+        // Before the write: a state of an unknown version must not become visible or be flushed.
         self.known.check(self.entries.features())?;
         let mut volume = self.mailbox.inbox.lock().write_volume;
         volume.add(&batch, self.entries.redis_settings().maxmemory != 0);
@@ -296,6 +301,8 @@ impl ApplierJob {
         if applied.iter().any(|(_, effects, _)| effects.work > 0) {
             self.mailbox.throttle.add(self.keyspace.write_delay(&batch));
         }
+        // Rights are published before the data, so that no view is newer than the table that
+        // guards it. The counters follow the data, because they promise that a view has it.
         self.mailbox.access.publish_table(&self.entries);
         let written = self.keyspace.write(batch)?;
         self.mailbox.access.publish_audit_end(&self.entries);
@@ -310,6 +317,7 @@ impl ApplierJob {
         let last = self.entries.applied().map(|position| position.index);
         self.unflushed.written(last);
         for (applied, mut effects, responder) in applied {
+            // Kept before the progress is published, which is when the connection takes them.
             for (node, revision, reply) in effects.large_replies.drain(..) {
                 if node == self.node && apply_mode == ApplyMode::Running {
                     self.mailbox
@@ -362,12 +370,14 @@ impl ApplierJob {
                 ..
             } in done
             {
+                // The observer comes first: only it gets the views, which reads behind a write need.
                 notify_observer(&*observer, &applied, own, responder.is_some());
                 if let Some(responder) = responder {
                     responder.send(applied.outcome);
                 }
             }
-            // openraft's worker is gone only when the replica stops.
+            // The ticket comes last, so openraft reports an entry as applied only after all of the
+            // above. Its worker is gone only when the replica stops.
             drop(ticket.map(|ticket| ticket.send(Ok(()))));
         })
     }

@@ -241,6 +241,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         // Record the vote before the disk write, and so before anything that depends on it.
         self.submitted_vote.note(vote);
+        // A new vote may end this node's leadership, so reads need a round from now on.
         self.sole_voter.revoke();
         let (done, durable) = oneshot::channel();
         let record = vote_record::encode(vote);
@@ -248,6 +249,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.log
             .put_vote(&record, on_durable)
             .map_err(storage_error)?;
+        // openraft grants or uses the vote when this returns. A node that lost the vote in a power
+        // loss could vote twice in one term.
         let result = durable
             .await
             .map_err(|_| io::Error::other("database is closed"))?;
@@ -258,6 +261,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let Some(committed) = committed else {
             return Ok(());
         };
+        // No wait for a sync: the record follows its entries in the WAL, so it never survives
+        // without them, and a node that loses it learns the index from the leader again.
         self.log
             .put_committed(position_of(&committed))
             .map_err(storage_error)
@@ -284,6 +289,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 payload: payload::encode(&entry.payload),
             })
             .collect();
+        // Before the append: entries are readable at once, so replication could send them, and a
+        // new member could acknowledge a write that a read without a round has not seen.
         if entries
             .iter()
             .any(|entry| payload::is_membership(&entry.payload))
@@ -298,6 +305,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 read_ahead.appended(entry.index, &entry.payload);
             }
         }
+        // openraft counts this node towards a commit only after the callback.
         let on_durable = Box::new(move |result: Result<(), StorageError>| {
             callback.io_completed(result.map_err(storage_error));
         });
@@ -318,6 +326,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, through: LogId) -> Result<(), io::Error> {
         let through = position_of(&through);
         self.term_boundaries.note_discard(&self.log, through.index);
+        // openraft purges only up to its snapshot, which is the flushed state, so a restart needs
+        // none of these entries.
         self.log.discard_prefix(through).map_err(storage_error)
     }
 }

@@ -117,10 +117,12 @@ impl LogSync {
 
     /// Changes the mode and syncs the log. Calls must not overlap.
     pub(crate) async fn set(&self, mode: SyncMode) -> Result<(), StorageError> {
+        // The marker comes before the first unsynced entry, and goes after the last one is synced.
         if mode != SyncMode::Always {
             self.mark(true).await?;
         }
         *self.mode.lock() = mode;
+        // An empty append is durable after all appends before it.
         let (done, synced) = oneshot::channel();
         self.log
             .append(Vec::new(), Box::new(move |result| drop(done.send(result))))?;

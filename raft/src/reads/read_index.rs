@@ -188,12 +188,15 @@ impl ReadIndex {
         loop {
             let waiting = {
                 let mut state = self.rounds(side).lock();
+                // Cleared under the lock of the waiters, so that a new one starts the next task.
                 if state.waiting.is_empty() {
                     state.running = false;
                     return;
                 }
                 std::mem::take(&mut state.waiting)
             };
+            // The round starts after its waiters are taken, so it covers all that preceded them.
+            // The age of a stale read counts from here, not from the reply.
             let asked = self.time.clock.monotonic();
             let result = match side {
                 Side::Local => self.ask_majority().await,
@@ -224,6 +227,7 @@ impl ReadIndex {
             return self.ask_by_append_replies().await;
         }
         let asked = self.time.clock.monotonic();
+        // Read before the core's state, so that a vote or membership in between cancels the grant.
         let revocations = self.sole_voter.revocations();
         // Read after the round began, so that it covers everything acknowledged before.
         let leading = self.raft.with_raft_state(LeaderState::of).await;
@@ -231,6 +235,8 @@ impl ReadIndex {
             let leader = self.leader().filter(|leader| *leader != self.links.node);
             return Err(ReadError::NoLeader { leader });
         };
+        // The voters are asked after the position is fixed. Their answers then prove that no later
+        // leader had committed beyond it.
         match self.ask_voters(&leading).await {
             Verdict::Leads => {
                 self.note_confirmed(asked);

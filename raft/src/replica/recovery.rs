@@ -34,7 +34,8 @@ pub(crate) async fn open_state(
     let reader = StateReader::open(&parts.database, options.group)?;
     let keyspace = reader.keyspace().clone();
     let view = reader.view();
-    // An empty state has no feature version yet.
+    // Checked before the replay, which would execute the log by the wrong rules. An empty state
+    // has no feature version yet.
     if view.applied().map_err(state_error)?.is_some() {
         let used = view.features().map_err(state_error)?;
         options.features.check(used)?;
@@ -49,6 +50,7 @@ pub(crate) async fn open_state(
         known: options.features,
     };
     let applier = Applier::spawn(&*parts.seams.executor, applier_parts).map_err(state_error)?;
+    // Replay comes first, because the other steps need the final position of the state.
     let start = async {
         catch_up(log, store, &applier).await?;
         let start = read_meta(&reader.view()).map_err(state_error)?;
@@ -57,6 +59,8 @@ pub(crate) async fn open_state(
             return Ok(start);
         }
         unsynced::skip_lost_indexes(log, store, &start, options.node).await?;
+        // This syncs the blank entries and only then removes the marker, so a crash repeats the
+        // skip. They are applied after the sync: the state must never be ahead of the log.
         store.sync().set(SyncMode::Always).await?;
         replay(log, store, &applier).await?;
         // A watcher may have seen lost changes, so it must read its keys again.

@@ -139,6 +139,7 @@ fn restore_without(
         command,
     };
     bootstrap_from_state(keyspace, &first_member, new.node, ChainHash::START)?;
+    // The owner comes last, so an interrupted restore leaves no directory that claims a cluster.
     database.bind(&encode_owner(new.node, new.cluster))?;
     Ok(reader.view().revision()?)
 }

@@ -51,6 +51,7 @@ impl Raft {
         fixed: FixedOptions,
     ) -> Result<Self, StartError> {
         let config = raft_config(&options, &fixed)?;
+        // First, so that the log and the vote of another node are never touched.
         bind_owner(&parts.database, &options)?;
         let log = parts.database.log(LogNumber::new(options.group.get()))?;
         let store = LogStore::new(log.clone(), &parts.seams, parts.database.directory());
@@ -58,6 +59,7 @@ impl Raft {
         let changes = Changes::new(options.changes_bytes_max);
         let conflicts = ConflictCheck::new(&log, store.submitted_vote())?;
         let counts = Arc::clone(&unflushed);
+        // Before openraft starts, which takes its applied position from the state.
         let opened = recovery::open_state(&options, &parts, &log, &store, counts, changes.clone());
         let (applier, state, start) = opened.await?;
         let store = store.with_read_ahead(applier.read_ahead());

@@ -33,6 +33,8 @@ pub(crate) async fn pinned(
     if pinned.file_count() == 0 {
         return Ok(None);
     }
+    // The position is read from the pinned files. The live state is ahead of them, and the log
+    // must keep the difference.
     let mut view = StateView::new(pinned.view());
     if mutant!("purge_before_flush") {
         view = StateView::new(keyspace.view());

@@ -186,6 +186,7 @@ impl Receiver {
             }
         }
         let running = incoming.as_mut().expect("it runs or was just started");
+        // Each begin gets a new id, so that late chunks of an earlier attempt are refused.
         running.id = TransferId(self.parts.rng.next_u64());
         running.identity.vote = vote;
         running.heard = self.parts.clock.monotonic();
@@ -214,6 +215,7 @@ impl Receiver {
         let database = self.parts.database.clone();
         let keyspace = self.parts.keyspace.clone();
         let work = move || {
+            // The old files go first, so that the disk never holds two staged states.
             drop(replaced);
             database.stage(&keyspace, &description)
         };
@@ -254,6 +256,7 @@ impl Receiver {
             self.remove(incoming.take()).await;
             return SnapshotReply::Failed(reason);
         }
+        // Only after the write: the sender resumes at this position.
         running.progress.advance(count);
         let received = &self.parts.shipping.counters.received_bytes;
         SnapshotCounters::add(received, u64::try_from(count).expect("a chunk is bounded"));
@@ -315,6 +318,7 @@ impl Receiver {
                 SnapshotReply::Failed(reason)
             }
         };
+        // Forget the transfer before the reply, so that the sender's next begin starts a new one.
         *self.incoming.lock().await = None;
         outcome.send_replace(Some(reply));
     }
@@ -332,6 +336,7 @@ impl Receiver {
         };
         let finished = kelp_seams::blocking(&*self.parts.executor, finish).await;
         let (staged, found) = finished.map_err(lost)??;
+        // Checked before openraft gets the snapshot: it discards the log by the metadata alone.
         if found != meta {
             return Err(format!(
                 "the files hold {found:?}, the leader said {meta:?}"

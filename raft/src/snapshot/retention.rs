@@ -120,6 +120,7 @@ impl Retention {
     pub(crate) async fn run(mut self) {
         let flushed = Arc::new(Notify::new());
         let notify = Arc::clone(&flushed);
+        // Registered before the first pass, so that no flush is missed.
         self.keyspace
             .on_flushed(Arc::new(move || notify.notify_one()));
         let mut asked = None;
@@ -159,6 +160,7 @@ impl Retention {
             Image::Pinned(files) => snapshot::bytes_of(files),
             Image::Staged(_) => 0,
         };
+        // Released before the waits below: a pin keeps the files that compaction has replaced.
         drop(pinned);
         let index = LogIndex::new(flushed.index);
         let applied = self.progress.borrow().applied;
@@ -166,6 +168,7 @@ impl Retention {
         let left = self.log.bytes_in(index.next()..applied_end);
         self.unflushed.set_bytes(left);
         self.unflushed.flushed(Some(index));
+        // openraft purges only up to its snapshot, so it must learn of the flush first.
         let mut noted = self.raft.metrics();
         if noted.borrow_watched().snapshot < Some(flushed) {
             self.raft.trigger().snapshot().await?;
@@ -183,6 +186,7 @@ impl Retention {
             self.shipping.followers.keep_from(through.next());
         }
         if let Some(through) = purge_through(self.needs(index, snapshot_bytes)) {
+            // Before the purge, so that no transfer resumes a snapshot whose next entry is gone.
             self.shipping.discarded(through);
             self.raft.trigger().purge_log(through.get()).await?;
             *asked = (*asked).max(Some(through));

@@ -232,6 +232,7 @@ impl EntryApplier {
             },
         };
         self.applied = Some(applied);
+        // Written first, so that a view between two sub-batches has the time of this entry.
         batch.put(MetaKey::Applied.to_bytes(), applied.encode());
         if payload::is_membership(payload) {
             self.apply_membership(position, payload, batch)?;
@@ -286,6 +287,7 @@ impl EntryApplier {
             self.sessions = execution.sessions;
             self.sessions.store(batch);
         }
+        // Written last, because the hash covers all replies.
         self.chain = hasher.finish();
         let chain = ChainRecord {
             index,

@@ -150,6 +150,7 @@ impl Execution<'_> {
         if let Some(status) = self.check_limits(&operation) {
             return Ok(CommandReply::of(status));
         }
+        // Other commands read only the batch, so it must hold the writes of earlier Redis requests.
         if !matches!(operation, OperationRef::Redis { .. }) {
             self.store_overlay();
         }

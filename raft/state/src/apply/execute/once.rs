@@ -48,6 +48,7 @@ impl Execution<'_> {
         record.used = self.applied.position.index;
         self.raise_floor(session, &mut record, identity.floor.min(sequence))?;
         self.sessions.put(session, record);
+        // Checked after the floor is raised, because this command may acknowledge enough replies.
         if sequence - record.floor >= SESSION_WINDOW {
             return Ok(CommandReply::of(ReplyStatus::SequenceTooFar));
         }
