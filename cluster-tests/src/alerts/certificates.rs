@@ -2,19 +2,18 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use kelp_raft::{ClusterId, NodeId};
 use kelp_seams::{Clock as _, ManualClock, OsRng, SystemClock, WallMillis};
 use kelp_server::certs::{Authority, Bundle, LEAF_LIFETIME, NodeRequest};
-use rustix::process::{Pid, Signal, kill_process};
+use kelp_test_kit::{Metrics, Signal, poll};
 
-use super::{DAY, HEALTHY_SAMPLES, INTERVAL, ask, sample};
-use crate::DevCluster;
+use super::{DAY, REACTION_TIME_MAX, Recording};
 use crate::sim::alerts::Sampled;
 
-/// The directory of `client_certs`, beside that of the cluster.
+/// The directory of `client_certs`.
 const OUTSIDE: &str = "outside";
 
 /// A second CA with ten days left in the `ca.crt` of node 1.
@@ -56,23 +55,15 @@ fn change_files(
         "KELP_CLIENT_CERTS",
         outside.to_str().context("a strange path")?,
     )];
-    let cluster = DevCluster::start_with(program, &folder.path().join("cluster"), &variables)?;
-    let mut sampled = Sampled::new(INTERVAL);
-    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
-    sampled.fault_after = sampled.count;
-    change(&cluster.directory().join("certs"), &outside)?;
-    let node = cluster.node(1)?;
-    let pid = Pid::from_raw(i32::try_from(node.pid.context("node 1 is down")?)?);
-    kill_process(pid.context("no process has the number 0")?, Signal::HUP)?;
-    let counted = format!("kelp_node_tls_reloads_total{{result=\"{result}\"}} 1");
-    let until = Instant::now() + Duration::from_secs(30);
-    while !ask(&node.http)?.contains(&counted) {
-        ensure!(Instant::now() < until, "node 1 does not read its files");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    sample(&cluster, &mut sampled, 30)?;
-    cluster.stop()?;
-    Ok(sampled.finished())
+    let recording = Recording::healthy(program, &variables)?;
+    change(&recording.cluster.directory().join("certs"), &outside)?;
+    let node = recording.cluster.node(1)?;
+    node.signal(Signal::HUP)?;
+    let reloads = format!("kelp_node_tls_reloads_total{{result=\"{result}\"}}");
+    poll("node 1 reads its files", REACTION_TIME_MAX, || {
+        Ok(Metrics::scrape_blocking(&node.http)?.count(&reloads) > Some(0))
+    })?;
+    recording.finish(30)
 }
 
 /// Writes a server certificate of another CA, without `ca.crt`, as ACME clients do.

@@ -51,25 +51,35 @@ fn inject_all(arguments: &Arguments) -> Result<()> {
         names = causes().map(|cause| cause.alert).collect();
         names.extend(CAUSES.iter().map(|(alert, _)| *alert));
     }
-    let mut running: Vec<(&str, Child)> = Vec::new();
+    let mut running: Vec<Injection<'_>> = Vec::new();
     let mut failed = Vec::new();
     for name in names {
         while running.len() >= arguments.jobs.max(1) {
-            failed.extend(wait(running.remove(0))?);
+            failed.extend(running.remove(0).wait()?);
         }
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["alerts", "--here", name, "--folder"]);
-        running.push((name, command.arg(&arguments.folder).spawn()?));
+        let child = command.arg(&arguments.folder).spawn()?;
+        running.push(Injection { name, child });
     }
-    for child in running {
-        failed.extend(wait(child)?);
+    for injection in running {
+        failed.extend(injection.wait()?);
     }
     ensure!(failed.is_empty(), "no fault for {}", failed.join(", "));
     Ok(())
 }
 
-fn wait((name, mut child): (&str, Child)) -> Result<Option<String>> {
-    Ok((!child.wait()?.success()).then(|| name.to_owned()))
+/// The process that injects the fault of one alert.
+struct Injection<'a> {
+    name: &'a str,
+    child: Child,
+}
+
+impl<'a> Injection<'a> {
+    /// Waits for its exit. Returns the name of the alert if it has failed.
+    fn wait(mut self) -> Result<Option<&'a str>> {
+        Ok((!self.child.wait()?.success()).then_some(self.name))
+    }
 }
 
 fn inject_fault(folder: &Path, name: &str) -> Result<()> {

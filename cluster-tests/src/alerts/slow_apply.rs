@@ -6,10 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use kelp_test_kit::{Metrics, Signal};
 
-use super::{HEALTHY_SAMPLES, INTERVAL, ask, sample};
-use crate::DevCluster;
+use super::Recording;
 use crate::sim::alerts::Sampled;
 
 /// Writes, and then computes for some tens of milliseconds.
@@ -22,15 +21,9 @@ const ROUNDS_MAX: usize = 10;
 
 /// Pauses a node in the middle of scripts, so that they are slow on a fast machine too.
 pub(super) fn paused_scripts(program: &Path) -> Result<Sampled> {
-    let folder = tempfile::tempdir()?;
-    let cluster = DevCluster::start(program, &folder.path().join("cluster"))?;
-    let mut sampled = Sampled::new(INTERVAL);
-    sample(&cluster, &mut sampled, HEALTHY_SAMPLES)?;
-    sampled.fault_after = sampled.count;
-    let node = cluster.node(1)?;
-    let pid = Pid::from_raw(node.pid.context("node 1 is down")?.try_into()?).context("no pid")?;
-    let address = node.resp.context("node 1 has no Redis port")?;
-    let none_is_slow = "kelp_raft_slow_applies_total{group=\"0\"} 0\n";
+    let recording = Recording::healthy(program, &[])?;
+    let (node, address) = (recording.cluster.node(1)?, recording.resp()?);
+    let slow_applies = "kelp_raft_slow_applies_total{group=\"0\"}";
     for round in 0.. {
         ensure!(round < ROUNDS_MAX, "no entry was slow");
         let mut client = TcpStream::connect(&address)?;
@@ -38,15 +31,13 @@ pub(super) fn paused_scripts(program: &Path) -> Result<Sampled> {
         let mut replies = BufReader::new(client).lines().take(SCRIPT_COUNT);
         replies.next().context("no reply")??;
         std::thread::sleep(Duration::from_millis(50));
-        kill_process(pid, Signal::STOP)?;
+        node.signal(Signal::STOP)?;
         std::thread::sleep(PAUSE);
-        kill_process(pid, Signal::CONT)?;
+        node.signal(Signal::CONT)?;
         replies.try_for_each(|reply| reply.map(drop))?;
-        if !ask(&node.http)?.contains(none_is_slow) {
+        if Metrics::scrape_blocking(&node.http)?.count(slow_applies) > Some(0) {
             break;
         }
     }
-    sample(&cluster, &mut sampled, 4)?;
-    cluster.stop()?;
-    Ok(sampled.finished())
+    recording.finish(4)
 }

@@ -275,10 +275,7 @@ impl MembershipRun<'_> {
     }
 
     async fn kelp(&self, arguments: &[&str]) -> Result<std::process::Output> {
-        let nodes = self.cluster.nodes()?.into_iter().map(|node| node.client);
-        let endpoints = nodes.collect::<Vec<_>>().join(",");
-        let mut command = Command::new(&self.options.program);
-        command.args(arguments).env("KELP_ENDPOINTS", endpoints);
+        let mut command = Command::from(self.cluster.command(arguments)?);
         command.stdin(Stdio::null());
         command.output().await.context("cannot start kelp")
     }

@@ -1,20 +1,17 @@
 //! Given bad input, the real binary fails fast with one line and an exit code, and loses no data.
 #![expect(
     clippy::disallowed_methods,
-    reason = "this test starts programs, looks at files and looks for free ports"
+    reason = "this test starts programs and changes their files"
 )]
 
 use std::fs;
-use std::io::Write as _;
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::process::{Command, Stdio};
 
-use kelp_cluster_tests::kelp_program;
-use rustix::process::{Pid, Signal};
+use kelp_test_kit::{Kelp, Process, Run, Signal, free_ports, kelp_program, output};
+
+use crate::driver::program;
 
 /// Longer than any reply takes on a busy machine. Certificate errors are reported much sooner.
 const TIMEOUT: &str = "60s";
@@ -22,55 +19,14 @@ const TIMEOUT: &str = "60s";
 /// An unprivileged user.
 const NOBODY: u32 = 65_534;
 
-/// A working directory and the `kelp` binary.
+/// The program, with the checks of this file.
 struct Fixture {
-    program: PathBuf,
-    folder: tempfile::TempDir,
+    kelp: Kelp,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self {
-            program: kelp_program().expect("it was built before"),
-            folder: tempfile::tempdir().expect("a temporary folder"),
-        }
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    /// A command for `line` in the working directory, without any `KELP_` variable.
-    fn command(&self, line: &str) -> Command {
-        self.command_of(&self.program, line)
-    }
-
-    fn command_of(&self, program: &Path, line: &str) -> Command {
-        let mut command = Command::new(program);
-        command.args(words(line)).current_dir(self.folder.path());
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("KELP_") {
-                command.env_remove(variable);
-            }
-        }
-        command
-    }
-
-    fn run(&self, line: &str, input: &[u8]) -> Output {
-        let mut child = self
-            .command(line)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the program starts");
-        // A program that refuses its arguments reads nothing.
-        let _ = child
-            .stdin
-            .take()
-            .expect("a pipe was asked for")
-            .write_all(input);
-        child.wait_with_output().expect("it ends by itself")
+        Self { kelp: program() }
     }
 
     /// Runs `line` and asserts its exit code and message.
@@ -81,14 +37,12 @@ impl Fixture {
 
     #[track_caller]
     fn check_with(&self, line: &str, input: &[u8], exit: i32, says: &str) {
-        let output = self.run(line, input);
-        let shown: String = line.chars().take(200).collect();
-        let words = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(exit), "kelp {shown}: {words}");
-        assert!(words.contains(says), "kelp {shown}: {words}");
+        let Run { code, errors, .. } = self.kelp.run_with_input(line, input);
+        assert_eq!(code, Some(exit), "kelp {line:.200}: {errors}");
+        assert!(errors.contains(says), "kelp {line:.200}: {errors}");
         if exit != 0 {
-            assert!(words.starts_with("kelp: "), "kelp {shown}: {words}");
-            assert_eq!(words.lines().count(), 1, "kelp {shown}: {words}");
+            assert!(errors.starts_with("kelp: "), "kelp {line:.200}: {errors}");
+            assert_eq!(errors.lines().count(), 1, "kelp {line:.200}: {errors}");
         }
     }
 
@@ -98,11 +52,6 @@ impl Fixture {
             0,
             "",
         );
-    }
-
-    fn start(&self, line: &str) -> RunningNode {
-        let child = self.command(line).spawn();
-        RunningNode(child.expect("the program starts"))
     }
 
     /// Creates the CA `ca` and the bundles `n1` and `client`.
@@ -117,44 +66,20 @@ impl Fixture {
     }
 }
 
-/// The words of a line; two quotes stand for an empty word.
-fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace()
-        .map(|word| if word == "''" { "" } else { word })
-        .collect()
+/// The flags of a node whose three ports begin at `port`.
+fn listeners(port: u16) -> String {
+    let (peer, http) = (port + 1, port + 2);
+    format!("--client 127.0.0.1:{port} --peer 127.0.0.1:{peer} --http 127.0.0.1:{http}")
 }
 
-/// The first of `count` ports in a row that are free now.
-fn free_ports(count: u16) -> u16 {
-    // Tests run in parallel and bind their ports later, so no port is offered twice.
-    static OFFERED: AtomicU16 = AtomicU16::new(0);
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    // Below the ephemeral range, so that no other socket gets one by chance.
-    let first = 12_000 + u16::try_from(std::process::id() % 15_000).expect("it is below 15,000");
-    std::iter::repeat_with(|| first + OFFERED.fetch_add(count, Ordering::Relaxed))
-        .find(|port| (*port..*port + count).all(is_free))
-        .expect("some ports are free")
+/// The flags of a command for that node.
+fn reach(port: u16) -> String {
+    format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}")
 }
 
-/// A node that is killed when the test ends before it.
-struct RunningNode(Child);
-
-impl RunningNode {
-    /// Sends a signal and returns the exit code.
-    fn end(mut self, signal: Signal) -> Option<i32> {
-        let pid = i32::try_from(self.0.id()).ok().and_then(Pid::from_raw);
-        let pid = pid.expect("a process has a positive number");
-        rustix::process::kill_process(pid, signal).expect("it was not waited for yet");
-        self.0.wait().expect("it is a child").code()
-    }
-}
-
-impl Drop for RunningNode {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Sends a signal and returns the exit code.
+fn end(mut node: Process, signal: Signal) -> Option<i32> {
+    node.end(signal).expect("it is our child").code()
 }
 
 #[test]
@@ -194,16 +119,16 @@ fn a_wrong_command_line_is_reported_before_any_change() {
     ] {
         fixture.check(line, 2, says);
     }
-    assert!(!fixture.path("data").exists());
+    assert!(!fixture.kelp.path("data").exists());
 }
 
 #[test]
 fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
     let fixture = Fixture::new();
     fixture.certify("");
-    fs::create_dir(fixture.path("foreign")).unwrap();
-    fs::write(fixture.path("foreign/notes"), "precious").unwrap();
-    fs::write(fixture.path("file"), "precious").unwrap();
+    fs::create_dir(fixture.kelp.path("foreign")).unwrap();
+    fs::write(fixture.kelp.path("foreign/notes"), "precious").unwrap();
+    fs::write(fixture.kelp.path("file"), "precious").unwrap();
     for (directory, says) in [
         ("foreign", "holds notes"),
         ("file", "is a file"),
@@ -217,13 +142,15 @@ fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
         fixture.check(&start, 5, says);
         fixture.check(&format!("dev --base-port 0 --dir {directory}"), 5, says);
     }
-    let names: Vec<_> = fs::read_dir(fixture.path("foreign")).unwrap().collect();
+    let names: Vec<_> = fs::read_dir(fixture.kelp.path("foreign"))
+        .unwrap()
+        .collect();
     assert_eq!(names.len(), 1);
     assert_eq!(
-        fs::read(fixture.path("foreign/notes")).unwrap(),
+        fs::read(fixture.kelp.path("foreign/notes")).unwrap(),
         b"precious"
     );
-    assert_eq!(fs::read(fixture.path("file")).unwrap(), b"precious");
+    assert_eq!(fs::read(fixture.kelp.path("file")).unwrap(), b"precious");
     fixture.check(
         "certs issue --ca-dir ca --node 1 --out n1",
         5,
@@ -246,14 +173,13 @@ fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
     fixture.certify("");
     fixture.certify("other-");
     let port = free_ports(3);
-    let (peer, http) = (port + 1, port + 2);
-    let listeners = format!(
-        "--client 127.0.0.1:{port} --peer 127.0.0.1:{peer} --http 127.0.0.1:{http} --log error,openraft=off"
-    );
-    let join = format!("--join 127.0.0.1:{peer}");
-    let reach = format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}");
+    let listeners = listeners(port) + " --log error,openraft=off";
+    let join = format!("--join 127.0.0.1:{}", port + 1);
+    let reach = reach(port);
 
-    let node = fixture.start(&format!("start --dir data --certs n1 {listeners} {join}"));
+    let node = fixture
+        .kelp
+        .spawn(&format!("start --dir data --certs n1 {listeners} {join}"));
     fixture.check(&format!("put key value {reach}"), 0, "");
     refuses_bad_requests(&fixture, &reach);
     refuses_wrong_certificates(&fixture, &reach);
@@ -267,7 +193,7 @@ fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
     fixture.check(&format!("dev --dir dev --base-port {port}"), 3, "is taken");
     let again = format!("start --dir data --certs n1 {listeners}");
     fixture.check(&again, 5, "is open already");
-    assert_eq!(node.end(Signal::TERM), Some(0));
+    assert_eq!(end(node, Signal::TERM), Some(0));
 
     finds_damage_in_a_backup(&fixture);
     refuses_wrong_restores(&fixture);
@@ -275,20 +201,24 @@ fn a_running_node_refuses_what_is_wrong_and_loses_nothing() {
     let unrelated = format!("start --dir data --certs other-n1 {listeners}");
     fixture.check(&unrelated, 5, "data belongs to node 1 of cluster");
     // This file detects a copied directory, if the file system has creation times.
-    let origin = fixture.path("data/ORIGIN");
+    let origin = fixture.kelp.path("data/ORIGIN");
     if fs::metadata(&origin).unwrap().created().is_ok() {
-        fs::create_dir(fixture.path("copied")).unwrap();
-        fs::copy(&origin, fixture.path("copied/ORIGIN")).unwrap();
+        fs::create_dir(fixture.kelp.path("copied")).unwrap();
+        fs::copy(&origin, fixture.kelp.path("copied/ORIGIN")).unwrap();
         let copied = format!("start --dir copied --certs n1 {listeners} {join}");
         fixture.check(&copied, 5, "is a copy of the data directory");
     }
 
     // A renamed directory is not a copy. The member list is in the log by now.
-    fs::rename(fixture.path("data"), fixture.path("renamed")).unwrap();
-    let node = fixture.start(&format!("start --dir renamed --certs n1 {listeners}"));
-    let output = fixture.run(&format!("get key {reach}"), b"");
-    assert_eq!(output.stdout, b"value\n");
-    assert_eq!(node.end(Signal::INT), Some(130));
+    fs::rename(fixture.kelp.path("data"), fixture.kelp.path("renamed")).unwrap();
+    let node = fixture
+        .kelp
+        .spawn(&format!("start --dir renamed --certs n1 {listeners}"));
+    assert_eq!(
+        fixture.kelp.succeeds(&format!("get key {reach}")),
+        "value\n"
+    );
+    assert_eq!(end(node, Signal::INT), Some(130));
 }
 
 #[test]
@@ -300,12 +230,9 @@ fn the_list_of_members_is_needed_only_once() {
     let first = free_ports(9);
     let client = |node: u16| first + 3 * (node - 1);
     let start = |node: u16, list: &str| {
-        let port = client(node);
-        fixture.start(&format!(
-            "start --dir data{node} --certs n{node} --client 127.0.0.1:{port} \
-             --peer 127.0.0.1:{} --http 127.0.0.1:{} --log error,openraft=off {list}",
-            port + 1,
-            port + 2,
+        let listeners = listeners(client(node));
+        fixture.kelp.spawn(&format!(
+            "start --dir data{node} --certs n{node} {listeners} --log error,openraft=off {list}"
         ))
     };
     let list = format!(
@@ -315,10 +242,9 @@ fn the_list_of_members_is_needed_only_once() {
         client(3) + 1,
     );
     for list in [list.as_str(), ""] {
-        let nodes: Vec<RunningNode> = (1..=3).map(|node| start(node, list)).collect();
+        let nodes: Vec<Process> = (1..=3).map(|node| start(node, list)).collect();
         for node in 1..=3 {
-            let port = client(node);
-            let reach = format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}");
+            let reach = reach(client(node));
             fixture.check(&format!("put key{node} value {reach}"), 0, "");
         }
         drop(nodes);
@@ -326,22 +252,16 @@ fn the_list_of_members_is_needed_only_once() {
 }
 
 #[test]
-fn a_node_goes_on_when_its_log_lines_cannot_be_written() {
+fn a_node_continues_when_its_log_lines_cannot_be_written() {
     let fixture = Fixture::new();
     fixture.certify("");
     let port = free_ports(3);
     let full = fs::File::options().write(true).open("/dev/full");
-    let line = format!(
-        "start --dir data1 --certs n1 --client 127.0.0.1:{port} --peer 127.0.0.1:{} \
-         --http 127.0.0.1:{} --log debug --join 127.0.0.1:{}",
-        port + 1,
-        port + 2,
-        port + 1,
-    );
-    let mut command = fixture.command(&line);
-    let child = command.stderr(full.expect("every Linux has it")).spawn();
-    let node = RunningNode(child.expect("the program starts"));
-    let reach = format!("--endpoints 127.0.0.1:{port} --timeout {TIMEOUT}");
+    let (listeners, peer) = (listeners(port), port + 1);
+    let line =
+        format!("start --dir data1 --certs n1 {listeners} --log debug --join 127.0.0.1:{peer}");
+    let node = Process::start(fixture.kelp.command(&line).stderr(full.unwrap())).unwrap();
+    let reach = reach(port);
     fixture.check(&format!("put key value {reach}"), 0, "");
     fixture.check(&format!("get key {reach}"), 0, "");
     drop(node);
@@ -350,7 +270,7 @@ fn a_node_goes_on_when_its_log_lines_cannot_be_written() {
 /// Expects no running node and a backup in `copy`, which it leaves intact.
 fn finds_damage_in_a_backup(fixture: &Fixture) {
     fixture.check("backup verify copy", 0, "");
-    let files = fs::read_dir(fixture.path("copy")).expect("it was made");
+    let files = fs::read_dir(fixture.kelp.path("copy")).expect("it was made");
     let mut names: Vec<String> = files
         .map(|file| file.expect("the folder can be read").file_name())
         .map(|name| name.into_string().expect("it is text"))
@@ -359,7 +279,7 @@ fn finds_damage_in_a_backup(fixture: &Fixture) {
     names.sort();
     assert!(names.len() > 1, "it has data: {names:?}");
     for name in names {
-        let path = fixture.path("copy").join(&name);
+        let path = fixture.kelp.path("copy").join(&name);
         let whole = fs::read(&path).expect("it is a file");
         let mut damaged = whole.clone();
         damaged[whole.len() / 2] ^= 1;
@@ -396,9 +316,7 @@ fn shows_what_is_in_files(fixture: &Fixture) {
         ("debug manifest data", "keyspace"),
         ("debug log data", "committed"),
     ] {
-        let output = fixture.run(line, b"");
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.status.code(), Some(0), "{line}: {text}");
+        let text = fixture.kelp.succeeds(line);
         assert!(text.contains(says), "{line}: {text}");
     }
     fixture.check("debug verify nowhere", 5, "nowhere");
@@ -408,7 +326,7 @@ fn shows_what_is_in_files(fixture: &Fixture) {
 
 /// The watch must exit even though it has no changes to print.
 fn ends_a_watch_that_nobody_reads(fixture: &Fixture, reach: &str) {
-    let mut command = fixture.command(&format!("watch quiet {reach}"));
+    let mut command = fixture.kelp.command(&format!("watch quiet {reach}"));
     let mut watch = command.stdout(Stdio::piped()).spawn();
     let watch = watch.as_mut().expect("the program starts");
     drop(watch.stdout.take());
@@ -419,16 +337,19 @@ fn ends_a_watch_that_nobody_reads(fixture: &Fixture, reach: &str) {
 fn inspects_read_only_files(fixture: &Fixture) {
     let allow = |name: &str, mode: u32| {
         let permissions = fs::Permissions::from_mode(mode);
-        fs::set_permissions(fixture.path(name), permissions).expect("it is ours");
+        fs::set_permissions(fixture.kelp.path(name), permissions).expect("it is ours");
     };
     // The folders above the usual place may be closed to that user.
-    let program = fixture.path("kelp");
-    fs::copy(&fixture.program, &program).expect("there is space");
+    let program = fixture.kelp.path("kelp");
+    // Not `fs::copy`: a child of another test could inherit the open file, and then it cannot run.
+    let built = kelp_program().expect("it was built before");
+    output(Command::new("cp").args([&built, &program])).expect("there is space");
+    let copy = fixture.kelp.with_program(program);
     allow("", 0o755);
     let allow_all = |directory: u32, file: u32| {
         for name in ["data", "copy"] {
             allow(name, 0o755);
-            for found in fs::read_dir(fixture.path(name)).expect("it is a folder") {
+            for found in fs::read_dir(fixture.kelp.path(name)).expect("it is a folder") {
                 let found = found.expect("it can be read").file_name();
                 allow(&format!("{name}/{}", found.to_string_lossy()), file);
             }
@@ -442,15 +363,13 @@ fn inspects_read_only_files(fixture: &Fixture) {
         ("backup verify copy", 0, "all whole"),
         ("recover --dir data", 5, "copy the directory to where"),
     ] {
-        let mut command = fixture.command_of(&program, line);
+        let mut command = copy.command(line);
         if rustix::process::geteuid().is_root() {
             command.uid(NOBODY).gid(NOBODY);
         }
-        let output = command.output().expect("the program starts");
-        let words = [output.stdout, output.stderr].concat();
-        let words = String::from_utf8_lossy(&words);
-        assert_eq!(output.status.code(), Some(exit), "{line}: {words}");
-        assert!(words.contains(says), "{line}: {words}");
+        let run = Run::of(&mut command, b"").expect("the program starts");
+        assert_eq!(run.code, Some(exit), "{line}: {run:?}");
+        assert!(run.text().contains(says), "{line}: {run:?}");
     }
     allow_all(0o700, 0o600);
 }
@@ -492,10 +411,10 @@ fn a_relaxed_sync_mode_survives_a_kill_and_needs_a_cluster_of_one() {
     let fixture = Fixture::new();
     fixture.certify("");
     let port = free_ports(6);
-    let [client, peer, http, other] =
-        [0, 1, 2, 4].map(|offset| format!("127.0.0.1:{}", port + offset));
+    let [peer, other] = [1, 4].map(|offset| format!("127.0.0.1:{}", port + offset));
     let start = format!(
-        "start --sync everysec --certs n1 --log off --client {client} --peer {peer} --http {http}"
+        "start --sync everysec --certs n1 --log off {}",
+        listeners(port)
     );
     fixture.check(
         &format!("{start} --dir two --join {peer},{other}"),
@@ -505,19 +424,18 @@ fn a_relaxed_sync_mode_survives_a_kill_and_needs_a_cluster_of_one() {
 
     let start = format!("{start} --dir one --join {peer}");
     let ask = |command: &str| {
-        let output = fixture.run(
-            &format!("{command} --endpoints {client} --timeout {TIMEOUT}"),
-            b"",
-        );
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        fixture
+            .kelp
+            .run(&format!("{command} {}", reach(port)))
+            .text()
     };
     let warns = || {
         (0..1_000).any(|_| ask("status").contains("writes of about the last second can be lost"))
     };
-    let node = fixture.start(&start);
+    let node = fixture.kelp.spawn(&start);
     assert!(warns());
     ask("put key value");
-    assert_eq!(node.end(Signal::KILL), None);
-    let _node = fixture.start(&start);
+    assert_eq!(end(node, Signal::KILL), None);
+    let _node = fixture.kelp.spawn(&start);
     assert_eq!(ask("get key").trim(), "value");
 }

@@ -2,20 +2,18 @@
 //!
 //! `fixtures/first_release.jsonl` holds what the program of that release answered, in order. Lines may be added for commands
 //! that it had; what stands there is never changed. Fields of JSON, lines and columns may have come since.
-#![expect(clippy::disallowed_methods, reason = "this test starts programs")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "this test writes the input of a command"
+)]
 
-use std::io::Write as _;
-use std::path::Path;
-use std::process::{Command, Stdio};
-
-use kelp_cluster_tests::{DevCluster, kelp_program};
+use kelp_test_kit::Run;
 use serde::Deserialize;
 use serde_json::Value;
 
-const RECORDED: &str = include_str!("../../fixtures/first_release.jsonl");
+use crate::driver::program;
 
-/// Longer than any command takes on a busy machine.
-const TIMEOUT: &str = "60s";
+const RECORDED: &str = include_str!("../../fixtures/first_release.jsonl");
 
 /// One command, and what it came to.
 #[derive(Deserialize)]
@@ -94,47 +92,20 @@ fn without_numbers(word: &str) -> String {
     out
 }
 
-fn run(
-    program: &Path,
-    folder: &Path,
-    endpoint: &str,
-    recorded: &Recorded,
-) -> (Option<i32>, String) {
-    let mut child = Command::new(program)
-        .args(&recorded.args)
-        .current_dir(folder)
-        .env("KELP_ENDPOINTS", endpoint)
-        .env("KELP_TIMEOUT", TIMEOUT)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    // A program that refuses its arguments reads nothing.
-    let _ = child
-        .stdin
-        .take()
-        .expect("a pipe was asked for")
-        .write_all(recorded.stdin.as_bytes());
-    let output = child.wait_with_output().expect("it ends by itself");
-    let text = String::from_utf8(output.stdout).expect("all of it is text");
-    (output.status.code(), text)
-}
-
 #[test]
 fn scripts_for_the_first_release_keep_working() {
-    let program = kelp_program().expect("it was built before");
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let directory = folder.path().join("cluster");
-    let cluster = DevCluster::start_single(&program, &directory).expect("a cluster");
+    let kelp = program();
+    let cluster = kelp.start_cluster(1);
     let node = cluster.node(1).expect("the first node");
-    std::fs::write(folder.path().join("in.tsv"), "p:1\tx\\ty\np:2\tz\n").expect("a file");
+    let kelp = kelp.with_endpoints(&node.client).with_long_timeout();
+    std::fs::write(kelp.path("in.tsv"), "p:1\tx\\ty\np:2\tz\n").expect("a file");
     let mut cluster = Some(cluster);
     let mut failures = Vec::new();
     for line in RECORDED.lines() {
         let mut recorded: Recorded = serde_json::from_str(line).expect("a recorded command");
         for argument in &mut recorded.args {
             *argument = argument
-                .replace("{cluster}", "cluster")
+                .replace("{cluster}", "c")
                 .replace("{http}", &node.http);
         }
         if recorded.args[0] == "debug"
@@ -142,7 +113,15 @@ fn scripts_for_the_first_release_keep_working() {
         {
             cluster.stop().expect("it stops");
         }
-        let (exit, text) = run(&program, folder.path(), &node.client, &recorded);
+        let run = Run::of(
+            kelp.command("").args(&recorded.args),
+            recorded.stdin.as_bytes(),
+        );
+        let Run {
+            code: exit,
+            output: text,
+            ..
+        } = run.expect("it starts and writes text");
         if exit != Some(recorded.exit) {
             failures.push(format!("{:?}: exit {exit:?}", recorded.args));
         }

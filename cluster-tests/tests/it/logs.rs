@@ -5,16 +5,13 @@
 )]
 
 use std::fs;
-use std::process::Stdio;
 use std::time::Duration;
 
-use kelp_client::{Client, Operation, Transaction};
-use kelp_cluster_tests::{ClusterNode, DevCluster, kelp_program, until};
-use kelp_server::status_report::StatusReport;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-use tokio::process::Command;
+use kelp_client::{Operation, Transaction};
+use kelp_test_kit::{ClusterNode, eventually, redis_line};
 use tokio::time::timeout;
+
+use crate::driver::{client_of, program, report_when};
 
 /// Far longer than any line takes on a busy machine.
 const LOGGED_WITHIN: Duration = Duration::from_secs(50);
@@ -42,34 +39,24 @@ impl Log {
 
     /// Waits for the first of them.
     async fn line(&self, texts: &[&str]) -> String {
-        let logged = until(async || self.lines(texts).into_iter().next());
+        let logged = eventually(async || self.lines(texts).into_iter().next());
         let logged = timeout(LOGGED_WITHIN, logged).await;
         logged.unwrap_or_else(|_| panic!("no {texts:?} in {:#?}", self.lines(&[])))
     }
 }
 
-fn client_of(node: &ClusterNode) -> Client {
-    let client = Client::builder().endpoints([&node.client]).build();
-    client.expect("the address is one")
-}
-
 /// Waits until the node names a leader that is not `before`.
 async fn leader_after(before: Option<u16>, node: &ClusterNode) -> u16 {
-    let client = client_of(node);
-    until(async || {
-        let report = client.status().await.ok()?;
-        let report = StatusReport::decode(report.as_bytes()).expect("it is understood");
-        let leader = report.leader.filter(|_| report.hears_leader == Some(true));
-        leader.filter(|leader| Some(*leader) != before)
-    })
-    .await
+    let report = report_when(&node.client, |report| {
+        report.hears_leader == Some(true) && report.leader.is_some() && report.leader != before
+    });
+    report.await.leader.expect("it has one")
 }
 
 #[tokio::test]
 async fn a_dead_leader_costs_a_line_when_it_goes_and_one_when_it_returns() {
-    let directory = tempfile::tempdir().unwrap();
-    let program = kelp_program().unwrap();
-    let cluster = DevCluster::start(&program, &directory.path().join("c")).unwrap();
+    let kelp = program();
+    let cluster = kelp.start_cluster(3);
     let dead = leader_after(None, &cluster.node(1).unwrap()).await;
     let others = cluster.nodes().unwrap().into_iter();
     let logs: Vec<Log> = others.filter(|node| node.id != dead).map(Log::of).collect();
@@ -93,46 +80,33 @@ async fn a_dead_leader_costs_a_line_when_it_goes_and_one_when_it_returns() {
 
 #[tokio::test]
 async fn admin_actions_are_in_the_log_and_the_slow_log() {
-    let directory = tempfile::tempdir().unwrap();
-    let program = kelp_program().unwrap();
-    let cluster = DevCluster::start(&program, &directory.path().join("c")).unwrap();
+    let kelp = program();
+    let cluster = kelp.start_cluster(3);
     let leader = leader_after(None, &cluster.node(1).unwrap()).await;
     let node = cluster.node(1).unwrap();
     let log = Log::of(node.clone());
     let by = "by=127.0.0.1:";
 
-    let client = client_of(&node);
+    let client = client_of(&node.client);
     let range = Transaction::new().then(Operation::delete_range("a", "b"));
     client.transact(&range).await.unwrap();
     log.line(&["a client deletes many keys", by]).await;
 
-    let resp = node
-        .resp
-        .as_ref()
-        .expect("development clusters serve Redis clients");
-    let mut redis = TcpStream::connect(resp).await.unwrap();
-    redis.write_all(b"FLUSHALL\r\n").await.unwrap();
-    let mut reply = [0; 5];
-    redis.read_exact(&mut reply).await.unwrap();
-    assert_eq!(&reply, b"+OK\r\n");
+    assert_eq!(
+        redis_line(node.resp.as_ref().unwrap(), "FLUSHALL").unwrap(),
+        "+OK"
+    );
     log.line(&["a client clears databases", by]).await;
 
     let next = if leader == 1 { 2 } else { 1 };
-    let run = async |line: &str| {
-        let mut command = Command::new(&program);
-        command.args(line.split_whitespace()).stdin(Stdio::null());
-        command.args(["--endpoints", &node.client]);
-        let output = command.output().await.unwrap();
-        assert!(output.status.success(), "kelp {line}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
-    run(&format!("leader move {next}")).await;
+    let kelp = kelp.with_endpoints(&node.client).with_long_timeout();
+    kelp.succeeds(&format!("leader move {next}"));
     log.line(&["a client changes the cluster", by, "outcome=\"ok\""])
         .await;
     log.line(&["a node leads", &format!("reason=node {leader} handed over")])
         .await;
 
-    let slow = run("slowlog -o json").await;
+    let slow = kelp.succeeds("slowlog -o json");
     for operation in ["txn", "flushall", "members"] {
         let named = format!(r#""operation":"{operation}""#);
         assert!(slow.contains(&named), "{operation}: {slow}");

@@ -1,32 +1,35 @@
 //! A node's behaviour after losing its majority, and recovery as a single node.
 #![expect(
     clippy::disallowed_methods,
-    reason = "this test starts programs and looks at files"
+    reason = "this test reads the files of a node"
 )]
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use kelp_client::{Client, Executed};
-use kelp_cluster_tests::{ClusterNode, DevCluster, kelp_program};
+use kelp_test_kit::{ClusterNode, Kelp, own_host};
+
+use crate::driver::{client_of, program};
 
 /// Longer than an election takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
 async fn writes_resume_when_one_of_the_lost_returns_or_is_given_up() {
-    let directory = tempfile::tempdir().unwrap();
-    let program = kelp_program().unwrap();
-    let cluster = DevCluster::start(&program, &directory.path().join("c")).unwrap();
+    let kelp = program();
+    let cluster = kelp.start_cluster(3);
     let survivor = cluster.node(1).unwrap();
     let client = Client::builder()
         .endpoints([&survivor.client])
         .timeout(Duration::from_secs(3))
         .build()
         .unwrap();
-    client.put("key", "before").await.unwrap();
+    client_of(&survivor.client)
+        .put("key", "before")
+        .await
+        .unwrap();
 
     cluster.kill(&[2, 3]).await.unwrap();
     // The first write may have been proposed before the loss was noticed: its outcome is unknown.
@@ -49,23 +52,15 @@ async fn writes_resume_when_one_of_the_lost_returns_or_is_given_up() {
         .await
         .expect("writes resume when a majority is back");
     assert_eq!(client.get("key").await.unwrap().unwrap().value, "after");
-    let certificates = cluster.directory().join("certs/n1");
     cluster.stop().unwrap();
 
-    recover(&program, &survivor);
-    serves_alone(&program, &survivor, &certificates).await;
+    recover(&kelp, &survivor);
+    serves_alone(&kelp).await;
 }
 
 /// Previews the recovery, then makes the survivor the only member.
-fn recover(program: &Path, survivor: &ClusterNode) {
-    let recover = |more: &[&str]| {
-        let mut command = Command::new(program);
-        command.args(["recover", "--dir"]).arg(&survivor.data_dir);
-        let output = command.args(more).output().expect("the program starts");
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8(said).expect("it speaks in UTF-8");
-        (output.status.code(), said)
-    };
+fn recover(kelp: &Kelp, survivor: &ClusterNode) {
+    let preview = || kelp.check("recover --dir c/n1/data", 0, "").text();
     let records = || {
         let files = fs::read_dir(&survivor.data_dir).expect("it is there");
         let paths = files.map(|file| file.expect("it can be read").path());
@@ -73,8 +68,7 @@ fn recover(program: &Path, survivor: &ClusterNode) {
         paths.filter(|path| is_record(path)).collect::<Vec<_>>()
     };
 
-    let (code, known) = recover(&[]);
-    assert_eq!(code, Some(0), "{known}");
+    let known = preview();
     for text in [
         "member 2: n2, voter",
         "member 3: n3, voter",
@@ -83,43 +77,28 @@ fn recover(program: &Path, survivor: &ClusterNode) {
     ] {
         assert!(known.contains(text), "{text}: {known}");
     }
-    assert_eq!(recover(&[]), (Some(0), known), "the first look changed it");
+    assert_eq!(preview(), known, "the first preview changed it");
     assert!(records().is_empty(), "{:?}", records());
 
-    let (code, done) = recover(&["--unsafe"]);
-    assert_eq!(code, Some(0), "{done}");
-    assert!(done.contains("Node 1 is the only member now"), "{done}");
+    let recover = "recover --dir c/n1/data --unsafe";
+    kelp.check(recover, 0, "Node 1 is the only member now");
     let [record] = &records()[..] else {
         panic!("one record is left, not {:?}", records());
     };
     let record = fs::read_to_string(record).expect("it is text");
     assert!(record.contains("member 3: n3, voter"), "{record}");
-    let (code, again) = recover(&["--unsafe"]);
-    assert_eq!(code, Some(5), "{again}");
-    assert!(again.contains("is the only voter"), "{again}");
+    kelp.check(recover, 5, "is the only voter");
 }
 
 /// Asserts that the node alone has all acknowledged data and accepts writes.
-async fn serves_alone(program: &Path, survivor: &ClusterNode, certificates: &Path) {
-    // All ports are free at an address that no other test uses.
-    let [.., high, low] = std::process::id().to_be_bytes();
-    let host = format!("127.1.{high}.{low}");
-    let mut command = tokio::process::Command::new(program);
-    command.args(["start", "--log", "error,openraft=off", "--dir"]);
-    command.arg(&survivor.data_dir);
-    command.arg("--certs").arg(certificates);
-    for (port, number) in [("--client", 4800), ("--peer", 4801), ("--http", 4802)] {
-        command.args([port, &format!("{host}:{number}")]);
-    }
-    let node = command.kill_on_drop(true).spawn();
-    let mut node = node.expect("the program starts");
-    let client = Client::builder()
-        .endpoints([format!("{host}:4800")])
-        .timeout(TIMEOUT)
-        .build()
-        .expect("the address is one");
+async fn serves_alone(kelp: &Kelp) {
+    let host = own_host(1);
+    let _node = kelp.spawn(&format!(
+        "start --log error,openraft=off --dir c/n1/data --certs c/certs/n1 \
+         --client {host}:4800 --peer {host}:4801 --http {host}:4802"
+    ));
+    let client = client_of(&format!("{host}:4800"));
     let found = client.get("key").await.expect("it serves");
     assert_eq!(found.expect("nothing is lost").value, "after");
     client.put("key", "alone").await.expect("it needs nobody");
-    node.kill().await.expect("it ran until now");
 }

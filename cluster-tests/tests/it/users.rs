@@ -3,13 +3,12 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::process::{Command, Stdio};
 
 use kelp_client::{Client, ClientError, Executed, Login};
-use kelp_cluster_tests::{DevCluster, kelp_program};
+use kelp_test_kit::{DevCluster, Kelp, Run};
 use serde_json::{Value, json};
-use tempfile::TempDir;
+
+use crate::driver::program;
 
 /// No other text has this in it.
 const PASSWORD: &str = "unmistakable password";
@@ -20,22 +19,17 @@ const ADMIN: &str = "--certs c/certs/n1";
 /// Runs commands in a folder that holds the cluster `c` of one node.
 struct Operator {
     cluster: DevCluster,
-    folder: TempDir,
-}
-
-/// What a command has returned.
-struct Run {
-    code: Option<i32>,
-    output: String,
-    errors: String,
+    program: Kelp,
 }
 
 impl Operator {
     fn start() -> Self {
-        let folder = tempfile::tempdir().expect("there is a temporary directory");
-        fs::write(folder.path().join("chosen"), format!("{PASSWORD}\r\n")).expect("it is writable");
-        let cluster = start_cluster(folder.path());
-        Self { cluster, folder }
+        let program = program();
+        fs::write(program.path("chosen"), format!("{PASSWORD}\r\n")).expect("it is writable");
+        Self {
+            cluster: program.start_cluster(1),
+            program,
+        }
     }
 
     fn endpoint(&self) -> String {
@@ -43,31 +37,19 @@ impl Operator {
     }
 
     fn run_with(&self, line: &str, variables: &[(&str, &str)]) -> Run {
-        let mut command = Command::new(kelp_program().expect("it is built"));
-        let command = command
-            .args(line.split_whitespace())
-            .current_dir(&self.folder)
-            .env("KELP_ENDPOINTS", self.endpoint())
-            .env("KELP_TIMEOUT", "60s")
-            .env("KELP_LOGIN_FILE", "home/logins.json")
-            .envs(variables.iter().copied())
-            .stdin(Stdio::null());
-        let output = command.output().expect("the program starts");
-        let run = Run {
-            code: output.status.code(),
-            output: String::from_utf8_lossy(&output.stdout).into_owned(),
-            errors: String::from_utf8_lossy(&output.stderr).into_owned(),
-        };
-        assert!(
-            !run.errors.contains(PASSWORD) && !run.output.contains(PASSWORD),
-            "{line}"
-        );
+        let kelp = self
+            .program
+            .with_endpoints(&self.endpoint())
+            .with_long_timeout();
+        let kelp = kelp.with_variables(&[("KELP_LOGIN_FILE", "home/logins.json")]);
+        let run = kelp.with_variables(variables).run(line);
+        assert!(!run.text().contains(PASSWORD), "{line}");
         run
     }
 
     /// The output of a command that must succeed.
     #[track_caller]
-    fn does(&self, line: &str) -> String {
+    fn succeeds(&self, line: &str) -> String {
         let run = self.run_with(line, &[]);
         assert_eq!(run.code, Some(0), "kelp {line}: {}", run.errors);
         run.output
@@ -82,19 +64,14 @@ impl Operator {
 
     /// Adds a user with a generated password, and returns the flags that log it in.
     fn add(&self, name: &str, rights: &str) -> String {
-        let password = self.does(&format!("{ADMIN} user add {name} {rights}"));
-        fs::write(self.folder.path().join(name), password).expect("it is writable");
+        let password = self.succeeds(&format!("{ADMIN} user add {name} {rights}"));
+        fs::write(self.program.path(name), password).expect("it is writable");
         format!("--user {name} --password-file {name}")
     }
 
     fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.does(&format!("{line} -o json"))).expect("it is JSON")
+        serde_json::from_str(&self.succeeds(&format!("{line} -o json"))).expect("it is JSON")
     }
-}
-
-fn start_cluster(folder: &Path) -> DevCluster {
-    let program = kelp_program().expect("it is built");
-    DevCluster::start_single(&program, &folder.join("c")).expect("the cluster starts")
 }
 
 #[test]
@@ -102,10 +79,10 @@ fn users_are_added_changed_and_removed() {
     let kelp = Operator::start();
     kelp.fails("auth status", 1, "");
     kelp.fails("auth enable", 5, "no user with @admin");
-    kelp.does("user add ann --role admin --new-password-file chosen");
+    kelp.succeeds("user add ann --role admin --new-password-file chosen");
     kelp.fails("user add ann", 1, "exists");
     kelp.fails("user add bob --rules +nothing", 2, "rule '+nothing'");
-    kelp.does("auth enable");
+    kelp.succeeds("auth enable");
     kelp.fails("get k", 5, "login refused");
 
     let app = kelp.add("app", "--role write --prefix a*: --single-key k");
@@ -113,23 +90,23 @@ fn users_are_added_changed_and_removed() {
         "certificates": [], "keys": [r"~a\*:*", "~k"], "commands": "+@all -@metrics"});
     assert_eq!(kelp.json(&format!("{app} user whoami")), expected);
     assert_eq!(kelp.json(&format!("{ADMIN} user list"))[2], expected);
-    kelp.does(&format!("{app} put a*:1 v"));
+    kelp.succeeds(&format!("{app} put a*:1 v"));
     kelp.fails(&format!("{app} put ab:1 v"), 5, "'ab:1' key");
 
     let ann = "--user ann --password-file chosen";
-    kelp.does(&format!("{ann} user set app --role read"));
+    kelp.succeeds(&format!("{ann} user set app --role read"));
     kelp.fails(&format!("{app} put k v"), 5, "'set' command");
-    kelp.does(&format!(
+    kelp.succeeds(&format!(
         "{ann} user passwd app --keep-old --new-password-file chosen"
     ));
-    kelp.does(&format!("{app} get a*:1"));
-    kelp.does(&format!("{ann} user passwd app --remove 1"));
+    kelp.succeeds(&format!("{app} get a*:1"));
+    kelp.succeeds(&format!("{ann} user passwd app --remove 1"));
     kelp.fails(&format!("{app} get a*:1"), 5, "login refused");
     let variables = [("KELP_USER", "app"), ("KELP_PASSWORD", PASSWORD)];
     assert_eq!(kelp.run_with("get a*:1", &variables).output, "v\n");
-    kelp.does(&format!("{ann} user set app --off"));
+    kelp.succeeds(&format!("{ann} user set app --off"));
     assert_eq!(kelp.run_with("get a*:1", &variables).code, Some(5));
-    kelp.does(&format!("{ann} user remove app"));
+    kelp.succeeds(&format!("{ann} user remove app"));
     kelp.fails(&format!("{ann} user remove app"), 1, "no user is named");
     kelp.fails(&format!("{ann} user show app"), 1, "no user is named");
 
@@ -138,18 +115,19 @@ fn users_are_added_changed_and_removed() {
     assert_eq!(last["command"], "delete user app");
     // The reply arrives although the change closes the connection.
     assert_eq!(
-        kelp.does(&format!("{ann} user passwd ann -o raw")).len(),
+        kelp.succeeds(&format!("{ann} user passwd ann -o raw"))
+            .len(),
         64
     );
-    kelp.does(&format!("{ADMIN} auth disable"));
-    kelp.does("put k v");
+    kelp.succeeds(&format!("{ADMIN} auth disable"));
+    kelp.succeeds("put k v");
 }
 
 #[test]
 fn each_command_works_with_its_role_and_names_a_missing_right() {
     let kelp = Operator::start();
-    kelp.does(&format!("{ADMIN} auth enable"));
-    fs::write(kelp.folder.path().join("in.tsv"), "a:1\tv\n").unwrap();
+    kelp.succeeds(&format!("{ADMIN} auth enable"));
+    fs::write(kelp.program.path("in.tsv"), "a:1\tv\n").unwrap();
     let nobody = kelp.add("nobody", "");
     let [write, read, metrics, operate, backup] = [
         ("write", "--role write --prefix a:"),
@@ -193,10 +171,10 @@ fn each_command_works_with_its_role_and_names_a_missing_right() {
             5,
             "login refused",
         );
-        kelp.does(&format!("{allowed} {line}"));
+        kelp.succeeds(&format!("{allowed} {line}"));
     }
     let http = kelp.cluster.node(1).unwrap().http;
-    let health = kelp.does(&format!("health --dir c/n1/data {ADMIN} --http {http}"));
+    let health = kelp.succeeds(&format!("health --dir c/n1/data {ADMIN} --http {http}"));
     assert!(health.lines().count() > 1, "{health}");
 }
 
@@ -204,16 +182,19 @@ fn each_command_works_with_its_role_and_names_a_missing_right() {
 fn a_saved_login_is_private_and_bound_to_its_endpoints() {
     let kelp = Operator::start();
     let app = kelp.add("app", "--role write");
-    kelp.does(&format!("{ADMIN} auth enable"));
+    kelp.succeeds(&format!("{ADMIN} auth enable"));
     kelp.fails("login --user app", 2, "needs a password");
     kelp.fails(
         "login --user app --password-file chosen",
         5,
         "login refused",
     );
-    kelp.does(&format!("login {app} --ca c/certs/ca.crt"));
-    assert_eq!(kelp.does("user whoami -o raw"), "app\n");
-    assert_eq!(kelp.does(&format!("{ADMIN} user whoami -o raw")), "admin\n");
+    kelp.succeeds(&format!("login {app} --ca c/certs/ca.crt"));
+    assert_eq!(kelp.succeeds("user whoami -o raw"), "app\n");
+    assert_eq!(
+        kelp.succeeds(&format!("{ADMIN} user whoami -o raw")),
+        "admin\n"
+    );
     let other_name = kelp.endpoint().replace("127.0.0.1", "localhost");
     kelp.fails(
         &format!("put k v --endpoints {other_name}"),
@@ -221,7 +202,7 @@ fn a_saved_login_is_private_and_bound_to_its_endpoints() {
         "login refused",
     );
 
-    let file = kelp.folder.path().join("home/logins.json");
+    let file = kelp.program.path("home/logins.json");
     let saved = fs::read_to_string(&file).unwrap();
     let cluster = kelp.json(&format!("{ADMIN} status"))["cluster_id"].clone();
     fs::write(
@@ -238,7 +219,7 @@ fn a_saved_login_is_private_and_bound_to_its_endpoints() {
     fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
     kelp.fails("put k v", 2, "chmod 600");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
-    kelp.does("logout");
+    kelp.succeeds("logout");
     kelp.fails("logout", 1, "no login is saved");
     kelp.fails("put k v", 5, "login refused");
 }
@@ -247,9 +228,9 @@ fn a_saved_login_is_private_and_bound_to_its_endpoints() {
 fn no_password_is_in_a_log_a_report_or_a_backup() {
     let kelp = Operator::start();
     let ann = "--user ann --password-file chosen";
-    kelp.does("user add ann --role admin --new-password-file chosen");
-    let generated = kelp.does("user add app --role write -o raw");
-    kelp.does("auth enable");
+    kelp.succeeds("user add ann --role admin --new-password-file chosen");
+    let generated = kelp.succeeds("user add app --role write -o raw");
+    kelp.succeeds("auth enable");
     kelp.fails("--user app --password-file chosen get k", 5, "refused");
     let swapped = [("KELP_USER", PASSWORD), ("KELP_PASSWORD", "ann")];
     assert_eq!(kelp.run_with("get k", &swapped).code, Some(5));
@@ -258,11 +239,11 @@ fn no_password_is_in_a_log_a_report_or_a_backup() {
         1,
         "exists",
     );
-    kelp.does(&format!("{ann} doctor --out c/report"));
-    kelp.does(&format!("{ann} backup c/saved"));
-    let audit = kelp.does(&format!("{ann} audit")) + &kelp.does(&format!("{ann} slowlog"));
+    kelp.succeeds(&format!("{ann} doctor --out c/report"));
+    kelp.succeeds(&format!("{ann} backup c/saved"));
+    let audit = kelp.succeeds(&format!("{ann} audit")) + &kelp.succeeds(&format!("{ann} slowlog"));
     assert!(audit.contains("set user app") && !audit.contains(&generated));
-    let mut paths = vec![kelp.folder.path().join("c")];
+    let mut paths = vec![kelp.program.path("c")];
     while let Some(path) = paths.pop() {
         if path.is_dir() {
             paths.extend(
@@ -286,35 +267,35 @@ fn no_password_is_in_a_log_a_report_or_a_backup() {
 #[test]
 fn a_development_cluster_resumes_and_grows_with_authentication_on() {
     let kelp = Operator::start();
-    kelp.does(&format!("{ADMIN} auth enable"));
-    let Operator { cluster, folder } = kelp;
+    kelp.succeeds(&format!("{ADMIN} auth enable"));
+    let Operator { cluster, program } = kelp;
     cluster.stop().unwrap();
-    let cluster = start_cluster(folder.path());
-    let kelp = Operator { cluster, folder };
+    let cluster = program.start_cluster(1);
+    let kelp = Operator { cluster, program };
     kelp.fails("status", 5, "login refused");
-    kelp.does("dev node add --dir c");
+    kelp.succeeds("dev node add --dir c");
     assert_eq!(kelp.cluster.nodes().unwrap().len(), 2);
 }
 
 #[test]
 fn a_restore_keeps_the_users_unless_it_is_asked_not_to() {
     let old = Operator::start();
-    old.does("user add ann --role admin --new-password-file chosen");
-    old.does("put k v");
-    old.does("auth enable");
-    old.does(&format!("{ADMIN} backup saved"));
-    let saved = old.folder.path().join("saved");
+    old.succeeds("user add ann --role admin --new-password-file chosen");
+    old.succeeds("put k v");
+    old.succeeds("auth enable");
+    old.succeeds(&format!("{ADMIN} backup saved"));
+    let saved = old.program.path("saved");
     let mut new = Operator::start();
     for (flag, codes) in [("", [0, 5]), ("--without-users", [5, 0])] {
         let line = format!("restore {} --dir restored {ADMIN} {flag}", saved.display());
-        new.does(&line);
-        let Operator { cluster, folder } = new;
+        new.succeeds(&line);
+        let Operator { cluster, program } = new;
         let data = cluster.node(1).unwrap().data_dir;
         cluster.stop().unwrap();
         fs::remove_dir_all(&data).unwrap();
-        fs::rename(folder.path().join("restored"), data).unwrap();
-        let cluster = start_cluster(folder.path());
-        new = Operator { cluster, folder };
+        fs::rename(program.path("restored"), data).unwrap();
+        let cluster = program.start_cluster(1);
+        new = Operator { cluster, program };
         let lines = ["--user ann --password-file chosen get k", "get k"];
         assert_eq!(
             lines.map(|line| new.run_with(line, &[]).code),
@@ -327,7 +308,7 @@ fn a_restore_keeps_the_users_unless_it_is_asked_not_to() {
 async fn a_client_follows_the_changes_of_its_user() {
     let kelp = Operator::start();
     let add = format!("{ADMIN} user add app --role write --new-password-file chosen");
-    kelp.does(&add);
+    kelp.succeeds(&add);
     let login = Login {
         user: "app".to_owned(),
         password: PASSWORD.to_owned(),
@@ -338,7 +319,7 @@ async fn a_client_follows_the_changes_of_its_user() {
         .build()
         .unwrap();
     client.put("k", "1").await.unwrap();
-    kelp.does("user remove app");
+    kelp.succeeds("user remove app");
     let error = client.get("k").await.unwrap_err();
     assert!(matches!(error, ClientError::Refused { .. }), "{error}");
     assert_eq!(
@@ -346,7 +327,7 @@ async fn a_client_follows_the_changes_of_its_user() {
         Executed::No
     );
     // The new user of that name cannot use the session of the old one.
-    kelp.does(&add);
+    kelp.succeeds(&add);
     client.put("k", "3").await.unwrap();
-    assert_eq!(kelp.does("get k"), "3\n");
+    assert_eq!(kelp.succeeds("get k"), "3\n");
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kelp_client::Transport;
 use kelp_raft::NodeId;
+use kelp_test_kit::Metrics;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -54,16 +55,8 @@ impl Sampled {
     pub fn add(&mut self, instance: &str, exposition: Option<&str>) {
         let up = if exposition.is_some() { 1.0 } else { 0.0 };
         self.put(format!("up{{job=\"kelp\",instance=\"{instance}\"}}"), up);
-        for line in exposition.unwrap_or_default().lines() {
-            let Some((series, value)) = line.rsplit_once(' ') else {
-                continue;
-            };
-            let Ok(value) = value.parse::<f64>() else {
-                continue;
-            };
-            if series.starts_with('#') || !value.is_finite() {
-                continue;
-            }
+        let metrics = Metrics(exposition.unwrap_or_default().to_owned());
+        for (series, value) in metrics.samples().filter(|(_, value)| value.is_finite()) {
             let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
             let comma = if labels == "}" { "" } else { "," };
             let series = format!("{name}{{job=\"kelp\",instance=\"{instance}\"{comma}{labels}");
