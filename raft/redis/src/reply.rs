@@ -1,6 +1,7 @@
 //! Replies, and their encoding in RESP2 and RESP3.
 
 use std::fmt::Write;
+use std::io::{self, ErrorKind};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kelp_wire::{RespEncoder, RespVersion};
@@ -173,26 +174,58 @@ impl Reply {
 
     /// Takes one reply from the front of `input`; `None` if it is incomplete or malformed.
     pub fn decode(input: &mut Bytes) -> Option<Self> {
-        Self::decode_nested(input, DEPTH_MAX)
+        Self::decode_nested(input, DEPTH_MAX).ok()
     }
 
-    fn decode_nested(input: &mut Bytes, depth: usize) -> Option<Self> {
-        let mark = input.try_get_u8().ok()?;
-        let line = input.split_to(input.windows(2).position(|pair| pair == b"\r\n")?);
+    /// Takes one reply from the front of a connection's input; `None` until all of it is there.
+    ///
+    /// # Errors
+    /// `InvalidData` when the input is no reply.
+    #[doc(hidden)]
+    pub fn take(input: &mut BytesMut) -> io::Result<Option<Self>> {
+        let all = std::mem::take(input).freeze();
+        let mut rest = all.clone();
+        let reply = Self::decode_nested(&mut rest, DEPTH_MAX);
+        // Only one handle may be left, or the input is copied after each read of a long reply.
+        if reply.is_ok() {
+            drop(all);
+            *input = rest.into();
+        } else {
+            drop(rest);
+            *input = all.into();
+        }
+        match reply {
+            Ok(reply) => Ok(Some(reply)),
+            Err(Fault::Incomplete) => Ok(None),
+            Err(Fault::Malformed) => Err(io::Error::new(ErrorKind::InvalidData, "no RESP reply")),
+        }
+    }
+
+    fn decode_nested(input: &mut Bytes, depth: usize) -> Result<Self, Fault> {
+        use Fault::{Incomplete, Malformed};
+        let end = input.windows(2).position(|pair| pair == b"\r\n");
+        let mut line = input.split_to(end.ok_or(Incomplete)?);
         input.advance(2);
-        let length = parse_integer(&line).and_then(|length| usize::try_from(length).ok());
+        let mark = line.try_get_u8().map_err(|_| Malformed)?;
+        let integer = parse_integer(&line).ok_or(Malformed);
+        let length = integer.and_then(|length| usize::try_from(length).map_err(|_| Malformed));
         let mut items = |each: usize| {
-            let count = length?.checked_mul(each)?;
+            let count = length?.checked_mul(each).ok_or(Malformed)?;
             (0..count)
-                .map(|_| Self::decode_nested(input, depth.checked_sub(1)?))
-                .collect::<Option<_>>()
+                .map(|_| Self::decode_nested(input, depth.checked_sub(1).ok_or(Malformed)?))
+                .collect::<Result<_, _>>()
         };
-        Some(match (mark, &line[..]) {
+        Ok(match (mark, &line[..]) {
             (b'+', _) => Self::Simple(line),
             (b'-', _) => Self::Error(line),
             (b'(', _) => Self::BigNumber(line),
-            (b':', _) => Self::Integer(parse_integer(&line)?),
-            (b',', _) => Self::Double(str::from_utf8(&line).ok()?.parse().ok()?),
+            (b':', _) => Self::Integer(integer?),
+            (b',', digits) => {
+                let number = str::from_utf8(digits)
+                    .ok()
+                    .and_then(|text| text.parse().ok());
+                Self::Double(number.ok_or(Malformed)?)
+            }
             (b'#', b"t" | b"f") => Self::Boolean(line == "t"),
             (b'_', b"") | (b'$', b"-1") => Self::Null,
             (b'*', b"-1") => Self::NullArray,
@@ -200,20 +233,31 @@ impl Reply {
             (b'~', _) => Self::Set(items(1)?),
             (b'>', _) => Self::Push(items(1)?),
             (b'%', _) => Self::Map(items(2)?),
-            (b'$' | b'=', _) if input.get(length?..)?.starts_with(b"\r\n") => {
+            (b'$' | b'=', _) => {
+                let end = input.get(length?..).and_then(<[u8]>::first_chunk::<2>);
+                if end.ok_or(Incomplete)? != b"\r\n" {
+                    return Err(Malformed);
+                }
                 let text = input.split_to(length?);
                 input.advance(2);
                 match (mark, &text[..]) {
                     (b'$', _) => Self::Bulk(text),
                     (_, [_, _, _, b':', ..]) => {
-                        Self::Verbatim(*text.first_chunk()?, text.slice(4..))
+                        Self::Verbatim(*text.first_chunk().ok_or(Malformed)?, text.slice(4..))
                     }
-                    _ => return None,
+                    _ => return Err(Malformed),
                 }
             }
-            _ => return None,
+            _ => return Err(Malformed),
         })
     }
+}
+
+/// Why the input does not begin with a reply.
+#[derive(Clone, Copy)]
+enum Fault {
+    Incomplete,
+    Malformed,
 }
 
 fn line(mark: u8, text: &[u8], out: &mut BytesMut) {

@@ -3,6 +3,7 @@
 use std::io;
 
 use bytes::{Buf, Bytes, BytesMut};
+use kelp_redis::Reply;
 
 /// Deepest nesting of arrays: no reply of the port has an array within an array within an array.
 const DEPTH_MAX: u32 = 3;
@@ -30,79 +31,28 @@ impl RespValue {
     /// # Errors
     /// `InvalidData` when the input is no value of the protocol.
     pub fn take(input: &mut BytesMut) -> io::Result<Option<Self>> {
-        let mut reader = Reader { input, position: 0 };
-        let value = reader.value(DEPTH_MAX)?;
-        let consumed = reader.position;
-        if value.is_some() {
-            input.advance(consumed);
-        }
-        Ok(value)
+        // On a copy: the capacity of `input` sets the size of the next read, and so the schedule.
+        let mut rest = input.clone();
+        let reply = Reply::take(&mut rest)?;
+        input.advance(input.len() - rest.len());
+        reply.map(|reply| Self::of(reply, DEPTH_MAX)).transpose()
     }
-}
 
-struct Reader<'a> {
-    input: &'a [u8],
-    position: usize,
-}
-
-impl<'a> Reader<'a> {
-    fn value(&mut self, depth: u32) -> io::Result<Option<RespValue>> {
-        let Some(line) = self.line() else {
-            return Ok(None);
-        };
-        let (mark, rest) = line.split_first().ok_or_else(malformed)?;
-        let text = std::str::from_utf8(rest).map_err(|_| malformed())?;
-        let number = || text.parse::<i64>().map_err(|_| malformed());
-        let value = match mark {
-            b'+' => RespValue::Simple(text.to_owned()),
-            b'-' => RespValue::Error(text.to_owned()),
-            b':' => RespValue::Integer(number()?),
-            b'$' => return self.bulk(number()?),
-            b'*' if depth > 0 => return self.array(number()?, depth - 1),
+    /// Refuses the types of RESP3, which no client here asks for.
+    fn of(reply: Reply, depth: u32) -> io::Result<Self> {
+        let text = |bytes: Bytes| String::from_utf8(bytes.into()).map_err(|_| malformed());
+        Ok(match reply {
+            Reply::Simple(status) => Self::Simple(text(status)?),
+            Reply::Error(error) => Self::Error(text(error)?),
+            Reply::Integer(number) => Self::Integer(number),
+            Reply::Bulk(bytes) => Self::Bulk(bytes),
+            Reply::Null | Reply::NullArray => Self::Null,
+            Reply::Array(items) if depth > 0 => {
+                let items = items.into_iter().map(|item| Self::of(item, depth - 1));
+                Self::Array(items.collect::<io::Result<_>>()?)
+            }
             _ => return Err(malformed()),
-        };
-        Ok(Some(value))
-    }
-
-    fn bulk(&mut self, bytes: i64) -> io::Result<Option<RespValue>> {
-        if bytes == -1 {
-            return Ok(Some(RespValue::Null));
-        }
-        let bytes = usize::try_from(bytes).map_err(|_| malformed())?;
-        let end = self.position.checked_add(bytes).ok_or_else(malformed)?;
-        let value = self.input.get(self.position..end);
-        match (value, self.input.get(end..end.saturating_add(2))) {
-            (Some(value), Some(b"\r\n")) => {
-                let value = Bytes::copy_from_slice(value);
-                self.position = end + 2;
-                Ok(Some(RespValue::Bulk(value)))
-            }
-            (Some(_), Some(_)) => Err(malformed()),
-            _ => Ok(None),
-        }
-    }
-
-    fn array(&mut self, count: i64, depth: u32) -> io::Result<Option<RespValue>> {
-        if count == -1 {
-            return Ok(Some(RespValue::Null));
-        }
-        let count = usize::try_from(count).map_err(|_| malformed())?;
-        let mut values = Vec::new();
-        for _ in 0..count {
-            match self.value(depth)? {
-                Some(value) => values.push(value),
-                None => return Ok(None),
-            }
-        }
-        Ok(Some(RespValue::Array(values)))
-    }
-
-    /// The next line, without its end.
-    fn line(&mut self) -> Option<&'a [u8]> {
-        let rest = &self.input[self.position..];
-        let end = rest.windows(2).position(|pair| pair == b"\r\n")?;
-        self.position += end + 2;
-        Some(&rest[..end])
+        })
     }
 }
 
